@@ -1,9 +1,11 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Peers;
+using RaftKv.Consensus.Tenants;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Batches;
 using RaftKv.Engine.State.Commands.Keys;
+using RaftKv.Engine.State.Commands.Locks;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Encoding;
 using Xunit;
@@ -88,6 +90,29 @@ public sealed class ShardReadTests : IDisposable
         var page = new CommandResult(read.Result.Span).Scan;
         Assert.True(page.HasMore);
         Assert.InRange(page.Count, 10u, 60u);
+    }
+
+    /// <summary>FLUSHALL, INFO and keyspace notifications read the list of a tenant's databases as one page.</summary>
+    [Fact]
+    public void A_page_for_the_databases_of_a_tenant_is_complete_on_a_slow_disk()
+    {
+        _node.Store.State!.IsOnDisk = true;
+        _node.Store.State.OnDiskRead = () => _node.Pass(20);
+        var read = _node.Query(static into => ScanCommand.Encode(into, [], [], false, [], TenantDatabase.Count, ScanCommand.PageCeiling));
+        _node.Run(20);
+        Assert.Equal((uint)TenantDatabase.Count, new CommandResult(read.Result.Span).Scan.Count);
+    }
+
+    /// <summary>Otherwise each page would read all further locks from disk, and return one.</summary>
+    [Fact]
+    public void A_page_of_locks_does_not_end_at_other_keys_on_disk()
+    {
+        for (var i = 0; i < Keys; i += 10)
+            _node.Answer(into => AcquireLockCommand.Encode(into, System.Text.Encoding.UTF8.GetBytes($"{Key(i)} lock"), "me"u8, 60_000, wait: false));
+        _node.Store.State!.IsOnDisk = true;
+        var read = _node.Query(static into => ScanCommand.Encode(into, [], [], false, [], 1_000, 1 << 20, locks: true));
+        _node.Run(10);
+        Assert.Equal(10u, new CommandResult(read.Result.Span).Scan.Count);
     }
 
     [Fact]

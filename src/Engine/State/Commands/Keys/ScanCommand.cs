@@ -12,7 +12,7 @@ namespace RaftKv.Engine.State.Commands.Keys;
 /// (length, bytes: exclusive start of the next page), and the items: key (length, bytes), revision (8), expiry time (8), value
 /// (length, bytes; not if keys only). A page ends after MaxCount items (at least one), when its items exceed MaxBytes (not before
 /// the first), or after <see cref="MaxVisited"/> keys or <see cref="MaxVisitedBytes"/> bytes are read. An empty page is therefore
-/// not always the last. The page of a query also ends early if the disk is slow.
+/// not always the last. The page of a query also ends early if the disk is slow, unless MaxCount is at most <see cref="SmallPage"/>.
 /// Body: flags (1; bit 0: keys only, bit 1: from is exclusive, bit 2: there is an end, bit 3: locks), MaxCount (4), MaxBytes (4;
 /// with keys only, bit 31: names only), prefix (length, bytes), from (length, bytes), end (length, bytes; exclusive; if there is
 /// one).
@@ -36,6 +36,9 @@ public readonly ref struct ScanCommand : ICommand<ScanCommand>
 
     /// <summary>Bytes after which a page ends, expired records included.</summary>
     public const int MaxVisitedBytes = 16 * 1024 * 1024;
+
+    /// <summary>Largest MaxCount whose page never ends because of the disk. Callers read the databases of a tenant as one such page.</summary>
+    private const int SmallPage = 16;
 
     private const byte KeysOnlyFlag = 1;
     private const byte ExclusiveFlag = 2;
@@ -141,11 +144,13 @@ public readonly ref struct ScanCommand : ICommand<ScanCommand>
         var next = context.NextKey;
         // Replicas of all versions must write the same result for an entry, so only a query reads the index.
         var fromIndex = NamesOnly && !context.MayWrite;
+        var mayEndAtDisk = !fromIndex && MaxCount > SmallPage;
         var (alreadyRead, maxBytes) = (context.ReadBytes, Math.Min(fromIndex ? MaxBytes & ~NamesOnlyBit : MaxBytes, PageCeiling));
         while (!context.IsExceeded && context.TryListNextKey(key.Span, exclusive, next, out var listed) && Contains(next.Span))
         {
             if (count >= Math.Max(MaxCount, 1) || (count > 0 && items.Length >= maxBytes) || visited == MaxVisited
-                || context.ReadBytes - alreadyRead >= MaxVisitedBytes || (count > 0 && !fromIndex && context.IsLeftOnDisk(next.Span)))
+                || context.ReadBytes - alreadyRead >= MaxVisitedBytes
+                || (count > 0 && mayEndAtDisk && listed.IsLock == Locks && context.IsLeftOnDisk(next.Span)))
             {
                 more = true;
                 break;
