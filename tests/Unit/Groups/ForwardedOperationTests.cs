@@ -116,6 +116,28 @@ public class ForwardedOperationTests
         Assert.Equal([1UL, 2UL], node.TakeForwards(Leader).Select(f => CommandEnvelope.Sequence(f.Command)));
     }
 
+    /// <summary>The peer gets no answer to the dropped write, and sends both again.</summary>
+    [Fact]
+    public void A_write_does_not_overtake_one_that_the_full_inbox_of_the_leader_has_dropped()
+    {
+        using var node = new ShardFixture();
+        node.Run(1_000);
+        node.Connect(2);
+        node.HearRequest(2, 1, isFirst: true, Stamped(session: 0, sequence: 0));
+        // A frame of an unknown kind fills the inbox.
+        var large = new PooledBuffer();
+        large.SetLength((int)node.Replica.Configuration.MaxInboxBytes);
+        large.WritableSpan[0] = byte.MaxValue;
+        node.Shard.Inbox.Post(3, large);
+        node.HearRequest(2, 2, isFirst: false, Stamped(session: 0, sequence: 0));
+        node.HearRequest(2, 3, isFirst: false, Stamped(session: 0, sequence: 0));
+        node.HearRequest(2, 4, isFirst: true, Stamped(session: 0, sequence: 0));
+        node.HearRequest(2, 5, isFirst: false, Stamped(session: 0, sequence: 0));
+        node.Run(5);
+        Assert.Equal([(1UL, ForwardAnswer.Done), (3UL, ForwardAnswer.Declined), (4UL, ForwardAnswer.Done), (5UL, ForwardAnswer.Done)],
+            node.Answers().Where(a => a.Request != 0));
+    }
+
     /// <summary>A full queue would drop the write, and its caller would get an unknown outcome. Here it had no effect.</summary>
     [Fact]
     public void A_write_waits_on_its_node_while_the_queue_to_the_leader_is_full()

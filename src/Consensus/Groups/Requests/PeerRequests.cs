@@ -26,8 +26,8 @@ namespace RaftKv.Consensus.Groups.Requests;
 /// to the sender. So each leader that a request is sent to has a later term than the one before
 /// (ForwardedOperationTests).
 /// Invariant: a peer's writes are proposed in the order in which its callers made them. On a new connection, and after a
-/// write was declined, none is proposed until the peer sends one that is marked as the first (ForwardedOperationTests,
-/// NewLeaderTests, simulation).
+/// write was declined or dropped, none is proposed until the peer sends one that is marked as the first
+/// (ForwardedOperationTests, NewLeaderTests, simulation).
 /// Invariant: a write that arrives before the new leader may propose waits here. It is declined if another node becomes
 /// the leader (NewLeaderTests).
 /// Invariant: a forwarded read does not wait for writes, and never becomes a log entry (NewLeaderTests).
@@ -100,6 +100,9 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
         _firstNumbers.Remove(peer);
         _reads.RemoveWhere(read => read.Peer == peer);
     }
+
+    /// <summary>The inbox has dropped requests of a peer. Its later writes must not overtake them.</summary>
+    public void OnRequestsDropped(ulong peer) => _firstNumbers.Remove(peer);
 
     /// <summary>Handles a request that a peer has forwarded to this node as the leader.</summary>
     /// <param name="trace">The span of the request; default if it is not traced.</param>

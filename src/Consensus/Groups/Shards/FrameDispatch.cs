@@ -115,6 +115,13 @@ internal sealed class FrameDispatch(ReplicaContext context, RemoteGroups remotes
 
     private bool TryDispatchForwards(ulong peer, ReadOnlySpan<byte> items)
     {
+        // The inbox has dropped requests, of unknown groups.
+        if (items.IsEmpty)
+        {
+            foreach (var replica in context.Replicas)
+                replica.PeerRequests.OnRequestsDropped(peer);
+        }
+
         while (!items.IsEmpty)
         {
             if (!ForwardCodec.TryReadRequest(ref items, out var group, out var request, out var flags, out var command))

@@ -32,6 +32,9 @@ internal readonly record struct ShardEvent(ShardEventKind Kind, object? Subject,
 internal sealed class ShardInbox
 {
     private readonly ConcurrentQueue<ShardEvent> _events = new();
+
+    // Peers whose latest frame with requests was dropped.
+    private readonly ConcurrentDictionary<ulong, bool> _droppedRequests = new();
     private readonly Action? _wake;
     private readonly long _maxFrameBytes;
     private volatile string? _closeReason;
@@ -62,17 +65,29 @@ internal sealed class ShardInbox
 
     /// <summary>
     /// Queues a frame and takes ownership of it. Drops the frame if too many bytes wait: peers keep sending while a
-    /// shard is slow. Raft repeats its messages, so they leave a quarter of the room to requests and answers.
+    /// shard is slow. Raft repeats its messages, so they leave a quarter of the room to requests and answers. An empty frame
+    /// of requests tells the shard that requests of this peer are missing before the next ones.
     /// </summary>
     public void Post(ulong peer, PooledBuffer frame)
     {
-        var limit = (FrameKind)frame.Span[0] == FrameKind.Raft ? _maxFrameBytes / 4 * 3 : _maxFrameBytes;
+        var kind = (FrameKind)frame.Span[0];
+        var limit = kind == FrameKind.Raft ? _maxFrameBytes / 4 * 3 : _maxFrameBytes;
         if (Interlocked.Add(ref _frameBytes, frame.Length) > limit && frame.Length < Volatile.Read(ref _frameBytes))
         {
             Interlocked.Add(ref _frameBytes, -frame.Length);
             Sometimes.Reached(Sometimes.InboxFull);
             frame.Dispose();
+            if (kind == FrameKind.Forward)
+                _droppedRequests[peer] = true;
             return;
+        }
+
+        if (kind == FrameKind.Forward && _droppedRequests.TryRemove(peer, out _))
+        {
+            var empty = PooledBuffer.Rent(1);
+            empty.Write([(byte)FrameKind.Forward]);
+            Interlocked.Add(ref _frameBytes, empty.Length);
+            Post(new ShardEvent(ShardEventKind.Frame, empty, peer));
         }
 
         Post(new ShardEvent(ShardEventKind.Frame, frame, peer));
