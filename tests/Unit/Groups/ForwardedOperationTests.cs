@@ -321,6 +321,28 @@ public class ForwardedOperationTests
         Assert.Equal([(3UL, answer)], heard);
     }
 
+    /// <summary>
+    /// The first copy may have taken effect. The peer has sent only one, so it would take the refusal as final, and repeat the write with
+    /// another identity.
+    /// </summary>
+    [Theory]
+    [InlineData(ResultStatus.UnknownSession)]
+    [InlineData(ResultStatus.Conflict)]
+    public void A_refusal_of_a_write_that_a_relay_has_sent_twice_is_reported_as_lost(ResultStatus refusal)
+    {
+        using var node = Follower();
+        node.HearRequest(3, 1, isFirst: true, []);
+        node.HearRequest(3, 2, isFirst: true, Stamped(session: 9, sequence: 4));
+        node.HearAnswer(Leader, Assert.Single(node.TakeForwards(Leader)).Request, ForwardAnswer.Lost, []);
+        Lead(node, 40);
+        node.HearAnswer(Leader, Assert.Single(node.TakeForwards(Leader)).Request, ForwardAnswer.Done, Result(refusal, 0));
+        Assert.Equal([(2UL, ForwardAnswer.Lost)], node.Answers());
+
+        node.HearRequest(3, 3, isFirst: true, Stamped(session: 9, sequence: 4));
+        node.HearAnswer(Leader, Assert.Single(node.TakeForwards(Leader)).Request, ForwardAnswer.Done, Result(refusal, 0));
+        Assert.Equal([(3UL, ForwardAnswer.Done)], node.Answers());
+    }
+
     /// <summary>The peer may report that the write had no effect.</summary>
     [Fact]
     public void A_write_that_a_follower_could_not_relay_is_declined()

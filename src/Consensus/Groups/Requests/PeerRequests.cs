@@ -217,7 +217,9 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
 
     public void OnRelayed(RelayedWrite write)
     {
-        if (write.Status == OperationStatus.Completed)
+        // After a single attempt, the peer takes these refusals as proof that the write had no effect. It does not know this node's attempts.
+        var isInconclusive = write.Attempts > 1 && write.Result.Span is [(byte)ResultStatus.UnknownSession or (byte)ResultStatus.Conflict, ..];
+        if (write.Status == OperationStatus.Completed && !isInconclusive)
             AnswerCompleted(write.Peer, write.Number, write.Result.Span);
         else if (write.Status == OperationStatus.Unavailable)
             DeclineWrite(write.Peer, write.Number, write.Command.Span);
