@@ -45,8 +45,9 @@ internal sealed class ClusterCut : IClusterCut
         uint partition, CutCursor cursor, PooledBuffer into, int maxBytes, CancellationToken cancellationToken)
     {
         ObjectDisposedException.ThrowIf(_isDisposed != 0, this);
+        // No group serves an empty partition that a restore has taken. It can have had keys at the earlier cut.
         if (_catalogue.PlaceOf(partition) is not { } place)
-            return CutPage.Last;
+            return cursor.Since is null ? CutPage.Last : CutPage.ChangesUnknown;
         if (cursor.Since is { } since && !since.Partitions.Contains(partition))
             return CutPage.ChangesUnknown;
         for (var length = into.Length; ;)

@@ -2,8 +2,11 @@ using System.Globalization;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Transfers;
+using RaftKv.Engine.State.Encoding;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Backup;
+using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Tenants;
 using Xunit;
 using MemoryCluster = RaftKv.Testing.TestCluster;
@@ -84,6 +87,32 @@ public sealed class ClusterCutTests
         await using var second = await node.Cuts.OpenAsync(CancellationToken.None);
         Assert.False(await second.AddToAsync([], shop.Partitions[0].Number, first));
         Assert.Equal([new("color", "blue")], await second.ReadAsync("shop"));
+    }
+
+    /// <summary>A restore takes an empty database out of service, and drops it a moment later. It had keys at the earlier cut.</summary>
+    [Fact]
+    public async Task A_later_cut_replaces_the_records_of_a_database_that_a_restore_has_taken()
+    {
+        await using var cluster = await MemoryCluster.StartAsync(1);
+        var node = cluster.Nodes[0].Node;
+        var database = new Tenant(node.Runtime, node.Tenants.RoutesOfDatabase("default", 0, 5), CommandLimits.Default, TimeSpan.FromSeconds(5));
+        await database.PutAsync("color", "blue");
+        EarlierCut first;
+        await using (var cut = await node.Cuts.OpenAsync(CancellationToken.None))
+        {
+            first = new(cut);
+            cut.KeepKeys(instead: 0);
+        }
+
+        await database.DeleteAsync("color");
+        var route = (await node.Tenants.ReadLocalRecordAsync("default:0:5", default))!.Partitions[0].Route;
+        Assert.Equal(ResultStatus.Ok, await PendingOperation<ResultStatus>.SendAsync(
+            node.Runtime, route, OperationKind.Write, TimeSpan.FromSeconds(5),
+            command => BeginImportCommand.Encode(command, BeginImportCommand.Backup, 1_000_000, 1_000_000, 0),
+            operation => new CommandResult(operation.Result.Span).Status, default));
+        await using var second = await node.Cuts.OpenAsync(CancellationToken.None);
+        Assert.False(await second.AddToAsync([], route.Partition, first));
+        Assert.Empty(await second.ReadAsync("default:0:5"));
     }
 
     /// <summary>A drop removes the tenant's record first, and then its databases. A later tenant of the same name has another id.</summary>
