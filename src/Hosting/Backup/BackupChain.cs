@@ -198,16 +198,21 @@ internal sealed class BackupChain : IDisposable
                 next.Enqueue(file, new(file.Key, place.File));
         }
 
-        var found = default(KeysDigest);
+        var (found, lack) = (default(KeysDigest), default(string));
         for (var i = 0; i < _files.Count; i++)
         {
             found += changes[i];
             if (described[i] is not { } at)
                 continue;
+            // Later increments lack the earlier keys as well, until one has all records.
+            if (replaces[i] || at.Partition.Revision == 0)
+                lack = null;
+            else if (described[i - 1] is not { Partition.Revision: > 0 })
+                lack = LacksBegin(_files[i], at.Tenant);
             if (at.Partition.KeysDigest is { } expected)
                 differences[i] ??= expected == found ? null : $"{_files[i].Name} {BackupTally.Describe(at.Tenant, found.Keys, expected.Keys)}";
-            else if (!replaces[i] && at.Partition.Revision > 0 && described[i - 1] is not { Partition.Revision: > 0 })
-                differences[i] ??= LacksBegin(_files[i], at.Tenant);
+            else
+                differences[i] ??= lack;
         }
 
         void Count(ReadOnlySpan<byte> encoded, int from, int end)

@@ -163,6 +163,7 @@ internal sealed class BackupDirectory
                 byId[backup.Header.Id] = backup;
         }
 
+        var lags = FindLags(byId.Values.Select(b => b.Header!));
         var moments = new Dictionary<Guid, BackupMoment>();
         foreach (var backup in byId.Values)
         {
@@ -175,19 +176,30 @@ internal sealed class BackupDirectory
             }
 
             while (path.TryPop(out var next))
-                moments[next.Header!.Id] = MomentOf(next, next.Header.Previous is { } previous ? moments.GetValueOrDefault(previous) : null);
+            {
+                var before = next.Header!.Previous is { } previous ? moments.GetValueOrDefault(previous) : null;
+                moments[next.Header.Id] = MomentOf(next, before, lags.GetValueOrDefault(next.Header.Cluster));
+            }
         }
 
         return [.. moments.Values.OrderBy(m => m.OrderTime).ThenBy(m => m.Number)];
     }
 
-    private static BackupMoment MomentOf(StoredBackup backup, BackupMoment? before)
+    /// <summary>
+    /// Returns how far the time of each cluster was behind the wall clock at its first backup that has both. Without this correction, the backups
+    /// of an earlier program would count as the newer ones.
+    /// </summary>
+    private static Dictionary<string, TimeSpan> FindLags(IEnumerable<BackupHeader> headers) =>
+        headers.Where(h => h.ClusterTime is not null).OrderBy(h => h.ClusterTime).DistinctBy(h => h.Cluster).Where(h => h.Time > h.ClusterTime)
+            .ToDictionary(h => h.Cluster, h => h.Time - h.ClusterTime!.Value);
+
+    private static BackupMoment MomentOf(StoredBackup backup, BackupMoment? before, TimeSpan lag)
     {
         var damage = backup.Problem
             ?? (backup.Header!.Previous is null ? null
                 : before is null ? $"{backup.Name} continues a backup that is missing"
                 : before.Damage);
-        return new(backup, before, damage);
+        return new(backup, before, damage, backup.Header!.ClusterTime ?? backup.Header.Time - lag);
     }
 }
 
@@ -214,7 +226,8 @@ internal sealed record StoredBackup(string Path, long Length, BackupHeader? Head
 /// <param name="Backup">The backup of this moment.</param>
 /// <param name="Before">The moment that this one continues; null for a full backup, or if its file is missing.</param>
 /// <param name="Damage">Why a file of the chain cannot be used, in one sentence; null if no problem is known.</param>
-internal sealed record BackupMoment(StoredBackup Backup, BackupMoment? Before, string? Damage)
+/// <param name="ClusterTime">The moment by the cluster's time; an estimate for backups of earlier programs.</param>
+internal sealed record BackupMoment(StoredBackup Backup, BackupMoment? Before, string? Damage, DateTimeOffset ClusterTime)
 {
     public BackupHeader Header => Backup.Header!;
 
@@ -228,8 +241,7 @@ internal sealed record BackupMoment(StoredBackup Backup, BackupMoment? Before, s
     public int Number { get; } = Before is null ? 0 : Before.Number + 1;
 
     /// <summary>Time that orders the moments of a cluster: never earlier than that of the moment before in the chain.</summary>
-    public DateTimeOffset OrderTime { get; } =
-        (Backup.Header!.ClusterTime ?? Backup.Header.Time) is var own && Before?.OrderTime > own ? Before.OrderTime : own;
+    public DateTimeOffset OrderTime { get; } = Before?.OrderTime > ClusterTime ? Before.OrderTime : ClusterTime;
 
     /// <summary>The files that a restore reads, beginning with the full backup.</summary>
     public IReadOnlyList<StoredBackup> Chain

@@ -126,16 +126,31 @@ public sealed class BackupDirectoryTests : IDisposable
         cuts.AddTenant("orders", 5);
         cuts.Put(5, "b"u8.ToArray(), [1]);
         var (_, second) = await AddAsync(cuts, null, null);
-        await AddAsync(cuts, full, second);
+        var (id, cut) = await AddAsync(cuts, full, second);
+        // The next increment lacks the keys as well. The one after it has all records of the partition.
+        (id, cut) = await AddAsync(cuts, id, cut);
+        cuts.Forget(5);
+        await AddAsync(cuts, id, cut);
         var directory = await OpenAsync(_home);
-        var last = directory.Moments[^1];
-        var problem = $"{last.Backup.Name} lacks the earlier keys of tenant orders, which was being divided or restored";
-        Assert.Equal(problem, (await directory.CompareAsync(null, default)).Moments[^1].Problem);
+        var last = directory.Moments[^2];
+        var problem = $"{directory.Moments[^3].Backup.Name} lacks the earlier keys of tenant orders, which was being divided or restored";
+        Assert.Equal([null, null, problem, problem, null], (await directory.CompareAsync(null, default)).Moments.Select(m => m.Problem));
         using (var chain = await directory.OpenAsync(last, null, default))
             Assert.Equal(problem, (await Assert.ThrowsAsync<InvalidDataException>(() => chain.CopyToAsync(Stream.Null, [], null, default))).Message);
         // The other tenants can be restored.
         using var again = await directory.OpenAsync(last, null, default);
         Assert.Equal(1, (await again.CopyToAsync(Stream.Null, ["default"], null, default)).Records);
+    }
+
+    /// <summary>All wall clocks were set forward while the cluster ran, and its time has not followed. Earlier programs did not record it.</summary>
+    [Fact]
+    public async Task Backups_of_an_earlier_program_stay_before_later_ones_if_the_time_of_the_cluster_lags()
+    {
+        var cuts = new MemoryCuts(_clock);
+        _clock.SetBack(-TimeSpan.FromDays(30));
+        var (earlier, _) = await AddAsync(cuts, null, null, hasClusterTime: false);
+        var (later, _) = await AddAsync(cuts, null, null);
+        Assert.Equal([earlier, later], (await OpenAsync(_home)).Moments.Select(m => m.Header.Id));
     }
 
     [Fact]
@@ -203,13 +218,14 @@ public sealed class BackupDirectoryTests : IDisposable
     private static Task<BackupDirectory> OpenAsync(string path) => BackupDirectory.OpenAsync(new PhysicalFileSystem(), path, CancellationToken.None);
 
     /// <summary>Writes a full backup, or the changes since a cut. Returns the id of the backup and its cut.</summary>
-    private async Task<(Guid Id, EarlierCut Cut)> AddAsync(MemoryCuts cuts, Guid? previous, EarlierCut? since)
+    private async Task<(Guid Id, EarlierCut Cut)> AddAsync(MemoryCuts cuts, Guid? previous, EarlierCut? since, bool hasClusterTime = true)
     {
         _clock.Advance(TimeSpan.FromMinutes(1));
         await using var cut = await cuts.OpenAsync(default);
         var header = new BackupHeader
         {
-            Id = Guid.NewGuid(), Previous = previous, Cluster = "1", Time = cut.Time, ClusterTime = cut.ClusterTime, Needs = 2,
+            Id = Guid.NewGuid(), Previous = previous, Cluster = "1", Time = cut.Time, Needs = 2,
+            ClusterTime = hasClusterTime ? cut.ClusterTime : null,
         };
         await BackupFile.CreateAsync(new PhysicalFileSystem(), _home, "test", 0, async stream =>
         {

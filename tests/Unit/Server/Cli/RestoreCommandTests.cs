@@ -65,6 +65,18 @@ public sealed class RestoreCommandTests : IDisposable
         Assert.Equal([last, early, last], _restored.Select(h => h.Time));
     }
 
+    /// <summary>Times are printed without the fraction of the second.</summary>
+    [Fact]
+    public async Task A_time_that_backup_verify_prints_chooses_its_moment()
+    {
+        await using var node = await StartAsync();
+        _clock.Advance(TimeSpan.FromMilliseconds(750));
+        DateTimeOffset[] times = [await WriteAsync(0xa1, number: 1), await WriteAsync(0xa1, number: 2)];
+        foreach (var time in times)
+            Assert.Equal((ExitCode.Ok, ""), await RunAsync(node, "--at", Terminal.Time(time)));
+        Assert.Equal(times, _restored.Select(h => h.Time));
+    }
+
     [Fact]
     public async Task The_last_backup_with_a_dropped_tenant_is_named()
     {
