@@ -14,6 +14,8 @@ public sealed class HeldUpExecutor(IOperationExecutor inner) : IOperationExecuto
 
     public long Now => inner.Now;
 
+    public int FeatureLevel => inner.FeatureLevel;
+
     public ITransactionRunner Transactions => field ??= new NodeTransactions(this);
 
     public void Submit(Operation operation)

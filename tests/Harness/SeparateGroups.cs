@@ -21,6 +21,8 @@ public sealed class SeparateGroups(int groups) : IOperationExecutor, IDisposable
 
     public long Now => _groups[0].Now;
 
+    public int FeatureLevel => _groups[0].FeatureLevel;
+
     public ITransactionRunner Transactions => field ??= new NodeTransactions(this);
 
     /// <summary>Returns a group.</summary>

@@ -43,6 +43,9 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantDirector
     /// <summary>Key of encrypted backups; null if there is none.</summary>
     public MasterKey? Master { get; init; }
 
+    /// <summary>Wall clock, which gives the lowest revision of the restored tenants.</summary>
+    public TimeProvider Clock { get; init; } = ICallerTime.ClockOf(executor);
+
     /// <summary>Time for which a group may be without a leader before the restore fails.</summary>
     public TimeSpan Patience { get; init; } = TimeSpan.FromSeconds(60);
 
@@ -169,6 +172,9 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantDirector
     {
         var last = await RepeatAsync(() => tenants.FindLastRevisionAsync(cancellationToken), reporter, cancellationToken).ConfigureAwait(false);
         last = Math.Max(last + RevisionMargin, loads.SelectMany(load => load.Source.Partitions).Max(p => p.Revision) + MarginAfterBackup);
+        // The lost cluster can itself have been restored or recovered since the backup, which has added the same margin. The date in
+        // microseconds grows faster than the revisions of any cluster.
+        last = Math.Max(last, (ulong)Math.Max(0, Clock.GetUtcNow().ToUnixTimeMilliseconds()) * 1_000);
         var parts = loads.Where(load => !load.Target.IsDefault).SelectMany(load => load.Imports.Select((import, i) => (load, import, i)));
         await ForEachAsync(
             parts, part => part.import.ActivateAsync(last, part.load.QuotaOf(part.i), part.load.Guards[part.i], cancellationToken))

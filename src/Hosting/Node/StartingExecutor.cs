@@ -30,6 +30,9 @@ internal sealed class StartingExecutor(string awaited = "the node had started") 
     public long Now => _clock.Now;
 
     /// <inheritdoc/>
+    public int FeatureLevel => Volatile.Read(ref _node)?.FeatureLevel ?? Engine.State.FeatureLevel.First;
+
+    /// <inheritdoc/>
     public ITransactionRunner Transactions => field ??= new NodeTransactions(this);
 
     /// <inheritdoc/>

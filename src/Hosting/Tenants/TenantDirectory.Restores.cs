@@ -5,6 +5,7 @@ using System.Text;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Engine;
+using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Commands.Keys;
@@ -347,17 +348,14 @@ public sealed partial class TenantDirectory
     {
         while (await _catalogue.GetAsync(TenantRecord.KeyOf(name), cancellationToken: cancellationToken).ConfigureAwait(false) is { } entry)
         {
-            var partitions = entry.Read(TenantRecord.Read).Partitions;
-            var answers = await Task.WhenAll(partitions.Select(p => SendAsync(
-                p.Route, OperationKind.Write,
-                command => BeginImportCommand.Encode(command, BeginImportCommand.Backup, restore.Order, restore.Order, 0),
-                cancellationToken))).ConfigureAwait(false);
-            if (!answers.All(a => a.Status == ResultStatus.Ok))
+            // A change of the record since the restore has begun can still reach the groups, which then serve the database again.
+            if (entry.Revision > restore.Order
+                || !await TryTakeOutOfServiceAsync(entry.Read(TenantRecord.Read), restore.Order, cancellationToken).ConfigureAwait(false))
             {
                 await CheckCanRestoreAsync(TenantRecord.Default, cancellationToken, restore.Note.Id).ConfigureAwait(false);
                 throw new UnavailableException(
                     $"Database {name.Split(':')[2]} of the default tenant is empty and cannot be replaced now: a transaction writes to it, it moves "
-                    + "to another group, or not all nodes run this version of RaftKv.");
+                    + "to another group, or an earlier restore is being removed.");
             }
 
             if (await TryRemoveRecordAsync(name, entry, restore, cancellationToken).ConfigureAwait(false))
@@ -365,6 +363,25 @@ public sealed partial class TenantDirectory
             if ((await _catalogue.GetAsync(restore.Note.Key, cancellationToken: cancellationToken).ConfigureAwait(false))?.Revision != restore.Order)
                 throw new RestoreException("The cluster has ended the restore, because it did not hear of it in time.");
         }
+    }
+
+    /// <summary>Makes the groups refuse writes to a database. Returns false if it is not empty, or a group does not have its partition.</summary>
+    private async Task<bool> TryTakeOutOfServiceAsync(TenantRecord database, ulong order, CancellationToken cancellationToken)
+    {
+        if (_executor.FeatureLevel >= 3)
+        {
+            var answers = await SendToAllAsync(
+                OperationKind.Write, command => BeginImportCommand.Encode(command, BeginImportCommand.Backup, order, order, 0)).ConfigureAwait(false);
+            return answers.All(a => a.Status == ResultStatus.Ok);
+        }
+
+        // These groups import no partition that they serve, so a quota of one byte keeps the keys out. The count waits for transactions.
+        return await SetAsync(database with { MaxBytes = 1 }, order, cancellationToken).ConfigureAwait(false)
+            && (await SendToAllAsync(OperationKind.Read, CountCommand.Encode).ConfigureAwait(false))
+            .All(a => a is { Status: ResultStatus.Ok, Keys: 0 });
+
+        Task<Answer[]> SendToAllAsync(OperationKind kind, Action<PooledBuffer> encode) =>
+            Task.WhenAll(database.Partitions.Select(p => SendAsync(p.Route, kind, encode, cancellationToken)));
     }
 
     /// <summary>Returns why a tenant can be neither used nor created while a restore creates it; null if none does.</summary>
@@ -375,10 +392,21 @@ public sealed partial class TenantDirectory
                 + "try again when that has ended"
             : null;
 
-    /// <summary>Returns the reason for requests that find no tenant.</summary>
-    private async Task<(string Reason, bool HasNoTenant)?> DescribeMissingAsync(string tenant) =>
-        await DescribeRestoreAsync(tenant, ReadConsistency.Stale, default).ConfigureAwait(false) is { } reason
-            ? (reason, false) : ($"there is no tenant {tenant}", true);
+    /// <summary>Returns the reason for requests that find no tenant. It does not fail, because the requests wait for the result.</summary>
+    private async Task<(string Reason, bool HasNoTenant)?> DescribeMissingAsync(string tenant)
+    {
+        try
+        {
+            if (await DescribeRestoreAsync(tenant, ReadConsistency.Stale, default).ConfigureAwait(false) is { } reason)
+                return (reason, false);
+        }
+        catch (RaftKvException)
+        {
+            // The catalogue has answered that the tenant does not exist.
+        }
+
+        return ($"there is no tenant {tenant}", true);
+    }
 
     /// <summary>Returns the revision of the record that every later restore changes.</summary>
     /// <exception cref="UnavailableException">The tenant is being restored.</exception>

@@ -101,9 +101,13 @@ public sealed class RestoreTests : IDisposable
         var other = await _tenants.CreateAsync("other");
         _groups.Lengthen((await _tenants.DescribeAsync("other")).Groups[0], 3_000);
         var known = (await other.PutAsync("k", "v")).Revision;
-        await RestoreAsync(CreateBackup());
-        Assert.True((await _tenants.Open("orders").PutAsync("new", "v")).Revision > Math.Max(known, 7_000));
-        Assert.True((await _tenants.Open("default").PutAsync("new", "v")).Revision > Math.Max(known, 7_000));
+        // Above the lowest revision that the date gives.
+        const ulong High = 1UL << 56;
+        var backup = CreateBackup();
+        backup.Add("high", RecordOf(1, 70), High);
+        await RestoreAsync(backup);
+        Assert.True((await _tenants.Open("orders").PutAsync("new", "v")).Revision > Math.Max(known, High));
+        Assert.True((await _tenants.Open("default").PutAsync("new", "v")).Revision > Math.Max(known, High));
         var last = (await _tenants.Open("orders").PutAsync("new", "v")).Revision;
         await _tenants.DropAsync("orders");
         await RestoreAsync(CreateBackup(), new RestoreOptions { Tenants = ["orders"] });

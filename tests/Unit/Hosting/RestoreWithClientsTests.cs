@@ -5,9 +5,11 @@ using RaftKv.Consensus.Tenants;
 using RaftKv.Engine.State;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Backup;
+using RaftKv.Hosting.Node;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Hosting.Watches;
 using RaftKv.Tests.Harness;
+using RaftKv.Tests.Harness.Backup;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Hosting;
@@ -18,6 +20,8 @@ public sealed class RestoreWithClientsTests : IDisposable
     private const int Groups = 3;
     private const ulong LastRevision = 1UL << 41;
 
+    private static readonly RestoredTenant DefaultTenant = new("default", 0, RecordOf(1), HasSettings: false);
+
     private readonly SeparateGroups _groups = CreateGroups();
     private readonly TenantDirectory _tenants;
 
@@ -26,13 +30,15 @@ public sealed class RestoreWithClientsTests : IDisposable
     public void Dispose() => _groups.Dispose();
 
     /// <summary>The write arrives before any of the requests with which the restore begins.</summary>
-    [Fact]
-    public async Task A_write_to_another_database_of_the_default_tenant_refuses_its_restore_or_is_refused()
+    [Theory]
+    [InlineData(2)]
+    [InlineData(FeatureLevel.Current)]
+    public async Task A_write_to_another_database_of_the_default_tenant_refuses_its_restore_or_is_refused(int level)
     {
         var (accepted, refused) = (0, 0);
         for (var at = 0; ; at++)
         {
-            using var groups = CreateGroups();
+            using var groups = CreateGroups(level);
             var clients = DirectoryOf(groups);
             await CreateEmptyAsync(groups, clients, 1, 2);
             var isWritten = default(bool?);
@@ -51,6 +57,85 @@ public sealed class RestoreWithClientsTests : IDisposable
         }
 
         Assert.True(accepted > 5 && refused > 2, $"{accepted} writes were accepted, {refused} refused");
+    }
+
+    /// <summary>
+    /// 1. The end of an earlier restore changes the record of a database, before any of the requests with which the next restore begins.
+    /// 2. Its message lets the group serve the database again, just after that restore has taken it.
+    /// 3. A client writes to the database.
+    /// </summary>
+    [Fact]
+    public async Task The_end_of_an_earlier_restore_does_not_let_the_next_one_drop_a_key()
+    {
+        for (var at = 0; ; at++)
+        {
+            using var groups = CreateGroups();
+            var clients = DirectoryOf(groups);
+            var earlier = await clients.BeginRestoreAsync([DefaultTenant], default);
+            var catalogue = new Tenant(groups, new FixedRoute(PartitionRoute.Catalogue), CommandLimits.Default, TimeSpan.FromSeconds(5));
+            await catalogue.PutAsync(earlier.Note.Key, (earlier.Note with { IsCancelled = true }).Write());
+            await CreateEmptyAsync(groups, clients, 2);
+            var (sent, arrives, answered) = (new TaskCompletionSource(), new TaskCompletionSource(), new TaskCompletionSource());
+            var slow = new HeldUpExecutor(groups)
+            {
+                Before = operation =>
+                {
+                    if (sent.Task.IsCompleted)
+                        answered.TrySetResult();
+                    return Is(operation, CommandKind.SetPartition) && sent.TrySetResult() ? () => arrives.Task : null;
+                },
+            };
+            var (ending, requests, isTaken, isWritten) = (default(Task), 0, false, false);
+            var next = new HeldUpExecutor(groups)
+            {
+                Before = operation =>
+                {
+                    var wasTaken = isTaken;
+                    isTaken = Is(operation, CommandKind.BeginImport);
+                    return wasTaken ? WriteAsync : requests++ == at ? EndAsync : null;
+                },
+            };
+            await SucceedsAsync(() => DirectoryOf(next).BeginRestoreAsync([DefaultTenant], default));
+            arrives.TrySetResult();
+            if (ending is null)
+                break;
+            await ending;
+            if (isWritten)
+                Assert.NotEmpty(await catalogue.ScanAsync(TenantDatabase.PrefixOf(0)).ToListAsync());
+
+            Task EndAsync() => Task.WhenAny(sent.Task, ending = DirectoryOf(slow).EndRestoreAsync(earlier.Note.Key, default));
+
+            async Task WriteAsync()
+            {
+                if (ending is null)
+                    return;
+                arrives.TrySetResult();
+                await Task.WhenAny(answered.Task, ending);
+                isWritten = await SucceedsAsync(() => DatabaseOf(groups, clients, 2)
+                    .PutAsync("probe", "v", new WriteOptions { Timeout = TimeSpan.FromMilliseconds(20) }).AsTask());
+            }
+        }
+    }
+
+    /// <summary>The level decides how a restore takes databases out of service.</summary>
+    [Fact]
+    public void The_tenants_of_a_started_node_know_the_feature_level()
+    {
+        var starting = new StartingExecutor();
+        starting.ForwardTo(_groups);
+        Assert.Equal(FeatureLevel.Current, ((IOperationExecutor)starting).FeatureLevel);
+    }
+
+    /// <summary>A request that finds no tenant looks for a restore of it.</summary>
+    [Fact]
+    public async Task Requests_for_a_missing_tenant_end_also_if_the_restores_cannot_be_read()
+    {
+        var orders = _tenants.Open("orders");
+        _groups[0].Fault = operation => operation.Kind == OperationKind.StaleRead ? (OperationStatus.Unavailable, "the node is busy") : null;
+        await Assert.ThrowsAsync<UnknownTenantException>(() => orders.GetAsync("k").AsTask().WaitAsync(TimeSpan.FromMinutes(1)));
+        _groups[0].Fault = null;
+        await _tenants.CreateAsync("orders");
+        await orders.PutAsync("k", "v");
     }
 
     /// <summary>The first request for a key of a database creates it.</summary>
@@ -223,11 +308,32 @@ public sealed class RestoreWithClientsTests : IDisposable
         }
     }
 
-    private static SeparateGroups CreateGroups()
+    /// <summary>The cluster that a restore has filled is lost before its first backup, and the same backup is restored again.</summary>
+    [Fact]
+    public async Task Fencing_tokens_exceed_those_of_an_earlier_restore_of_the_same_backup()
+    {
+        var (clock, last) = (new SteppedTime(new DateTimeOffset(2027, 1, 1, 0, 0, 0, TimeSpan.Zero)), 0UL);
+        for (var cluster = 0; cluster < 2; cluster++)
+        {
+            using var groups = CreateGroups();
+            var tenants = DirectoryOf(groups);
+            await new ClusterRestore(groups, tenants, TimeSpan.FromSeconds(5)) { Clock = clock }
+                .RunAsync(new MemoryStream(await CreateBackup().WriteAsync()), new(), default);
+            var tenant = tenants.Open("default");
+            Assert.True((await tenant.PutAsync("first", "v")).Revision > last);
+            groups.Lengthen(PartitionRoute.Default.Group, 1_000);
+            last = (await tenant.PutAsync("last", "v")).Revision;
+            clock.Advance(TimeSpan.FromMinutes(1));
+        }
+    }
+
+    private static bool Is(Operation operation, CommandKind kind) => operation.Command.Span[0] == (byte)kind;
+
+    private static SeparateGroups CreateGroups(int level = FeatureLevel.Current)
     {
         var groups = new SeparateGroups(Groups);
         for (var group = 0u; group <= Groups; group++)
-            groups[group].FeatureLevel = FeatureLevel.Current;
+            groups[group].FeatureLevel = level;
         return groups;
     }
 
@@ -249,7 +355,7 @@ public sealed class RestoreWithClientsTests : IDisposable
         try
         {
             return await DirectoryOf(HoldUp(groups, request, action)).BeginRestoreAsync(
-                [new RestoredTenant("default", 0, RecordOf(1), HasSettings: false), new RestoredTenant("default", 3, RecordOf(1))], default);
+                [DefaultTenant, new RestoredTenant("default", 3, RecordOf(1))], default);
         }
         catch (RestoreException)
         {
