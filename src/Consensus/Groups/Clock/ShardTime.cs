@@ -8,6 +8,9 @@ namespace RaftKv.Consensus.Groups.Clock;
 /// <param name="nextDeadline">Returns the time of the next turn if no event arrives.</param>
 internal sealed class ShardTime(IClock clock, long tolerated, Func<long> nextDeadline)
 {
+    /// <summary>Multiple of the tolerated delay within which the connection to a lost peer is closed, with a wide margin.</summary>
+    private const int DelaysToNoticeLoss = 20;
+
     /// <summary>Time of the last update.</summary>
     public long Now { get; private set; } = clock.Now;
 
@@ -18,6 +21,9 @@ internal sealed class ShardTime(IClock clock, long tolerated, Func<long> nextDea
 
     /// <summary>End of the latest standstill, or the start of the shard.</summary>
     public long AwakeSince { get; private set; } = clock.Now;
+
+    /// <summary>True while a peer that was lost in the latest standstill may still seem connected.</summary>
+    public bool HasJustWoken => Now - AwakeSince <= DelaysToNoticeLoss * tolerated;
 
     /// <summary>Updates the time when a turn begins. The thread may have slept until then.</summary>
     public void BeginTurn() => Update(isAwake: false);

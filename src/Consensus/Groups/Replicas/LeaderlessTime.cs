@@ -17,7 +17,7 @@ namespace RaftKv.Consensus.Groups.Replicas;
 /// Invariant: a leader reports as soon as it can, also in an idle group. The time until the report counts as time
 /// without a leader (LockOutageTests).
 /// Invariant: the standstill of a quiescent follower counts as time without a leader, unless the leader sends a heartbeat
-/// after it. No heartbeat shows whether the leader stood still as well (LockOutageTests).
+/// after it or stays connected. No heartbeat shows whether the leader stood still as well (LockOutageTests, NewLeaderTests).
 /// Invariant: a new leader proposes nothing before it has applied the entries of earlier terms: they may hold locks and
 /// prepared transactions (LockOutageTests).
 /// </remarks>
@@ -57,7 +57,7 @@ internal sealed class LeaderlessTime(Replica replica, ShardTime shardTime)
             return;
         }
 
-        var standstill = shardTime.StandstillTime - _standstillAtSign;
+        var standstill = shardTime.HasJustWoken ? shardTime.StandstillTime - _standstillAtSign : 0;
         var ledUntil = standstill == 0 ? shardTime.Now : shardTime.AwakeSince - standstill;
         LeaderSeenAt = Math.Max(LeaderSeenAt, ledUntil);
         RecordLed(replica.Core.Term, LogTimeAt(ledUntil));
