@@ -93,6 +93,27 @@ public sealed class LockTransactionTests : IDisposable
         Assert.Equal(LockClaimStatus.None, StandingOf("x"));
     }
 
+    /// <summary>Two owners share a lock. One has stopped, and the transactions of the other follow each other without a gap.</summary>
+    [Fact]
+    public void Short_transactions_do_not_keep_the_claim_of_an_owner_that_has_stopped()
+    {
+        _group.Apply(into => SetFeatureLevelCommand.Encode(into, FeatureLevel.Current));
+        _group.Apply(into => ReleaseLockCommand.Encode(into, "lock"u8, "x"u8));
+        _group.Apply(into => AcquireLockCommand.Encode(into, "lock"u8, "stopped"u8, TimeToLive, wait: false, 1, 2));
+        var token = LockClaimResult.Read(new CommandResult(_group.Apply(into =>
+            AcquireLockCommand.Encode(into, "lock"u8, "busy"u8, 10 * TimeToLive, wait: false, 1, 2)))).Token;
+        for (var passed = 0; passed <= TimeToLive; passed += 50)
+        {
+            var (status, vote) = Prepare(token, Put("k"));
+            Assert.Equal(ResultStatus.Ok, status);
+            _group.Time += 50;
+            End(vote);
+        }
+
+        Expire();
+        Assert.Equal((LockClaimStatus.None, LockClaimStatus.Holding), (StandingOf("stopped"), StandingOf("busy")));
+    }
+
     [Fact]
     public void A_leased_key_does_not_expire_while_a_transaction_holds_it()
     {

@@ -204,16 +204,19 @@ internal sealed class LockRecords(CommandContext context, IGroupState state) : I
         return value.EndedLeases.Count > 0;
     }
 
-    /// <summary>Lengthens all claims of a lock by a time in which no owner could renew them.</summary>
+    /// <summary>Lengthens the claims of a lock by a time in which no owner could renew them: <see cref="LockValue.Extend"/>.</summary>
     public void Extend(Space space, ReadOnlySpan<byte> name, long by)
     {
         _value.Clear();
         if (by <= 0 || !IsLock(space, name) || !state.Read(space, name, _value, out var header))
             return;
+        var value = LockValue.Read(_value.Span);
+        if (!value.Extend(by))
+            return;
         // The record's own expiry stays: the next scan finds no expired claim, and sets it anew.
-        using var extended = new PooledBuffer();
-        LockValue.Shift(_value.Span, by, extended);
-        context.Records.Write(space, name, header, extended.Span);
+        _value.Clear();
+        value.Write(_value);
+        context.Records.Write(space, name, header, _value.Span);
     }
 
     /// <summary>Removes the waits of a lock that a committed transaction has deleted or changed.</summary>

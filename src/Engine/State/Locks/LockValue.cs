@@ -29,6 +29,9 @@ public sealed class LockValue
     /// <summary>Maximum number of holders and waiters together: every change reads and writes the whole value.</summary>
     public const int MaxClaims = 1_000;
 
+    /// <summary>Milliseconds for which a renewal may wait for a transaction, however long its claim lives.</summary>
+    private const long LongestDelay = 1_000;
+
     /// <summary>Encoded size of a claim without its owner.</summary>
     private const int ClaimBytes = 36;
 
@@ -147,6 +150,27 @@ public sealed class LockValue
             Holders[held] = Holders[held] with { Deadline = Math.Max(Holders[held].Deadline, leaseTime + timeToLive) };
         if (IndexOfOwner(Waiters, owner) is var waits and >= 0)
             Waiters[waits] = Waiters[waits] with { Deadline = leaseTime + Math.Min(timeToLive, WaitingTimeToLive) };
+    }
+
+    /// <summary>
+    /// Lengthens the claims by the milliseconds for which a transaction has held the lock, and returns true if any has changed. A short
+    /// transaction only delays a renewal and does not count: a series of them would keep the claim of a stopped owner for ever.
+    /// </summary>
+    public bool Extend(long by)
+    {
+        var hasChanged = false;
+        foreach (var claims in new[] { Holders, Waiters })
+        {
+            for (var i = 0; i < claims.Count; i++)
+            {
+                if (by <= Math.Min(claims[i].TimeToLive / 4, LongestDelay))
+                    continue;
+                claims[i] = claims[i] with { Deadline = claims[i].Deadline + by };
+                hasChanged = true;
+            }
+        }
+
+        return hasChanged;
     }
 
     /// <summary>Removes expired claims and grants free permits to the waiters in order.</summary>

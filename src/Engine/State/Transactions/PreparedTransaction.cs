@@ -24,7 +24,7 @@ public sealed record PreparedTransaction(VoteId Vote, VoteId Transaction)
     /// <summary>True if this group is the transaction's home and decides its outcome.</summary>
     public bool IsHome => Vote == Transaction;
 
-    /// <summary>Locks that the transaction depends on. They live longer by the time for which it held them.</summary>
+    /// <summary>Locks that the transaction depends on. If it holds them for long, they live longer by that time.</summary>
     public IReadOnlyList<HeldLock> Locks { get; init; } = [];
 
     /// <summary>Time of the lease clock at the vote, in milliseconds. Stored only with <see cref="Locks"/>.</summary>
