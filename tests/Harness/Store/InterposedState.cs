@@ -48,6 +48,9 @@ public class InterposedState(IGroupState state) : IGroupState
     /// <summary>True to report that user records are on disk.</summary>
     public bool IsOnDisk { get; set; }
 
+    /// <summary>True to report that records are in the part of the store's log that no longer changes.</summary>
+    public bool IsImmutable { get; set; }
+
     public uint Group => state.Group;
 
     public AppliedPosition Applied => state.Applied;
@@ -122,10 +125,14 @@ public class InterposedState(IGroupState state) : IGroupState
         return state.Clear(space);
     }
 
-    public CapturedRecord CaptureRecord(Space space, ReadOnlySpan<byte> key, PooledBuffer copy) => state.CaptureRecord(space, key, copy);
+    public CapturedRecord CaptureRecord(Space space, ReadOnlySpan<byte> key, PooledBuffer copy)
+    {
+        var captured = state.CaptureRecord(space, key, copy);
+        return IsImmutable && captured.Existed ? captured with { Address = 1 } : captured;
+    }
 
     public void RestoreRecord(Space space, ReadOnlySpan<byte> key, in CapturedRecord captured, ReadOnlySpan<byte> copied) =>
-        state.RestoreRecord(space, key, captured, copied);
+        state.RestoreRecord(space, key, IsImmutable ? captured with { Address = 0 } : captured, copied);
 
     public void CompleteEntry(AppliedPosition position) => state.CompleteEntry(position);
 

@@ -5,12 +5,14 @@ using RaftKv.Engine.State.Commands.Batches;
 using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Commands.Transactions;
+using RaftKv.Engine.State.Commands.Transfers;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Machine;
 using RaftKv.Engine.State.Transactions;
 using RaftKv.Engine.Store;
 using RaftKv.Testing.Store;
 using RaftKv.Tests.Harness.State;
+using RaftKv.Tests.Harness.Store;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.State;
@@ -98,6 +100,37 @@ public sealed class StateHashTests : IDisposable
             }
 
             Assert.Empty(group.Machine.Committed);
+            return group.Machine.PresentState;
+        }).ToList();
+        Assert.Equal(marks[0], marks[1]);
+    }
+
+    /// <summary>
+    /// The undo log saves a key again if its record has become immutable within the entry, which differs between replicas. The rollback
+    /// lists the saved keys as changed.
+    /// </summary>
+    [Fact]
+    public void A_rollback_in_a_moving_partition_has_the_same_hash_wherever_the_store_has_the_records()
+    {
+        var marks = new[] { false, true }.Select(static isImmutable =>
+        {
+            using var group = new CommandDriver(7, state => new InterposedState(state) { IsImmutable = isImmutable });
+            group.Apply(into => SetFeatureLevelCommand.Encode(into, FeatureLevel.Current));
+            group.Partition = 5;
+            group.Apply(into => SetPartitionCommand.Encode(into, default));
+            group.Apply(into => BeginExportCommand.Encode(into, 8, order: 1));
+            using var put = new PooledBuffer();
+            using var increment = new PooledBuffer();
+            PutCommand.Encode(put, "a"u8, "text"u8);
+            IncrementCommand.Encode(increment, "a"u8, 1);
+            group.Apply(into =>
+            {
+                var batch = new BatchBuilder(into, allOrNothing: true);
+                batch.Add(put.Span);
+                batch.Add(put.Span);
+                batch.Add(increment.Span);
+            });
+            Assert.Equal((0L, 1L), (group.State.Count(new Space(5, Keyspace.User)), group.State.Count(new Space(5, Keyspace.Changes))));
             return group.Machine.PresentState;
         }).ToList();
         Assert.Equal(marks[0], marks[1]);

@@ -113,10 +113,14 @@ internal sealed class RecordWriter(StagedState state, PartitionTable partitions,
         // An arriving partition has no watchers yet, and its record may never expire in the sending group. The expiry is reported after the
         // arrival.
         if (listed.ExpireAt != 0 && partitions.FindAny(space.Partition) is { Transfer.Phase: PartitionPhase.Importing })
-            Write(new Space(space.Partition, Keyspace.Changes), key, new RecordHeader(_index, 0), []);
+            ListAsChanged(space.Partition, key);
         else
             history.Remove(space.Partition, listed.ExpireAt != 0 && _time > listed.ExpireAt ? ChangeKind.Expired : ChangeKind.Deleted, key);
     }
+
+    /// <summary>Adds a key to the list of changed keys of a moving partition.</summary>
+    public void ListAsChanged(uint partition, ReadOnlySpan<byte> key) =>
+        Write(new Space(partition, Keyspace.Changes), key, new RecordHeader(_index, 0), []);
 
     /// <summary>Adds the expiry of a key to the change history, unless the key exists again.</summary>
     public void AddExpiredChange(uint partition, ReadOnlySpan<byte> key)
@@ -183,8 +187,13 @@ internal sealed class RecordWriter(StagedState state, PartitionTable partitions,
         WrittenHash = 0;
         history.DiscardOpenEntry();
         // The sender may have read the changes that are undone here, so it must read these records again.
-        foreach (var (partition, key) in exported)
-            Write(new Space(partition, Keyspace.Changes), key, new RecordHeader(_index, 0), []);
+        // Each key counts once in the hash: how often the undo log has saved it depends on this replica's store.
+        foreach (var keys in exported.GroupBy(changed => changed.Partition, changed => changed.Key))
+        {
+            foreach (var key in keys.Distinct(BytesComparer.Instance))
+                ListAsChanged(keys.Key, key);
+        }
+
         // The sender may have found any of the keys absent.
         foreach (var partition in _emptied)
             EndTransfer(partition);
@@ -223,6 +232,6 @@ internal sealed class RecordWriter(StagedState state, PartitionTable partitions,
         if (!partitions.IsExporting(space.Partition))
             return;
         ChangedExport = space.Partition;
-        Write(new Space(space.Partition, Keyspace.Changes), key, new RecordHeader(_index, 0), []);
+        ListAsChanged(space.Partition, key);
     }
 }
