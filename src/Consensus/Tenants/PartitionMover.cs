@@ -3,7 +3,6 @@ using RaftKv.Consensus.Placement;
 using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
-using RaftKv.Engine.State.Commands.Locks;
 using RaftKv.Engine.State.Commands.Transfers;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Partitions;
@@ -105,11 +104,6 @@ public sealed class PartitionMover : Operation
 
     // Next step after the measurement of the log times.
     private Step _afterTimes;
-
-    // Milliseconds for which the old group's lease clock has been paused, and the part that the new groups do not know yet. The former are
-    // unknown below feature level 3, which the group can reach during the move.
-    private long? _paused;
-    private long _outage;
     private ulong _lastRevision;
     private bool _isStopped;
 
@@ -147,7 +141,6 @@ public sealed class PartitionMover : Operation
         ForgetChanges,
         AskTimeAgain,
         AskOtherTime,
-        ExtendLocks,
         Release,
         ReadHistory,
         Activate,
@@ -227,7 +220,7 @@ public sealed class PartitionMover : Operation
                 OnExport(result);
                 break;
             case Step.AskTime:
-                (_groupTime, _askedAt, _paused) = (result.Number, _executor.Now, ForgetChangesCommand.PausedOf(result));
+                (_groupTime, _askedAt) = (result.Number, _executor.Now);
                 SubmitStep(Step.BeginImport);
                 break;
             case Step.BeginImport:
@@ -254,15 +247,10 @@ public sealed class PartitionMover : Operation
                 break;
             case Step.AskTimeAgain:
                 (_groupTime, _askedAt) = (result.Number, _sentAt);
-                var paused = ForgetChangesCommand.PausedOf(result);
-                (_outage, _paused) = (_outage + ((paused - _paused) ?? 0), paused);
                 SubmitStep(Step.AskOtherTime);
                 break;
             case Step.AskOtherTime:
                 OnOtherTime(result.Number);
-                break;
-            case Step.ExtendLocks:
-                OnTimesMeasured();
                 break;
             case Step.Release:
                 Sometimes.Reached(_targets.Length == 1 ? Sometimes.PartitionReleased : Sometimes.PartitionDivided);
@@ -279,7 +267,6 @@ public sealed class PartitionMover : Operation
     {
         Invariant.That(BeginExportCommand.TryReadResult(result, out _, out var transfer), "the result of BeginExport cannot be read");
         (_transferNumber, _part, _isFirst, _rounds, _targetIndex) = (transfer.Number, 0, true, 0, 0);
-        _outage = 0;
         if (transfer.Phase != PartitionPhase.Released)
         {
             _history.SinceRevision = result.Revision;
@@ -306,7 +293,7 @@ public sealed class PartitionMover : Operation
             return;
         }
 
-        (_targets[_targetIndex].Shift, _targets[_targetIndex].ShiftKnownAt) = (otherTime - _groupTime, _executor.Now);
+        StoreShift(otherTime);
         if (!SubmitForNextTarget(Step.AskTime))
             SubmitStep(Step.ReadRecords);
     }
@@ -342,19 +329,15 @@ public sealed class PartitionMover : Operation
             return;
         }
 
-        (_targets[_targetIndex].Shift, _targets[_targetIndex].ShiftKnownAt) = (otherTime - _groupTime, _executor.Now);
-        if (_outage > 0)
-            SubmitStep(Step.ExtendLocks);
-        else
-            OnTimesMeasured();
+        StoreShift(otherTime);
+        if (!SubmitForNextTarget(Step.AskTimeAgain))
+            SubmitStep(_afterTimes);
     }
 
-    private void OnTimesMeasured()
+    private void StoreShift(long otherTime)
     {
-        if (SubmitForNextTarget(Step.AskTimeAgain))
-            return;
-        _outage = 0;
-        SubmitStep(_afterTimes);
+        var target = _targets[_targetIndex];
+        (target.Shift, target.ShiftKnownAt, target.ShiftError) = (otherTime - _groupTime, _executor.Now, (_executor.Now - _askedAt) / 1_000_000);
     }
 
     /// <summary>
@@ -364,9 +347,10 @@ public sealed class PartitionMover : Operation
     private bool IsShiftUnchanged(long otherTime)
     {
         // Each log time may run up to 1 % faster or slower while it is adjusted, and time passes between the two
-        // answers.
-        var drift = ((_executor.Now - _targets[_targetIndex].ShiftKnownAt) / 50_000_000) + ((_executor.Now - _askedAt) / 1_000_000);
-        var isUnchanged = Math.Abs(otherTime - _groupTime - _targets[_targetIndex].Shift) <= MaxShiftChange + drift;
+        // answers of each measurement.
+        var target = _targets[_targetIndex];
+        var drift = ((_executor.Now - target.ShiftKnownAt) / 50_000_000) + ((_executor.Now - _askedAt) / 1_000_000) + target.ShiftError;
+        var isUnchanged = Math.Abs(otherTime - _groupTime - target.Shift) <= MaxShiftChange + drift;
         if (!isUnchanged)
             Sometimes.Reached(Sometimes.MoveBegunAnewForItsTime);
         return isUnchanged;
@@ -474,7 +458,7 @@ public sealed class PartitionMover : Operation
         Kind = step is Step.ReadRecords or Step.ReadChanges or Step.ReadHistory ? OperationKind.Read : OperationKind.Write;
         Route = step is Step.BeginImport or Step.AskOtherTime or Step.WriteRecords or Step.WriteChanges or Step.Activate
             ? _targets[_targetIndex].Route
-            : step == Step.ExtendLocks ? new PartitionRoute(_targets[_targetIndex].Route.Group, 0) : _move.Source;
+            : _move.Source;
         Submit(notBefore);
     }
 
@@ -505,9 +489,6 @@ public sealed class PartitionMover : Operation
             // ForgetChanges with index 0 only returns the group's log time.
             case Step.AskTime or Step.AskTimeAgain:
                 ForgetChangesCommand.Encode(into, _transferNumber, 0, []);
-                break;
-            case Step.ExtendLocks:
-                ExtendLocksCommand.Encode(into, _outage);
                 break;
             case Step.Release:
                 ReleaseCommand.Encode(into, _transferNumber, Math.Min(4 * _releaseBytes, _maxReleaseBytes));
@@ -559,5 +540,8 @@ public sealed class PartitionMover : Operation
 
         /// <summary>Time at which <see cref="Shift"/> was measured.</summary>
         public long ShiftKnownAt { get; set; }
+
+        /// <summary>Milliseconds by which <see cref="Shift"/> may be too large: the duration of its measurement.</summary>
+        public long ShiftError { get; set; }
     }
 }

@@ -17,6 +17,12 @@ internal sealed class PartitionWriter(CommandContext context, StagedState state,
     /// </summary>
     private const long SpareNoteBytes = 64 << 20, NoteBytes = 64;
 
+    /// <summary>Bytes of keys with an expiry, their overhead included, among which one entry searches for the locks of a partition.</summary>
+    private const long MaxSearchedBytes = 1 << 20;
+
+    /// <summary>Milliseconds of an outage that the locks behind the searched keys may lose. A longer outage ends the transfer.</summary>
+    private const long ToleratedOutage = 1_000;
+
     private Space Users => new(context.PartitionNumber, Keyspace.User);
 
     /// <summary>
@@ -78,6 +84,40 @@ internal sealed class PartitionWriter(CommandContext context, StagedState state,
             return false;
         Write(0, context.Partition.Quota, context.Partition.Transfer.AtRest);
         ClearChangedKeys();
+        return true;
+    }
+
+    /// <summary>
+    /// Lists the locks of all exported partitions as changed. An outage has moved their deadlines to a later log time without a change of
+    /// their records, so the copies in the other group would end too early.
+    /// </summary>
+    /// <param name="outage">Milliseconds for which the lease clock was paused.</param>
+    /// <param name="latest">Latest expiry that the record of a lock can have.</param>
+    public void ResendExportedLocks(long outage, long latest)
+    {
+        if (!partitions.AnyExporting)
+            return;
+        foreach (var number in partitions.All.Keys.Where(partitions.IsExporting).Order())
+        {
+            if (!TryResendLocks(new Space(number, Keyspace.User), latest) && outage > ToleratedOutage)
+                context.Records.EndTransfer(number);
+        }
+    }
+
+    /// <summary>Searches in the order of expiry, without reading from disk. Returns false if keys are left.</summary>
+    private bool TryResendLocks(Space users, long latest)
+    {
+        using var cursor = new ExpiryCursor();
+        cursor.MoveTo(0, users, []);
+        for (var bytes = 0L; state.TryMoveToNextExpiry(latest, cursor, inSpace: true); cursor.MovePastRecord())
+        {
+            bytes += cursor.Key.Length + NoteBytes;
+            if (bytes > MaxSearchedBytes)
+                return false;
+            if (context.Locks.IsLock(users, cursor.Key.Span))
+                context.Records.ListAsChanged(users.Partition, cursor.Key.Span);
+        }
+
         return true;
     }
 

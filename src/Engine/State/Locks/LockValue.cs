@@ -105,20 +105,21 @@ public sealed class LockValue
     /// <summary>Copies a lock with all deadlines shifted, for a group with another lease clock.</summary>
     /// <param name="by">Milliseconds to add to the deadlines.</param>
     /// <param name="renewedAt">
-    /// Time of the lease clock from which each claim lives for its full time again, because no owner could renew it before; null for none.
+    /// Time of the lease clock before which no owner could renew its claim; null for none. Each claim then lives at least as long as one
+    /// that is granted at this time after a wait.
     /// </param>
     public static void Shift(ReadOnlySpan<byte> bytes, long by, PooledBuffer into, long? renewedAt = null)
     {
         var value = Read(bytes);
-        Shift(value.Holders, long.MaxValue);
-        Shift(value.Waiters, WaitingTimeToLive);
+        Shift(value.Holders);
+        Shift(value.Waiters);
         value.Write(into);
 
-        void Shift(List<LockClaim> claims, long longest)
+        void Shift(List<LockClaim> claims)
         {
             for (var i = 0; i < claims.Count; i++)
             {
-                var renewed = renewedAt is { } now ? now + Math.Min(claims[i].TimeToLive, longest) : long.MinValue;
+                var renewed = renewedAt is { } now ? now + Math.Min(claims[i].TimeToLive, WaitingTimeToLive) : long.MinValue;
                 claims[i] = claims[i] with { Deadline = Math.Max(claims[i].Deadline + by, renewed) };
             }
         }

@@ -113,7 +113,81 @@ public sealed class PartitionMoverTests : IDisposable
             RenewLockCommand.Encode(into, "a lock"u8, "x"u8, 10_000))).Status);
     }
 
-    /// <summary>The old group tells the time of its earlier outages only from feature level 3 on, which it reaches during the move.</summary>
+    /// <summary>The new group has a leader all the time, and the owner of its lock has stopped.</summary>
+    [Fact]
+    public void An_outage_during_a_move_does_not_lengthen_the_locks_of_other_partitions()
+    {
+        (_groups[1].FeatureLevel, _groups[2].FeatureLevel) = (3, 3);
+        Do(static into => AcquireLockCommand.Encode(into, "a lock"u8, "x"u8, timeToLive: 10_000, wait: false));
+        Ask(2, OperationKind.Write, static into => AcquireLockCommand.Encode(into, "other"u8, "x"u8, 10_000, wait: false), partition: 0);
+        MoveWithOutage(new PartitionMoveRecord("orders", Partition, Partition, 0, 1, 2), 3_600_000);
+        Assert.Equal((LockClaimStatus.Holding, LockClaimStatus.None), (StatusOf(2, Partition, "a lock"), StatusOf(2, 0, "other")));
+    }
+
+    /// <summary>The halves stay in the group, so their copies of a lock count by the same lease clock as the lock.</summary>
+    [Fact]
+    public void An_outage_during_a_division_counts_once()
+    {
+        _groups[1].FeatureLevel = 3;
+        Do(static into => AcquireLockCommand.Encode(into, "a lock"u8, "x"u8, timeToLive: 20_000, wait: false));
+        MoveWithOutage(new PartitionMoveRecord("orders", Partition, Partition, 0, 1, 1) { Halves = [new(8, 1), new(9, 1)] }, 6_000);
+        _groups[1].Time += 20_000;
+        Assert.Contains(LockClaimStatus.Holding, new[] { StatusOf(1, 8, "a lock"), StatusOf(1, 9, "a lock") });
+        _groups[1].Time += 1;
+        Assert.Equal((LockClaimStatus.None, LockClaimStatus.None), (StatusOf(1, 8, "a lock"), StatusOf(1, 9, "a lock")));
+    }
+
+    /// <summary>One entry cannot search so many keys for locks.</summary>
+    [Theory]
+    [InlineData(6_000, MoveOutcome.Interrupted)]
+    [InlineData(300, MoveOutcome.Moved)]
+    public void A_long_outage_interrupts_the_move_of_a_partition_with_many_expiring_keys(int outage, MoveOutcome expected)
+    {
+        (_groups[1].FeatureLevel, _groups[2].FeatureLevel) = (3, 3);
+        Do(static into => AcquireLockCommand.Encode(into, "a lock"u8, "x"u8, timeToLive: 60_000, wait: false));
+        for (var i = 0; i < 110; i++)
+            Do(into => PutCommand.Encode(into, Encoding.UTF8.GetBytes($"{i}".PadRight(10_000)), "v"u8, expiry: Expiry.After(30_000)));
+        MoveWithOutage(new PartitionMoveRecord("orders", Partition, Partition, 0, 1, 2), outage, expected);
+    }
+
+    /// <summary>The lock is among the last changes, because another owner waits for it. Its holder has stopped long ago.</summary>
+    [Fact]
+    public void A_lock_that_has_changed_last_does_not_get_its_whole_time_again()
+    {
+        (_groups[1].FeatureLevel, _groups[2].FeatureLevel) = (3, 3);
+        Do(static into => AcquireLockCommand.Encode(into, "a lock"u8, "x"u8, timeToLive: 3_600_000, wait: false));
+        _groups[1].Time += 3_599_000;
+        var waiting = new FastClocks(_groups, 0)
+        {
+            Passes = 0,
+            BeforeImport = () =>
+                Ask(1, OperationKind.Write, static into => AcquireLockCommand.Encode(into, "a lock"u8, "y"u8, 5_000, wait: true)),
+        };
+        Assert.Equal(MoveOutcome.Moved, Move(waiting, new PartitionMoveRecord("orders", Partition, Partition, 0, 1, 2), 64 << 20));
+        _groups[2].Time += 10_000;
+        Assert.Equal(LockClaimStatus.Holding, StatusOf(2, Partition, "a lock"));
+        _groups[2].Time += 1;
+        Assert.Equal(LockClaimStatus.None, StatusOf(2, Partition, "a lock"));
+    }
+
+    /// <summary>A slow answer makes the difference of the log times seem larger, and the next quick one seems to change it.</summary>
+    [Fact]
+    public void A_move_does_not_restart_because_a_group_was_slow_for_a_while()
+    {
+        for (var i = 0; i < 10; i++)
+            Do(into => PutCommand.Encode(into, [(byte)i], new byte[500]));
+        var imports = 0;
+        var uneven = new FastClocks(_groups, 0)
+        {
+            Passes = 0,
+            BeforeImport = () => imports++,
+            DelayOf = kind => kind == CommandKind.Import ? 1_100 : kind == CommandKind.BeginImport && imports == 2 ? 300 : 0,
+        };
+        var outcome = Move(uneven, new PartitionMoveRecord("orders", Partition, Partition, 0, 1, 2), longestCommand: 4_000);
+        Assert.Equal((MoveOutcome.Moved, 1), (outcome, uneven.Beginnings));
+    }
+
+    /// <summary>The old group has had outages before the move, and reaches feature level 3 during it.</summary>
     [Fact]
     public void An_upgrade_during_a_move_does_not_lengthen_a_lock_by_earlier_outages()
     {
@@ -250,6 +324,39 @@ public sealed class PartitionMoverTests : IDisposable
 
     public void Dispose() => _groups.Dispose();
 
+    private static MoveOutcome Move(IOperationExecutor executor, PartitionMoveRecord move, int longestCommand)
+    {
+        var outcome = MoveOutcome.NotHeld;
+        new PartitionMover(executor, move, order: 1, longestCommand, (_, ended) => outcome = ended).Start();
+        return outcome;
+    }
+
+    /// <summary>The old group has no leader for some milliseconds after its first records were read.</summary>
+    private void MoveWithOutage(PartitionMoveRecord move, int outage, MoveOutcome expected = MoveOutcome.Moved)
+    {
+        var imports = 0;
+        var executor = new FastClocks(_groups, 0)
+        {
+            Passes = 0,
+            BeforeImport = () =>
+            {
+                if (++imports != 1)
+                    return;
+                (_groups[1].Time, _groups[2].Time) = (_groups[1].Time + outage, _groups[2].Time + outage);
+                Do(into => NoteOutageCommand.Encode(into, outage));
+            },
+        };
+        Assert.Equal(expected, Move(executor, move, 64 << 20));
+    }
+
+    /// <summary>Returns the standing of owner x, after the group has removed expired claims.</summary>
+    private LockClaimStatus StatusOf(uint group, uint partition, string name)
+    {
+        Ask(group, OperationKind.Write, static into => ExpireDueCommand.Encode(into, 10), partition: 0);
+        return LockClaimResult.Read(
+            Ask(group, OperationKind.Read, into => AwaitLockCommand.Encode(into, Encoding.UTF8.GetBytes(name), "x"u8), partition)).Status;
+    }
+
     private CommandResult Do(Action<PooledBuffer> encode)
     {
         var result = Ask(1, OperationKind.Write, encode);
@@ -274,9 +381,9 @@ public sealed class PartitionMoverTests : IDisposable
         return heard;
     }
 
-    private CommandResult Ask(uint group, OperationKind kind, Action<PooledBuffer> encode)
+    private CommandResult Ask(uint group, OperationKind kind, Action<PooledBuffer> encode, uint partition = Partition)
     {
-        var operation = new Asked { Kind = kind, Route = new PartitionRoute(group, Partition) };
+        var operation = new Asked { Kind = kind, Route = new PartitionRoute(group, partition) };
         encode(operation.Command);
         _groups.Submit(operation);
         return new CommandResult(operation.Result.Span);
@@ -303,6 +410,9 @@ public sealed class PartitionMoverTests : IDisposable
         /// <summary>Milliseconds by which the clocks advance.</summary>
         public int Passes { get; init; } = 100_000;
 
+        /// <summary>Returns the milliseconds that a command takes to reach its group.</summary>
+        public Func<CommandKind, int>? DelayOf { get; init; }
+
         public long Now { get; private set; } = 1;
 
         public ITransactionRunner Transactions => groups.Transactions;
@@ -328,6 +438,8 @@ public sealed class PartitionMoverTests : IDisposable
                 groups[2].Time += Passes + more;
             }
 
+            var delay = DelayOf?.Invoke(kind) ?? 0;
+            (Now, groups[1].Time, groups[2].Time) = (Now + (delay * 1_000_000L), groups[1].Time + delay, groups[2].Time + delay);
             groups.Submit(operation);
         }
     }

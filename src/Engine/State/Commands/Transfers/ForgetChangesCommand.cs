@@ -1,4 +1,3 @@
-using System.Buffers.Binary;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
@@ -8,8 +7,7 @@ namespace RaftKv.Engine.State.Commands.Transfers;
 
 /// <summary>
 /// Removes changed keys from the record of changes after the other group has received them, unless they have changed again.
-/// Result: Ok, log time (8) and, from feature level 3 on, the total pause of the lease clock (8); ConditionFailed if this transfer is not
-/// the current one.
+/// Result: Ok and log time (8); ConditionFailed if this transfer is not the current one.
 /// Body: the transfer's number (8), the log index at which the records were read (8), the last key that was sent (length, bytes).
 /// </summary>
 public static class ForgetChangesCommand
@@ -27,10 +25,6 @@ public static class ForgetChangesCommand
         into.WriteBytes(last);
     }
 
-    /// <summary>Returns the total milliseconds for which the group had no leader; null if the group does not tell them.</summary>
-    public static long? PausedOf(in CommandResult result) =>
-        result.Body.Length < 2 * sizeof(long) ? null : BinaryPrimitives.ReadInt64LittleEndian(result.Body[sizeof(long)..]);
-
     private static bool TryApply(CommandContext context, ReadOnlySpan<byte> body)
     {
         var reader = new ByteReader(body);
@@ -40,9 +34,6 @@ public static class ForgetChangesCommand
             return context.Reply(ResultStatus.ConditionFailed);
 
         context.Transfer.ForgetChanges(context.PartitionNumber, last, through);
-        context.ReplyNumber(context.Time);
-        if (context.Level >= 3)
-            context.Result.WriteInt64(context.Locks.Paused);
-        return true;
+        return context.ReplyNumber(context.Time);
     }
 }
