@@ -59,19 +59,32 @@ public sealed class FileFormat(string name, string magic, uint oldest, uint newe
             $"{path} has format version {version}; this program reads {Versions}: start the version of RaftKv that wrote the file, or a later one");
     }
 
-    /// <summary>Checks the version of a file. Accepts damaged files, whose readers report the damage.</summary>
+    /// <summary>Checks the version of a file. Accepts damaged and unreadable files, whose readers handle the damage.</summary>
     /// <exception cref="UnsupportedFormatException">This program does not read the version.</exception>
     /// <exception cref="IOException">The disk failed.</exception>
     public void CheckFile(IFileSystem files, string path)
     {
         using var file = files.Open(path, OpenMode.Existing);
         Span<byte> head = stackalloc byte[HeadBytes];
-        if (file.Read(0, head) < HeadBytes || !head.StartsWith(_magic) || Reads(head))
+        if (!TryRead(file, head) || !head.StartsWith(_magic) || Reads(head))
             return;
         var content = new byte[HeaderBytes == 0 ? file.Length : HeaderBytes];
-        if (file.Read(0, content) == content.Length && IsWhole(content))
+        if (TryRead(file, content) && IsWhole(content))
             ReadVersion(path, content);
     }
 
     public bool IsOf(string fileName) => FileSystemName.MatchesSimpleExpression(name, fileName, ignoreCase: false);
+
+    private static bool TryRead(IFile file, Span<byte> content)
+    {
+        try
+        {
+            return file.Read(0, content) == content.Length;
+        }
+        catch (IOException)
+        {
+            // A sector cannot be read.
+            return false;
+        }
+    }
 }

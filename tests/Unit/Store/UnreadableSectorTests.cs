@@ -1,3 +1,4 @@
+using RaftKv.Consensus.Groups.Node;
 using RaftKv.Engine.Store.Faster;
 using RaftKv.Tests.Harness.Io;
 using Xunit;
@@ -19,6 +20,22 @@ public sealed class UnreadableSectorTests
         fixture.Checkpoint();
         fixture.Disk.SpoilSector("/store/manifest-00000000000000000002", 300);
         fixture.Disk.SpoilSector("/store/manifest-00000000000000000002.copy", 300);
+        fixture.Restart();
+        Assert.Equal([1], fixture.Get(1));
+    }
+
+    /// <summary>A start checks the versions of all files before it opens the store.</summary>
+    [Theory]
+    [InlineData("manifest-00000000000000000000")]
+    [InlineData("manifest-00000000000000000001")]
+    [InlineData("manifest-00000000000000000001.copy")]
+    public void An_unreadable_manifest_does_not_stop_the_start(string name)
+    {
+        using var fixture = new StoreFixture();
+        fixture.Put(1, [1]);
+        fixture.Checkpoint();
+        fixture.Disk.SpoilSector($"/store/{name}", 0);
+        DataFormats.Check(fixture.Disk, ["/store"]);
         fixture.Restart();
         Assert.Equal([1], fixture.Get(1));
     }
