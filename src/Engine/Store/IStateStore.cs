@@ -56,6 +56,14 @@ public interface IStateStore : IDisposable
     bool HasRoomFor(long bytes) => !IsDiskFull;
 
     /// <summary>
+    /// True if a write of this many bytes may wait for the disk. Unlike <see cref="HasRoomFor"/>, it keeps no memory free for other writes.
+    /// </summary>
+    bool WouldBlock(long bytes) => false;
+
+    /// <summary>Describes the damage that has stopped compaction; null if there is none. Thread-safe.</summary>
+    string? CompactionDamage => null;
+
+    /// <summary>
     /// True if the disk is nearly full. The shard then accepts only commands that remove records. Accepted commands are
     /// applied. Thread-safe.
     /// </summary>

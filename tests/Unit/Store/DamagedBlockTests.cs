@@ -64,6 +64,61 @@ public sealed class DamagedBlockTests
         Assert.Equal([1], fixture.Get(Keys));
     }
 
+    /// <summary>Queries, backups and snapshots read records by address. The damage must not fail the next read of the thread.</summary>
+    [Theory]
+    [InlineData(0)]
+    [InlineData(1)]
+    public void A_read_by_address_reports_the_damage_of_its_own_record(ulong keys)
+    {
+        using var fixture = Filled(keys);
+        for (var sector = 10; sector < 40; sector++)
+            fixture.Disk.SpoilSector("/store/log.0", sector * 4096);
+        using var pinned = fixture.Group.PinRecords();
+        using var value = new PooledBuffer();
+        Assert.True(fixture.Group.MustReadDisk(Keyspace.User, StoreFixture.Key(600), out var damaged));
+        Assert.Throws<UnreadableRecordException>(() => pinned.Read(damaged.Address, value));
+        Assert.True(fixture.Group.MustReadDisk(Keyspace.User, StoreFixture.Key(5000), out var intact));
+        pinned.Read(intact.Address, value);
+        Assert.Equal(StoreFixture.Value(5000, 100), value.Span);
+    }
+
+    /// <summary>The directory comes from a version without redundancy, whose node accepted writes.</summary>
+    [Fact]
+    public void Redundancy_takes_no_space_that_writes_need()
+    {
+        const long Headroom = 4 << 20;
+        using var fixture = Filled(0, Options with { LogHeadroomBytes = Headroom });
+        fixture.Disk.Drop("/store/parity.0");
+        fixture.Disk.Drop("/store/manifest-00000000000000000001.copy");
+        fixture.Restart(capacity: fixture.Disk.Used + Headroom + (48 << 10));
+        Assert.DoesNotContain(fixture.Store.Reread(), part => part.Damage is not null);
+        fixture.Store.MeasureSpace();
+        Assert.False(fixture.Store.IsShortOfSpace);
+    }
+
+    /// <summary>An inspection keeps all changes in memory.</summary>
+    [Fact]
+    public void A_store_can_be_opened_without_adding_redundancy()
+    {
+        using var fixture = Filled(0);
+        fixture.Store.Dispose();
+        fixture.Disk.Drop("/store/parity.0");
+        fixture.Disk.Drop("/store/manifest-00000000000000000001.copy");
+        using var store = FasterStateStore.Open(fixture.Disk, "/store", Options with { WritesParities = false });
+        Assert.False(fixture.Disk.FileExists("/store/parity.0"));
+    }
+
+    /// <summary>An earlier version deletes manifests without their copies. These would keep an old data key in use.</summary>
+    [Fact]
+    public void The_copy_of_a_deleted_manifest_is_deleted_too()
+    {
+        using var fixture = new StoreFixture();
+        fixture.Checkpoint();
+        fixture.Disk.Drop("/store/manifest-00000000000000000000");
+        fixture.Checkpoint();
+        Assert.False(fixture.Disk.FileExists("/store/manifest-00000000000000000000.copy"));
+    }
+
     /// <summary>The directory comes from a version without redundancy.</summary>
     [Fact]
     public void The_check_of_the_disk_adds_missing_redundancy()
@@ -145,9 +200,9 @@ public sealed class DamagedBlockTests
         AssertAllAreReadable(fixture);
     }
 
-    private static StoreFixture Filled(ulong keys)
+    private static StoreFixture Filled(ulong keys, FasterStoreOptions? options = null)
     {
-        var fixture = new StoreFixture(Options with { Keys = TestKeys.For(keys) });
+        var fixture = new StoreFixture((options ?? Options) with { Keys = TestKeys.For(keys) });
         for (var i = 0; i < Keys; i++)
             fixture.Put(i, StoreFixture.Value(i, 100));
         fixture.Checkpoint();

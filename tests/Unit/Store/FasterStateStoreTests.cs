@@ -268,6 +268,7 @@ public class FasterStateStoreTests
         fixture.Checkpoint();
         fixture.Checkpoint();
         Assert.Equal(0, fixture.Store.ReclaimedEnd / StoreFixture.Small.PageBytes);
+        Assert.NotNull(fixture.Store.CompactionDamage);
         Assert.Equal(StoreFixture.Value(1, 100), fixture.Get(1));
     }
 

@@ -111,6 +111,23 @@ public sealed class HybridLogDeviceTests
         Assert.Throws<StoreDamagedException>(() => device.ReadBlock(last * Block, Block));
     }
 
+    /// <summary>Compaction freed the first row before the log got redundancy.</summary>
+    [Fact]
+    public void Any_row_of_redundancy_saves_the_header_of_its_segment()
+    {
+        var files = new SimulatedFileSystem("/store");
+        var keys = TestKeys.For(1);
+        using (var earlier = new HybridLogDevice(files, "/store", 4 << 20, writer: null, keys: keys))
+        {
+            Write(earlier, 0, 260);
+            earlier.Protect(256 * Block, 260 * Block);
+        }
+
+        files.FlipBit("/store/log.0", 8 * 20);
+        using var device = new HybridLogDevice(files, "/store", 4 << 20, writer: null, keys: keys);
+        Assert.Equal(StoreFixture.Value(257, Block), device.ReadBlock(257 * Block, Block));
+    }
+
     /// <summary>The last block shares a sector with it.</summary>
     [Fact]
     public void A_failed_read_does_not_damage_the_block_before_the_last_one()

@@ -147,7 +147,7 @@ internal sealed class StoreCheckpointer(
             manifest.Save(files, directory, keys);
             if (StoreManifest.TryLoad(files, directory, manifest.Sequence, keys) is null)
                 return new Outcome(manifest, new StoreDamagedException($"manifest {manifest.Sequence} did not read back as it was written"));
-            foreach (var sequence in StoreManifest.List(files, directory))
+            foreach (var sequence in StoreManifest.List(files, directory, withCopies: true))
             {
                 if (sequence + 1 < manifest.Sequence)
                     StoreManifest.Delete(files, directory, sequence);

@@ -78,13 +78,15 @@ internal sealed record StoreManifest
     public byte[] LastBlock { get; init; } = [];
 
     /// <summary>Returns the sequence numbers of all manifests in a directory, newest first.</summary>
-    public static List<ulong> List(IFileSystem files, string directory) => files.List(directory)
+    /// <param name="withCopies">True to include manifests of which only the copy is left, as after an earlier version has deleted them.</param>
+    public static List<ulong> List(IFileSystem files, string directory, bool withCopies = false) => files.List(directory)
         .Where(name => name.StartsWith(Prefix, StringComparison.Ordinal))
+        .Select(name => withCopies && name.EndsWith(Copy, StringComparison.Ordinal) ? name[..^Copy.Length] : name)
         .Select(name =>
             ulong.TryParse(name.AsSpan(Prefix.Length), NumberStyles.None, CultureInfo.InvariantCulture, out var sequence) && name == NameOf(sequence)
                 ? sequence
                 : (ulong?)null)
-        .OfType<ulong>().OrderDescending().ToList();
+        .OfType<ulong>().Distinct().OrderDescending().ToList();
 
     /// <summary>Writes the manifest durably, under a temporary name first, and a copy if there is space.</summary>
     public void Save(IFileSystem files, string directory, KeyRing? keys = null)

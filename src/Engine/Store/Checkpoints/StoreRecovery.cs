@@ -47,7 +47,7 @@ internal static class StoreRecovery
             }
             CheckSizes(manifest, options);
             CheckpointMetadata.CheckFormat(directory, manifest.Metadata);
-            if (FindDamage(files, directory, manifest, options.Keys) is { } damage)
+            if (FindDamage(files, directory, manifest, options) is { } damage)
                 reasons.Add($"checkpoint {sequence}: {damage.Message}");
             else if (reasons.Count > 0 && options.CanReplayFrom?.Invoke(manifest.Groups.ToDictionary(g => g.Group, g => g.Applied.Index)) == false)
                 reasons.Add($"checkpoint {sequence} is older than the log");
@@ -149,9 +149,10 @@ internal static class StoreRecovery
         }
     }
 
-    private static StoreDamagedException? FindDamage(IFileSystem files, string directory, StoreManifest manifest, KeyRing? keys)
+    private static StoreDamagedException? FindDamage(IFileSystem files, string directory, StoreManifest manifest, FasterStoreOptions options)
     {
-        using var device = new HybridLogDevice(files, directory, manifest.SegmentBytes, null, keys: keys);
+        using var device = new HybridLogDevice(
+            files, directory, manifest.SegmentBytes, null, keys: options.Keys, keptFreeBytes: options.KeptFreeBytes);
         try
         {
             // An earlier version writes no copy, and no redundancy. It may have left that of blocks which it has replaced.

@@ -77,7 +77,8 @@ public sealed class FasterStateStore : IStateStore
         _maintenance = options.IsSynchronous ? null : new WorkerThread("raftkv-store-maintenance");
         _reserve = new DiskReserve(files, directory, options.ReserveBytes);
         _device = new HybridLogDevice(
-            files, directory, options.SegmentBytes, _writer, _reserve, maxThrottledBytes: options.MemoryBytes / 4, options.Keys);
+            files, directory, options.SegmentBytes, _writer, _reserve, maxThrottledBytes: options.MemoryBytes / 4, options.Keys,
+            options.KeptFreeBytes);
         // A failure ends the store and its node, but not the application that embeds the node.
         foreach (var worker in new[] { _writer, _maintenance }.OfType<WorkerThread>())
             worker.OnFailure = e => _device.Fail(e);
@@ -135,6 +136,8 @@ public sealed class FasterStateStore : IStateStore
     public bool HasReclaimableSpace =>
         _diskSpace.IsShortOfSpace || _compactor.IsUrgent || (_diskSpace.IsTight && _diskSpace.UnwrittenBytes >= Options.PageBytes);
 
+    public string? CompactionDamage => ScanDamage?.Message;
+
     internal FasterStoreOptions Options { get; }
 
     /// <summary>Live bytes of each page of the log.</summary>
@@ -177,6 +180,8 @@ public sealed class FasterStateStore : IStateStore
     }
 
     public bool HasRoomFor(long bytes) => _written.HasRoomFor(bytes, _device.IsDiskFull ? 0 : Options.MemoryBytes / 8);
+
+    public bool WouldBlock(long bytes) => !_written.HasRoomFor(bytes, 0);
 
     /// <summary>
     /// True if compaction can copy a record. While the disk is slower than the writes, compaction may use more of the memory than

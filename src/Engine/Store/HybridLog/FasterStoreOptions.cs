@@ -67,6 +67,9 @@ public sealed record FasterStoreOptions
     /// <summary>Encrypts the store; null for a plain one. Fixed when the store is created.</summary>
     public KeyRing? Keys { get; init; }
 
+    /// <summary>False to add no parities. Existing ones still restore blocks. Defaults to true.</summary>
+    public bool WritesParities { get; init; } = true;
+
     /// <summary>True to run all I/O on the caller's thread, for deterministic tests.</summary>
     public bool IsSynchronous { get; init; }
 
@@ -75,6 +78,9 @@ public sealed record FasterStoreOptions
     /// a damaged one, which is deleted then. Null to use each intact checkpoint.
     /// </summary>
     public Func<IReadOnlyDictionary<uint, ulong>, bool>? CanReplayFrom { get; init; }
+
+    /// <summary>Disk space that parities never take. With less, the disk would soon be tight (<see cref="DiskSpaceMonitor"/>).</summary>
+    internal long KeptFreeBytes => WritesParities ? 3 * (LogHeadroomBytes + ReserveBytes) : long.MaxValue;
 
     public void Validate()
     {

@@ -72,16 +72,17 @@ internal sealed unsafe class HybridLogDevice : StorageDeviceBase
     /// <param name="reserve">Released when the disk is full; null for none.</param>
     /// <param name="maxThrottledBytes">With more unwritten bytes than this, the writer stops pausing.</param>
     /// <param name="keys">Keys of an encrypted log; null for a plain one.</param>
+    /// <param name="keptFreeBytes">Disk space that parities never take.</param>
     public HybridLogDevice(
         IFileSystem files, string directory, long segmentBytes, WorkerThread? writer, DiskReserve? reserve = null, long maxThrottledBytes = 0,
-        KeyRing? keys = null)
+        KeyRing? keys = null, long keptFreeBytes = 0)
         : base(Path.Combine(directory, "log"), BlockSize, -1)
     {
         _segmentBytes = segmentBytes;
         _writer = writer;
         _reserve = reserve;
         _maxThrottledBytes = maxThrottledBytes;
-        _segments = new HybridLogSegments(files, directory, segmentBytes, keys);
+        _segments = new HybridLogSegments(files, directory, segmentBytes, keys, keptFreeBytes);
         _blocks = new HybridLogBlocks(_segments, segmentBytes);
     }
 

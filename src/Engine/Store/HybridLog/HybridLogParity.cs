@@ -18,7 +18,8 @@ namespace RaftKv.Engine.Store.HybridLog;
 /// Nothing depends on these files, so they are not synced, and a power cut can leave parts of two times. The hashes show whether a block was
 /// restored. Its own checksum does not: the XOR of blocks with a correct CRC often has a correct one, too.
 /// </remarks>
-internal sealed class HybridLogParity(IFileSystem files, string directory, long segmentBytes, int storedBlock)
+/// <param name="keptFreeBytes">Disk space that parities never take.</param>
+internal sealed class HybridLogParity(IFileSystem files, string directory, long segmentBytes, int storedBlock, long keptFreeBytes)
 {
     private const string Prefix = "parity.";
 
@@ -54,14 +55,14 @@ internal sealed class HybridLogParity(IFileSystem files, string directory, long 
     /// <exception cref="IOException">The disk is full or failed.</exception>
     public void Save(long first, int blocks, Span<byte> row, ReadOnlySpan<byte> header)
     {
-        if (files.FreeBytes(directory) < MinFreeRows * (long)RowBytes)
+        if (files.FreeBytes(directory) - keptFreeBytes < MinFreeRows * (long)RowBytes)
             return;
         BinaryPrimitives.WriteInt64LittleEndian(row, blocks);
         lock (_gate)
         {
             using var file = files.Open(PathOf(first), OpenMode.OpenOrCreate);
-            if (OffsetOf(first) == HybridLogSegment.HeaderBytes)
-                WriteIfDifferent(file, 0, header);
+            // With each row, because compaction may have freed the first ones.
+            WriteIfDifferent(file, 0, header);
             WriteIfDifferent(file, OffsetOf(first), row);
         }
     }

@@ -23,10 +23,10 @@ internal sealed class HybridLogSegments : IDisposable
     private bool _hasUnsyncedNames;
 
     /// <summary>Opens the existing segments.</summary>
-    public HybridLogSegments(IFileSystem files, string directory, long segmentBytes, KeyRing? keys)
+    public HybridLogSegments(IFileSystem files, string directory, long segmentBytes, KeyRing? keys, long keptFreeBytes)
     {
         (_files, _directory, _segmentBytes, _keys) = (files, directory, segmentBytes, keys);
-        Parity = new HybridLogParity(files, directory, segmentBytes, HybridLogBlocks.StoredBlock(keys is not null));
+        Parity = new HybridLogParity(files, directory, segmentBytes, HybridLogBlocks.StoredBlock(keys is not null), keptFreeBytes);
         foreach (var number in List(files, directory))
             _segments.Add(number, HybridLogSegment.Open(files.Open(PathOf(number), OpenMode.Existing), number, keys, Parity));
     }

@@ -39,6 +39,9 @@ internal sealed class StoreFunctions : FunctionsBase<SpanByte, SpanByte, Empty, 
 
     public override bool SingleReader(ref SpanByte key, ref Empty input, ref SpanByte value, ref ReadResult dst, ref ReadInfo readInfo)
     {
+        // The device returns zeros for a damaged block. A read by address compares no key, so FASTER takes them for the record.
+        if (value.Length < RecordHeader.Size)
+            return false;
         if (dst.ShouldSkipImmutable)
             (dst.IsFound, dst.ImmutableAddress) = (true, readInfo.Address);
         else
