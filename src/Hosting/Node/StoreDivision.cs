@@ -61,13 +61,13 @@ internal static class StoreDivision
     }
 
     /// <summary>Makes the state of a store durable before it returns. No shard uses the store.</summary>
-    /// <exception cref="IOException">The disk failed.</exception>
+    /// <exception cref="IOException">The disk failed or is full.</exception>
     public static void Checkpoint(IStateStore store)
     {
         if (!store.TryBeginCheckpoint())
             throw new IOException("a store could not start a checkpoint");
         while (store.PollCheckpoint() is null)
-            Thread.Sleep(1);
+            WaitForDisk(store);
     }
 
     private static int CopyGroups(List<IStateStore> stores, int before, int count)
@@ -91,20 +91,29 @@ internal static class StoreDivision
         return moved;
     }
 
-    private static void Copy(IGroupState from, IStateStore store, uint group)
+    /// <summary>Copies the state of a group to another store. No shard uses that store.</summary>
+    /// <exception cref="DiskFullException">There is no space for the copy.</exception>
+    public static void Copy(IGroupState from, IStateStore store, uint group)
     {
         using var snapshot = from.OpenSnapshot();
         using var writer = store.Open(group).BeginInstall();
         using var chunk = new PooledBuffer();
         while (snapshot.ReadChunk(chunk, ChunkBytes))
         {
-            // No shard uses the store, so it may wait for a slow disk.
-            if (store.IsDiskFull && !store.HasRoomFor(chunk.Length))
-                throw new DiskFullException("there is no space to copy the groups to their new stores");
+            while (store.WouldBlock(chunk.Length))
+                WaitForDisk(store);
             writer.Write(chunk.Span);
             chunk.Clear();
         }
 
         writer.Complete(snapshot.Position);
+    }
+
+    /// <summary>Waits a moment for a slow disk. On a full one, the store would wait forever: nothing frees space before the node runs.</summary>
+    private static void WaitForDisk(IStateStore store)
+    {
+        if (store.IsDiskFull)
+            throw new DiskFullException("there is no space to write the groups to their stores");
+        Thread.Sleep(1);
     }
 }

@@ -1,7 +1,10 @@
 using RaftKv.Engine.Buffers;
+using RaftKv.Engine.Io;
 using RaftKv.Engine.Store;
 using RaftKv.Engine.Store.Faster;
 using RaftKv.Engine.Store.HybridLog;
+using RaftKv.Hosting.Node;
+using RaftKv.Testing.Store;
 using RaftKv.Tests.Harness.Io;
 using Xunit;
 
@@ -15,6 +18,8 @@ public sealed class SlowStoreTests : IDisposable
 {
     /// <summary>The device syncs after each part of 1 MiB.</summary>
     private const int PartBytes = 1 << 20;
+
+    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
 
     private static readonly FasterStoreOptions Options = StoreFixture.Small with
     {
@@ -116,6 +121,46 @@ public sealed class SlowStoreTests : IDisposable
             Assert.Null(_store.PollCheckpoint());
         _diskGoesOn.Set();
         Await(() => _store.PollCheckpoint() is not null);
+    }
+
+    /// <summary>The copy is faster than the disk, which is full when the memory is used up. A start that changes the shards waits for it.</summary>
+    [Fact]
+    public async Task The_copy_of_a_group_ends_on_a_full_disk()
+    {
+        using var source = new MemoryStateStore();
+        var group = source.Open(1);
+        for (var i = 0; i < 40; i++)
+            group.Write(Keyspace.User, StoreFixture.Key(i), new RecordHeader(1, 0), new byte[PartBytes]);
+        group.CompleteEntry(new AppliedPosition(1, 1, 0));
+        _diskGoesOn.Reset();
+        Thread? copying = null;
+        var copy = Task.Factory.StartNew(
+            () =>
+            {
+                copying = Thread.CurrentThread;
+                StoreDivision.Copy(group, _store, 1);
+            },
+            CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
+        Await(() => copy.IsCompleted || (_store.WouldBlock(2 * PartBytes) && copying!.ThreadState.HasFlag(ThreadState.WaitSleepJoin)));
+        _disk.Capacity = _disk.Used;
+        _diskGoesOn.Set();
+        await AssertDiskIsFullAsync(copy);
+    }
+
+    [Fact]
+    public async Task A_checkpoint_outside_of_a_shard_ends_on_a_full_disk()
+    {
+        Put(1, PartBytes);
+        _disk.Capacity = _disk.Used;
+        await AssertDiskIsFullAsync(Task.Run(() => StoreDivision.Checkpoint(_store)));
+    }
+
+    private async Task AssertDiskIsFullAsync(Task writing)
+    {
+        await writing.WaitAsync(Patience).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
+        // Ends a task that still waits, before the store is closed.
+        _disk.Capacity = long.MaxValue;
+        await Assert.ThrowsAsync<DiskFullException>(() => writing);
     }
 
     private void Put(int key, int length)
