@@ -345,6 +345,17 @@ public class ShardDiskTests
         Assert.Equal(reason, node.Shard.Context.Health.RefusalOfWrites);
     }
 
+    /// <summary>Without compaction, the store fills the disk. No read may ever need the damaged records.</summary>
+    [Fact]
+    public void Damage_that_stops_compaction_is_reported()
+    {
+        using var node = new ShardFixture();
+        node.Run(700);
+        node.Store.CompactionDamage = "block 7 is damaged (injected)";
+        node.Run(100);
+        Assert.Equal(node.Store.CompactionDamage, Assert.IsType<StoreDamagedException>(node.Failure).Message);
+    }
+
     /// <summary>The caller then submits a read, which another node may serve.</summary>
     [Fact]
     public void A_local_read_ends_without_a_result_when_the_store_is_damaged()

@@ -411,6 +411,13 @@ internal sealed class ShardFixture : IShardHost, IClock, ITransport, IDisposable
 
         public bool HasRoomFor(long bytes) => !IsDiskFull || bytes <= Room;
 
+        /// <summary>True if the memory is used up, although the disk is not full.</summary>
+        public bool IsBehind { get; set; }
+
+        public bool WouldBlock(long bytes) => IsBehind;
+
+        public string? CompactionDamage { get; set; }
+
         public bool IsShortOfSpace { get; set; }
 
         /// <summary>Number of further checkpoints that find no space.</summary>

@@ -17,9 +17,44 @@ public sealed class SnapshotReceiverTests
     [Fact]
     public void A_partial_snapshot_is_deleted_when_a_checkpoint_is_as_recent()
     {
-        using var node = new ShardFixture(members: 3) { IsConnected = true };
+        using var node = Follower();
+        HearFirstChunk(node);
+        Assert.Equal(1, node.Store.State!.Installing);
+        node.Hear(new AppendEntries
+        {
+            From = 2, To = 1, Term = 1, PreviousIndex = 0, PreviousTerm = 0, CommitIndex = 1,
+            Entries = [new LogEntry(1, 1, EntryKind.NoOp, 1_000_000, Array.Empty<byte>())]
+        });
+        node.Run(5);
+        Assert.Equal(1UL, node.Replica.Machine.Applied.Index);
+        node.Shard.Checkpoints.Request();
+        node.Run(50);
+        Assert.Equal((1L, 0), (node.Shard.Checkpoints.Completed, node.Store.State.Installing));
+    }
+
+    /// <summary>The first chunks come without an acknowledgement, for any number of groups, and each may have a large value.</summary>
+    [Fact]
+    public void A_chunk_that_would_wait_for_the_disk_is_written_when_it_comes_again()
+    {
+        using var node = Follower();
+        node.Store.IsBehind = true;
+        HearFirstChunk(node);
+        Assert.Equal(0, node.Store.State!.Installing);
+        node.Store.IsBehind = false;
+        HearFirstChunk(node);
+        Assert.Equal(1, node.Store.State.Installing);
+    }
+
+    private static ShardFixture Follower()
+    {
+        var node = new ShardFixture(members: 3) { IsConnected = true };
         node.Connect(2);
         node.Hear(new Heartbeat { From = 2, To = 1, Term = 1, CommitIndex = 0, SentAt = 0, LogTime = 1_000_000 });
+        return node;
+    }
+
+    private static void HearFirstChunk(ShardFixture node)
+    {
         using var data = new PooledBuffer();
         using (var store = new MemoryStateStore())
         using (var reader = store.Open(1).OpenSnapshot())
@@ -39,16 +74,5 @@ public sealed class SnapshotReceiverTests
             IsLast = false,
             Data = data.Memory,
         });
-        Assert.Equal(1, node.Store.State!.Installing);
-        node.Hear(new AppendEntries
-        {
-            From = 2, To = 1, Term = 1, PreviousIndex = 0, PreviousTerm = 0, CommitIndex = 1,
-            Entries = [new LogEntry(1, 1, EntryKind.NoOp, 1_000_000, Array.Empty<byte>())]
-        });
-        node.Run(5);
-        Assert.Equal(1UL, node.Replica.Machine.Applied.Index);
-        node.Shard.Checkpoints.Request();
-        node.Run(50);
-        Assert.Equal((1L, 0), (node.Shard.Checkpoints.Completed, node.Store.State.Installing));
     }
 }

@@ -11,6 +11,9 @@ internal interface IStoreSpace
     /// </summary>
     bool HasRoomFor(in LogEntry entry, Replica replica);
 
+    /// <summary>True if a write of this many bytes may block the shard's thread.</summary>
+    bool WouldBlock(long bytes);
+
     /// <summary>Runs an action when the store has room for this many bytes: at once, or in a later turn.</summary>
     void WhenRoomFor(long bytes, Action action);
 }

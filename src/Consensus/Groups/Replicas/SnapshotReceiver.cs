@@ -40,8 +40,8 @@ internal sealed class SnapshotReceiver(Replica replica, ReplicaContext context)
 
     public void OnChunk(SnapshotChunk chunk)
     {
-        // The leader sends the chunk again later.
-        if (IsInstalling || context.Health.IsStoreFull)
+        // The leader sends the chunk again later. Delayed acknowledgements usually keep memory free, but not for the first chunks.
+        if (IsInstalling || context.Health.IsStoreFull || context.Space.WouldBlock(chunk.Data.Length))
             return;
         // Without a state, the first entry of the log has to follow the snapshot.
         if (chunk.SnapshotIndex <= replica.Machine.Applied.Index || chunk.SnapshotIndex < replica.Core.AppliedIndex)

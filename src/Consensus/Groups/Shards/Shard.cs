@@ -75,7 +75,7 @@ internal sealed partial class Shard : IWalCompletion
         var inbox = new ShardInbox(wake, configuration.MaxInboxBytes);
         var health = new DiskHealth(refuses => host.OnLogRefuses(number, refuses), OnMayLeadChanged);
         Checkpoints = new Checkpointer(replicas, time, store, configuration.CheckpointBytes, logger);
-        _space = new SpaceKeeper(replicas, time, health, Checkpoints, store, logger);
+        _space = new SpaceKeeper(replicas, time, health, Checkpoints, store, host, logger);
         Context = new ReplicaContext
         {
             Configuration = configuration,

@@ -2,6 +2,7 @@ using Microsoft.Extensions.Logging;
 using RaftKv.Consensus.Groups.Clock;
 using RaftKv.Consensus.Groups.Replicas;
 using RaftKv.Consensus.Groups.Status;
+using RaftKv.Consensus.Groups.Turns;
 using RaftKv.Consensus.Raft;
 using RaftKv.Engine;
 using RaftKv.Engine.State;
@@ -20,7 +21,7 @@ namespace RaftKv.Consensus.Groups.Shards;
 /// linearizable reads continue (ShardDiskTests, FullDiskTests).
 /// </remarks>
 internal sealed partial class SpaceKeeper(ReplicaTable replicas, ShardTime time, DiskHealth health, ICheckpointer checkpoints, IStateStore store,
-    ILogger logger) : IStoreSpace
+    IShardHost host, ILogger logger) : IStoreSpace
 {
     /// <summary>
     /// Nanoseconds for which writes wait before they are refused. Reclaiming space takes less, unless the disk is full
@@ -49,6 +50,7 @@ internal sealed partial class SpaceKeeper(ReplicaTable replicas, ShardTime time,
     private bool _isFull;
     private bool _isShort;
     private bool _isRefusing;
+    private bool _isDamageReported;
 
     /// <summary>When <see cref="Update"/> must be called next.</summary>
     public long NextDeadline =>
@@ -87,6 +89,8 @@ internal sealed partial class SpaceKeeper(ReplicaTable replicas, ShardTime time,
         }
     }
 
+    public bool WouldBlock(long bytes) => store.WouldBlock(bytes);
+
     public void WhenRoomFor(long bytes, Action action)
     {
         if (store.HasRoomFor(bytes))
@@ -105,6 +109,13 @@ internal sealed partial class SpaceKeeper(ReplicaTable replicas, ShardTime time,
                 continue;
             _waiting.RemoveAt(i);
             action();
+        }
+
+        // Without compaction, the store fills the disk.
+        if (!_isDamageReported && store.CompactionDamage is { } damage && replicas.Count > 0)
+        {
+            _isDamageReported = true;
+            host.OnDamage(replicas[0].Group, damage);
         }
 
         var (wasFull, wasShort, refused) = (_isFull, _isShort, _isRefusing);
