@@ -169,7 +169,7 @@ internal sealed class SurvivorRecovery
         // The directory belongs to a founded node: the request creates nothing and changes no address.
         var request = new DataDirectoryRequest
         {
-            Name = Name, Members = MemberList.Open(_files, _directory).Current, Cluster = _identity.Cluster,
+            Name = Name, Members = MemberList.Peek(_files, _directory), Cluster = _identity.Cluster,
             Stores = 1, FreshIncarnation = 1, MasterKey = _keys.ReadMasterKey(),
             UnixMilliseconds = static () => MonotonicClock.Instance.UnixMilliseconds,
         };

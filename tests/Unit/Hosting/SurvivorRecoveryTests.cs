@@ -65,6 +65,19 @@ public sealed class SurvivorRecoveryTests
         Assert.Equal(["n1", "n4"], (await survivor.Members.ListAsync()).Select(m => m.Name));
     }
 
+    /// <summary>The node may replace the file at the same time, through the same temporary file.</summary>
+    [Fact]
+    public async Task The_list_of_members_of_a_running_node_is_not_written()
+    {
+        await using var cluster = new TestCluster(1);
+        await cluster.StartAllAsync();
+        await cluster[0].FirstReady.WaitAsync(Patience);
+        var members = Path.Combine(cluster.DirectoryOf(0), "members");
+        File.SetLastWriteTimeUtc(members, DateTime.UnixEpoch);
+        Assert.Throws<RaftKvStartException>(SurvivorRecovery.Open(cluster.DirectoryOf(0)).Inspect);
+        Assert.Equal(DateTime.UnixEpoch, File.GetLastWriteTimeUtc(members));
+    }
+
     [Fact]
     public async Task Groups_without_a_replica_on_the_survivor_restart_empty_with_greater_revisions()
     {
