@@ -7,14 +7,20 @@ internal static class MasterKeyVariable
 {
     public const string Name = "RAFTKV_KEY";
 
+    /// <summary>Variable of <see cref="RaftKvOptions.KeyFile"/>.</summary>
+    private const string FileName = "RAFTKV_KEY_FILE";
+
     /// <summary>Adds the key to the options, unless they name a key file.</summary>
-    public static void AddTo(RaftKvOptions options)
+    public static void AddTo(RaftKvOptions options) => AddTo(options, Environment.GetEnvironmentVariable);
+
+    /// <inheritdoc cref="AddTo(RaftKvOptions)"/>
+    internal static void AddTo(RaftKvOptions options, Func<string, string?> readVariable)
     {
-        if (options.KeyFile is not null || Environment.GetEnvironmentVariable(Name) is not { } key)
+        if (options.KeyFile is not null)
             return;
-        if (key.Length == 0)
-            options.WithoutValue.Add($"the variable {Name}");
-        else
+        if (readVariable(Name) is { Length: > 0 } key)
             (options.MasterKey, options.KeySource) = (key, $"the variable {Name}");
+        else if (Array.Find([Name, FileName], name => readVariable(name) is "") is { } empty)
+            options.WithoutValue.Add($"the variable {empty}");
     }
 }
