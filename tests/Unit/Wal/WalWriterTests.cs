@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Runtime.CompilerServices;
+using RaftKv.Engine;
 using RaftKv.Engine.Io;
 using RaftKv.Engine.Sockets;
 using RaftKv.Engine.Wal;
@@ -280,6 +281,50 @@ public sealed class WalWriterTests : WalFixture
         }
     }
 
+    /// <summary>Without asynchronous writes, the same thread writes the frames and reads the records that compaction copies.</summary>
+    [Fact]
+    public void The_log_is_compacted_although_its_thread_always_has_a_batch_to_write()
+    {
+        using var log = Open();
+        using var writer = new WalWriter(log);
+        // An idle group keeps the first segment.
+        log.Write(Entries(2, 1, 1));
+        var recorder = new Recorder();
+        var (last, segments) = (0UL, 0);
+        Relay relay = null!;
+        relay = new Relay(PostNext);
+        writer.Start(null, null);
+        PostNext();
+        writer.StartWrites();
+        Assert.Null(recorder.Await());
+        Assert.InRange(segments, 1, 10);
+
+        void PostNext()
+        {
+            var batch = Entries(1, ++last, last, size: 900);
+            batch.SetStart(1, last, 1);
+            segments = Math.Max(segments, log.Statistics.Segments);
+            writer.Post(batch, last < 500 ? relay : recorder);
+        }
+    }
+
+    /// <summary>The process may belong to an application.</summary>
+    [Fact]
+    public void A_defect_on_the_thread_of_the_log_fails_the_batches_and_does_not_end_the_process()
+    {
+        using var log = Open();
+        using var writer = new WalWriter(log);
+        writer.Start(null, null);
+        var recorder = new Recorder();
+        // A log has no gaps.
+        writer.Post(Entries(1, 5, 5), recorder);
+        writer.StartWrites();
+        Assert.IsType<InvariantViolationException>(recorder.Await());
+        writer.Post(Entries(2, 1, 1), recorder);
+        writer.StartWrites(1);
+        Assert.IsType<WalFailedException>(recorder.Await());
+    }
+
     /// <summary>A shard's thread must not zero a segment, even if none is ready.</summary>
     [Fact]
     public void StartWrites_never_prepares_a_segment_after_a_full_disk()
@@ -464,6 +509,16 @@ public sealed class WalWriterTests : WalFixture
         {
             posters.ForEach(p => p.Reactor.Dispose());
             Directory.Delete(home, recursive: true);
+        }
+    }
+
+    /// <summary>Calls back when a batch is durable, before the log is released.</summary>
+    private sealed class Relay(Action onDurable) : IWalCompletion
+    {
+        public void OnDurable(WalBatch batch) => onDurable();
+
+        public void OnFailed(WalBatch batch, Exception exception)
+        {
         }
     }
 

@@ -21,6 +21,7 @@ namespace RaftKv.Engine.Wal.Log;
 /// Invariant: a posted batch is written even if its thread found the log in use and sleeps (WalWriterTests).
 /// Invariant: <see cref="StartWrites"/> waits neither for the disk nor for another shard (WalWriterTests).
 /// Invariant: a shard that stands still does not hold up the batches of the others (WalWriterTests, simulation).
+/// Invariant: segments are prepared and compacted also while the log's thread writes all frames (WalWriterTests).
 /// Invariant: while a batch is refused and not posted again, the writer does not ask to be called (WalWriterTests).
 /// </remarks>
 public sealed class WalWriter : IDisposable
@@ -286,8 +287,10 @@ public sealed class WalWriter : IDisposable
         {
             if (_isLeftToThread)
                 WriteForShard(_user);
-            else
-                _wake.WaitOne(_log.RunBackgroundStep() ? PreparePause : PrepareIdle);
+            // Also between two writes: under load, a batch is always waiting.
+            var pause = _log.RunBackgroundStep() ? PreparePause : PrepareIdle;
+            if (!_isLeftToThread && !_stopping)
+                _wake.WaitOne(pause);
         }
     }
 
@@ -295,13 +298,24 @@ public sealed class WalWriter : IDisposable
     {
         _isLeftToThread = false;
         var writes = WritesOf(shard);
-        if (HasWriteInFlight)
+        try
         {
-            OnWritten(writes!.WriteRest());
+            if (HasWriteInFlight)
+            {
+                OnWritten(writes!.WriteRest());
+            }
+            else
+            {
+                RunOnce();
+                Release(shard);
+            }
         }
-        else
+#pragma warning disable CA1031 // A defect ends the node, not the process, which may belong to an application.
+        catch (Exception e)
+#pragma warning restore CA1031
         {
-            RunOnce();
+            (_failure, _inFlightCount) = (e, 0);
+            CompleteBatches(_pending.Count, e);
             Release(shard);
         }
 
