@@ -181,10 +181,13 @@ internal sealed class Follower(RaftState state)
 
     /// <summary>
     /// Checks an entry of the leader's log against the committed entry here and withdraws if they differ. Entries
-    /// that one of the logs no longer has cannot be compared.
+    /// that one of the logs no longer has cannot be compared, except by the order of terms.
     /// </summary>
     private bool ContradictsCommitted(ulong leader, ulong index, ulong term)
     {
+        // Terms never decrease in a log, so the leader's entry at the start of this log would have a later term, too.
+        if (index < Log.StartIndex && term > Log.TermAt(Log.StartIndex))
+            index = Log.StartIndex;
         // An empty append that looks for lost entries names term 0 if the leader has compacted the entry before it.
         if (term == 0 || index < Log.StartIndex || index > Log.CommitIndex || Log.TermAt(index) == term)
             return false;

@@ -148,6 +148,31 @@ public class FollowerTests
         Assert.False(_node.IsWithdrawn);
     }
 
+    /// <summary>
+    /// A start that leaves out damaged frames can put the start of the log at an entry that was never committed. The leader would count this
+    /// replica for entries that it does not have.
+    /// </summary>
+    [Theory]
+    [InlineData(5, false)]
+    [InlineData(6, true)]
+    public void Acknowledges_no_entry_before_its_log_that_has_a_later_term_than_the_start(ulong entryTerm, bool withdraws)
+    {
+        var recovered = new RaftInitialState
+        {
+            Log = new WalRecoveredGroup { Group = 1, Term = 6, StartIndex = 6, StartTerm = 5, LastIndex = 6 }, AppliedIndex = 6,
+            Configuration = new Configuration { Voters = [1, 2, 3] },
+        };
+        var node = new RaftCore(new RaftOptions { Self = 3 }, recovered, new SimulatedDisk(), seed: 1, now: 0);
+        node.Step(new AppendEntries
+        {
+            From = 1, To = 3, Term = 6, PreviousIndex = 3, PreviousTerm = 5, CommitIndex = 3,
+            Entries = [new LogEntry(4, entryTerm, EntryKind.NoOp, 0, default)],
+        }, 0);
+        node.TakeEffects(_effects);
+        Assert.Equal(withdraws, node.IsWithdrawn);
+        Assert.Equal(!withdraws, _effects.Messages.Concat(_effects.MessagesAfterDurable).OfType<AppendAccepted>().Any());
+    }
+
     [Theory]
     [InlineData(2, 3)]
     [InlineData(4, 1)]
