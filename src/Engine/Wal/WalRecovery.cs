@@ -7,4 +7,10 @@ public sealed class WalRecovery
 
     /// <summary>Bytes of a torn write that were overwritten with zeros.</summary>
     public long TornBytes { get; init; }
+
+    /// <summary>
+    /// Describes damage because of which frames were left out, without a full stop; null for an intact log. The logs of the groups may then
+    /// begin behind their checkpoints.
+    /// </summary>
+    public string? LeftOutDamage { get; init; }
 }

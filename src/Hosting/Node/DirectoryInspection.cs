@@ -163,6 +163,9 @@ internal sealed class DirectoryInspection
         {
             using var log = WriteAheadLog.Open(
                 _files, directory, new WalOptions { CreateIfMissing = false, Keys = _keys }, NodeStarter.WalIdentityOf(identity));
+            if (log.Recovery.LeftOutDamage is { } damage)
+                _report.Findings.Add(new($"the write-ahead log is damaged: {damage}",
+                    "check the disk and copy the directory, then start the node: it leaves out the damaged part, unless it needs these entries"));
             return log.Recovery.Groups;
         }
         catch (Exception e) when (e is WalDamagedException or WalForeignDataException)

@@ -38,6 +38,7 @@ internal static class WalRecoveryReport
         {
             Groups = groups,
             TornBytes = replay.TornBytes,
+            LeftOutDamage = replay.LeftOutDamage,
         };
     }
 }

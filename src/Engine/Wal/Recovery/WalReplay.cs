@@ -71,6 +71,9 @@ internal sealed class WalReplay(IFileSystem files, string directory, WalOptions 
     /// </summary>
     public bool HasLeftOut => _leftOut > 0;
 
+    /// <summary>Describes the first damage that was left out; null if there is none.</summary>
+    public string? LeftOutDamage { get; private set; }
+
     /// <summary>Sequence number of the last intact frame.</summary>
     public ulong LastSequence { get; private set; }
 
@@ -194,7 +197,7 @@ internal sealed class WalReplay(IFileSystem files, string directory, WalOptions 
             || groups.Sequence < last || groups.Sequence > LastSequence)
             return;
         Sometimes.Reached(Sometimes.LogDamageLeftOut);
-        (_groups, _leftOut) = (groups, last);
+        (_groups, _leftOut, LeftOutDamage) = (groups, last, _damage[0].Description.TrimEnd('.'));
         Replay(segments);
         _damage.RemoveAll(d => d.Through <= last);
     }

@@ -1,0 +1,66 @@
+using RaftKv.Consensus.Groups.Node;
+using RaftKv.Engine.Io;
+using RaftKv.Engine.Wal;
+using RaftKv.Engine.Wal.Format;
+using RaftKv.Engine.Wal.Log;
+using RaftKv.Engine.Wal.Write;
+using RaftKv.Hosting;
+using RaftKv.Hosting.Node;
+using Xunit;
+
+namespace RaftKv.Tests.Unit.Hosting;
+
+/// <summary>A node whose log has damaged frames that a start can leave out.</summary>
+public sealed class DamagedLogStartTests
+{
+    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
+
+    private readonly PhysicalFileSystem _files = new();
+
+    [Fact]
+    public async Task The_doctor_reports_damage_that_does_not_prevent_the_start()
+    {
+        await using var cluster = new TestCluster(1);
+        await cluster.StartAllAsync();
+        await cluster[0].DefaultTenant.PutAsync("a", "1");
+        await cluster.StopAsync(0);
+        DamageNewFrame(cluster.DirectoryOf(0), static (_, _) => { });
+
+        var finding = Assert.Single(DirectoryInspection.Run(_files, cluster.DirectoryOf(0), null, static _ => { }).Findings);
+        Assert.StartsWith("the write-ahead log is damaged: ", finding.Problem, StringComparison.Ordinal);
+        Assert.Equal("1", (await (await cluster.StartAsync(0)).DefaultTenant.GetAsync("a"))?.Text);
+    }
+
+    /// <summary>The group would wait for its state forever, and the first write would drop the segments with its entries.</summary>
+    [Fact]
+    public async Task A_start_is_refused_if_it_leaves_out_entries_of_a_group_without_another_replica()
+    {
+        await using var cluster = new TestCluster(2, options => (options.Groups, options.ReplicationFactor) = (2, 1));
+        await cluster.StartAllAsync();
+        await Task.WhenAll(cluster.Nodes.Select(n => n!.FirstReady)).WaitAsync(Patience);
+        Assert.True(SpinWait.SpinUntil(() => cluster.Nodes.All(n => n!.Runtime.Groups.Groups.All(g => g is { Replicas.Count: 1, Former.Count: 0 })),
+            Patience));
+        var group = cluster[0].Runtime.Groups.Groups.First(g => g.IsOn(1)).Number;
+        await cluster.StopAsync(0);
+        DamageNewFrame(cluster.DirectoryOf(0), (groups, batch) =>
+            batch.AppendEntry(group, groups[group].LastIndex + 1, groups[group].Term, 0, 0, [1]));
+
+        var refusal = await Assert.ThrowsAsync<RaftKvStartException>(() => cluster.StartAsync(0));
+        Assert.Contains($"no other node has group {group}", refusal.Message, StringComparison.Ordinal);
+    }
+
+    /// <summary>Adds a frame to the log of a stopped node, saves the groups, and changes a byte of that frame.</summary>
+    private void DamageNewFrame(string directory, Action<IReadOnlyDictionary<uint, WalRecoveredGroup>, WalBatch> fill)
+    {
+        var identity = NodeStarter.WalIdentityOf(DataDirectory.Identify(_files, directory)!);
+        using var log = WriteAheadLog.Open(_files, Path.Combine(directory, "wal"), new WalOptions(), identity);
+        var (batch, meta, segment) = (new WalBatch(), log.Recovery.Groups[0], log.Index.Segments[^1]);
+        batch.SetHardState(meta.Group, meta.Term, meta.Vote, meta.Replica);
+        fill(log.Recovery.Groups, batch);
+        var frame = segment.End;
+        log.Write(batch);
+        log.Seal();
+        log.SaveGroups();
+        segment.File.Write(frame + WalFrameHeader.Size, "damage"u8);
+    }
+}
