@@ -82,9 +82,8 @@ public abstract class Operation
     public PooledBuffer Command { get; } = new();
 
     /// <summary>
-    /// True if the command contains dates (<see cref="ExpiryMode.At"/>). The caller encodes them as time of the wall clocks. Each
-    /// submission converts them to the log time of its group, which the caller may not know yet (GroupTimeTests). Set it with the
-    /// command.
+    /// True if the command contains dates (<see cref="ExpiryMode.At"/>). The caller encodes them as time of the wall clocks. The node
+    /// converts them to the log time of the group, which the caller may not know yet (GroupTimeTests). Set it with the command.
     /// </summary>
     public bool HasDates
     {
@@ -304,12 +303,7 @@ public abstract class Operation
     internal void Begin(IOperationExecutor? executor = null)
     {
         if (HasDates && executor is not null)
-        {
-            var shift = Route == PartitionRoute.Unknown ? 0 : executor.TimeOf(Group).Shift;
-            CommandTable.ShiftDates(Command.WritableSpan, _dateShift - shift);
-            _dateShift = shift;
-        }
-
+            ConvertDates(Route == PartitionRoute.Unknown ? 0 : executor.TimeOf(Group).WallLead);
         _groupsOfResults = null;
         // A change of replicas has no command.
         if (Command.Length > 0)
@@ -319,6 +313,16 @@ public abstract class Operation
         (IsPartitionDivided, IsTenantMissing, IsHeld, Defect) = (false, false, false, null);
         WaitsSinceIndex = 0;
         Result.Clear();
+    }
+
+    /// <summary>Converts the dates in the command to a log time. This replaces an earlier conversion.</summary>
+    /// <param name="wallLead">See <see cref="GroupTime.WallLead"/>.</param>
+    internal void ConvertDates(long wallLead)
+    {
+        var shift = new GroupTime(0, wallLead).Shift;
+        if (shift != _dateShift)
+            CommandTable.ShiftDates(Command.WritableSpan, _dateShift - shift);
+        _dateShift = shift;
     }
 
     /// <summary>

@@ -72,6 +72,17 @@ internal sealed partial class WallClocks
         return reference == LogClock.Unknown || offset == LogClock.Unknown ? null : (offset - reference) / 1000;
     }
 
+    /// <summary>
+    /// Returns the milliseconds by which the majority's time is ahead of a log time; null if the log time is unknown. Without a
+    /// majority of clocks it is 0: a node can reach its leader and no other node.
+    /// </summary>
+    /// <param name="logTimeOffset">See <see cref="LogClock.Offset"/>.</param>
+    public long? LeadOver(long logTimeOffset)
+    {
+        var reference = Reference;
+        return logTimeOffset == LogClock.Unknown ? null : reference == LogClock.Unknown ? 0 : (reference - logTimeOffset) / 1000;
+    }
+
     /// <summary>Sets the nodes whose clocks count.</summary>
     public void SetMembers(Membership members)
     {

@@ -178,6 +178,8 @@ internal sealed class Replica : IReplicaAccess
     public long LogTimeOffset =>
         (Time.Offset == LogClock.Unknown && View.IsNew) || _leaderSearch.IsLeftBehind ? _leaderSearch.LogTimeOffset : Time.Offset;
 
+    long? IGroupAccess.WallLead => _context.WallClocks.LeadOver(LogTimeOffset);
+
     /// <summary>While this replica hears of no leader, its requests go to the one that other nodes name.</summary>
     ulong IGroupAccess.Leader => Leader == 0 ? _leaderSearch.Leader : Leader;
 

@@ -309,6 +309,14 @@ internal sealed partial class ClientWrites : IProposer
     /// <summary>Returns false if the writes behind this one have to wait as well.</summary>
     private bool TrySend(Operation operation, ulong target)
     {
+        // The log time may have been unknown at the submission, for example before the first election (ClockTests).
+        if (operation is { HasDates: true, Attempts: 0 })
+        {
+            if (_group.WallLead is not { } lead)
+                return false;
+            operation.ConvertDates(lead);
+        }
+
         if (operation.Attempts == 0 && operation.Sequence != 0 && operation.Request.Session == _session
             && _lastSequence - operation.Sequence > SessionLimits.Window / 2)
             DropIdentity(operation);

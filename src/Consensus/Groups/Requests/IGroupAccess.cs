@@ -29,6 +29,9 @@ internal interface IGroupAccess
     /// <summary>Monotonic nanoseconds at the start of this turn.</summary>
     long Now { get; }
 
+    /// <summary>See <see cref="GroupTime.WallLead"/>; null while this node does not know the log time.</summary>
+    long? WallLead { get; }
+
     NodeConfiguration Configuration { get; }
 
     PeerOutbox Outbox { get; }

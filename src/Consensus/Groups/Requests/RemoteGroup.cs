@@ -84,6 +84,8 @@ internal sealed class RemoteGroup : IGroupAccess
     /// <summary>See <see cref="LogClock.Offset"/>.</summary>
     public long LogTimeOffset => LeaderCache.LogTimeOffset;
 
+    public long? WallLead => _context.WallClocks.LeadOver(LogTimeOffset);
+
     public long Now => _context.Now;
 
     public NodeConfiguration Configuration => _context.Configuration;

@@ -97,12 +97,11 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
             return;
         }
 
-        if (caller.HasDates)
-            _parts.ForEach(p => p.ConvertDates(executor.TimeOf(p.Route.Group)));
         _participants = [.. _parts.GroupBy(p => p.Route.Group).OrderBy(g => g.Key)
             .Select(g => new Participant(g.Key, [.. g], answered => Run(static (coordinator, p) => coordinator.OnAnswered(p), answered))
             {
                 Trace = caller.Trace,
+                HasDates = caller.HasDates,
             })];
         var isReadOnly = _parts.TrueForAll(p => p.IsReadOnly);
         if (isReadOnly && _passes < MaxPasses)

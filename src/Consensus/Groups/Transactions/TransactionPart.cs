@@ -89,9 +89,6 @@ internal sealed class TransactionPart : IDisposable
         return parts.Count > 0;
     }
 
-    /// <summary>Converts the dates in the part's commands from wall time to the log time of its group.</summary>
-    public void ConvertDates(in GroupTime time) => CommandTable.ShiftDates(_batch.WritableSpan, -time.Shift);
-
     /// <summary>Merges the results of all parts into that of the transaction, as if the batch had run in one partition.</summary>
     public static void MergeResults(IReadOnlyList<TransactionPart> parts, Operation transaction)
     {

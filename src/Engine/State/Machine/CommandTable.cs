@@ -114,25 +114,24 @@ public static class CommandTable
     }
 
     /// <summary>
-    /// Adds milliseconds to the dates (<see cref="ExpiryMode.At"/>) in an encoded command, or in the commands of an encoded batch.
+    /// Adds milliseconds to the dates (<see cref="ExpiryMode.At"/>) in an encoded command, or in the commands of its batches.
     /// </summary>
     public static void ShiftDates(Span<byte> command, long milliseconds)
     {
-        var kind = CommandEnvelope.Kind(command);
-        var whole = command[CommandEnvelope.Size..];
-        if (kind != CommandKind.Batch)
+        if (!CommandBatches.TryRead(command, out var batches))
         {
-            ShiftDate(kind, whole, milliseconds);
+            ShiftDate(CommandEnvelope.Kind(command), command[CommandEnvelope.Size..], milliseconds);
             return;
         }
 
-        if (!BatchCommand.TryRead(whole, out var batch))
-            return;
-        for (var commands = batch.Commands; BatchCommand.TryReadCommand(ref commands, out kind, out var body);)
+        while (batches.TryReadNext(out _, out var batch))
         {
-            RequiredCommand.Unwrap(ref kind, ref body);
-            if (((ReadOnlySpan<byte>)whole).Overlaps(body, out var start))
-                ShiftDate(kind, whole.Slice(start, body.Length), milliseconds);
+            for (var commands = batch.Commands; BatchCommand.TryReadCommand(ref commands, out var kind, out var body);)
+            {
+                RequiredCommand.Unwrap(ref kind, ref body);
+                if (((ReadOnlySpan<byte>)command).Overlaps(body, out var start))
+                    ShiftDate(kind, command.Slice(start, body.Length), milliseconds);
+            }
         }
     }
 

@@ -174,6 +174,32 @@ public sealed class ClockTests
         });
 
     /// <summary>
+    /// The log time differs from the wall clocks by an hour. A node that has just started does not know that before it hears a leader.
+    /// </summary>
+    [Theory]
+    [InlineData(1, HourInMilliseconds)]
+    [InlineData(3, HourInMilliseconds)]
+    [InlineData(3, -HourInMilliseconds)]
+    public void A_date_that_arrives_before_the_first_election_is_converted(int nodes, long error) =>
+        Stage.Play(Stage.Nodes(nodes) with { ClockErrors = [.. Enumerable.Repeat(error, nodes)] }, stage =>
+        {
+            stage.AskUntilDone(stage.AwaitLeader(), "SET", "plain", "1");
+            foreach (var machine in stage.Machines)
+                machine.Clock.Jump(-error);
+            stage.Pass(3 * Second);
+            EndAll(stage, Ending.Kill);
+            var date = stage.Machines[0].Clock.UnixMilliseconds + 60_000;
+            var text = date.ToString(CultureInfo.InvariantCulture);
+            var writes = stage.Machines.Select(m => stage.Begin(m, "SET", $"date {m.Name}", "1", "PXAT", text)).ToList();
+            foreach (var (machine, write) in stage.Machines.Zip(writes))
+            {
+                Stage.Assert(stage.Await(write) is { IsError: false }, $"{machine.Name} has not waited for a leader");
+                var told = Number(stage.AskUntilDone(machine, "PEXPIRETIME", $"date {machine.Name}"));
+                Stage.Assert(Math.Abs(told - date) <= 500, $"{date} was told as {told}");
+            }
+        });
+
+    /// <summary>
     /// An operator stops the nodes to correct their clocks. The machines' monotonic clocks continue and show the duration.
     /// </summary>
     [Theory]
