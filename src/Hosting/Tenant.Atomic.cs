@@ -101,7 +101,15 @@ public sealed partial class Tenant
     /// <exception cref="TransactionConflictException">At each attempt a condition failed, and its key changed again
     /// before the second batch was applied.</exception>
     public async Task<TransactionResult> TransactAsync(
-        TenantBatch batch, TenantBatch? otherwise = null, RequestOptions options = default, CancellationToken cancellationToken = default)
+        TenantBatch batch, TenantBatch? otherwise = null, RequestOptions options = default, CancellationToken cancellationToken = default) =>
+        (await TryTransactAsync(batch, otherwise, options, null, cancellationToken).ConfigureAwait(false))!;
+
+    /// <summary>
+    /// Applies one of two batches. A batch without writes runs only if the caller has room for its result, see <see cref="TryGetAsync"/>.
+    /// </summary>
+    /// <returns>Null without room. Nothing was changed then.</returns>
+    internal async Task<TransactionResult?> TryTransactAsync(
+        TenantBatch batch, TenantBatch? otherwise, RequestOptions options, Func<int, bool>? hasRoomFor, CancellationToken cancellationToken)
     {
         ArgumentNullException.ThrowIfNull(batch);
         TenantChecks.NoLock(options);
@@ -111,17 +119,22 @@ public sealed partial class Tenant
         var retry = new TransactionRetry(_executor, TenantChecks.Nanoseconds(options.Timeout, _timeout));
         while (true)
         {
-            var (outcome, items) = await SendAsync<(BatchOutcome, TransactionItem[])>(
-                batch, batch.Kind, retry.Left, ReadItems, cancellationToken).ConfigureAwait(false);
+            var (outcome, items) = await SendBatchAsync(batch).ConfigureAwait(false);
+            if (items is null)
+                return null;
             if (outcome.Succeeded || otherwise is null or { Count: 0 })
                 return new TransactionResult(outcome.Succeeded, outcome.FailedCondition, items);
             using var instead = otherwise.WhileFailing(batch, outcome.FailedCondition, outcome.Revision);
-            var (other, otherItems) = await SendAsync<(BatchOutcome, TransactionItem[])>(
-                instead, instead.Kind, retry.Left, ReadItems, cancellationToken).ConfigureAwait(false);
+            var (other, otherItems) = await SendBatchAsync(instead).ConfigureAwait(false);
+            if (otherItems is null)
+                return null;
             if (other.Succeeded)
                 return new TransactionResult(false, outcome.FailedCondition, otherItems);
             await retry.PauseAsync(batch.ConditionAt(outcome.FailedCondition).Key, cancellationToken).ConfigureAwait(false);
         }
+
+        ValueTask<(BatchOutcome, TransactionItem[]?)> SendBatchAsync(TenantBatch next) => SendAsync<(BatchOutcome, TransactionItem[]?)>(
+            next, next.Kind, retry.Left, ReadItems, cancellationToken, next.Kind == OperationKind.Read ? hasRoomFor : null);
     }
 
     /// <summary>
@@ -179,13 +192,19 @@ public sealed partial class Tenant
     }
 
     private ValueTask<T> SendAsync<T>(
-        TenantBatch batch, OperationKind kind, TimeSpan? timeout, Func<PendingOperation<T>, T> read, CancellationToken cancellationToken)
+        TenantBatch batch,
+        OperationKind kind,
+        TimeSpan? timeout,
+        Func<PendingOperation<T>, T> read,
+        CancellationToken cancellationToken,
+        Func<int, bool>? hasRoomFor = null)
     {
         if (!batch.IsFor(_keys))
             throw new ArgumentException(
                 "The batch was created by another tenant. Send it to the tenant that created it.", nameof(batch));
         var isAnnounced = FindObstacle(batch.CustomCommands) is null;
         var operation = Rent<T>(kind, timeout);
+        operation.HasRoomFor = hasRoomFor;
         try
         {
             batch.CopyTo(operation.Command);
@@ -216,8 +235,11 @@ public sealed partial class Tenant
             : TenantChecks.ErrorOfBatch(result, operation.Request);
     }
 
-    private (BatchOutcome Outcome, TransactionItem[] Items) ReadItems(PendingOperation<(BatchOutcome, TransactionItem[])> operation)
+    /// <summary>Reads the result of a batch. The items are null if the caller has no room for them.</summary>
+    private (BatchOutcome Outcome, TransactionItem[]? Items) ReadItems(PendingOperation<(BatchOutcome, TransactionItem[]?)> operation)
     {
+        if (LacksRoom(operation))
+            return default;
         // A lost lock is a condition like the others: the second batch handles it. A guard is no condition, so its
         // refusal becomes an exception.
         var whole = ReadResult(operation);

@@ -285,14 +285,13 @@ public sealed partial class Tenant
             : throw TenantChecks.ErrorOf(result, operation.Request);
     }
 
-    private (bool HadRoom, Entry? Entry) ReadIfRoom(PendingOperation<(bool, Entry?)> operation)
-    {
-        // The length of a value from another node is known only now.
-        var isAnswered = operation.Status == Consensus.Groups.OperationStatus.Completed;
-        if (operation.Status == Consensus.Groups.OperationStatus.Deferred || (isAnswered && !operation.HasRoomFor!(operation.Result.Length)))
-            return (false, null);
-        return (true, ReadEntry(operation));
-    }
+    /// <summary>True if the caller has no room for the result of a read. The length of a result from another node is known only now.</summary>
+    private static bool LacksRoom<T>(PendingOperation<T> operation) =>
+        operation.Status == Consensus.Groups.OperationStatus.Deferred
+        || (operation is { Status: Consensus.Groups.OperationStatus.Completed, HasRoomFor: { } hasRoomFor } && !hasRoomFor(operation.Result.Length));
+
+    private (bool HadRoom, Entry? Entry) ReadIfRoom(PendingOperation<(bool, Entry?)> operation) =>
+        LacksRoom(operation) ? (false, null) : (true, ReadEntry(operation));
 
     private Entry? ReadEntry<T>(PendingOperation<T> operation)
     {

@@ -105,6 +105,9 @@ internal sealed class BodyMemory(long limit)
         private long _held;
         private bool _isDisposed;
 
+        /// <summary>Size of the share, in bytes.</summary>
+        public long Bytes => _held;
+
         /// <summary>Enlarges the share to a size, without waiting. False if there is no such memory, or the request has ended.</summary>
         public bool TryGrow(long bytes)
         {

@@ -1,6 +1,7 @@
 using System.Text;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Tenants;
+using RaftKv.Hosting.Transactions;
 
 namespace RaftKv.Server.Http;
 
@@ -17,6 +18,9 @@ internal static class TransactionApi
 
     /// <summary>Estimated memory for each byte of a long body: the body, its strings, and the batch.</summary>
     private const int CostOfByte = 3;
+
+    /// <summary>Estimated memory for each byte of a long result: the result, and the values in it.</summary>
+    private const int CostOfResultByte = 2;
 
     /// <summary>Estimated memory for each JSON object, which may have only a few bytes of text.</summary>
     private const long CostOfObject = 128;
@@ -67,24 +71,44 @@ internal static class TransactionApi
             Add(batch, conditions[i], $"conditions[{i}]", request.Base64);
         AddAll(batch, success, "success", request.Base64);
         AddAll(otherwise, failure, "failure", request.Base64);
-        // The length of values is known only when they are already in memory.
+        // In a batch with writes, the length of values is known only when they are already in memory.
         var reads = Math.Max(success.Count(o => o?.Get is not null), failure.Count(o => o?.Get is not null));
         var reserved = Math.Min(reads * Volatile.Read(ref s_expectedValue), MaxValuesEstimate);
         await HoldAsync(held + reserved);
-        var result = await tenant.TransactAsync(batch, otherwise, cancellationToken: context.RequestAborted);
+        var result = await ExecuteAsync(tenant, batch, otherwise, memory, held, context.RequestAborted);
         if (reads > 0)
             Volatile.Write(ref s_expectedValue,
                 Math.Max(result.Items.Select(i => i.Entry?.Value.Length ?? 0L).Append(MinValueEstimate).Max(),
                 Volatile.Read(ref s_expectedValue) * 63 / 64));
         // The transaction is done, so its response must not wait for more memory.
-        await HoldAsync(held + Math.Min(result.Items.Sum(i => i.Entry?.Value.Length ?? 0L), reserved));
+        await HoldAsync(Math.Min(held + result.Items.Sum(i => i.Entry?.Value.Length ?? 0L), memory.Bytes));
         await TransactionResponseWriter.WriteAsync(context, result, result.Succeeded ? success : failure, request.Base64);
 
-        async ValueTask HoldAsync(long bytes)
+        ValueTask HoldAsync(long bytes) => ResizeAsync(memory, bytes, context.RequestAborted);
+    }
+
+    /// <summary>Executes a transaction. A batch without writes waits for the memory of its values, and does not hold them meanwhile.</summary>
+    /// <param name="held">Part of the share that the request itself needs, in bytes.</param>
+    internal static async Task<TransactionResult> ExecuteAsync(
+        Tenant tenant, TenantBatch batch, TenantBatch otherwise, BodyMemory.Share memory, long held, CancellationToken cancellationToken)
+    {
+        while (true)
         {
-            if (!await memory.TryResizeAsync(bytes, context.RequestAborted))
-                throw new UnavailableException("The node has no memory for this long request; nothing was changed.");
+            var needed = held;
+            if (await tenant.TryTransactAsync(batch, otherwise, default, HasRoomFor, cancellationToken) is { } result)
+                return result;
+            // Otherwise the estimates of all waiting requests could keep each of them from its memory.
+            await ResizeAsync(memory, held, cancellationToken);
+            await ResizeAsync(memory, needed, cancellationToken);
+
+            bool HasRoomFor(int bytes) => bytes <= ApiResponse.MaxBody || memory.TryGrow(needed = held + (CostOfResultByte * (long)bytes));
         }
+    }
+
+    private static async ValueTask ResizeAsync(BodyMemory.Share memory, long bytes, CancellationToken cancellationToken)
+    {
+        if (!await memory.TryResizeAsync(bytes, cancellationToken))
+            throw new UnavailableException("The node has no memory for this long request; nothing was changed.");
     }
 
     private static void Add(TenantBatch batch, ConditionRequest? condition, string place, bool isBase64)

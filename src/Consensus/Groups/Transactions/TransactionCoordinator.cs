@@ -389,6 +389,8 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
         TransactionPart.MergeResults(_parts, caller);
         if (caller.HasRoom(caller.Result.Length))
             Finish(OperationStatus.Completed, null);
+        else if (caller.Kind != OperationKind.Write)
+            Finish(OperationStatus.Deferred, null);
         else
             Finish(OperationStatus.OutcomeUnknown,
                 $"it was applied, but its result of {caller.Result.Length} bytes was dropped: the caller had no room for it");

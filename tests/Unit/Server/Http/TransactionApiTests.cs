@@ -5,8 +5,10 @@ using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Hosting;
 using RaftKv.Server.Cli;
 using RaftKv.Server.Http;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Server.Http;
@@ -39,6 +41,36 @@ public sealed class TransactionApiTests : IAsyncLifetime, IDisposable
         Assert.Matches("""^{"succeeded":false,"failedCondition":[01],"results":\[{"revision":\d+,"value":"yes"}\]}$""", text);
         (_, text) = await PostAsync("""{"success":[{"get":"stock"}]}""");
         Assert.Matches("""\[{"revision":\d+,"value":"0","expiresAt":"[^"]+"}\]""", text);
+    }
+
+    /// <summary>The estimate before the read comes from earlier requests, whose values may have been short.</summary>
+    [Theory]
+    [InlineData(1)]
+    [InlineData(5)]
+    public async Task A_transaction_that_only_reads_gets_its_values_only_with_their_memory(int partitions)
+    {
+        using var groups = new SeparateGroups(3);
+        var tenants = new RaftKv.Hosting.Tenants.TenantDirectory(groups, () => Resp.RespFixture.Ring, new(), TimeSpan.FromSeconds(30));
+        await tenants.CreateAsync("orders", new() { Partitions = partitions });
+        var tenant = tenants.Open("orders");
+        using var batch = tenant.CreateBatch();
+        using var otherwise = tenant.CreateBatch();
+        for (var i = 0; i < 8; i++)
+        {
+            await tenant.PutAsync($"long {i}", new string('v', 128 << 10));
+            batch.Get($"long {i}");
+        }
+
+        var memory = new BodyMemory(3 << 20) { WaitTimeout = TimeSpan.Zero };
+        using var first = memory.Begin("orders");
+        using var second = memory.Begin("orders");
+        Assert.Equal(8, (await TransactionApi.ExecuteAsync(tenant, batch, otherwise, first, 0, default)).Items.Count);
+        await Assert.ThrowsAsync<UnavailableException>(() => TransactionApi.ExecuteAsync(tenant, batch, otherwise, second, 0, default));
+        // The result of a write cannot wait.
+        using var write = tenant.CreateBatch().Put("long 0", "v").Get("long 1");
+        Assert.True((await TransactionApi.ExecuteAsync(tenant, write, otherwise, second, 0, default)).Succeeded);
+        first.Dispose();
+        Assert.Equal(8, (await TransactionApi.ExecuteAsync(tenant, batch, otherwise, second, 0, default)).Items.Count);
     }
 
     /// <summary>Editors and shells on Windows write it at the beginning of a file.</summary>
