@@ -47,26 +47,8 @@ internal sealed class RaftKvCache(Tenant tenant, string keyPrefix, TimeProvider 
         return SetAsync(key, new ReadOnlySequence<byte>(value), options, token).AsTask();
     }
 
-    public async ValueTask SetAsync(
-        string key, ReadOnlySequence<byte> value, DistributedCacheEntryOptions options, CancellationToken token = default)
-    {
-        var now = clock.GetUtcNow();
-        var header = CacheEntryHeader.Of(options, now);
-        var encodedKey = Encode(key);
-        var length = checked(CacheEntryHeader.Size + (int)value.Length);
-        var record = ArrayPool<byte>.Shared.Rent(length);
-        try
-        {
-            header.Write(record);
-            value.CopyTo(record.AsSpan(CacheEntryHeader.Size));
-            await PutAsync(encodedKey, record.AsMemory(0, length), new WriteOptions { ExpiresAfter = header.TimeToLive(now) }, token)
-                .ConfigureAwait(false);
-        }
-        finally
-        {
-            ArrayPool<byte>.Shared.Return(record);
-        }
-    }
+    public ValueTask SetAsync(string key, ReadOnlySequence<byte> value, DistributedCacheEntryOptions options, CancellationToken token = default) =>
+        WriteAsync(key, value, options, mayBlock: false, token);
 
     public async Task RefreshAsync(string key, CancellationToken token = default) =>
         await ReadAsync(key, null, token).ConfigureAwait(false);
@@ -78,11 +60,14 @@ internal sealed class RaftKvCache(Tenant tenant, string keyPrefix, TimeProvider 
 
     public bool TryGet(string key, IBufferWriter<byte> destination) => SynchronousCall.Run(() => TryGetAsync(key, destination).AsTask());
 
-    public void Set(string key, byte[] value, DistributedCacheEntryOptions options) =>
-        SynchronousCall.Run(() => SetAsync(key, value, options));
+    public void Set(string key, byte[] value, DistributedCacheEntryOptions options)
+    {
+        ArgumentNullException.ThrowIfNull(value);
+        Set(key, new ReadOnlySequence<byte>(value), options);
+    }
 
     public void Set(string key, ReadOnlySequence<byte> value, DistributedCacheEntryOptions options) =>
-        SynchronousCall.Run(() => SetAsync(key, value, options).AsTask());
+        SynchronousCall.Run(() => WriteAsync(key, value, options, mayBlock: true, CancellationToken.None).AsTask());
 
     public void Refresh(string key) => SynchronousCall.Run(() => RefreshAsync(key));
 
@@ -90,8 +75,29 @@ internal sealed class RaftKvCache(Tenant tenant, string keyPrefix, TimeProvider 
 
     public void Dispose() => _makingRoom.Dispose();
 
+    private async ValueTask WriteAsync(
+        string key, ReadOnlySequence<byte> value, DistributedCacheEntryOptions options, bool mayBlock, CancellationToken token)
+    {
+        var now = clock.GetUtcNow();
+        var header = CacheEntryHeader.Of(options, now);
+        var encodedKey = Encode(key);
+        var length = checked(CacheEntryHeader.Size + (int)value.Length);
+        var record = ArrayPool<byte>.Shared.Rent(length);
+        try
+        {
+            header.Write(record);
+            value.CopyTo(record.AsSpan(CacheEntryHeader.Size));
+            await PutAsync(encodedKey, record.AsMemory(0, length), new WriteOptions { ExpiresAfter = header.TimeToLive(now) }, mayBlock, token)
+                .ConfigureAwait(false);
+        }
+        finally
+        {
+            ArrayPool<byte>.Shared.Return(record);
+        }
+    }
+
     /// <summary>Writes a record. If the tenant is full, other entries make room.</summary>
-    private async Task PutAsync(byte[] key, ReadOnlyMemory<byte> record, WriteOptions options, CancellationToken token)
+    private async Task PutAsync(byte[] key, ReadOnlyMemory<byte> record, WriteOptions options, bool mayBlock, CancellationToken token)
     {
         try
         {
@@ -101,7 +107,12 @@ internal sealed class RaftKvCache(Tenant tenant, string keyPrefix, TimeProvider 
         catch (QuotaExceededException)
         {
             // The calls that find the tenant full take turns. The first one makes room for the others.
-            await _makingRoom.WaitAsync(token).ConfigureAwait(false);
+#pragma warning disable CA1849 // an asynchronous wait continues on the pool, whose threads may all be blocked in such calls
+            if (mayBlock)
+                _makingRoom.Wait(token);
+#pragma warning restore CA1849
+            else
+                await _makingRoom.WaitAsync(token).ConfigureAwait(false);
         }
 
         try

@@ -7,6 +7,7 @@ namespace RaftKv.Hosting;
 /// so they end even if all threads of the pool are blocked likewise. With <c>GetAwaiter().GetResult()</c>, each call would need a second
 /// thread.
 /// </summary>
+/// <remarks>The delegate must await the calls that it begins. If it blocks on one, that call never continues.</remarks>
 /// <example><code>var entry = SynchronousCall.Run(() => tenant.GetAsync("greeting").AsTask());</code></example>
 public static class SynchronousCall
 {

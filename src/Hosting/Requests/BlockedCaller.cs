@@ -35,6 +35,10 @@ internal sealed class BlockedCaller
         {
             _current = before;
             SynchronizationContext.SetSynchronizationContext(context);
+            // After an exception, such as an interrupt of the thread, calls can still be under way.
+            caller.End();
+            while (caller.Take() is { } work)
+                ThreadPool.UnsafeQueueUserWorkItem(work, preferLocal: false);
         }
     }
 

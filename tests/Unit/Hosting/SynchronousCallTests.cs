@@ -1,6 +1,9 @@
+using Microsoft.Extensions.Caching.Distributed;
+using RaftKv.Caching;
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine.State;
 using RaftKv.Hosting;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Hosting;
@@ -54,6 +57,50 @@ public sealed class SynchronousCallTests : IDisposable
         });
         AnswerFromAnotherThread();
         Assert.True(await left.AsTask().WaitAsync(TimeSpan.FromSeconds(20)));
+    }
+
+    [Fact]
+    public async Task A_call_that_was_begun_before_an_exception_still_ends()
+    {
+        _executor.Hold = true;
+        Task<bool>? left = null;
+        Assert.Throws<InvalidOperationException>(() => SynchronousCall.Run(BeginAndThrow));
+        AnswerFromAnotherThread();
+        Assert.False(await left!.WaitAsync(TimeSpan.FromSeconds(20)));
+
+        Task BeginAndThrow()
+        {
+            left = _tenant.DeleteAsync("k").AsTask();
+            throw new InvalidOperationException("planted by the test");
+        }
+    }
+
+    /// <summary>The second call finds the tenant full while the first one has its turn to make room.</summary>
+    [Fact]
+    public void Writes_to_a_full_cache_wait_for_their_turn_on_their_own_threads()
+    {
+        var executor = new HeldUpExecutor(_executor);
+        var tenant = new Tenant(executor, new FixedRoute(new PartitionRoute(1, 0)), CommandLimits.Default, TimeSpan.FromSeconds(5));
+        using var cache = new RaftKvCache(tenant, "", TimeProvider.System);
+        var (first, second) = (Thread.CurrentThread, new Thread(() => cache.Set("second", [2], new DistributedCacheEntryOptions())));
+        var (writers, count) = (new Thread[4], 0);
+        executor.Before = _ =>
+        {
+            var write = Interlocked.Increment(ref count);
+            writers[write - 1] = Thread.CurrentThread;
+            if (write is 1 or 3)
+                throw new QuotaExceededException("planted by the test");
+            if (write == 2)
+            {
+                second.Start();
+                SpinWait.SpinUntil(() => Volatile.Read(ref count) == 3 && second.ThreadState == ThreadState.WaitSleepJoin);
+            }
+
+            return null;
+        };
+        cache.Set("first", [1], new DistributedCacheEntryOptions());
+        second.Join();
+        Assert.Equal([first, first, second, second], writers);
     }
 
     private void AnswerFromAnotherThread() => new Thread(_executor.CompleteHeld).Start();
