@@ -35,7 +35,7 @@ internal abstract partial class PeriodicCheck(TimeSpan interval, ILogger logger,
             await CheckAllAsync(stopping);
         }
 #pragma warning disable CA1031 // see the summary
-        catch (Exception e) when (e is not OperationCanceledException)
+        catch (Exception e) when (e is not OperationCanceledException || !stopping.IsCancellationRequested)
 #pragma warning restore CA1031
         {
             LogDefect(logger, e, GetType().Name, interval.TotalSeconds);

@@ -71,8 +71,7 @@ internal sealed partial class KeyEvents : IThreadPoolWorkItem, IDisposable
                 await foreach (var batch in _watch(from, stopped).ConfigureAwait(false))
                 {
                     last = batch;
-                    foreach (var change in batch.Changes)
-                        _onChange(change);
+                    Deliver(batch);
                 }
             }
             catch (HistoryCompactedException e)
@@ -97,7 +96,7 @@ internal sealed partial class KeyEvents : IThreadPoolWorkItem, IDisposable
                 (from, last) = (beginning = FindBeginning(), null);
                 await Task.Delay(Pause, _clock, CancellationToken.None).ConfigureAwait(false);
             }
-#pragma warning disable CA1031 // a defect costs the events of one batch, not all later ones
+#pragma warning disable CA1031 // after a defect the watch begins again at the last position
             catch (Exception e)
 #pragma warning restore CA1031
             {
@@ -106,6 +105,21 @@ internal sealed partial class KeyEvents : IThreadPoolWorkItem, IDisposable
             }
 
             from = last?.Position ?? from;
+        }
+    }
+
+    private void Deliver(ChangeBatch batch)
+    {
+        try
+        {
+            foreach (var change in batch.Changes)
+                _onChange(change);
+        }
+#pragma warning disable CA1031 // a defect costs the events of one batch, and must not count as a failure of the watch
+        catch (Exception e)
+#pragma warning restore CA1031
+        {
+            LogDefect(_logger, e, _scope);
         }
     }
 

@@ -7,11 +7,13 @@ namespace RaftKv.Tests.Unit.Server.Access;
 
 public sealed class PeriodicCheckTests
 {
-    [Fact]
-    public async Task A_check_that_throws_is_logged_and_the_next_one_follows()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_check_that_throws_is_logged_and_the_next_one_follows(bool isCancellation)
     {
         var (clock, log) = (new ManualClock(), new LineLogger());
-        using var check = new FailingCheck(clock, log);
+        using var check = new FailingCheck(clock, log, isCancellation);
         await check.StartAsync(default);
         while (!check.Second.Task.IsCompleted && !check.ExecuteTask!.IsCompleted)
         {
@@ -23,7 +25,7 @@ public sealed class PeriodicCheckTests
         Assert.Equal("Error: FailingCheck had an internal error; its next check begins in 1 s", Assert.Single(log.Lines));
     }
 
-    private sealed class FailingCheck(TimeProvider clock, LineLogger log) : PeriodicCheck(TimeSpan.FromSeconds(1), log, clock)
+    private sealed class FailingCheck(TimeProvider clock, LineLogger log, bool isCancellation) : PeriodicCheck(TimeSpan.FromSeconds(1), log, clock)
     {
         private int _checks;
 
@@ -32,7 +34,7 @@ public sealed class PeriodicCheckTests
         protected override Task CheckAllAsync(CancellationToken stopping)
         {
             if (++_checks == 1)
-                throw new Engine.InvariantViolationException("planted by the test");
+                throw isCancellation ? new OperationCanceledException() : new Engine.InvariantViolationException("planted by the test");
             Second.TrySetResult();
             return Task.CompletedTask;
         }

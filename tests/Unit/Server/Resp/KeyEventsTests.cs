@@ -9,6 +9,7 @@ using RaftKv.Hosting.Watches;
 using RaftKv.Server.Resp.Channels;
 using RaftKv.Server.Resp.Protocol;
 using RaftKv.Tests.Harness;
+using RaftKv.Tests.Unit.Transport;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Server.Resp;
@@ -98,6 +99,30 @@ public sealed class KeyEventsTests : IDisposable
                 throw WatchPosition.Invalid();
             foreach (var key in keys)
                 yield return new ChangeBatch([new Change(ChangeType.Put, Encoding.UTF8.GetBytes(key), null)], new KeyLayout(0, []), []);
+            await Task.FromCanceled(new CancellationToken(canceled: true)).WaitAsync(stopped);
+        }
+    }
+
+    /// <summary>An invalid position has the same type of exception, and lets the notifications begin anew.</summary>
+    [Fact]
+    public void A_defect_costs_the_notifications_of_one_batch()
+    {
+        var (log, seen) = (new LineLogger(), new List<string>());
+        using var events = new KeyEvents(_hub, "t", Watch, null, TimeProvider.System, log, onChange: change =>
+        {
+            seen.Add(Encoding.UTF8.GetString(change.Key.Span));
+            if (seen.Count == 2)
+                throw new ArgumentException("planted by the test");
+        });
+        // The watch never waits.
+        events.Execute();
+        Assert.Equal(["a", "b", "c"], seen);
+        Assert.Equal("Error: keyspace notifications of tenant t were skipped after an internal error", Assert.Single(log.Lines));
+
+        static async IAsyncEnumerable<ChangeBatch> Watch(string? from, [EnumeratorCancellation] CancellationToken stopped)
+        {
+            foreach (var key in "abc")
+                yield return new ChangeBatch([new Change(ChangeType.Put, new[] { (byte)key }, null)], new KeyLayout(0, []), []);
             await Task.FromCanceled(new CancellationToken(canceled: true)).WaitAsync(stopped);
         }
     }
