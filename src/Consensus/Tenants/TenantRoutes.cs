@@ -167,13 +167,22 @@ public sealed class TenantRoutes(
     /// <summary>Creates the tenant and reads its record, or ends the requests. They wait meanwhile.</summary>
     private async Task HandleMissingAsync(Func<Task<(string Reason, bool HasNoTenant)?>> onMissing)
     {
-        if (await onMissing().ConfigureAwait(false) is not { } failure)
+        (string Reason, bool HasNoTenant)? failure;
+        try
         {
-            ReadRecord(0);
-            return;
+            failure = await onMissing().ConfigureAwait(false);
+        }
+#pragma warning disable CA1031 // no deadline ends the waiting requests, and later ones would wait behind them
+        catch (Exception e)
+#pragma warning restore CA1031
+        {
+            failure = ($"tenant {_label} could not be looked up: {e.Message.TrimEnd('.')}", false);
         }
 
-        EndWaiting(long.MaxValue, failure.Reason, failure.HasNoTenant, out _);
+        if (failure is var (reason, hasNoTenant))
+            EndWaiting(long.MaxValue, reason, hasNoTenant, out _);
+        else
+            ReadRecord(0);
     }
 
     /// <summary>

@@ -51,6 +51,8 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
     public void Start()
     {
         caller.Begin(executor);
+        // Callers reuse operations, so this can be the id of another write.
+        caller.Request = default;
         Run(static (coordinator, _) => coordinator.SplitByPartition(), 0);
     }
 
@@ -235,6 +237,9 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
     {
         // A sequential transaction that was rejected has not asked the remaining groups.
         var asked = _participants[..^(_isSequential ? _pendingAnswers : 0)];
+        // In one group the batch was an ordinary write, whose own id serves to ask for the outcome.
+        if (asked[0].Vote.Session == 0)
+            caller.Request = asked[0].Request;
         if (asked.TrueForAll(p => p.HasAccepted))
         {
             if (asked[0].Vote.Session == 0 && asked[0].Kind == OperationKind.Read)
@@ -265,9 +270,6 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
     private void OnUnknown(List<Participant> asked)
     {
         RequestAbort(asked[..1]);
-        // In one group the batch was an ordinary write, whose own id serves to ask for the outcome.
-        if (asked[0].Vote.Session == 0)
-            caller.Request = asked[0].Request;
         // If the transaction is committed after all, its groups have to remember that until all of them know.
         asked.ForEach(p => node.Sessions.AbandonSession(p.Vote));
         var status = _parts.TrueForAll(p => p.IsReadOnly) ? OperationStatus.Unavailable : OperationStatus.OutcomeUnknown;

@@ -1,9 +1,15 @@
 using System.IO.Pipelines;
 using System.Threading.Tasks.Sources;
 using RaftKv.Consensus.Groups;
+using RaftKv.Consensus.Tenants;
 using RaftKv.Engine;
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Hosting;
 using RaftKv.Server.Listeners;
+using RaftKv.Server.Resp.Channels;
 using RaftKv.Tests.Harness;
+using RaftKv.Tests.Unit.Groups;
 using RaftKv.Tests.Unit.Transport;
 using Xunit;
 
@@ -79,6 +85,72 @@ public sealed class CommandDefectTests
         await Assert.ThrowsAsync<NullReferenceException>(async () => await output.FlushAsync());
         output.OnWritable();
         Assert.Equal(ValueTaskSourceStatus.Faulted, ((IValueTaskSource<FlushResult>)output).GetStatus(1));
+    }
+
+    /// <summary>With the id of an earlier write, the caller would be told that write's outcome.</summary>
+    [Fact]
+    public async Task A_transaction_in_one_group_that_meets_a_defect_names_its_own_write()
+    {
+        // Without any result, the coordinator cannot merge the results.
+        using var executor = new MemoryExecutor { Fault = Accept };
+        var tenant = new Tenant(executor, new BrokenRouter(), CommandLimits.Default, TimeSpan.FromSeconds(5));
+        using var batch = tenant.CreateBatch().Put("k", "1").Put("apart", "2");
+        var unknown = await Assert.ThrowsAsync<OutcomeUnknownException>(async () => await tenant.BatchAsync(batch));
+        Assert.Contains("defect", unknown.Message, StringComparison.Ordinal);
+        Assert.Equal(new RequestId(1, 7, 9), unknown.Request);
+
+        static (OperationStatus, string)? Accept(Operation operation)
+        {
+            CommandResult.Write(operation.Result, ResultStatus.Ok);
+            return (OperationStatus.Completed, "");
+        }
+    }
+
+    [Fact]
+    public void A_defect_costs_the_message_of_another_node_that_has_met_it()
+    {
+        var log = new LineLogger();
+        var hub = new ChannelHub(static _ => { }, logger: log);
+        var subscriber = new Subscriber(1 << 20) { OnMessage = static () => throw s_defect };
+        hub.Subscribe("t", subscriber, "news"u8.ToArray(), isPattern: false);
+        var other = new ChannelHub(message => hub.Receive(message.Span));
+        other.Publish("t", "news"u8, "first"u8);
+        subscriber.OnMessage = null;
+        var waiting = subscriber.WaitingCount;
+        other.Publish("t", "news"u8, "second"u8);
+        Assert.Equal(waiting + 1, subscriber.WaitingCount);
+        Assert.Equal("Error: a published message was dropped after an internal error", Assert.Single(log.Lines));
+    }
+
+    /// <summary>Otherwise these requests and all later ones would wait for ever, whatever their deadlines are.</summary>
+    [Fact]
+    public async Task Requests_end_if_the_search_for_a_missing_tenant_throws()
+    {
+        using var catalogue = new MemoryExecutor(group: 0);
+        var routes = new TenantRoutes(catalogue, "orders", onMissing: static () => throw s_defect);
+        var tenant = new Tenant(catalogue, routes, CommandLimits.Default, TimeSpan.FromSeconds(5));
+        for (var i = 0; i < 2; i++)
+        {
+            var failure = await Assert.ThrowsAsync<UnavailableException>(() => tenant.GetAsync("k").AsTask().WaitAsync(TimeSpan.FromSeconds(20)));
+            Assert.Contains("tenant orders could not be looked up", failure.Message, StringComparison.Ordinal);
+        }
+    }
+
+    [Fact]
+    public void A_defect_in_a_query_ends_only_this_read()
+    {
+        using var node = new ShardFixture();
+        node.Write("k", "v");
+        node.Run(1000);
+        node.Store.State!.BeforeRead = static () => throw s_defect;
+        var failed = node.Read("k");
+        node.Run(10);
+        node.Store.State.BeforeRead = null;
+        var next = node.Read("k");
+        node.Run(10);
+        Assert.Contains("because of a defect", failed.Reason, StringComparison.Ordinal);
+        Assert.Equal(OperationStatus.Completed, next.Status);
+        Assert.Null(node.Failure);
     }
 
     private static void Plant(string place, RespFixture fixture, BrokenClock clock)
