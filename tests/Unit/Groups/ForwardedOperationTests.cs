@@ -116,6 +116,27 @@ public class ForwardedOperationTests
         Assert.Equal([1UL, 2UL], node.TakeForwards(Leader).Select(f => CommandEnvelope.Sequence(f.Command)));
     }
 
+    /// <summary>
+    /// 1. Write 1 waits at the leader for a transaction, and write 2 is declined. 2. The answer to write 1 is overdue. The leader proposes
+    /// no write that came before the one marked as the first, so write 1 has to be sent again, too.
+    /// </summary>
+    [Fact]
+    public void An_unanswered_write_is_sent_again_before_a_later_one_that_was_declined()
+    {
+        using var node = FollowerWithSession();
+        var writes = new[] { node.Write("k", "1"), node.Write("k", "2") };
+        node.Shard.RunTurn();
+        var asked = node.TakeForwards(Leader);
+        node.HearAnswer(Leader, asked[1].Request, ForwardAnswer.Declined, []);
+        Lead(node, 1_000);
+        var again = node.TakeForwards(Leader);
+        Assert.Equal(asked.Select(f => IdentityOf(f.Command)), again.Select(f => IdentityOf(f.Command)));
+
+        node.HearAnswer(Leader, asked[0].Request, ForwardAnswer.Declined, []);
+        again.ForEach(f => node.HearAnswer(Leader, f.Request, ForwardAnswer.Done, Result(ResultStatus.Ok, 9)));
+        Assert.All(writes, write => Assert.Equal(OperationStatus.Completed, write.Status));
+    }
+
     /// <summary>The peer gets no answer to the dropped write, and sends both again.</summary>
     [Fact]
     public void A_write_does_not_overtake_one_that_the_full_inbox_of_the_leader_has_dropped()

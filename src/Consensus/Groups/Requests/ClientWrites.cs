@@ -150,6 +150,8 @@ internal sealed partial class ClientWrites : IProposer
         var target = _group.ForwardTarget;
         if (target == 0 || (target != _group.Node && !_group.IsConnected(target)))
             return;
+        if (_forwarded.AreAnswersOverdue(_group.Now))
+            RequeueOrdered();
         _firstWaiting ??= _outstanding.First;
         for (var entry = _firstWaiting; entry is not null && _waitingCount > 0;)
         {
@@ -428,6 +430,15 @@ internal sealed partial class ClientWrites : IProposer
         // Other writes of the partition can begin meanwhile.
         operation.Flow?.End(operation.Cost);
         operation.Flow = null;
+    }
+
+    private void RequeueOrdered()
+    {
+        foreach (var operation in _outstanding)
+        {
+            if (operation.ForwardedAs != 0 && CommandEnvelope.Kind(operation.Command.Span).IsOrdered())
+                Requeue(operation);
+        }
     }
 
     private void Requeue(Operation operation)

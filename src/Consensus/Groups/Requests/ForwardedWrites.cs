@@ -10,7 +10,8 @@ namespace RaftKv.Consensus.Groups.Requests;
 /// </summary>
 /// <remarks>
 /// Invariant: after the leader has declined a write, no ordered write is sent until the leader has answered all that
-/// were on their way. The next one is marked as the first: see <see cref="PeerRequests"/> (ForwardedOperationTests).
+/// were on their way, or these wait to be sent again. The next one is marked as the first: see <see cref="PeerRequests"/>
+/// (ForwardedOperationTests).
 /// </remarks>
 internal sealed class ForwardedWrites
 {
@@ -21,8 +22,8 @@ internal sealed class ForwardedWrites
     private const int MinWindowBytes = 2048;
 
     /// <summary>
-    /// Usual time in nanoseconds after which writes are sent although an answer is missing: the write may wait at the leader for a
-    /// transaction.
+    /// Usual time in nanoseconds after which writes are sent again although an answer is missing: the write may wait at the leader
+    /// for a transaction.
     /// </summary>
     private const long LongestInterruption = 250_000_000;
 
@@ -33,6 +34,12 @@ internal sealed class ForwardedWrites
 
     /// <summary>True if any write is unanswered.</summary>
     public bool HasWrites => _requests.Count > 0;
+
+    /// <summary>
+    /// True if ordered writes have waited long enough for missing answers. The unanswered ones must then be sent again: the leader declines
+    /// them after the next write that is marked as the first, and later writes would overtake them.
+    /// </summary>
+    public bool AreAnswersOverdue(long now) => _interruptedUntil != long.MinValue && now >= _interruptedUntil && _ordered > 0;
 
     /// <summary>Returns the write with this request number, or null.</summary>
     public Operation? GetWrite(ulong request) => _requests.GetValueOrDefault(request);
@@ -57,7 +64,7 @@ internal sealed class ForwardedWrites
     {
         var isOrdered = CommandEnvelope.Kind(operation.Command.Span).IsOrdered();
         var isInterrupted = _interruptedUntil != long.MinValue;
-        var isFirst = isOrdered && (_ordered == 0 || (isInterrupted && group.Now >= _interruptedUntil));
+        var isFirst = isOrdered && _ordered == 0;
         if (isOrdered && isInterrupted && !isFirst)
             return false;
         if (isFirst)
