@@ -30,9 +30,10 @@ public sealed class TenantRoutes(
 {
     /// <summary>
     /// Minimum time in nanoseconds for reading the record. A slow network needs more: the read lasts until the first waiting request is
-    /// past its deadline.
+    /// past its deadline. Under load that request may have little time left, so the minimum doubles each time that a reachable leader has
+    /// not answered.
     /// </summary>
-    private const long ReadTime = 250_000_000;
+    private const long ShortestReadTime = 250_000_000, LongestReadTime = 4_000_000_000;
 
     /// <summary>
     /// Pauses in nanoseconds between two reads while a partition moves. Each is twice as long as the previous one.
@@ -54,6 +55,9 @@ public sealed class TenantRoutes(
 
     // The latest read of the record. It ends when the first waiting request is past its deadline.
     private RecordRead? _read;
+
+    // Current minimum time for a read.
+    private long _readTime = ShortestReadTime;
 
     // Current pause. Used only while the record is being read.
     private long _pause = ShortestPause;
@@ -131,15 +135,19 @@ public sealed class TenantRoutes(
         executor.Submit(read);
     }
 
-    /// <summary>Lets the read end at the deadline of a waiting request, but not within <see cref="ReadTime"/>.</summary>
+    /// <summary>Lets the read end at the deadline of a waiting request, but not within <see cref="_readTime"/>.</summary>
     private void EndReadAt(long deadline)
     {
         if (_read is { } read && deadline < read.Deadline)
-            read.Deadline = Math.Min(read.Deadline, Math.Max(deadline, Math.Max(read.NotBefore, executor.Now) + ReadTime));
+            read.Deadline = Math.Min(read.Deadline, Math.Max(deadline, Math.Max(read.NotBefore, executor.Now) + _readTime));
     }
 
     private void OnRecordRead(RecordRead read)
     {
+        var isLate = read.Status == OperationStatus.Unavailable && executor.Now >= read.Deadline;
+        var isSlow = isLate && executor.IsLeaderReachable(read.Group);
+        lock (_gate)
+            _readTime = isSlow ? Math.Min(2 * _readTime, LongestReadTime) : ShortestReadTime;
         var (found, problem) = Read(read);
         if (found is not null)
         {
@@ -155,10 +163,9 @@ public sealed class TenantRoutes(
             return;
         }
 
-        // The meta group has no leader. Requests with time left keep waiting.
-        var isAnyWaiting = read.Status == OperationStatus.Unavailable && executor.Now >= read.Deadline;
-        var deadline = isAnyWaiting ? read.Deadline : long.MaxValue;
-        EndWaiting(deadline, problem!, hasNoTenant: read.Status == OperationStatus.Completed, out isAnyWaiting);
+        // The meta group has no leader, or a slow one. Requests with time left keep waiting.
+        var deadline = isLate ? read.Deadline : long.MaxValue;
+        EndWaiting(deadline, problem!, hasNoTenant: read.Status == OperationStatus.Completed, out var isAnyWaiting);
         read.Release();
         if (isAnyWaiting)
             ReadRecord(0);

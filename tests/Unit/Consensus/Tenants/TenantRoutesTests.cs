@@ -65,6 +65,34 @@ public sealed class TenantRoutesTests
         }
     }
 
+    /// <summary>
+    /// Requests keep coming, so after an outage the oldest one is always close to its deadline. On a slow network no read of 250 ms would
+    /// succeed again. Without a leader, a longer read would only delay the end of the requests.
+    /// </summary>
+    [Theory]
+    [InlineData(true, new long[] { 250, 500, 1_000, 2_000, 4_000, 4_000 })]
+    [InlineData(false, new long[] { 250, 250, 250, 250, 250, 250 })]
+    public void The_next_read_gets_more_time_if_a_reachable_leader_has_not_answered(bool hasLeader, long[] milliseconds)
+    {
+        using var catalogue = new MemoryExecutor(group: 0);
+        var executor = new RecordingExecutor(catalogue) { HasLeader = hasLeader };
+        var routes = new TenantRoutes(executor, "orders");
+        for (var i = 0; i < 200; i++)
+        {
+            var request = new Request { Deadline = executor.Now + (i * 100_000_000L) };
+            request.Address(routes, routes.HashOf("k"u8));
+            Assert.True(routes.TryReroute(request));
+        }
+
+        foreach (var expected in milliseconds)
+        {
+            var read = executor.Submitted[^1];
+            Assert.Equal(expected, (read.Deadline - executor.Now) / 1_000_000);
+            executor.Now = read.Deadline;
+            read.Complete(OperationStatus.Unavailable, "no answer in time");
+        }
+    }
+
     private sealed class Request : Operation
     {
         protected internal override void OnCompleted()
@@ -78,7 +106,9 @@ public sealed class TenantRoutesTests
 
         public Action? OnSubmit { get; set; }
 
-        public long Now { get; } = inner.Now;
+        public long Now { get; set; } = inner.Now;
+
+        public bool HasLeader { get; init; } = true;
 
         public ITransactionRunner Transactions => inner.Transactions;
 
@@ -93,6 +123,6 @@ public sealed class TenantRoutesTests
 
         public GroupTime TimeOf(uint group) => inner.TimeOf(group);
 
-        public bool IsLeaderReachable(uint group) => true;
+        public bool IsLeaderReachable(uint group) => HasLeader;
     }
 }
