@@ -137,6 +137,30 @@ public sealed class StateRepairTests
         stage.Until(() => !IsHalted(first) && !IsHalted(second), "two nodes agree, and the third one gets their state", 60 * Second);
     });
 
+    /// <summary>Clients were answered from the leader's state. Its place among the voters does not matter.</summary>
+    [Theory]
+    [InlineData(0)]
+    [InlineData(1)]
+    [InlineData(2)]
+    public void Of_three_different_states_that_of_the_leader_counts(int node) => Stage.Play(NodesThatCompare with { CheckpointBytes = 512 }, stage =>
+    {
+        var leader = stage.Machines[node];
+        var (first, second) = (stage.Others(leader)[0], stage.Others(leader)[1]);
+        stage.LetLead(leader);
+        for (var i = 0; i < 20; i++)
+            stage.AskUntilDone(leader, "SET", "x", $"{i}");
+        stage.ChangeState(first);
+        stage.ChangeState(second);
+        stage.AskUntilDone(leader, "SET", "x", "1");
+        stage.Until(() => stage.Machines.Count(IsHalted) > 1, "the differences are noticed", 60 * Second);
+        Stage.Assert(!IsHalted(leader), "the state of a follower counts");
+        // Without its store, the node applies the log again.
+        stage.Kill(first);
+        stage.DamageStores(first);
+        stage.Start(first);
+        stage.Until(() => !stage.Machines.Any(IsHalted), "two nodes agree, and the third one gets their state", 60 * Second);
+    });
+
     /// <summary>The other three nodes show that the leader's state is wrong before it is sent. The oracles check each installed state.</summary>
     [Fact]
     public void A_leader_with_a_wrong_state_sends_it_to_no_other_node() => Stage.Play(ShortLogsThatCompare(5), stage =>

@@ -104,6 +104,21 @@ public sealed class FencedCommandTests
         Assert.Equal("*4\r\n$-1\r\n$2\r\nb1\r\n$1\r\n1\r\n$1\r\n1\r\n", await tenant.DoAsync("MGET first b second last"));
     }
 
+    /// <summary>The token of LOCK.WITH stands before all commands in the list of databases, although its command comes later.</summary>
+    [Fact]
+    public async Task Before_a_refused_command_of_another_database_each_key_is_written_to_its_own()
+    {
+        using var fixture = new RespFixture();
+        fixture.Executor.FeatureLevel = FeatureLevel.Current;
+        var tenant = await Side.CreateAsync(fixture, "fenced", 2);
+        foreach (var command in "MULTI / SET first 0 / SELECT 1 / MSET n 1 {t}L 1 / LOCK.WITH {t}L (L) SET last 1".Split(" / "))
+            await tenant.DoAsync(command);
+        Assert.StartsWith("*4\r\n+OK\r\n+OK\r\n-WRONGTYPE", await tenant.DoAsync("EXEC"), StringComparison.Ordinal);
+        Assert.Equal("*3\r\n$-1\r\n$-1\r\n$1\r\n1\r\n", await tenant.DoAsync("MGET first n last"));
+        await tenant.DoAsync("SELECT 0");
+        Assert.Equal("*3\r\n$1\r\n0\r\n$-1\r\n$-1\r\n", await tenant.DoAsync("MGET first n last"));
+    }
+
     [Fact]
     public async Task A_transaction_of_refused_commands_only_returns_their_refusals()
     {
