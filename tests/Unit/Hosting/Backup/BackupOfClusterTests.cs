@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Backup;
@@ -23,8 +24,8 @@ public sealed class BackupOfClusterTests
         await using var cluster = await MemoryCluster.StartAsync(1, o => o.Groups = 2);
         var node = cluster.Nodes[0].Node;
         await node.RestoreAsync(new MemoryStream(await backup.WriteAsync()), new RestoreOptions());
-        while ((await node.Tenants.DescribeAsync("orders")).Groups.Count < 4)
-            await Task.Yield();
+        for (var began = Stopwatch.GetTimestamp(); (await node.Tenants.DescribeAsync("orders")).Groups.Count < 4; await Task.Yield())
+            Assert.True(Stopwatch.GetElapsedTime(began) < TimeSpan.FromSeconds(60), "the tenant does not get its other partitions");
         Assert.Equal(100, (await node.Tenants.DescribeAsync("orders")).Keys);
     }
 

@@ -77,6 +77,25 @@ public sealed class RestoreCommandTests : IDisposable
         Assert.Equal(times, _restored.Select(h => h.Time));
     }
 
+    /// <summary>Times are printed in whole seconds, so each moment is a little later than its printed time.</summary>
+    [Fact]
+    public async Task A_time_as_it_is_printed_restores_that_moment()
+    {
+        await using var node = await StartAsync();
+        var times = new List<DateTimeOffset>();
+        for (var number = 0; number < 3; number++)
+        {
+            _clock.Advance(TimeSpan.FromMilliseconds(333));
+            times.Add(await WriteAsync(0xa1, number: number));
+        }
+
+        Assert.Equal([333, 666, 999], times.Select(t => t.Millisecond));
+        foreach (var time in times)
+            Assert.Equal((ExitCode.Ok, ""), await RunAsync(node, "--at", Terminal.Time(time)));
+        Assert.Equal((ExitCode.Ok, ""), await RunAsync(node, "--at", Terminal.Time(times[2].AddSeconds(-1))));
+        Assert.Equal([.. times, times[1]], _restored.Select(h => h.Time));
+    }
+
     [Fact]
     public async Task The_last_backup_with_a_dropped_tenant_is_named()
     {

@@ -59,6 +59,18 @@ public sealed class BackupApiTests : IDisposable
         Assert.Equal(reader == "cat", text.EndsWith("code 0\n", StringComparison.Ordinal));
     }
 
+    /// <summary>The reader ends within the last piece, so all writes to the pipe have succeeded.</summary>
+    [Fact]
+    public async Task A_backup_fails_if_its_last_bytes_stay_in_the_pipe()
+    {
+        await using var node = await StartAsync();
+        var backup = $"\"$0\" backup - --tenant orders --endpoint {node.Address.Host}:{node.Port}";
+        var (_, text) = await BuiltProgram.RunAsync(
+            $"length=$({backup} 2> /dev/null | wc -c); {{ {backup}; echo \"code $?\" >&2; }} | head -c $((length - 50)) > /dev/null");
+        Assert.Contains("cannot write to standard output: the pipe has no reader", text, StringComparison.Ordinal);
+        Assert.EndsWith($"code {ExitCode.Failed}\n", text, StringComparison.Ordinal);
+    }
+
     [Fact]
     public async Task A_backup_that_fails_on_the_way_leaves_no_file_and_tells_the_reason()
     {
