@@ -406,10 +406,13 @@ internal sealed class ShardFixture : IShardHost, IClock, ITransport, IDisposable
 
         public bool IsDiskFull { get; set; }
 
-        /// <summary>Bytes that memory still accepts while the disk is full.</summary>
+        /// <summary>True if the disk has space, but is slower than the writes.</summary>
+        public bool IsDiskSlow { get; set; }
+
+        /// <summary>Bytes that memory still accepts while the disk is full or slow.</summary>
         public long Room { get; set; }
 
-        public bool HasRoomFor(long bytes) => !IsDiskFull || bytes <= Room;
+        public bool HasRoomFor(long bytes) => !(IsDiskFull || IsDiskSlow) || bytes <= Room;
 
         /// <summary>True if the memory is used up, although the disk is not full.</summary>
         public bool IsBehind { get; set; }

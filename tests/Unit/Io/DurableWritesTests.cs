@@ -1,3 +1,5 @@
+using System.Runtime.InteropServices;
+using Microsoft.Win32.SafeHandles;
 using RaftKv.Engine.Io;
 using RaftKv.Engine.Sockets;
 using Xunit;
@@ -99,8 +101,10 @@ public sealed class DurableWritesTests : IDisposable
         var bytes = new byte[(2 * DurableWrites.PartBytes) + 3];
         new Random(1).NextBytes(bytes);
         file.Write(0, new byte[bytes.Length + 200]);
-        if (Write(file, writes, 100, bytes) is null && !writes.HasRest)
-            return; // The file system supports no direct writes, or any alignment.
+        if (!RefusesUnalignedWrites())
+            return;
+        Assert.Null(Write(file, writes, 100, bytes));
+        Assert.True(writes.HasRest);
         Assert.True(writes.IsRefused);
         Assert.Equal(0, writes.CompletedParts);
         Assert.Null(writes.WriteRest());
@@ -244,5 +248,23 @@ public sealed class DurableWritesTests : IDisposable
         }
 
         return failure;
+    }
+
+    /// <summary>False if the file system supports no direct writes, or any alignment. Asks the kernel, not the class under test.</summary>
+    private bool RefusesUnalignedWrites()
+    {
+        // O_WRONLY and O_DIRECT of Linux.
+        var flags = 1 | (RuntimeInformation.ProcessArchitecture == System.Runtime.InteropServices.Architecture.X64 ? 0x4000 : 0x10000);
+        using var direct = new SafeFileHandle(NativeMethods.Open(_path, flags), ownsHandle: true);
+        try
+        {
+            if (!direct.IsInvalid)
+                RandomAccess.Write(direct, new byte[1], 100);
+            return false;
+        }
+        catch (IOException)
+        {
+            return true;
+        }
     }
 }
