@@ -6,6 +6,8 @@ using RaftKv.Caching;
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine.State;
 using RaftKv.Hosting;
+using RaftKv.Hosting.Requests;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Unit.Hosting;
 using Xunit;
 using OperationStatus = RaftKv.Consensus.Groups.OperationStatus;
@@ -33,6 +35,30 @@ public sealed class RaftKvCacheTests : IDisposable
     {
         _cache.Dispose();
         _executor.Dispose();
+    }
+
+    /// <summary>ASP.NET reads sessions in this way, and its requests can block all threads of the pool at once.</summary>
+    [Fact]
+    public void Synchronous_calls_need_no_thread_of_the_pool()
+    {
+        var continueOnCaller = new List<bool>();
+        var executor = new HeldUpExecutor(_executor)
+        {
+            Before = _ =>
+            {
+                continueOnCaller.Add(BlockedCaller.Current is not null);
+                return null;
+            },
+        };
+        var tenant = new Tenant(executor, new FixedRoute(new PartitionRoute(1, 0)), new CommandLimits(), TimeSpan.FromSeconds(5));
+        using var cache = new RaftKvCache(tenant, "cache:", _clock);
+        cache.Set("a", new byte[1], Forever);
+        cache.Set("b", new ReadOnlySequence<byte>(new byte[1]), Forever);
+        Assert.NotNull(cache.Get("a"));
+        Assert.True(cache.TryGet("b", new ArrayBufferWriter<byte>()));
+        cache.Refresh("a");
+        cache.Remove("a");
+        Assert.Equal([true, true, true, true, true, true], continueOnCaller);
     }
 
     [Theory]

@@ -125,6 +125,26 @@ public sealed class CustomCommandClusterTests
         }
     }
 
+    /// <summary>A refusal with a text from resources is part of the result, which must be the same on all replicas.</summary>
+    [Fact]
+    public async Task Commands_do_not_see_the_language_of_their_node()
+    {
+        var before = CultureInfo.CurrentUICulture;
+        try
+        {
+            var other = (CultureInfo)CultureInfo.InvariantCulture.Clone();
+            other.DateTimeFormat.AMDesignator = "vormittags";
+            CultureInfo.CurrentUICulture = other;
+            await using var cluster = await TestCluster.StartAsync(
+                1, o => o.Commands.Add("language", static context => context.Reply(CultureInfo.CurrentUICulture.DateTimeFormat.AMDesignator)));
+            Assert.Equal("AM", (await cluster.Tenant.ExecuteAsync("language", ["k"])).Text);
+        }
+        finally
+        {
+            CultureInfo.CurrentUICulture = before;
+        }
+    }
+
     /// <summary>It gets the effects of earlier calls from the leader.</summary>
     [Fact]
     public async Task A_node_that_returns_without_the_command_stops_further_calls_until_it_has_the_command_again()

@@ -171,6 +171,17 @@ public sealed class ProgramTests : IDisposable
         Assert.Empty(Directory.GetFileSystemEntries($"{_directory}/here"));
     }
 
+    /// <summary>As after <c>RAFTKV_KEY=$(cat missing)</c>. The data would be unencrypted for good.</summary>
+    [Fact]
+    public async Task An_empty_master_key_creates_no_data_directory()
+    {
+        var (exitCode, text) = await BuiltProgram.RunAsync(
+            $"\"$0\" serve --id n1 --data {_directory}/kv --cluster n1=127.0.0.1:{FreePorts.Take()} --resp none --http none", ("RAFTKV_KEY", ""));
+        Assert.Contains("the variable RAFTKV_KEY has no value", text, StringComparison.Ordinal);
+        Assert.NotEqual(ExitCode.Ok, exitCode);
+        Assert.False(Directory.Exists($"{_directory}/kv"));
+    }
+
     [Fact]
     public async Task The_log_can_consist_of_JSON_objects()
     {

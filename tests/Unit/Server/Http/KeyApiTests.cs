@@ -75,6 +75,22 @@ public sealed class KeyApiTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_GET_asks_for_memory_before_its_value_is_read()
+    {
+        await SendAsync("PUT", $"{Keys}/a", new byte[1]);
+        var asksFirst = false;
+        _node.Executor.HasLease = false;
+        // The read of the value is the last operation of the request.
+        _node.Executor.Fault = operation =>
+        {
+            asksFirst = operation.NeedsResultLength;
+            return null;
+        };
+        Assert.Equal(HttpStatusCode.OK, (await SendAsync("GET", $"{Keys}/a")).Status);
+        Assert.True(asksFirst);
+    }
+
+    [Fact]
     public async Task A_long_value_is_stored_and_a_longer_one_refused()
     {
         var value = new byte[300_000];
