@@ -126,6 +126,9 @@ internal sealed record SimulationOptions
     /// <summary>Election timeout of the nodes. Connections between them have the time limits that belong to it.</summary>
     public long ElectionTimeout { get; init; } = 300 * Millisecond;
 
+    /// <summary>True if each connection between nodes begins with the round trips of TLS and of the proof of membership.</summary>
+    public bool HasTlsRoundTrips { get; init; }
+
     /// <summary>Minimum network delay.</summary>
     public long MinDelay { get; init; } = 30 * Microsecond;
 
@@ -249,6 +252,7 @@ internal sealed record SimulationOptions
             options = WithRestores(options);
         options = options with { UsesCustomCommands = Randomness.Fork(seed, "custom commands").Chance(300) };
         options = options with { EncryptedPerMille = Randomness.Fork(seed, "encryption").Pick([0, 0, 0, 500, 1000]) };
+        options = options with { HasTlsRoundTrips = Randomness.Fork(seed, "TLS").Chance(200) };
         options = AtTheDriftBound(options, Randomness.Fork(seed, "drift bound"));
         options = OnSlowNetwork(options, Randomness.Fork(seed, "slow network"));
         return Randomness.Fork(seed, "long stops").Chance(30) ? WithLongStops(options) : options;

@@ -7,14 +7,19 @@ using RaftKv.Tests.Jepsenish.Simulation.Machines;
 namespace RaftKv.Tests.Jepsenish.Simulation.Network;
 
 /// <summary>One endpoint of a connection, with the real <see cref="FrameReader"/> and <see cref="HandshakeRules"/>.</summary>
+/// <remarks>TLS draws random numbers of its own and needs sockets. Empty frames take the place of its messages, under the real time limit.</remarks>
 internal sealed class WireEnd(WireTransport transport, ulong peer, bool isDialler) : IDisposable
 {
     private const int SmallBuffer = 2048, LargeBuffer = 64 << 10;
 
+    /// <summary>Answers for which the dialling node waits before it introduces itself: the server's part of TLS, Challenge and Proven.</summary>
+    private const int TlsRoundTrips = 3;
+
     private readonly FrameReader _reader = new(SmallBuffer, Introduction.MaxBytes);
     private readonly Queue<byte[]> _held = new();
     private readonly SilenceDetector _silence = new(transport.Options, transport.Milliseconds) { History = transport.EndedSilences };
-    private readonly long _begunAt = transport.Milliseconds;
+    private long _begunAt = transport.Milliseconds;
+    private int _tlsRoundTripsLeft = transport.Process.Cluster.Options.HasTlsRoundTrips ? TlsRoundTrips : 0;
 
     /// <summary>The other endpoint.</summary>
     public WireEnd? Other { get; set; }
@@ -54,9 +59,17 @@ internal sealed class WireEnd(WireTransport transport, ulong peer, bool isDialle
         return all;
     }
 
-    /// <summary>Starts the handshake on the dialling side.</summary>
+    /// <summary>Starts the handshake on the dialling side, or continues it after a round trip of TLS.</summary>
     public void Begin()
     {
+        if (_tlsRoundTripsLeft > 0)
+        {
+            Send(FrameType.Proof, default);
+            return;
+        }
+
+        // The dialling node has a time limit of its own for the introductions. The accepting node has one for everything.
+        _begunAt = transport.Milliseconds;
         Meeting = new HandshakeResult(transport.Rules.Own.Current, transport.Rules.Own.Current);
         using var hello = transport.Rules.CreateIntroduction(Meeting.Self, peer);
         Send(FrameType.Hello, hello.Span);
@@ -182,6 +195,14 @@ internal sealed class WireEnd(WireTransport transport, ulong peer, bool isDialle
             case FrameType.KeepAlive when IsReady && payload is null:
                 _silence.OnKeepAlive();
                 return;
+            case FrameType.Proof when !isDialler && _tlsRoundTripsLeft > 0:
+                _tlsRoundTripsLeft--;
+                Send(FrameType.Proven, default);
+                break;
+            case FrameType.Proven when isDialler && _tlsRoundTripsLeft > 0:
+                _tlsRoundTripsLeft--;
+                Begin();
+                break;
             case FrameType.Hello when !isDialler && !IsReady:
                 Meeting = transport.Rules.CheckHello(bytes, transport.IsPeer);
                 transport.WelcomeOrProbe(this);

@@ -27,6 +27,21 @@ public sealed class SlowNetworkTests
         }
     });
 
+    /// <summary>An answer takes 600 ms, and the accepting node waits for four of them. That is more than the default limit of a handshake.</summary>
+    [Fact]
+    public void Nodes_with_TLS_connect_to_each_other() =>
+    Stage.Play(Nodes with { HasTlsRoundTrips = true, MinDelay = 300 * Millisecond, MaxDelay = 300 * Millisecond, ElectionTimeout = 3 * Second },
+        stage =>
+    {
+        var leader = stage.AwaitLeader();
+        var node = stage.Others(leader)[0];
+        var began = stage.Now;
+        stage.Reconnect(node, leader);
+        stage.Until(() => node.Process!.Transport.IsConnected(leader.Number) && leader.Process!.Transport.IsConnected(node.Number),
+            "the nodes are connected again");
+        Stage.Assert(stage.Now - began > 2400 * Millisecond, "the connection had no round trips of TLS");
+    });
+
     /// <summary>The new connection needs several answers, and the next leader some more.</summary>
     [Fact]
     public void The_cluster_survives_the_loss_of_its_leader() => Stage.Play(Nodes, stage =>
