@@ -67,7 +67,7 @@ internal sealed class RestoreWorkload(Cluster cluster, CutContent? source) : IWo
         foreach (var process in cluster.Running)
             NodeOf(process);
         if (!_isSourceRestored)
-            await (client.Random.Chance(500) ? RestoreIntoEmptyAsync(client.Random) : UseDatabaseAsync(client));
+            await (client.Random.Chance(500) ? RestoreBesideWriteAsync(client) : UseDatabaseAsync(client, PickDatabase(client.Random), 0));
         else if (client.Random.Below(8) is var choice && (choice == 0 || (choice < 4 && IsPartitionArriving())))
             await CutAsync(client.Random);
         else if (choice == 1 && Latest is not null && _history.Present.Count(IsTenant) < MostPresent)
@@ -250,13 +250,28 @@ internal sealed class RestoreWorkload(Cluster cluster, CutContent? source) : IWo
             _history.Forget(name);
     }
 
+    /// <summary>Writes to an empty database during the first steps of a restore, between which the restore finds it empty and drops it.</summary>
+    private async Task RestoreBesideWriteAsync(Client client)
+    {
+        var database = PickDatabase(client.Random);
+        await UseDatabaseAsync(client, database, 0);
+        if (_isSourceRestored)
+            return;
+        var write = UseDatabaseAsync(client, database, client.Random.Time(0, 20 * (cluster.Options.MaxDelay + cluster.Options.SyncTime)));
+        await RestoreIntoEmptyAsync(client.Random);
+        await write;
+    }
+
+    private static string PickDatabase(SeededRandom random) => $"{TenantRecord.Default}:{random.Between(1, Databases)}";
+
     /// <summary>
     /// Writes a key to a database of the default tenant, reads it and removes it. A restore may refuse each of the requests, but it never removes
     /// a key.
     /// </summary>
-    private async Task UseDatabaseAsync(Client client)
+    private async Task UseDatabaseAsync(Client client, string database, long delay)
     {
-        var (random, database) = (client.Random, $"{TenantRecord.Default}:{client.Random.Between(1, Databases)}");
+        var random = client.Random;
+        await client.Sleep(delay);
         // Each key is written once, because an earlier request without an answer can still take effect.
         var key = string.Create(CultureInfo.InvariantCulture, $"{RestoreHistory.LaterPrefix}{_keys++}");
         if (!await RunAsync(random, async node => await (await node.OpenAsync(database)).PutAsync(key, "v")))
@@ -265,9 +280,15 @@ internal sealed class RestoreWorkload(Cluster cluster, CutContent? source) : IWo
             return;
         }
 
-        Entry? found = null;
-        await client.Sleep(random.Below(50) * Millisecond);
-        if (await RunAsync(random, async node => found = await (await node.OpenAsync(database)).GetAsync(key)) && found is null)
+        // If a restore has dropped the database, reads are refused until the restore has ended.
+        var (found, isRead) = (default(Entry?), false);
+        for (var until = cluster.Scheduler.Now + (3 * Second); !isRead && cluster.Scheduler.Now < until;)
+        {
+            await client.Sleep(random.Time(0, 50 * Millisecond) + (10 * (cluster.Options.MaxDelay + cluster.Options.SyncTime)));
+            isRead = await RunAsync(random, async node => found = await (await node.OpenAsync(database)).GetAsync(key));
+        }
+
+        if (isRead && found is null)
             throw new SimulationViolationException($"{database} has lost \"{key}\" during a restore");
         if (!await RunAsync(random, async node => await (await node.OpenAsync(database)).DeleteAsync(key)))
             _left.Add((database, key));
