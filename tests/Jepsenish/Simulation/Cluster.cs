@@ -75,6 +75,9 @@ internal sealed class Cluster
     /// <summary>Clients do not pause before this time.</summary>
     public long BurstUntil { get; private set; }
 
+    /// <summary>Clients begin nothing new before this time, so that groups become quiescent.</summary>
+    public long RestUntil { get; set; }
+
     /// <summary>No node runs before this time. Clients wait until then.</summary>
     public long StoppedUntil { get; set; }
 

@@ -162,6 +162,8 @@ internal sealed class Simulation
             var burst = 0L;
             while (!_clientsStop)
             {
+                if (_cluster.RestUntil > _cluster.Scheduler.Now)
+                    await client.Sleep(_cluster.RestUntil - _cluster.Scheduler.Now);
                 if (JoinsBurst(client, ref burst))
                     await client.Sleep(client.Random.Time(1, _cluster.BurstUntil - _cluster.Scheduler.Now));
                 if (await client.ConnectAsync())

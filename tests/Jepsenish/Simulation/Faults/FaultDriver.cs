@@ -56,7 +56,7 @@ internal sealed class FaultDriver(Cluster cluster)
         {
             machine.PausedUntil = Math.Min(machine.PausedUntil, cluster.Scheduler.Now);
             machine.Process?.Mend();
-            machine.Disk.Capacity = long.MaxValue;
+            FreeDisk(machine);
             machine.Faults.Answer();
             if (!machine.Faults.HasFailed)
                 machine.Faults.Mend();
@@ -123,9 +123,7 @@ internal sealed class FaultDriver(Cluster cluster)
                 cluster.BeginBurst(Math.Min(fault.For, Second) + (100 * Millisecond), machine);
                 return true;
             case FaultKind.PauseOfAll:
-                cluster.Standstill.Begin(fault.For);
-                foreach (var each in cluster.Machines)
-                    each.PausedUntil = Math.Max(each.PausedUntil, cluster.Scheduler.Now + fault.For + random.Time(0, Second));
+                PauseAll(fault.For, random);
                 return true;
             case FaultKind.StallTurn:
                 var time = random.Chance(600) ? random.Time(600 * Millisecond, 1800 * Millisecond) : fault.For;
@@ -216,11 +214,7 @@ internal sealed class FaultDriver(Cluster cluster)
                 cluster.BeginBurst(Second, machine);
                 return true;
             case FaultKind.FullDisk:
-                machine.Disk.Capacity = machine.Disk.Used + random.Below(64 << 10);
-                // A little space becomes free now and then, and is used up at once.
-                for (var i = random.Chance(500) ? 1 : 8; i < 8; i++)
-                    Later(fault.For / 8 * i, () => machine.Disk.Capacity = Math.Max(machine.Disk.Capacity, machine.Disk.Used + (4 << 10)));
-                Later(fault.For, () => machine.Disk.Capacity = long.MaxValue);
+                FillDisk(machine, fault.For, random);
                 return true;
             case FaultKind.FailedSync:
                 machine.Faults.ArmSync();
@@ -248,6 +242,56 @@ internal sealed class FaultDriver(Cluster cluster)
             default:
                 return false;
         }
+    }
+
+    /// <summary>
+    /// Suspends all machines. If groups become quiescent sooner than locks end, clients rest until then: no heartbeat shows such a group
+    /// how long it had a leader.
+    /// </summary>
+    private void PauseAll(long time, SeededRandom random)
+    {
+        var rest = cluster.Options.QuiesceAfter is > 0 and < Second ? cluster.Options.QuiesceAfter + (100 * Millisecond) : 0;
+        cluster.RestUntil = cluster.Scheduler.Now + rest;
+        Later(rest, () =>
+        {
+            if (HasWrongState)
+                return;
+            cluster.Standstill.Begin(time);
+            // Often the first group's leader continues so late that the others elect another one.
+            var late = random.Chance(700) ? cluster.Running.FirstOrDefault(p => p.Leads(1))?.Machine : null;
+            foreach (var each in cluster.Machines)
+            {
+                var delay = each == late ? Second : random.Time(0, late is null ? Second : 20 * Millisecond);
+                each.PausedUntil = Math.Max(each.PausedUntil, cluster.Scheduler.Now + time + delay);
+            }
+        });
+    }
+
+    /// <summary>Fills a disk. Sometimes a little space becomes free now and then, and is used up at once.</summary>
+    private void FillDisk(Machine machine, long time, SeededRandom random)
+    {
+        machine.Disk.Capacity = machine.Disk.Used + random.Below(64 << 10);
+        var (isFreedInSteps, fillsStores) = (random.Chance(500), random.Chance(500));
+        machine.Faults.IsFullForStores |= fillsStores;
+        for (var i = 1; i < 8 && isFreedInSteps; i++)
+        {
+            Later(time / 8 * i, () =>
+            {
+                machine.Disk.Capacity = Math.Max(machine.Disk.Capacity, machine.Disk.Used + (4 << 10));
+                if (!machine.Faults.IsFullForStores)
+                    return;
+                (machine.Faults.IsFullForStores, machine.Faults.IsStoreMemoryUsedUp) = (false, true);
+                Later(time / 32, () => machine.Faults.IsFullForStores = machine.Faults.IsStoreMemoryUsedUp);
+            });
+        }
+
+        Later(time, () => FreeDisk(machine));
+    }
+
+    private static void FreeDisk(Machine machine)
+    {
+        machine.Disk.Capacity = long.MaxValue;
+        machine.Faults.FreeStores();
     }
 
     /// <summary>Stops or kills all nodes, or cuts their power, and restarts them within half a second of each other.</summary>

@@ -69,13 +69,13 @@ internal enum FaultKind
     /// <summary>Removes the last entries of appends. The rest stays valid, like the smaller appends of another version.</summary>
     ShortenedAppends,
 
-    /// <summary>Makes a disk slow.</summary>
+    /// <summary>Makes a disk slow, sometimes slower than the writes of the stores.</summary>
     SlowDisk,
 
     /// <summary>Makes a disk hang.</summary>
     HungDisk,
 
-    /// <summary>Fills a disk.</summary>
+    /// <summary>Fills a disk, sometimes also for the stores. Space may become free in small steps.</summary>
     FullDisk,
 
     /// <summary>Makes a sync fail.</summary>

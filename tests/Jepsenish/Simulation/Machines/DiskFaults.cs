@@ -22,6 +22,12 @@ internal sealed class DiskFaults(SeededRandom random, Action<bool> onDeath)
     /// <summary>True while the disk is also slower than the writes of the stores, so that their memory fills.</summary>
     public bool HoldsStoresUp { get; set; }
 
+    /// <summary>True while the stores report a full disk.</summary>
+    public bool IsFullForStores { get; set; }
+
+    /// <summary>True while unwritten records take all memory of the stores. A little space on the disk does not change that.</summary>
+    public bool IsStoreMemoryUsedUp { get; set; }
+
     /// <summary>No sync ends before this time.</summary>
     public long HungUntil { get; set; }
 
@@ -56,7 +62,10 @@ internal sealed class DiskFaults(SeededRandom random, Action<bool> onDeath)
     public void ArmMisdirection() => _misdirects = true;
 
     /// <summary>True if the stores have free memory at a time: when the disk has written another page.</summary>
-    public bool HasStoreRoom(long now) => !HoldsStoresUp || now / (Slowness * SimulatedTime.Millisecond) % 4 == 0;
+    public bool HasStoreRoom(long now) => !IsStoreMemoryUsedUp && (!HoldsStoresUp || now / (Slowness * SimulatedTime.Millisecond) % 4 == 0);
+
+    /// <summary>Lets the stores write everything that has waited for space.</summary>
+    public void FreeStores() => (IsFullForStores, IsStoreMemoryUsedUp) = (false, false);
 
     /// <summary>Restores the normal speed. Other faults remain.</summary>
     public void Answer() => (Slowness, HoldsStoresUp, HungUntil) = (1, false, 0);

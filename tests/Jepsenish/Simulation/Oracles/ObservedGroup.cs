@@ -16,14 +16,15 @@ internal sealed class ObservedGroup : IGroupState
     private readonly ulong _node;
     private readonly StateChains _chains;
     private readonly WorkLimit _work;
+    private readonly Action _onEntry;
     private ulong _chain;
 
     // Hash of the current entry's changes so far.
     private ulong _entry;
 
-    public ObservedGroup(IGroupState state, Machine machine, StateChains chains, WorkLimit work)
+    public ObservedGroup(IGroupState state, Machine machine, StateChains chains, WorkLimit work, Action onEntry)
     {
-        (_state, _machine, _node, _chains, _work) = (state, machine, machine.Number, chains, work);
+        (_state, _machine, _node, _chains, _work, _onEntry) = (state, machine, machine.Number, chains, work, onEntry);
         chains.OnInstalled(_node, state.Group, state.Applied);
         _chain = chains.At(state.Group, state.Applied.Index);
         IsWrong = HasChangeAlone();
@@ -112,6 +113,7 @@ internal sealed class ObservedGroup : IGroupState
 
     public void CompleteEntry(AppliedPosition position)
     {
+        _onEntry();
         _state.CompleteEntry(position);
         _chain = Mix(Mix(Mix(_chain, _entry), position.Index), position.Term);
         _entry = 0;

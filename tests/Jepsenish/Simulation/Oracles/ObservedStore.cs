@@ -6,6 +6,7 @@ namespace RaftKv.Tests.Jepsenish.Simulation.Oracles;
 /// <summary>
 /// A store that reports the changes of each entry to <see cref="StateChains"/> and the content of checkpoints to the machine's ledger.
 /// </summary>
+/// <remarks>Invariant: no entry is applied while the store's memory is used up. The real store would block the shard's thread.</remarks>
 internal sealed class ObservedStore(IStateStore store, Machine machine, StateChains chains, WorkLimit work) : IStateStore
 {
     private readonly SortedDictionary<uint, ObservedGroup> _groups = [];
@@ -13,11 +14,19 @@ internal sealed class ObservedStore(IStateStore store, Machine machine, StateCha
     // Groups with a correct state in the checkpoint that is being written.
     private List<uint> _sound = [];
 
+    // True if the store has reported room since the last entry. Only entries use it up.
+    private bool _hasReportedRoom;
+
     public IReadOnlyCollection<uint> Groups => store.Groups;
 
-    public bool IsDiskFull => store.IsDiskFull;
+    public bool IsDiskFull => store.IsDiskFull || machine.Faults.IsFullForStores;
 
-    public bool HasRoomFor(long bytes) => store.HasRoomFor(bytes) && machine.Faults.HasStoreRoom(machine.Clock.Now);
+    public bool HasRoomFor(long bytes)
+    {
+        var hasRoom = store.HasRoomFor(bytes) && machine.Faults.HasStoreRoom(machine.Clock.Now);
+        _hasReportedRoom |= hasRoom;
+        return hasRoom;
+    }
 
     public IGroupState Open(uint group)
     {
@@ -34,7 +43,7 @@ internal sealed class ObservedStore(IStateStore store, Machine machine, StateCha
 
         // The state found by a process comes from a checkpoint.
         machine.Ledger.Group(group).OnCheckpointed(state.Applied.Index);
-        _groups.Add(group, known = new ObservedGroup(state, machine, chains, work));
+        _groups.Add(group, known = new ObservedGroup(state, machine, chains, work, CheckRoom));
         return known;
     }
 
@@ -71,4 +80,11 @@ internal sealed class ObservedStore(IStateStore store, Machine machine, StateCha
     }
 
     public void Dispose() => store.Dispose();
+
+    private void CheckRoom()
+    {
+        if (!_hasReportedRoom && !machine.Faults.HasStoreRoom(machine.Clock.Now))
+            throw new SimulationViolationException($"node {machine.Number} applies an entry while its store has no room: the shard would wait");
+        _hasReportedRoom = false;
+    }
 }
