@@ -350,7 +350,7 @@ public sealed partial class TenantDirectory
         {
             // A change of the record since the restore has begun can still reach the groups, which then serve the database again.
             if (entry.Revision > restore.Order
-                || !await TryTakeOutOfServiceAsync(entry.Read(TenantRecord.Read), restore.Order, cancellationToken).ConfigureAwait(false))
+                || !await TryTakeOutOfServiceAsync(name, entry.Read(TenantRecord.Read), restore.Order, cancellationToken).ConfigureAwait(false))
             {
                 await CheckCanRestoreAsync(TenantRecord.Default, cancellationToken, restore.Note.Id).ConfigureAwait(false);
                 throw new UnavailableException(
@@ -366,7 +366,7 @@ public sealed partial class TenantDirectory
     }
 
     /// <summary>Makes the groups refuse writes to a database. Returns false if it is not empty, or a group does not have its partition.</summary>
-    private async Task<bool> TryTakeOutOfServiceAsync(TenantRecord database, ulong order, CancellationToken cancellationToken)
+    private async Task<bool> TryTakeOutOfServiceAsync(string name, TenantRecord database, ulong order, CancellationToken cancellationToken)
     {
         if (_executor.FeatureLevel >= 3)
         {
@@ -376,8 +376,11 @@ public sealed partial class TenantDirectory
         }
 
         // These groups import no partition that they serve, so a quota of one byte keeps the keys out. The count waits for transactions.
-        return await SetAsync(database with { MaxBytes = 1 }, order, cancellationToken).ConfigureAwait(false)
-            && (await SendToAllAsync(OperationKind.Read, CountCommand.Encode).ConfigureAwait(false))
+        var isSet = await SetAsync(database with { MaxBytes = 1 }, order, cancellationToken).ConfigureAwait(false);
+        // The quota creates a partition again that a later restore has dropped meanwhile.
+        if ((await FindRecordAsync(name, cancellationToken).ConfigureAwait(false))?.Id != database.Id)
+            await RemoveAsync(TenantChange.Of(name, database), cancellationToken).ConfigureAwait(false);
+        return isSet && (await SendToAllAsync(OperationKind.Read, CountCommand.Encode).ConfigureAwait(false))
             .All(a => a is { Status: ResultStatus.Ok, Keys: 0 });
 
         Task<Answer[]> SendToAllAsync(OperationKind kind, Action<PooledBuffer> encode) =>

@@ -117,6 +117,32 @@ public sealed class RestoreWithClientsTests : IDisposable
         }
     }
 
+    /// <summary>
+    /// 1. A restore stands still before it sets the quota of an empty database, and the cluster ends it.
+    /// 2. The next restore drops the database.
+    /// 3. The quota arrives, and creates the dropped partition again. A client still has the route to it.
+    /// </summary>
+    [Fact]
+    public async Task A_late_quota_of_a_restore_at_level_2_leaves_no_partition_that_refuses_writes()
+    {
+        using var groups = CreateGroups(2);
+        var clients = DirectoryOf(groups);
+        var database = DatabaseOf(groups, clients, 2);
+        await database.DeleteAsync("k");
+        var isHeldUp = false;
+        var slow = new HeldUpExecutor(groups) { Before = operation => !isHeldUp && Is(operation, CommandKind.SetPartition) ? OvertakeAsync : null };
+        Assert.False(await SucceedsAsync(() => DirectoryOf(slow).BeginRestoreAsync([DefaultTenant], default)));
+        await database.PutAsync("k", "v");
+        Assert.Equal("v", (await DatabaseOf(groups, clients, 2).GetAsync("k"))?.Text);
+
+        async Task OvertakeAsync()
+        {
+            isHeldUp = true;
+            await clients.EndRestoreAsync((await clients.ListRestoresAsync(ReadConsistency.Linearizable, default))[0].Note.Key, default);
+            await clients.EndRestoreAsync((await clients.BeginRestoreAsync([DefaultTenant], default)).Note.Key, default);
+        }
+    }
+
     /// <summary>The level decides how a restore takes databases out of service.</summary>
     [Fact]
     public void The_tenants_of_a_started_node_know_the_feature_level()
