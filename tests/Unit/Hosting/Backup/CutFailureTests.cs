@@ -23,6 +23,21 @@ public sealed class CutFailureTests
     }
 
     [Fact]
+    public async Task A_cut_succeeds_on_a_slow_disk_and_names_one_that_is_too_slow()
+    {
+        await using var cluster = await MemoryCluster.StartAsync(1);
+        var node = cluster.Nodes[0].Node;
+        await cluster.Tenant.PutAsync("color", "blue");
+        // The first cut waits until the new cluster has its feature level.
+        await (await node.Cuts.OpenAsync(CancellationToken.None)).DisposeAsync();
+        await using var cut = await new ClusterCuts(new SlowCutNode(node, TimeSpan.FromSeconds(0.6))).OpenAsync(CancellationToken.None);
+        Assert.Equal([new("color", "blue")], await cut.ReadAsync("default"));
+        var refusal = await Assert.ThrowsAsync<CutException>(() =>
+            new ClusterCuts(new SlowCutNode(node, TimeSpan.FromSeconds(4))).OpenAsync(CancellationToken.None));
+        Assert.EndsWith("the disk of a node is too slow.", refusal.Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task A_leader_can_die_during_a_cut()
     {
         await using var cluster = await MemoryCluster.StartAsync(3);
