@@ -16,6 +16,7 @@ namespace RaftKv.Consensus.Raft;
 /// Follower 3 gets its entries at once if follower 2 is disconnected or slow, if a reader on follower 3 waits for
 /// them, or if it is to lead.
 /// Invariant: every follower is sent every entry (SpareFollowerTests).
+/// Invariant: a leader without a state does not announce the start of its log as committed (StatelessLeaderTests).
 /// Invariant: there is one <see cref="FollowerProgress"/> for each other member of the current configuration
 /// (RaftSafetyTests).
 /// </summary>
@@ -69,7 +70,7 @@ internal sealed class Replicator(RaftState state, ReadIndexRounds reads)
     public void SendWithoutDelay()
     {
         _isUndelayed = HasWork = true;
-        _requestedCommit = state.Log.CommitIndex;
+        _requestedCommit = AnnouncedCommit;
     }
 
     /// <summary>True if heartbeats announce that the group becomes quiescent.</summary>
@@ -90,6 +91,12 @@ internal sealed class Replicator(RaftState state, ReadIndexRounds reads)
             return lowest;
         }
     }
+
+    /// <summary>
+    /// Commit index for the followers. The log of a replica that has lost its state can begin at an entry that was never committed.
+    /// </summary>
+    private ulong AnnouncedCommit =>
+        state.Owner.StateRequest == StateRequest.Lost && state.Log.CommitIndex == state.Log.StartIndex ? 0 : state.Log.CommitIndex;
 
     public FollowerProgress? ProgressOf(ulong replica)
     {
@@ -173,7 +180,7 @@ internal sealed class Replicator(RaftState state, ReadIndexRounds reads)
                 missing--;
             // A follower applies entries, and answers reads, only after it knows the commit index. While entries
             // flow, they carry it.
-            if (progress.State != ProgressState.Replicate || Math.Min(state.Log.CommitIndex, progress.MatchIndex) <= progress.CommitSent)
+            if (progress.State != ProgressState.Replicate || Math.Min(AnnouncedCommit, progress.MatchIndex) <= progress.CommitSent)
                 continue;
             if (sendsCommit)
                 SendHeartbeat(progress);
@@ -229,7 +236,7 @@ internal sealed class Replicator(RaftState state, ReadIndexRounds reads)
 
     private void SendHeartbeat(FollowerProgress progress)
     {
-        progress.CommitSent = Math.Min(state.Log.CommitIndex, progress.MatchIndex);
+        progress.CommitSent = Math.Min(AnnouncedCommit, progress.MatchIndex);
         state.SendInTerm(new Heartbeat
         {
             From = state.Self, To = progress.Id, Term = state.Term, CommitIndex = progress.CommitSent, SentAt = state.Now,
@@ -292,9 +299,9 @@ internal sealed class Replicator(RaftState state, ReadIndexRounds reads)
         var append = NextAppend();
         (append.From, append.To, append.Term) = (state.Self, progress.Id, state.Term);
         (append.PreviousIndex, append.PreviousTerm) = (previous, state.Log.TermAt(previous));
-        (append.CommitIndex, append.ReadRound, append.Entries) = (state.Log.CommitIndex, reads.Round, entries);
+        (append.CommitIndex, append.ReadRound, append.Entries) = (AnnouncedCommit, reads.Round, entries);
         state.SendInTerm(append);
-        progress.CommitSent = Math.Max(progress.CommitSent, Math.Min(state.Log.CommitIndex, last));
+        progress.CommitSent = Math.Max(progress.CommitSent, Math.Min(AnnouncedCommit, last));
         progress.OnSent(last, bytes, state.Now);
         append.IsBulk = progress.HasBulkInFlight;
     }
