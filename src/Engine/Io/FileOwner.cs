@@ -15,8 +15,15 @@ internal readonly partial record struct FileOwner(uint User, uint Group)
             && NativeMethods.OwnerOf(parent) is { User: not 0 } owner
             ? owner : null;
 
-    /// <summary>Gives a new file to the owner. If the file system refuses that, the file belongs to root.</summary>
-    public void Give(SafeFileHandle created) => _ = ChangeOwner((int)created.DangerousGetHandle(), User, Group);
+    /// <summary>
+    /// Gives a new file to the owner. The file belongs to root if the file system refuses that, or if it is not in a directory of the owner:
+    /// the owner could have replaced the directory by a link since <see cref="OfParent"/>.
+    /// </summary>
+    public void Give(SafeFileHandle created, string path)
+    {
+        if (NativeMethods.OwnerOfDirectoryWith(created, Path.GetFullPath(path)) == this)
+            _ = ChangeOwner((int)created.DangerousGetHandle(), User, Group);
+    }
 
     /// <summary>Gives a new directory to the owner.</summary>
     public void GiveDirectory(string path)
@@ -27,7 +34,7 @@ internal readonly partial record struct FileOwner(uint User, uint Group)
         if (descriptor < 0)
             return;
         using var directory = new SafeFileHandle(descriptor, ownsHandle: true);
-        Give(directory);
+        Give(directory, path);
     }
 
     [LibraryImport("libc", EntryPoint = "fchown")]

@@ -26,7 +26,7 @@ internal static partial class NativeMethods
 
     // struct statx of statx(2) has 256 bytes on all architectures.
     private const int StatxSize = 256, InodeAt = 32, DeviceAt = 136;
-    private const int EmptyPath = 0x1000, InodeMask = 0x100, CurrentDirectory = -100;
+    private const int EmptyPath = 0x1000, InodeMask = 0x100, CurrentDirectory = -100, NoFollow = 0x100, PathOnly = 0x200000;
     private const int OwnerMask = 0x8 | 0x10, UserAt = 20, GroupAt = 24;
     private const int TypeMask = 1, ModeAt = 28, FileTypes = 0xF000, RegularFile = 0x8000, DirectoryFile = 0x4000;
 
@@ -152,9 +152,7 @@ internal static partial class NativeMethods
         {
             if (statx((int)handle.DangerousGetHandle(), "", EmptyPath, InodeMask, ref open[0]) != 0)
                 return true;
-            return statx(CurrentDirectory, path, 0, InodeMask, ref named[0]) == 0
-                && open.Slice(InodeAt, 8).SequenceEqual(named.Slice(InodeAt, 8))
-                && open.Slice(DeviceAt, 8).SequenceEqual(named.Slice(DeviceAt, 8));
+            return statx(CurrentDirectory, path, 0, InodeMask, ref named[0]) == 0 && HaveSameInode(open, named);
         }
         catch (EntryPointNotFoundException)
         {
@@ -169,14 +167,29 @@ internal static partial class NativeMethods
         Span<byte> status = stackalloc byte[StatxSize];
         try
         {
-            return statx(CurrentDirectory, path, 0, OwnerMask, ref status[0]) == 0
-                ? new FileOwner(BinaryPrimitives.ReadUInt32LittleEndian(status[UserAt..]), BinaryPrimitives.ReadUInt32LittleEndian(status[GroupAt..]))
-                : null;
+            return statx(CurrentDirectory, path, 0, OwnerMask, ref status[0]) == 0 ? ReadOwner(status) : null;
         }
         catch (EntryPointNotFoundException)
         {
             return null;
         }
+    }
+
+    /// <summary>
+    /// Returns the owner of the directory that contains an open file under its full path. Null if the path leads to another file. The directory
+    /// is opened once, so the owner and the name belong to the same one. Only for systems on which <see cref="OwnerOf"/> works.
+    /// </summary>
+    public static FileOwner? OwnerOfDirectoryWith(SafeFileHandle file, string path)
+    {
+        var descriptor = open(Path.GetDirectoryName(path)!, ReadOnlyCloseOnExec | PathOnly);
+        if (descriptor < 0)
+            return null;
+        using var directory = new SafeFileHandle(descriptor, ownsHandle: true);
+        Span<byte> status = stackalloc byte[StatxSize], named = stackalloc byte[StatxSize];
+        return statx((int)file.DangerousGetHandle(), "", EmptyPath, InodeMask, ref status[0]) == 0
+            && statx(descriptor, Path.GetFileName(path), NoFollow, InodeMask, ref named[0]) == 0 && HaveSameInode(status, named)
+            && statx(descriptor, "", EmptyPath, OwnerMask, ref status[0]) == 0
+            ? ReadOwner(status) : null;
     }
 
     /// <summary>
@@ -200,6 +213,12 @@ internal static partial class NativeMethods
     }
 
 #pragma warning disable IDE1006, SYSLIB1054 // Names of the C library.
+    private static bool HaveSameInode(ReadOnlySpan<byte> status, ReadOnlySpan<byte> other) =>
+        status.Slice(InodeAt, 8).SequenceEqual(other.Slice(InodeAt, 8)) && status.Slice(DeviceAt, 8).SequenceEqual(other.Slice(DeviceAt, 8));
+
+    private static FileOwner ReadOwner(ReadOnlySpan<byte> status) =>
+        new(BinaryPrimitives.ReadUInt32LittleEndian(status[UserAt..]), BinaryPrimitives.ReadUInt32LittleEndian(status[GroupAt..]));
+
     [LibraryImport("libc", SetLastError = true)]
     private static partial int fdatasync(SafeFileHandle descriptor);
 

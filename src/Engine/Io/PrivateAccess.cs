@@ -23,7 +23,7 @@ public static class PrivateAccess
         {
             options.Mode = FileMode.CreateNew;
             var created = new FileStream(path, options);
-            owner.Give(created.SafeFileHandle);
+            owner.Give(created.SafeFileHandle, path);
             return created;
         }
         catch (IOException) when (mode != FileMode.CreateNew && File.Exists(path))
