@@ -281,6 +281,25 @@ public sealed class WalWriterTests : WalFixture
         }
     }
 
+    /// <summary>The log's thread wakes the shard for the next frame, but that has no effect just before the shard falls asleep.</summary>
+    [Fact]
+    public void A_shard_that_has_left_its_write_to_the_thread_of_the_log_looks_at_the_log_again()
+    {
+        using var released = new ManualResetEventSlim(initialState: true);
+        var files = new InterposedFileSystem(Files) { BeforeSync = _ => released.Wait(Patience) };
+        using var log = WriteAheadLog.Open(files, Home, Options, Identity);
+        using var writer = new WalWriter(log);
+        released.Reset();
+        writer.Start(null, null);
+        var recorder = new Recorder();
+        writer.Post(Entries(1, 1, 1), recorder);
+        writer.StartWrites();
+        var pause = writer.NanosecondsToUpkeep();
+        released.Set();
+        Assert.Null(recorder.Await());
+        Assert.InRange(pause, 1, 5_000_000);
+    }
+
     /// <summary>Without asynchronous writes, the same thread writes the frames and reads the records that compaction copies.</summary>
     [Fact]
     public void The_log_is_compacted_although_its_thread_always_has_a_batch_to_write()

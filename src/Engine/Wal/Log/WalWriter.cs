@@ -145,7 +145,8 @@ public sealed class WalWriter : IDisposable
     /// </summary>
     public long NanosecondsToUpkeep(int thread = 0)
     {
-        if (_thread is not null && HasPostedBatches && Volatile.Read(ref _user) != thread)
+        // Only the end of its own write wakes a shard for certain. The call of the log's thread can come before the shard sleeps.
+        if (_thread is not null && HasPostedBatches && !IsWriting(thread))
             return LookInterval;
         return Volatile.Read(ref _upkeepThread) == thread && Volatile.Read(ref _upkeepAt) is var at and not long.MaxValue
             ? Math.Max(0, at - _log.Now) : long.MaxValue;
