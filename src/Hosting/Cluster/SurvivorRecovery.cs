@@ -79,6 +79,7 @@ internal sealed class SurvivorRecovery
                 $"node {Name} has no data of the meta group, which holds the list of tenants: recover another node; nothing was changed");
         var groups = directory.Groups.Current.Groups;
         var held = groups.Where(g => g.IsOn(_identity.Number) && ends.ContainsKey(g.Number)).Select(g => ends[g.Number]).ToList();
+        RefuseMissingEntries(directory, held.Prepend(meta).Select(end => log.Recovery.Groups[end.Group]));
         return new SurvivorReport(
             [.. directory.Members.Current.Members.Where(m => m.Number != _identity.Number).Select(m => m.Name)],
             [meta, .. held],
@@ -112,6 +113,22 @@ internal sealed class SurvivorRecovery
 
         throw new RaftKvStartException(
             $"the state of node {Name} could not be saved, perhaps because the disk is full: no data was lost, repeat the command");
+    }
+
+    /// <summary>
+    /// Refuses a node whose log begins behind the saved state of a group. Only the other nodes can send that state, and they refuse the node
+    /// when it has a new cluster id.
+    /// </summary>
+    private void RefuseMissingEntries(DataDirectory directory, IEnumerable<WalRecoveredGroup> logs)
+    {
+        var options = new FasterStoreOptions { IsSynchronous = true, MemoryBytes = 128L << 20, Keys = directory.Keys };
+        foreach (var ofStore in logs.Where(g => g.StartIndex > 0).GroupBy(g => NodeConfiguration.ShardOf(g.Group, directory.Stores)))
+        {
+            using var store = FasterStateStore.Open(new OverlayFileSystem(_files), directory.StorePath(ofStore.Key), options);
+            if (ofStore.FirstOrDefault(g => store.Open(g.Group).Applied.Index < g.StartIndex) is { } lacking)
+                throw new RaftKvStartException($"node {Name} has lost entries of group {lacking.Group} that its store does not contain: "
+                    + "recover another node, or restore a backup; nothing was changed");
+        }
     }
 
     private async Task<(CatalogueChange Catalogue, IReadOnlyList<ReplicaEnd> Replicas)> RunAloneAsync(

@@ -120,6 +120,10 @@ internal static partial class NodeLog
     [LoggerMessage(29, LogLevel.Warning, "{damage} on the disk. Its content was restored, so no data is lost. If this repeats, replace the disk")]
     public static partial void DamageRestored(ILogger logger, string damage);
 
+    [LoggerMessage(30, LogLevel.Warning,
+        "the write-ahead log is damaged: {damage}. The node starts without this part. If this repeats, replace the disk")]
+    public static partial void LogDamageLeftOut(ILogger logger, string damage);
+
     [LoggerMessage(27, LogLevel.Warning, "the stored data could not be checked for damage: {reason}")]
     public static partial void ScrubFailed(ILogger logger, string reason);
 

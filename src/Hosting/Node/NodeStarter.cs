@@ -234,6 +234,8 @@ internal static class NodeStarter
                 environment.Instruments);
             // Nothing can refuse the start any more: the port is bound, and the log and the stores are open.
             own.FinalizeAlone();
+            if (log.Recovery.LeftOutDamage is { } leftOut)
+                NodeLog.LogDamageLeftOut(loggers.CreateLogger<RaftKvNode>(), leftOut);
             return new OpenNode(runtime, directory, own);
         }
         catch

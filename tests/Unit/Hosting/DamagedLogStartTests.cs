@@ -1,3 +1,4 @@
+using Microsoft.Extensions.Logging;
 using RaftKv.Consensus.Groups.Node;
 using RaftKv.Engine.Io;
 using RaftKv.Engine.Wal;
@@ -5,7 +6,9 @@ using RaftKv.Engine.Wal.Format;
 using RaftKv.Engine.Wal.Log;
 using RaftKv.Engine.Wal.Write;
 using RaftKv.Hosting;
+using RaftKv.Hosting.Cluster;
 using RaftKv.Hosting.Node;
+using RaftKv.Tests.Unit.Transport;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Hosting;
@@ -18,7 +21,7 @@ public sealed class DamagedLogStartTests
     private readonly PhysicalFileSystem _files = new();
 
     [Fact]
-    public async Task The_doctor_reports_damage_that_does_not_prevent_the_start()
+    public async Task The_doctor_and_the_node_report_damage_that_does_not_prevent_the_start()
     {
         await using var cluster = new TestCluster(1);
         await cluster.StartAllAsync();
@@ -28,7 +31,11 @@ public sealed class DamagedLogStartTests
 
         var finding = Assert.Single(DirectoryInspection.Run(_files, cluster.DirectoryOf(0), null, static _ => { }).Findings);
         Assert.StartsWith("the write-ahead log is damaged: ", finding.Problem, StringComparison.Ordinal);
-        Assert.Equal("1", (await (await cluster.StartAsync(0)).DefaultTenant.GetAsync("a"))?.Text);
+        var log = new LineLogger();
+        using var loggers = new SingleLogger(log);
+        await using var node = await RaftKvNode.StartAsync(cluster.OptionsOf(0), loggers);
+        Assert.Equal("1", (await node.DefaultTenant.GetAsync("a"))?.Text);
+        Assert.Contains(log.Lines, line => line.StartsWith($"Warning: {finding.Problem}", StringComparison.Ordinal));
     }
 
     /// <summary>The group would wait for its state forever, and the first write would drop the segments with its entries.</summary>
@@ -49,6 +56,23 @@ public sealed class DamagedLogStartTests
         Assert.Contains($"no other node has group {group}", refusal.Message, StringComparison.Ordinal);
     }
 
+    /// <summary>With a new cluster id, the node could not get the entries from the other nodes any more.</summary>
+    [Fact]
+    public async Task A_recovery_that_lacks_entries_is_refused_before_it_changes_the_cluster()
+    {
+        await using var cluster = new TestCluster(2);
+        await cluster.StartAllAsync();
+        await Task.WhenAll(cluster.Nodes.Select(n => n!.FirstReady)).WaitAsync(Patience);
+        await cluster.StopAsync(0);
+        var directory = cluster.DirectoryOf(0);
+        DamageNewFrame(directory, static (groups, batch) => batch.AppendEntry(1, groups[1].LastIndex + 1, groups[1].Term, 0, 0, [1]));
+        var before = DataDirectory.Identify(_files, directory)!.Cluster;
+
+        var refusal = await Assert.ThrowsAsync<RaftKvStartException>(() => SurvivorRecovery.Open(directory).RunAsync(CancellationToken.None));
+        Assert.Equal(before, DataDirectory.Identify(_files, directory)!.Cluster);
+        Assert.Contains("entries of group 1", refusal.Message, StringComparison.Ordinal);
+    }
+
     /// <summary>Adds a frame to the log of a stopped node, saves the groups, and changes a byte of that frame.</summary>
     private void DamageNewFrame(string directory, Action<IReadOnlyDictionary<uint, WalRecoveredGroup>, WalBatch> fill)
     {
@@ -62,5 +86,18 @@ public sealed class DamagedLogStartTests
         log.Seal();
         log.SaveGroups();
         segment.File.Write(frame + WalFrameHeader.Size, "damage"u8);
+    }
+
+    private sealed class SingleLogger(ILogger log) : ILoggerFactory
+    {
+        public ILogger CreateLogger(string categoryName) => log;
+
+        public void AddProvider(ILoggerProvider provider)
+        {
+        }
+
+        public void Dispose()
+        {
+        }
     }
 }
