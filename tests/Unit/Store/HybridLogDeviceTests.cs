@@ -111,6 +111,24 @@ public sealed class HybridLogDeviceTests
         Assert.Throws<StoreDamagedException>(() => device.ReadBlock(last * Block, Block));
     }
 
+    /// <summary>A version without redundancy has replaced the block. The next start renews the redundancy.</summary>
+    [Fact]
+    public void A_replaced_block_never_comes_back_on_a_disk_with_little_space()
+    {
+        var files = new SimulatedFileSystem("/store") { Capacity = 64 << 20 };
+        using (var earlier = new HybridLogDevice(files, "/store", 4 << 20, writer: null))
+        {
+            Write(earlier, 0, 20);
+            earlier.Protect(0, 20 * Block);
+            earlier.WriteNow(19 * Block, StoreFixture.Value(99, Block));
+        }
+
+        using var device = new HybridLogDevice(files, "/store", 4 << 20, writer: null, keptFreeBytes: files.Capacity);
+        device.Verify(0, 20 * Block, protects: true);
+        files.FlipBit("/store/log.0", 8 * 19 * 4100);
+        Assert.Equal(StoreFixture.Value(99, Block), device.ReadBlock(19 * Block, Block));
+    }
+
     /// <summary>Compaction freed the first row before the log got redundancy.</summary>
     [Fact]
     public void Any_row_of_redundancy_saves_the_header_of_its_segment()

@@ -49,13 +49,16 @@ internal sealed class HybridLogParity(IFileSystem files, string directory, long 
         Xor(row.Slice(HeadBytes + (index % Distance * storedBlock), storedBlock), stored);
     }
 
-    /// <summary>Saves the parities of a row, unless the file has them or the disk is nearly full.</summary>
+    /// <summary>
+    /// Saves the parities of a row, unless the file has them. A nearly full disk gets no new rows. An existing row is always renewed,
+    /// because it could otherwise restore the former content of a block.
+    /// </summary>
     /// <param name="first">Number of the row's first block in the log.</param>
     /// <param name="blocks">Number of blocks that were added.</param>
     /// <exception cref="IOException">The disk is full or failed.</exception>
     public void Save(long first, int blocks, Span<byte> row, ReadOnlySpan<byte> header)
     {
-        if (files.FreeBytes(directory) - keptFreeBytes < MinFreeRows * (long)RowBytes)
+        if (files.FreeBytes(directory) - keptFreeBytes < MinFreeRows * (long)RowBytes && CountBlocks(first) == 0)
             return;
         BinaryPrimitives.WriteInt64LittleEndian(row, blocks);
         lock (_gate)
@@ -107,6 +110,9 @@ internal sealed class HybridLogParity(IFileSystem files, string directory, long 
 
     /// <summary>Reads the copy of a segment's header.</summary>
     public bool TryReadHeader(int segment, Span<byte> header) => TryRead(segment, 0, header);
+
+    /// <summary>Returns the number of blocks that the saved parities of a row contain; 0 if there are none.</summary>
+    private long CountBlocks(long first) => TryReadParity(first, 0, new byte[storedBlock], new byte[HeadBytes], out var blocks) ? blocks : 0;
 
     private bool TryReadParity(long first, int parity, Span<byte> stored, Span<byte> head, out long blocks)
     {
