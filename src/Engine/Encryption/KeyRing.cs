@@ -118,7 +118,9 @@ public sealed class KeyRing
         return ring;
     }
 
-    /// <summary>Returns the bytes of the encrypted files in some directories, by the number of their data key.</summary>
+    /// <summary>
+    /// Returns the bytes of the encrypted files in some directories, by the number of their data key. Skips files with an unreadable header.
+    /// </summary>
     /// <exception cref="IOException">The disk failed.</exception>
     public static Dictionary<uint, long> CountBytes(IFileSystem files, IEnumerable<string> directories, IReadOnlyList<FileFormat> formats)
     {
@@ -133,7 +135,7 @@ public sealed class KeyRing
             {
                 using var file = files.Open(path, OpenMode.Existing);
                 var number = new byte[sizeof(uint)];
-                if (file.Read(format.KeyOffset, number) == number.Length)
+                if (FileFormat.TryRead(file, format.KeyOffset, number))
                     CollectionsMarshal.GetValueRefOrAddDefault(bytes, BinaryPrimitives.ReadUInt32LittleEndian(number), out _) += file.Length;
             }
             catch (FileNotFoundException)

@@ -66,20 +66,21 @@ public sealed class FileFormat(string name, string magic, uint oldest, uint newe
     {
         using var file = files.Open(path, OpenMode.Existing);
         Span<byte> head = stackalloc byte[HeadBytes];
-        if (!TryRead(file, head) || !head.StartsWith(_magic) || Reads(head))
+        if (!TryRead(file, 0, head) || !head.StartsWith(_magic) || Reads(head))
             return;
         var content = new byte[HeaderBytes == 0 ? file.Length : HeaderBytes];
-        if (TryRead(file, content) && IsWhole(content))
+        if (TryRead(file, 0, content) && IsWhole(content))
             ReadVersion(path, content);
     }
 
     public bool IsOf(string fileName) => FileSystemName.MatchesSimpleExpression(name, fileName, ignoreCase: false);
 
-    private static bool TryRead(IFile file, Span<byte> content)
+    /// <summary>Reads a part of a file. Returns false if the file is too short or the part is unreadable.</summary>
+    internal static bool TryRead(IFile file, long offset, Span<byte> content)
     {
         try
         {
-            return file.Read(0, content) == content.Length;
+            return file.Read(offset, content) == content.Length;
         }
         catch (IOException)
         {

@@ -1,4 +1,5 @@
 using RaftKv.Consensus.Groups.Node;
+using RaftKv.Engine.Encryption;
 using RaftKv.Engine.Store.Faster;
 using RaftKv.Tests.Harness.Io;
 using Xunit;
@@ -38,6 +39,16 @@ public sealed class UnreadableSectorTests
         DataFormats.Check(fixture.Disk, ["/store"]);
         fixture.Restart();
         Assert.Equal([1], fixture.Get(1));
+    }
+
+    [Fact]
+    public void The_use_of_data_keys_is_counted_without_an_unreadable_file()
+    {
+        const string Manifest = "/store/manifest-00000000000000000000";
+        using var fixture = new StoreFixture(StoreFixture.Small with { Keys = TestKeys.For(1) });
+        fixture.Disk.SpoilSector(Manifest, 0);
+        var bytes = KeyRing.CountBytes(fixture.Disk, ["/store"], [FasterStateStore.Format]);
+        Assert.Equal(fixture.Disk.ReadAll(Manifest + ".copy").Length, Assert.Single(bytes).Value);
     }
 
     [Fact]
