@@ -195,8 +195,9 @@ internal sealed class DirectoryInspection
         try
         {
             var newest = Checkpoints().LastOrDefault();
-            using var store = FasterStateStore.Open(
-                _files, directory, new FasterStoreOptions { IsSynchronous = true, MemoryBytes = 128L << 20, Keys = _keys });
+            // New parities would stay in memory: 3 % of the store.
+            var options = new FasterStoreOptions { IsSynchronous = true, MemoryBytes = 128L << 20, Keys = _keys, WritesParities = false };
+            using var store = FasterStateStore.Open(_files, directory, options);
             // A start deletes damaged checkpoints that are newer than the one that it uses.
             if (newest is not null && !_files.FileExists(Path.Combine(directory, newest)))
                 _report.Findings.Add(new($"the newest checkpoint of 'store-{number}' is damaged, and an earlier one is intact",
