@@ -1,4 +1,5 @@
 using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State.Locks;
 using RaftKv.Engine.State.Partitions;
 using RaftKv.Engine.Store;
 
@@ -22,6 +23,9 @@ internal sealed class PartitionWriter(CommandContext context, StagedState state,
 
     /// <summary>Milliseconds of an outage that the locks behind the searched keys may lose. A longer outage ends the transfer.</summary>
     private const long ToleratedOutage = 1_000;
+
+    /// <summary>Bytes of locks after which the activation of a partition renews no further ones.</summary>
+    private const long MaxRenewedBytes = 4 << 20;
 
     private Space Users => new(context.PartitionNumber, Keyspace.User);
 
@@ -99,13 +103,43 @@ internal sealed class PartitionWriter(CommandContext context, StagedState state,
             return;
         foreach (var number in partitions.All.Keys.Where(partitions.IsExporting).Order())
         {
-            if (!TryResendLocks(new Space(number, Keyspace.User), latest) && outage > ToleratedOutage)
+            var names = new List<byte[]>();
+            if (!TryListLocks(new Space(number, Keyspace.User), latest, names) && outage > ToleratedOutage)
+            {
                 context.Records.EndTransfer(number);
+                continue;
+            }
+
+            foreach (var name in names)
+                context.Records.ListAsChanged(number, name);
+        }
+    }
+
+    /// <summary>
+    /// Gives the claims of an arriving partition time for a renewal, which no group has accepted since the release. The locks that end
+    /// first come first, because one entry may not reach all.
+    /// </summary>
+    public void RenewImportedLocks()
+    {
+        var names = new List<byte[]>();
+        _ = TryListLocks(Users, context.Time + LockValue.WaitingTimeToLive, names);
+        using var stored = new PooledBuffer();
+        using var renewed = new PooledBuffer();
+        var bytes = 0L;
+        for (var i = 0; i < names.Count && bytes < MaxRenewedBytes; i++)
+        {
+            stored.Clear();
+            renewed.Clear();
+            state.Read(Users, names[i], stored, out var header);
+            bytes += stored.Length;
+            LockValue.Shift(stored.Span, by: 0, renewed, renewedAt: context.Locks.Now);
+            // The record's own expiry stays: the next scan finds no expired claim, and sets it anew.
+            context.Records.Write(Users, names[i], header, renewed.Span);
         }
     }
 
     /// <summary>Searches in the order of expiry, without reading from disk. Returns false if keys are left.</summary>
-    private bool TryResendLocks(Space users, long latest)
+    private bool TryListLocks(Space users, long latest, List<byte[]> names)
     {
         using var cursor = new ExpiryCursor();
         cursor.MoveTo(0, users, []);
@@ -115,7 +149,7 @@ internal sealed class PartitionWriter(CommandContext context, StagedState state,
             if (bytes > MaxSearchedBytes)
                 return false;
             if (context.Locks.IsLock(users, cursor.Key.Span))
-                context.Records.ListAsChanged(users.Partition, cursor.Key.Span);
+                names.Add(cursor.Key.Span.ToArray());
         }
 
         return true;

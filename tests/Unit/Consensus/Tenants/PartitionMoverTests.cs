@@ -170,6 +170,35 @@ public sealed class PartitionMoverTests : IDisposable
         Assert.Equal(LockClaimStatus.None, StatusOf(2, Partition, "a lock"));
     }
 
+    /// <summary>The lock was copied with the first records. No group accepts its renewal between the release and the activation.</summary>
+    [Theory]
+    [InlineData(3, 8_000, 8_000)]
+    [InlineData(3, 30_000, 10_000)]
+    [InlineData(3, 100_000, 40_000)]
+    [InlineData(2, 61_000, 1_000)]
+    public void A_late_activation_leaves_time_to_renew_a_lock(int level, uint timeToLive, int left)
+    {
+        (_groups[1].FeatureLevel, _groups[2].FeatureLevel) = (level, level);
+        Do(into => AcquireLockCommand.Encode(into, "a lock"u8, "x"u8, timeToLive, wait: false));
+        var late = new FastClocks(_groups, 0) { Passes = 0, DelayOf = static kind => kind == CommandKind.Activate ? 60_000 : 0 };
+        Assert.Equal(MoveOutcome.Moved, Move(late, new PartitionMoveRecord("orders", Partition, Partition, 0, 1, 2), 64 << 20));
+        _groups[2].Time += left;
+        Assert.Equal(LockClaimStatus.Holding, StatusOf(2, Partition, "a lock"));
+        _groups[2].Time += 1;
+        Assert.Equal(LockClaimStatus.None, StatusOf(2, Partition, "a lock"));
+    }
+
+    /// <summary>The copy in the new group still has the claim, and no scan of the old group has removed it.</summary>
+    [Fact]
+    public void A_lock_that_has_ended_before_the_release_does_not_return()
+    {
+        (_groups[1].FeatureLevel, _groups[2].FeatureLevel) = (3, 3);
+        Do(static into => AcquireLockCommand.Encode(into, "a lock"u8, "x"u8, timeToLive: 1_000, wait: false));
+        var late = new FastClocks(_groups, 0) { Passes = 0, DelayOf = static kind => kind == CommandKind.Release ? 1_001 : 0 };
+        Assert.Equal(MoveOutcome.Moved, Move(late, new PartitionMoveRecord("orders", Partition, Partition, 0, 1, 2), 64 << 20));
+        Assert.Equal(LockClaimStatus.None, StatusOf(2, Partition, "a lock"));
+    }
+
     /// <summary>A slow answer makes the difference of the log times seem larger, and the next quick one seems to change it.</summary>
     [Fact]
     public void A_move_does_not_restart_because_a_group_was_slow_for_a_while()

@@ -68,7 +68,9 @@ public static class ActivateCommand
             return context.Reply(!context.IsPartitionKnown ? ResultStatus.Moved : isIncomplete ? ResultStatus.ConditionFailed : ResultStatus.Ok);
         }
 
-        // Since the release, no owner could renew the locks that have changed last.
+        // Since the release, no owner could renew a lock.
+        if (context.Level >= 3 && from != BeginImportCommand.Backup)
+            context.PartitionWriter.RenewImportedLocks();
         context.Transfer.Write(context.PartitionNumber, transfer.TimeShift, reader.Rest, renewsLocks: context.Level >= 3);
         var expired = new List<byte[]>();
         // The received changes already report keys that have expired in the other group since the release. This group must not
