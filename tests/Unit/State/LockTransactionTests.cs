@@ -12,6 +12,7 @@ using RaftKv.Engine.State.Locks;
 using RaftKv.Engine.State.Transactions;
 using RaftKv.Engine.Store;
 using RaftKv.Tests.Harness.State;
+using RaftKv.Tests.Harness.Store;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.State;
@@ -21,7 +22,7 @@ public sealed class LockTransactionTests : IDisposable
 {
     private const uint TimeToLive = 5_000;
 
-    private readonly CommandDriver _group = new(7);
+    private readonly CommandDriver _group = new(7, static state => new InterposedState(state));
     private readonly ulong _session;
     private readonly ulong _token;
     private ulong _sequence;
@@ -91,6 +92,19 @@ public sealed class LockTransactionTests : IDisposable
         _group.Time += 1;
         Expire();
         Assert.Equal(LockClaimStatus.None, StandingOf("x"));
+    }
+
+    /// <summary>The longer claim keeps the revision of its record. It must be undone like any other change.</summary>
+    [Fact]
+    public void An_end_that_cannot_be_applied_does_not_lengthen_a_lock()
+    {
+        _group.Apply(into => SetFeatureLevelCommand.Encode(into, FeatureLevel.Current));
+        var vote = Prepare(_token, Put("orders/1")).Vote;
+        _group.Time += TimeToLive;
+        var before = _group.Records();
+        ((InterposedState)_group.State).AfterWrite = static () => throw new InvalidOperationException("a defect");
+        Assert.True(Assert.Throws<ApplyDefectException>(() => End(vote, TransactionEnding.Aborted)).IsRolledBack);
+        Assert.Equal(before, _group.Records());
     }
 
     /// <summary>Two owners share a lock. One has stopped, and the transactions of the other follow each other without a gap.</summary>

@@ -216,7 +216,7 @@ internal sealed class LockRecords(CommandContext context, IGroupState state) : I
         // The record's own expiry stays: the next scan finds no expired claim, and sets it anew.
         _value.Clear();
         value.Write(_value);
-        context.Records.Write(space, name, header, _value.Span);
+        context.Records.Rewrite(space, name, header, _value.Span);
     }
 
     /// <summary>Removes the waits of a lock that a committed transaction has deleted or changed.</summary>

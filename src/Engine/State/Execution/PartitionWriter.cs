@@ -134,7 +134,7 @@ internal sealed class PartitionWriter(CommandContext context, StagedState state,
             bytes += stored.Length;
             LockValue.Shift(stored.Span, by: 0, renewed, renewedAt: context.Locks.Now);
             // The record's own expiry stays: the next scan finds no expired claim, and sets it anew.
-            context.Records.Write(Users, names[i], header, renewed.Span);
+            context.Records.Rewrite(Users, names[i], header, renewed.Span);
         }
     }
 

@@ -95,6 +95,14 @@ internal sealed class RecordWriter(StagedState state, PartitionTable partitions,
             history.Put(space.Partition, key, header, value);
     }
 
+    /// <summary>Changes the value of a record and keeps its header, the revision included.</summary>
+    public void Rewrite(Space space, ReadOnlySpan<byte> key, RecordHeader header, ReadOnlySpan<byte> value)
+    {
+        // The undo log would take a version with the revision of the write for one of this entry, and would not save it.
+        _undo?.Remember(state, space, key, revision: 0);
+        Write(space, key, header, value);
+    }
+
     /// <summary>Removes a record, if it exists.</summary>
     /// <param name="revision">Revision of the entry's records in this space.</param>
     public void Remove(Space space, ReadOnlySpan<byte> key, ulong revision)
