@@ -93,7 +93,4 @@ public enum CommandKind : byte
     SetGuard = 96,
     ListGuards = 97,
     RenewLocks = 98,
-
-    [SinceLevel(3)]
-    ExtendLocks = 99,
 }

@@ -84,7 +84,6 @@ internal sealed record CommandSample(Action<PooledBuffer> Encode)
         [CommandKind.ReleaseLock] = new(into => ReleaseLockCommand.Encode(into, "lock"u8, "owner"u8)),
         [CommandKind.AwaitLock] = new(into => AwaitLockCommand.Encode(into, "lock"u8, "owner"u8)),
         [CommandKind.NoteOutage] = new(into => NoteOutageCommand.Encode(into, 100)) { Address = 0 },
-        [CommandKind.ExtendLocks] = new(into => ExtendLocksCommand.Encode(into, 100)) { Address = 0 },
         [CommandKind.SetGuard] = new(into => SetGuardCommand.Encode(into, "guarded/"u8, "lock"u8)),
         [CommandKind.ListGuards] = new(ListGuardsCommand.Encode),
         [CommandKind.OpenSession] = new(OpenSessionCommand.Encode) { Address = 0 },

@@ -59,7 +59,6 @@ public static class CommandTable
         ReleaseLockCommand.Definition,
         AwaitLockCommand.Definition,
         NoteOutageCommand.Definition,
-        ExtendLocksCommand.Definition,
         SetGuardCommand.Definition,
         ListGuardsCommand.Definition,
         OpenSessionCommand.Definition,
