@@ -11,6 +11,7 @@ using RaftKv.Hosting.Cluster;
 using RaftKv.Hosting.Locks;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Tests.Harness;
+using RaftKv.Tests.Harness.Backup;
 using RaftKv.Tests.Harness.Io;
 
 namespace RaftKv.Tests.Properties.Hosting;
@@ -142,7 +143,9 @@ public sealed class TenantRevisionProperties
                 name, new TenantRecord { Id = 1, InitialPartitionCount = partitions.Count, Partitions = partitions }, (ulong)random.Below(5_000));
             for (var i = 0; i < 10; i++)
                 backup.Put(tenant, "k" + i, "v");
-            await new ClusterRestore(groups, tenants, TimeSpan.FromSeconds(5)) { Patience = TimeSpan.Zero }
+            // Revisions begin at the date at least. Today's date would hide a wrong margin.
+            var clock = new SteppedTime(DateTimeOffset.UnixEpoch);
+            await new ClusterRestore(groups, tenants, TimeSpan.FromSeconds(5)) { Patience = TimeSpan.Zero, Clock = clock }
                 .RunAsync(new MemoryStream(await backup.WriteAsync()), new RestoreOptions(), default);
         }
 
