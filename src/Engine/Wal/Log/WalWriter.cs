@@ -20,7 +20,7 @@ namespace RaftKv.Engine.Wal.Log;
 /// Invariant: one thread at a time uses the log, until its write has ended (WalWriterTests).
 /// Invariant: a posted batch is written even if its thread found the log in use and sleeps (WalWriterTests).
 /// Invariant: <see cref="StartWrites"/> waits neither for the disk nor for another shard (WalWriterTests).
-/// Invariant: a shard that stands still does not hold up the batches of the others (WalWriterTests, simulation).
+/// Invariant: a shard that stands still does not hold up the batches of the others (WalWriterTests).
 /// Invariant: segments are prepared and compacted also while the log's thread writes all frames (WalWriterTests).
 /// Invariant: while a batch is refused and not posted again, the writer does not ask to be called (WalWriterTests).
 /// </remarks>
