@@ -286,13 +286,13 @@ internal sealed class SurvivorRecovery
             }
 
             // An empty group can get a partition whose revisions came from another group.
-            var next = Jump + machines.Max(m => m.Machine.State.Partitions.Select(m.Machine.RevisionOf).Append(m.Machine.Applied.Index).Max());
+            var next = Jump + machines.Max(m => m.Machine.MaxRevision);
             foreach (var (replica, machine) in machines)
             {
                 using var configuration = new PooledBuffer();
                 ConfigurationCodec.Write(configuration, new Configuration { Voters = [replica.Id] });
                 GroupConfigurationRecord.Write(machine.State, next, configuration.Span);
-                machine.State.CompleteEntry(machine.Applied with { Index = next });
+                machine.SkipTo(next);
                 // Sessions and the state hash are kept with the index at which they were saved.
                 machine.Save();
                 machine.Dispose();

@@ -41,6 +41,9 @@ internal sealed class PartitionTable
     /// </summary>
     public Partition DefaultsFor(uint number) => new(number, _droppedOffset, default);
 
+    /// <summary>Greatest revision offset of all partitions, including dropped ones. For the applying thread only.</summary>
+    public ulong MaxOffset => Math.Max(_droppedOffset, All.Values.Max(p => p.Offset));
+
     /// <summary>True if any partition is being exported. For the applying thread only.</summary>
     public bool AnyExporting => _exporting > 0;
 
@@ -84,6 +87,23 @@ internal sealed class PartitionTable
         }
 
         _exporting += IsExported(FindAny(number)) ? 1 : 0;
+    }
+
+    /// <summary>Sets the revision offsets of all partitions to 0, including that of dropped ones.</summary>
+    public void ClearOffsets(IGroupState state, ulong revision)
+    {
+        foreach (var partition in All.Values.Where(p => p.Offset > 0))
+            Write(partition with { Offset = 0 }, Partition.KeyOf(partition.Number));
+        if (_droppedOffset > 0)
+            Write(new Partition(0, 0, default), []);
+        Load(state);
+
+        void Write(Partition partition, ReadOnlySpan<byte> key)
+        {
+            using var value = new PooledBuffer();
+            partition.Write(value);
+            state.Write(new Space(partition.Number, Keyspace.Partition), key, new RecordHeader(revision, 0), value.Span);
+        }
     }
 
     private static bool IsExported(Partition? partition) => partition is { Transfer.Phase: PartitionPhase.Exporting };

@@ -1,0 +1,46 @@
+using RaftKv.Consensus.Tenants;
+using RaftKv.Hosting.Cluster;
+using RaftKv.Tests.Harness;
+using Xunit;
+
+namespace RaftKv.Tests.Unit.Hosting;
+
+/// <summary>A restored cluster, whose revisions begin at the date, loses its majority.</summary>
+public sealed class RecoveryAfterRestoreTests
+{
+    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
+
+    /// <summary>Revisions far ahead of the date would stay above those of a later restore.</summary>
+    [Fact]
+    public async Task A_recovery_raises_the_revisions_of_restored_and_new_tenants_by_one_jump()
+    {
+        await using var cluster = new TestCluster(3);
+        await cluster.StartAllAsync();
+        await Task.WhenAll(cluster.Nodes.Select(n => n!.FirstReady)).WaitAsync(Patience);
+        // The restore of the default tenant needs the feature level, which a new cluster reaches within seconds.
+        Assert.True(SpinWait.SpinUntil(() => cluster.Nodes.All(n => n!.Runtime.Views.All(v => v.FeatureLevel >= 2)), Patience));
+        var backup = new MemoryBackup();
+        backup.Put(backup.Add("default", null), "k", "v");
+        // Each group is likely to get a partition of the dropped tenant.
+        foreach (var (name, first, count) in new[] { ("orders", 10u, 1), ("dropped", 20u, 8) })
+        {
+            TenantPartition[] partitions = [.. Enumerable.Range(0, count).Select(i => new TenantPartition(first + (uint)i, 1))];
+            backup.Put(backup.Add(name, new TenantRecord { Id = first, InitialPartitionCount = count, Partitions = partitions }), "k", "v");
+        }
+
+        await cluster[0].RestoreAsync(new MemoryStream(await backup.WriteAsync()));
+        await cluster[0].Tenants.DropAsync("dropped");
+        var before = (await cluster[0].DefaultTenant.PutAsync("before", "v")).Revision;
+        for (var i = 2; i >= 0; i--)
+            await cluster.StopAsync(i);
+        await SurvivorRecovery.Open(cluster.DirectoryOf(0)).RunAsync(default).WaitAsync(Patience);
+
+        var survivor = await cluster.StartAsync(0);
+        await survivor.FirstReady.WaitAsync(Patience);
+        foreach (var tenant in new[] { survivor.DefaultTenant, survivor.Tenants.Open("orders"), await survivor.Tenants.CreateAsync("dropped") })
+            Assert.InRange((await tenant.PutAsync("after", "v")).Revision, before + SurvivorRecovery.Jump, before + (2 * SurvivorRecovery.Jump));
+        var joined = await cluster.JoinAsync("n4");
+        await joined.FirstReady.WaitAsync(Patience);
+        Assert.Equal("v", (await joined.Tenants.Open("orders").GetAsync("k"))?.Text);
+    }
+}
