@@ -344,6 +344,34 @@ public sealed class WalWriterTests : WalFixture
         Assert.IsType<WalFailedException>(recorder.Await());
     }
 
+    /// <summary>.NET reports missing permissions with an exception that is no <see cref="IOException"/>.</summary>
+    [Fact]
+    public void An_unexpected_exception_in_background_work_ends_the_log_and_not_the_process()
+    {
+        var files = new InterposedFileSystem(Files);
+        using var log = WriteAheadLog.Open(files, Home, Options, Identity);
+        using var writer = new WalWriter(log);
+        using var thrown = new ManualResetEventSlim();
+        files.BeforeSync = _ =>
+        {
+            files.BeforeSync = null;
+            thrown.Set();
+            throw new UnauthorizedAccessException("no access");
+        };
+        writer.Start(null, null);
+        Assert.True(thrown.Wait(Patience));
+
+        var (recorder, failure) = (new Recorder(), default(Exception));
+        for (ulong index = 1; index <= 100 && failure is null; index++)
+        {
+            writer.Post(Entries(1, index, index, size: 900), recorder);
+            writer.StartWrites();
+            failure = recorder.Await();
+        }
+
+        Assert.IsType<UnauthorizedAccessException>(failure?.GetBaseException());
+    }
+
     /// <summary>A shard's thread must not zero a segment, even if none is ready.</summary>
     [Fact]
     public void StartWrites_never_prepares_a_segment_after_a_full_disk()

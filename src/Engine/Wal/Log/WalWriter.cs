@@ -289,9 +289,24 @@ public sealed class WalWriter : IDisposable
             if (_isLeftToThread)
                 WriteForShard(_user);
             // Also between two writes: under load, a batch is always waiting.
-            var pause = _log.RunBackgroundStep() ? PreparePause : PrepareIdle;
+            var pause = TryBackgroundStep() ? PreparePause : PrepareIdle;
             if (!_isLeftToThread && !_stopping)
                 _wake.WaitOne(pause);
+        }
+    }
+
+    private bool TryBackgroundStep()
+    {
+        try
+        {
+            return _log.RunBackgroundStep();
+        }
+#pragma warning disable CA1031 // A defect ends the node, not the process, which may belong to an application.
+        catch (Exception e)
+#pragma warning restore CA1031
+        {
+            _log.FailSegments(e);
+            return false;
         }
     }
 

@@ -347,6 +347,9 @@ public sealed class WriteAheadLog : IDisposable
         return false;
     }
 
+    /// <summary>Ends the log when it needs another segment, like an error of the disk in <see cref="RunBackgroundStep"/>.</summary>
+    internal void FailSegments(Exception cause) => _allocator.Fail(new IOException(cause.Message, cause));
+
     /// <summary>
     /// Saves the terms, votes and last entries of all groups apart from the log. So a start can do without damaged frames up to now if the
     /// checkpoints contain their entries. A full disk prevents it. Called like <see cref="RunBackgroundStep"/>, and when the log is closed.
