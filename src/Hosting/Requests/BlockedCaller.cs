@@ -10,6 +10,9 @@ internal sealed class BlockedCaller
     private readonly Queue<IThreadPoolWorkItem> _work = new();
     private bool _hasEnded;
 
+    // Wakes the waiting thread. The pool soon replaces a thread that waits for a task, but not one that waits for a monitor.
+    private TaskCompletionSource? _wake;
+
     private BlockedCaller()
     {
     }
@@ -50,7 +53,7 @@ internal sealed class BlockedCaller
             if (!_hasEnded)
             {
                 _work.Enqueue(work);
-                Monitor.Pulse(_work);
+                _wake?.TrySetResult();
                 return;
             }
         }
@@ -76,18 +79,24 @@ internal sealed class BlockedCaller
         lock (_work)
         {
             _hasEnded = true;
-            Monitor.Pulse(_work);
+            _wake?.TrySetResult();
         }
     }
 
     /// <summary>Waits for the next continuation. Null when the task has ended and nothing is left.</summary>
     private IThreadPoolWorkItem? Take()
     {
-        lock (_work)
+        while (true)
         {
-            while (_work.Count == 0 && !_hasEnded)
-                Monitor.Wait(_work);
-            return _work.TryDequeue(out var work) ? work : null;
+            TaskCompletionSource wake;
+            lock (_work)
+            {
+                if (_work.TryDequeue(out var work) || _hasEnded)
+                    return work;
+                wake = _wake = new TaskCompletionSource();
+            }
+
+            wake.Task.Wait();
         }
     }
 }
