@@ -26,7 +26,7 @@ internal sealed class LockRenewer : IDisposable
     public LockRenewer(IOperationExecutor executor)
     {
         _executor = executor;
-        _timer = new Timer(static renewer => ((LockRenewer)renewer!).RenewDue(), this, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
+        _timer = new Timer(static renewer => ((LockRenewer)renewer!).OnTimer(), this, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
     }
 
     /// <summary>See <see cref="IOperationExecutor.Now"/>.</summary>
@@ -70,11 +70,28 @@ internal sealed class LockRenewer : IDisposable
             return Task.WhenAll(_held.Select(static held => held.RenewAsync()));
     }
 
+    /// <summary>Renews the locks that are due. A defect costs these renewals, not the process (<c>LockTests</c>).</summary>
+    internal void OnTimer()
+    {
+        try
+        {
+            RenewDue();
+        }
+#pragma warning disable CA1031 // see the summary
+        catch (Exception)
+#pragma warning restore CA1031
+        {
+            // The timer is set. If the defect stays, holders learn of it by the loss of their locks.
+        }
+    }
+
     private void RenewDue()
     {
         List<HeldLock> due;
         lock (_gate)
         {
+            // Stays only if an exception prevents the next schedule.
+            _timer.Change(LongestPause, Timeout.InfiniteTimeSpan);
             var now = Now;
             foreach (var ended in _held.Where(held => held.EndsAt < Now))
                 ended.MarkLost();

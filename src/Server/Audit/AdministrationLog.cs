@@ -67,8 +67,17 @@ internal sealed partial class AdministrationLog(ILogger logger, TimeProvider clo
             _pause?.Change(Interval, Timeout.InfiniteTimeSpan);
         }
 
-        LogSuppressed(suppressed, (int)Interval.TotalSeconds);
-        Trail?.AddRefusal("", "", RefusedAction, $"{suppressed} more in {(int)Interval.TotalSeconds} s", WrongToken);
+        try
+        {
+            LogSuppressed(suppressed, (int)Interval.TotalSeconds);
+            Trail?.AddRefusal("", "", RefusedAction, $"{suppressed} more in {(int)Interval.TotalSeconds} s", WrongToken);
+        }
+#pragma warning disable CA1031 // an exception in a timer would end the process
+        catch (Exception)
+#pragma warning restore CA1031
+        {
+            // A log has failed, so the defect cannot be logged. It costs this number.
+        }
     }
 
     /// <summary>Logs an action that has ended.</summary>

@@ -31,7 +31,10 @@ internal sealed class FakeExecutor : IOperationExecutor, IDisposable
 
     public long LastDeadline { get; private set; }
 
-    public long Now { get; set; } = 1_000_000;
+    /// <summary>True to throw an exception instead of returning the time.</summary>
+    public bool HasDefect { get; set; }
+
+    public long Now { get => HasDefect ? throw new InvalidOperationException("planted by the test") : field; set; } = 1_000_000;
 
     public long Time { get; set; } = 1_000;
 

@@ -120,6 +120,23 @@ public sealed class LockTests
         Assert.NotNull(await tenant.TryLockAsync("orders"));
     }
 
+    [Fact]
+    public async Task An_exception_in_the_timer_of_renewals_does_not_end_later_checks()
+    {
+        using var executor = new FakeExecutor();
+        using var renewer = new LockRenewer(executor);
+        var tenant = new Tenant(executor, new FixedRoute(new PartitionRoute(1, 0)), new CommandLimits(), TimeSpan.FromSeconds(5), renewer: renewer);
+        await using var held = await tenant.LockAsync("orders", new LockOptions { TimeToLive = TimeSpan.FromHours(1) });
+        var lost = new TaskCompletionSource();
+        await using var registration = held.Lost.Register(lost.SetResult);
+        executor.HasDefect = true;
+        var escaped = Record.Exception(renewer.OnTimer);
+        executor.HasDefect = false;
+        Assert.Null(escaped);
+        executor.Now += 4_000_000_000_000;
+        await lost.Task.WaitAsync(TimeSpan.FromSeconds(30));
+    }
+
     /// <summary>Two renewals may be under way, and the answer that reports the loss may arrive before the success of the earlier renewal.</summary>
     [Fact]
     public async Task A_lost_lock_stays_lost_when_a_late_renewal_succeeds()

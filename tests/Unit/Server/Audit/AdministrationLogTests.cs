@@ -1,3 +1,4 @@
+using Microsoft.Extensions.Logging;
 using RaftKv.Consensus.Groups;
 using RaftKv.Server.Audit;
 using RaftKv.Tests.Unit.Server.Http;
@@ -27,6 +28,16 @@ public class AdministrationLogTests
         Assert.Equal(3, lines.Lines.Count);
         log.AddRefusal("10.0.0.6:4711", "tenant orders");
         Assert.Equal(4, lines.Lines.Count);
+    }
+
+    [Fact]
+    public void An_exception_of_the_logger_does_not_reach_the_timer()
+    {
+        var (clock, logger) = (new TimerClock(), new FailingLogger());
+        using var log = new AdministrationLog(logger, clock);
+        Assert.Throws<InvalidOperationException>(() => log.AddRefusal("10.0.0.5:4711", "tenant orders"));
+        log.AddRefusal("10.0.0.5:4711", "tenant orders");
+        Assert.Null(Record.Exception(clock.Fire));
     }
 
     [Fact]
@@ -69,6 +80,17 @@ public class AdministrationLogTests
             StringComparison.Ordinal);
         Assert.EndsWith("POST /v1/tenants/users/tokens: 201", lines.Lines.ElementAt(2), StringComparison.Ordinal);
         Assert.DoesNotContain(lines.Lines, line => line.Contains(token, StringComparison.Ordinal));
+    }
+
+    private sealed class FailingLogger : ILogger
+    {
+        public IDisposable? BeginScope<TState>(TState state)
+            where TState : notnull => null;
+
+        public bool IsEnabled(LogLevel logLevel) => true;
+
+        public void Log<TState>(LogLevel logLevel, EventId eventId, TState state, Exception? exception, Func<TState, Exception?, string> formatter) =>
+            throw new InvalidOperationException("planted by the test");
     }
 
     /// <summary>A clock with timers that the test fires.</summary>
