@@ -106,10 +106,16 @@ public sealed partial class Tenant
 
     /// <summary>
     /// Applies one of two batches. A batch without writes runs only if the caller has room for its result, see <see cref="TryGetAsync"/>.
+    /// A batch with writes runs in any case, and ends as unknown if the caller has no room for its result.
+    /// <paramref name="roomOf"/> returns the check for each kind of batch.
     /// </summary>
     /// <returns>Null without room. Nothing was changed then.</returns>
     internal async Task<TransactionResult?> TryTransactAsync(
-        TenantBatch batch, TenantBatch? otherwise, RequestOptions options, Func<int, bool>? hasRoomFor, CancellationToken cancellationToken)
+        TenantBatch batch,
+        TenantBatch? otherwise,
+        RequestOptions options,
+        Func<OperationKind, Func<int, bool>>? roomOf,
+        CancellationToken cancellationToken)
     {
         ArgumentNullException.ThrowIfNull(batch);
         TenantChecks.NoLock(options);
@@ -134,7 +140,7 @@ public sealed partial class Tenant
         }
 
         ValueTask<(BatchOutcome, TransactionItem[]?)> SendBatchAsync(TenantBatch next) => SendAsync<(BatchOutcome, TransactionItem[]?)>(
-            next, next.Kind, retry.Left, ReadItems, cancellationToken, next.Kind == OperationKind.Read ? hasRoomFor : null);
+            next, next.Kind, retry.Left, ReadItems, cancellationToken, roomOf?.Invoke(next.Kind));
     }
 
     /// <summary>

@@ -1,4 +1,5 @@
 using System.Text;
+using RaftKv.Consensus.Groups;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Hosting.Transactions;
@@ -95,13 +96,15 @@ internal static class TransactionApi
         while (true)
         {
             var needed = held;
-            if (await tenant.TryTransactAsync(batch, otherwise, default, HasRoomFor, cancellationToken) is { } result)
+            if (await tenant.TryTransactAsync(batch, otherwise, default, RoomOf, cancellationToken) is { } result)
                 return result;
             // Otherwise the estimates of all waiting requests could keep each of them from its memory.
             await ResizeAsync(memory, held, cancellationToken);
             await ResizeAsync(memory, needed, cancellationToken);
 
-            bool HasRoomFor(int bytes) => bytes <= ApiResponse.MaxBody || memory.TryGrow(needed = held + (CostOfResultByte * (long)bytes));
+            // The result of a write cannot wait.
+            Func<int, bool> RoomOf(OperationKind kind) => bytes => bytes <= ApiResponse.MaxBody
+                || memory.TryGrow(needed = held + (CostOfResultByte * (long)bytes), isUrgent: kind == OperationKind.Write);
         }
     }
 

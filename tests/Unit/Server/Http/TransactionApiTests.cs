@@ -73,6 +73,31 @@ public sealed class TransactionApiTests : IAsyncLifetime, IDisposable
         Assert.Equal(8, (await TransactionApi.ExecuteAsync(tenant, batch, otherwise, second, 0, default)).Items.Count);
     }
 
+    [Fact]
+    public async Task The_results_of_transactions_with_writes_stay_below_twice_the_limit()
+    {
+        using var groups = new SeparateGroups(3);
+        var tenants = new RaftKv.Hosting.Tenants.TenantDirectory(groups, () => Resp.RespFixture.Ring, new(), TimeSpan.FromSeconds(30));
+        await tenants.CreateAsync("orders", new() { Partitions = 5 });
+        var tenant = tenants.Open("orders");
+        using var batch = tenant.CreateBatch().Put("short", "v");
+        using var otherwise = tenant.CreateBatch();
+        for (var i = 0; i < 8; i++)
+        {
+            await tenant.PutAsync($"long {i}", new string('v', 128 << 10));
+            batch.Get($"long {i}");
+        }
+
+        // Each result needs a little more than 2 MiB.
+        var memory = new BodyMemory(3 << 20);
+        using var first = memory.Begin("orders");
+        using var second = memory.Begin("orders");
+        using var third = memory.Begin("orders");
+        Assert.True((await TransactionApi.ExecuteAsync(tenant, batch, otherwise, first, 0, default)).Succeeded);
+        Assert.True((await TransactionApi.ExecuteAsync(tenant, batch, otherwise, second, 0, default)).Succeeded);
+        await Assert.ThrowsAsync<OutcomeUnknownException>(() => TransactionApi.ExecuteAsync(tenant, batch, otherwise, third, 0, default));
+    }
+
     /// <summary>Editors and shells on Windows write it at the beginning of a file.</summary>
     [Fact]
     public async Task A_byte_order_mark_before_the_body_is_ignored() =>
