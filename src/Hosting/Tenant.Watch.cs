@@ -27,30 +27,50 @@ public sealed partial class Tenant
     /// the position.</exception>
     /// <exception cref="ArgumentException">The position does not belong to this tenant.</exception>
     public IAsyncEnumerable<ChangeBatch> WatchAsync(
-        ReadOnlyMemory<byte> prefix, WatchOptions options = default, CancellationToken cancellationToken = default)
-    {
-        CheckKey(prefix);
-        KeyLayout? from = null;
-        ulong[] revisions = [];
-        if (options.From is { } position && !WatchPosition.TryParse(position, out from, out revisions))
-            throw WatchPosition.Invalid();
-        return new GuardedEnumerable<ChangeBatch>(WatchAsync(prefix.ToArray(), options.IsKey, from, revisions, cancellationToken));
-    }
+        ReadOnlyMemory<byte> prefix, WatchOptions options = default, CancellationToken cancellationToken = default) =>
+        WatchWithMemoryAsync(prefix, options, null, cancellationToken);
 
     /// <inheritdoc cref="WatchAsync(ReadOnlyMemory{byte}, WatchOptions, CancellationToken)"/>
     public IAsyncEnumerable<ChangeBatch> WatchAsync(
         string prefix = "", WatchOptions options = default, CancellationToken cancellationToken = default) =>
         WatchAsync(StrictText.Encode(prefix, nameof(prefix)), options, cancellationToken);
 
+    /// <summary>Watches keys. The reader gets the memory for long changes before the changes, and does not hold them meanwhile.</summary>
+    /// <remarks>
+    /// <paramref name="resize"/> waits until the reader has memory for changes of this length in bytes. It is called with 0 when the reader
+    /// has left them behind. Null for no limit.
+    /// </remarks>
+    internal IAsyncEnumerable<ChangeBatch> WatchWithMemoryAsync(
+        ReadOnlyMemory<byte> prefix, WatchOptions options, Func<int, CancellationToken, ValueTask>? resize, CancellationToken cancellationToken)
+    {
+        CheckKey(prefix);
+        KeyLayout? from = null;
+        ulong[] revisions = [];
+        if (options.From is { } position && !WatchPosition.TryParse(position, out from, out revisions))
+            throw WatchPosition.Invalid();
+        return new GuardedEnumerable<ChangeBatch>(WatchAsync(prefix.ToArray(), options.IsKey, from, revisions, resize, cancellationToken));
+    }
+
     private async IAsyncEnumerable<ChangeBatch> WatchAsync(
-        byte[] prefix, bool isKey, KeyLayout? from, ulong[] revisions, [EnumeratorCancellation] CancellationToken cancellationToken)
+        byte[] prefix,
+        bool isKey,
+        KeyLayout? from,
+        ulong[] revisions,
+        Func<int, CancellationToken, ValueTask>? resize,
+        [EnumeratorCancellation] CancellationToken cancellationToken)
     {
         // Cancels reads under way when the enumeration ends.
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         try
         {
-            await foreach (var batch in new ChangeWatch(new Changes(this, prefix, isKey, stop.Token)).RunAsync(from, revisions).ConfigureAwait(false))
+            var watch = new ChangeWatch(new Changes(this, prefix, isKey, resize, stop.Token));
+            await foreach (var batch in watch.RunAsync(from, revisions).ConfigureAwait(false))
+            {
+                // An empty batch follows each long page.
+                if (resize is not null && batch.Changes.Count == 0)
+                    await resize(0, stop.Token).ConfigureAwait(false);
                 yield return batch;
+            }
         }
         finally
         {
@@ -59,7 +79,9 @@ public sealed partial class Tenant
     }
 
     /// <summary>Reads the changes of the tenant's keys through this node.</summary>
-    private sealed class Changes(Tenant tenant, byte[] prefix, bool isKey, CancellationToken cancellationToken) : IChangeSource
+    private sealed class Changes(
+        Tenant tenant, byte[] prefix, bool isKey, Func<int, CancellationToken, ValueTask>? resize, CancellationToken cancellationToken)
+        : IChangeSource
     {
         public long Now => tenant._executor.Now;
 
@@ -77,7 +99,12 @@ public sealed partial class Tenant
             return found;
         }
 
-        public async Task<ChangePage> ReadAsync(int index, PartitionCursor cursor, int maxBytes)
+        // Only a page with a single long entry exceeds its maximum by much.
+        public Task<ChangePage> ReadAsync(int index, PartitionCursor cursor, int maxBytes) =>
+            ReadAsync(index, cursor, maxBytes, resize is null || maxBytes == 0 ? int.MaxValue : 2 * maxBytes);
+
+        /// <summary>Reads a page, and leaves it out if it has more bytes than <paramref name="room"/>.</summary>
+        private async Task<ChangePage> ReadAsync(int index, PartitionCursor cursor, int maxBytes, int room)
         {
             // The tenant's quota does not count this operation: the node decides how many are sent.
             var operation = PendingOperation<ChangePage>.Rent();
@@ -90,7 +117,11 @@ public sealed partial class Tenant
             else
             {
                 WatchCommand.Encode(operation.Command, cursor.Revision, (uint)maxBytes, isKey, prefix);
+                var length = 0;
+                operation.HasRoomFor = room == int.MaxValue ? null : bytes => (length = bytes) <= room;
                 var page = await operation.RunAsync(tenant._executor, tenant.ReadChanges, cancellationToken).ConfigureAwait(false);
+                if (length > room)
+                    return page with { ReadWithMemory = () => ReadLongAsync(index, new(cursor.Number, page.Through), maxBytes, length) };
                 if (page != ChangePage.Nothing)
                     return page;
             }
@@ -99,10 +130,22 @@ public sealed partial class Tenant
             await Task.Delay(1, cancellationToken).ConfigureAwait(false);
             return ChangePage.Nothing;
         }
+
+        /// <summary>Waits for the memory of a page and reads it. If the page has grown, it is left out again.</summary>
+        private async Task<ChangePage> ReadLongAsync(int index, PartitionCursor cursor, int maxBytes, int length)
+        {
+            await resize!(length, cancellationToken).ConfigureAwait(false);
+            return await ReadAsync(index, cursor, maxBytes, length).ConfigureAwait(false);
+        }
     }
 
-    private ChangePage ReadChanges(PendingOperation<ChangePage> operation) =>
-        operation.IsPartitionDivided
+    private ChangePage ReadChanges(PendingOperation<ChangePage> operation)
+    {
+        // A read that has waited starts behind the entries without a matching change. The history may drop these soon.
+        if (LacksRoom(operation))
+            return new ChangePage([], WatchCommand.StartRevisionOf(operation.Command.Span));
+        return operation.IsPartitionDivided
             ? ChangePage.Nothing
             : ChangePage.Read(ReadResult(operation), (value, header) => ToEntry(operation, value, header.Revision, header.ExpireAt));
+    }
 }

@@ -285,10 +285,8 @@ public sealed partial class Tenant
             : throw TenantChecks.ErrorOf(result, operation.Request);
     }
 
-    /// <summary>True if the caller has no room for the result of a read. The length of a result from another node is known only now.</summary>
-    private static bool LacksRoom<T>(PendingOperation<T> operation) =>
-        operation.Status == Consensus.Groups.OperationStatus.Deferred
-        || (operation is { Status: Consensus.Groups.OperationStatus.Completed, HasRoomFor: { } hasRoomFor } && !hasRoomFor(operation.Result.Length));
+    /// <summary>True if the caller has no room for the result of a read.</summary>
+    private static bool LacksRoom<T>(PendingOperation<T> operation) => operation.Status == Consensus.Groups.OperationStatus.Deferred;
 
     private (bool HadRoom, Entry? Entry) ReadIfRoom(PendingOperation<(bool, Entry?)> operation) =>
         LacksRoom(operation) ? (false, null) : (true, ReadEntry(operation));

@@ -234,6 +234,13 @@ internal sealed class PendingOperation<T> : Operation, IValueTaskSource<T>, IThr
     /// <inheritdoc/>
     protected internal override void OnCompleted()
     {
+        // The length of changes, and of a result from another node, is known only now. The caller's thread may come much later.
+        if (Status == Consensus.Groups.OperationStatus.Completed && Kind != OperationKind.Write && !HasRoom(Result.Length))
+        {
+            Status = Consensus.Groups.OperationStatus.Deferred;
+            Result.Dispose();
+        }
+
         if (Interlocked.CompareExchange(ref _state, Answered, Waiting) == Waiting)
             ContinueCaller();
         Release();

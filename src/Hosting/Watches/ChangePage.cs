@@ -24,6 +24,11 @@ internal sealed record ChangePage(IReadOnlyList<(ulong Revision, IReadOnlyList<C
     /// </summary>
     public bool IsCompacted { get; init; }
 
+    /// <summary>
+    /// Not null if the page was left out, because it is long. Waits until the reader has memory for the page, and reads it again.
+    /// </summary>
+    public Func<Task<ChangePage>>? ReadWithMemory { get; init; }
+
     /// <summary>Reads the result of a <see cref="WatchCommand"/>.</summary>
     /// <exception cref="RaftKvException">The group refused the command.</exception>
     public static ChangePage Read(in CommandResult result, EntryReader read)

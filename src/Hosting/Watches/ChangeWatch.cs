@@ -48,6 +48,9 @@ internal sealed class ChangeWatch(IChangeSource source)
             {
                 var page = await cursor.Next!.ConfigureAwait(false);
                 cursor.Next = null;
+                var readWithMemory = page.ReadWithMemory;
+                if (readWithMemory is not null)
+                    page = await readWithMemory().ConfigureAwait(false);
                 if (page.IsCompacted)
                     throw Compacted(cursor, page.Through);
                 foreach (var (revision, changes) in page.Entries)
@@ -59,6 +62,10 @@ internal sealed class ChangeWatch(IChangeSource source)
 
                 isFurther |= page.Through > cursor.Revision;
                 cursor.Revision = Math.Max(cursor.Revision, page.Through);
+                if (readWithMemory is null)
+                    continue;
+                // Enumerators keep their last batch. An empty one takes the place of the long one, whose memory is then free.
+                yield return Batch([]);
             }
 
             // Without newer positions, a watch of rarely changed keys could not continue after a pause: the history would

@@ -3,6 +3,7 @@ using System.Text;
 using System.Text.Json;
 using Microsoft.AspNetCore.Server.Kestrel.Core.Features;
 using RaftKv.Hosting;
+using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Hosting.Watches;
 
@@ -38,6 +39,7 @@ internal static class WatchApi
             // A watch ends only when the host stops. Without this token the host would wait for it until its timeout.
             var stopping = context.RequestServices.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping;
             using var ending = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted, stopping);
+            using var memory = Memory.Begin(name);
             (ChangeFeed Feed, bool IsLost)? begun = null;
             await ApiResponse.WriteAsync(
                 context,
@@ -45,7 +47,7 @@ internal static class WatchApi
                 {
                     try
                     {
-                        begun = await ApiResponse.WaitAsync(context, _ => BeginAsync(context, tenants.Open(name), ending.Token));
+                        begun = await ApiResponse.WaitAsync(context, _ => BeginAsync(context, tenants.Open(name), memory, ending.Token));
                     }
                     catch (RaftKvException e) when (ApiResponse.IsTransient(e) && EventStream.IsRequested(context))
                     {
@@ -56,7 +58,7 @@ internal static class WatchApi
                 },
                 begins: true);
             if (begun is var (feed, isLost))
-                await SendAsync(context, name, tenants.Open(name), feed, isLost, ending.Token);
+                await SendAsync(context, tenants.Open(name), memory, feed, isLost, ending.Token);
         }).WithMetadata(new RouteDescription("watch", "Streams changes of keys as server-sent events.")
         {
             Answers = [new(StatusCodes.Status200OK, MediaType: EventStream.ContentType)],
@@ -69,11 +71,19 @@ internal static class WatchApi
             ],
         });
 
+    /// <summary>Watches keys. Long changes are read only when the share has the memory for them and for their text.</summary>
+    /// <exception cref="UnavailableException">During the enumeration: that memory was not available in time.</exception>
+    internal static IAsyncEnumerable<ChangeBatch> WatchAsync(
+        Tenant tenant, string prefix, WatchOptions options, BodyMemory.Share memory, CancellationToken cancellation) =>
+        tenant.WatchWithMemoryAsync(StrictText.Encode(prefix, nameof(prefix)), options,
+            (bytes, stopped) => ResizeAsync(memory, (1L + MaxTextPerByte) * bytes, stopped), cancellation);
+
     /// <summary>Reads the first batch. Errors occur until then, and can still be sent as a status.</summary>
     /// <returns>
     /// The changes; and true if they begin anew, because the tenant does not know the position of an EventSource.
     /// </returns>
-    private static async Task<(ChangeFeed Feed, bool IsLost)> BeginAsync(HttpContext context, Tenant tenant, CancellationToken ending)
+    private static async Task<(ChangeFeed Feed, bool IsLost)> BeginAsync(
+        HttpContext context, Tenant tenant, BodyMemory.Share memory, CancellationToken ending)
     {
         var query = context.Request.Query;
         if (query.Keys.FirstOrDefault(k => k is not ("key" or "prefix" or "from")) is { } unknown)
@@ -84,19 +94,20 @@ internal static class WatchApi
         var from = last.Length > 0 ? last : query["from"].ToString();
         try
         {
-            return (await BeginAsync(context, tenant, from.Length > 0 ? from : null, ending), false);
+            return (await BeginAsync(context, tenant, memory, from.Length > 0 ? from : null, ending), false);
         }
         catch (ArgumentException) when (last.Length > 0 && EventStream.IsRequested(context))
         {
             // An EventSource cannot drop its position. After its tenant was created anew, it would be refused
             // permanently.
-            return (await BeginAsync(context, tenant, null, ending), true);
+            return (await BeginAsync(context, tenant, memory, null, ending), true);
         }
     }
 
-    private static async Task<ChangeFeed> BeginAsync(HttpContext context, Tenant tenant, string? from, CancellationToken ending)
+    private static async Task<ChangeFeed> BeginAsync(
+        HttpContext context, Tenant tenant, BodyMemory.Share memory, string? from, CancellationToken ending)
     {
-        var feed = Watch(context, tenant, from, ending);
+        var feed = Watch(context, tenant, memory, from, ending);
         try
         {
             await feed.MoveNextAsync();
@@ -109,17 +120,17 @@ internal static class WatchApi
         }
     }
 
-    private static ChangeFeed Watch(HttpContext context, Tenant tenant, string? from, CancellationToken ending)
+    private static ChangeFeed Watch(HttpContext context, Tenant tenant, BodyMemory.Share memory, string? from, CancellationToken ending)
     {
         var query = context.Request.Query;
         var isKey = query.ContainsKey("key");
-        return new ChangeFeed(cancellation => tenant.WatchAsync(query[isKey ? "key" : "prefix"].ToString(),
-            new WatchOptions { From = from, IsKey = isKey }, cancellation), ending);
+        return new ChangeFeed(cancellation => WatchAsync(tenant, query[isKey ? "key" : "prefix"].ToString(),
+            new WatchOptions { From = from, IsKey = isKey }, memory, cancellation), ending);
     }
 
-    private static async Task SendAsync(HttpContext context, string name, Tenant tenant, ChangeFeed changes, bool isLost, CancellationToken ending)
+    private static async Task SendAsync(
+        HttpContext context, Tenant tenant, BodyMemory.Share memory, ChangeFeed changes, bool isLost, CancellationToken ending)
     {
-        using var memory = Memory.Begin(name);
         if (context.Features.Get<IHttpMinResponseDataRateFeature>() is { } rate)
             rate.MinDataRate = TransactionResponseWriter.Slowest;
         var text = EventStream.Begin(context);
@@ -134,13 +145,11 @@ internal static class WatchApi
                 {
                     if (MaxTextLengthOf(changes.Current) is > Long and var length)
                     {
-                        // A client without its batch reconnects with the last id.
-                        if (!await memory.TryResizeAsync(length, ending))
-                            throw new UnavailableException("The node has no memory for these long changes.");
-                        var all = new ArrayBufferWriter<byte>();
-                        Write(all, changes.Current);
-                        await EventStream.FlushAsync(context, all);
-                        await memory.TryResizeAsync(0, context.RequestAborted);
+                        // The longest batches come with their memory. If they waited for more, they could keep each other from it.
+                        if (memory.Bytes == 0)
+                            await ResizeAsync(memory, length, ending);
+                        await SendAloneAsync(context, changes.Current);
+                        await ResizeAsync(memory, 0, ending);
                         isLeft = await FlushWithHeartbeatsAsync(context, text, changes.Current.Position, changes.MoveNextAsync());
                         continue;
                     }
@@ -163,7 +172,7 @@ internal static class WatchApi
                     await changes.DisposeAsync();
                     WriteCompacted(text, e.Message, e.FirstAvailable);
                     await EventStream.FlushAsync(context, text);
-                    changes = Watch(context, tenant, e.FirstAvailable, ending);
+                    changes = Watch(context, tenant, memory, e.FirstAvailable, ending);
                     isLeft = await changes.MoveNextAsync();
                 }
             }
@@ -191,6 +200,21 @@ internal static class WatchApi
         {
             await changes.DisposeAsync();
         }
+    }
+
+    /// <summary>Sends a batch from a buffer of its own, which the watch does not keep.</summary>
+    private static Task SendAloneAsync(HttpContext context, ChangeBatch batch)
+    {
+        var text = new ArrayBufferWriter<byte>();
+        Write(text, batch);
+        return EventStream.FlushAsync(context, text);
+    }
+
+    private static async ValueTask ResizeAsync(BodyMemory.Share memory, long bytes, CancellationToken ending)
+    {
+        // A client without its batch reconnects with the last id.
+        if (!await memory.TryResizeAsync(bytes, ending))
+            throw new UnavailableException("The node has no memory for these long changes.");
     }
 
     /// <summary>Sends the text, and repeats the last position as a heartbeat until the next batch is available.</summary>

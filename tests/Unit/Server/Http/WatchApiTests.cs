@@ -1,7 +1,10 @@
 using System.Net;
 using System.Text;
 using RaftKv.Consensus.Groups;
+using RaftKv.Hosting;
 using RaftKv.Hosting.Tenants;
+using RaftKv.Hosting.Watches;
+using RaftKv.Server.Http;
 using RaftKv.Tests.Unit.Server.Listeners;
 using Xunit;
 
@@ -73,6 +76,41 @@ public class WatchApiTests
         var first = await ReadEventAsync(node, ForEventSource, ("Last-Event-ID", position));
         Assert.Contains("event: compacted", first);
         await ReadEventAsync(node, ForEventSource, ("Last-Event-ID", IdOf(first)));
+    }
+
+    /// <summary>Each watch has its own copy of a change.</summary>
+    [Theory]
+    [InlineData(1)]
+    [InlineData(5)]
+    public async Task A_watch_gets_a_long_change_only_with_its_memory(int partitions)
+    {
+        await using var node = await HttpNode.StartAsync(partitions: partitions);
+        var orders = node.Tenants.Open("orders");
+        var from = new WatchOptions { From = IdOf(await ReadEventAsync(node)) };
+        await orders.PutAsync("a"u8.ToArray(), new byte[520 << 10]);
+        var memory = new BodyMemory(8 << 20) { WaitTimeout = TimeSpan.Zero };
+        using var first = memory.Begin("orders");
+        using var second = memory.Begin("orders");
+        await using var served = WatchApi.WatchAsync(orders, "", from, first, default).GetAsyncEnumerator();
+        Assert.Equal(520 << 10, await NextLengthAsync(served));
+        await using var refused = WatchApi.WatchAsync(orders, "", from, second, default).GetAsyncEnumerator();
+        await Assert.ThrowsAsync<UnavailableException>(() => NextLengthAsync(refused));
+
+        Assert.True(await served.MoveNextAsync());
+        Assert.Equal((0, 0L), (served.Current.Changes.Count, first.Bytes));
+        await using var again = WatchApi.WatchAsync(orders, "", from, second, default).GetAsyncEnumerator();
+        Assert.Equal(520 << 10, await NextLengthAsync(again));
+        // A short change needs no memory, and the long one does not come again.
+        await orders.PutAsync("b", "short");
+        Assert.Equal(5, await NextLengthAsync(served));
+
+        static async Task<int> NextLengthAsync(IAsyncEnumerator<ChangeBatch> batches)
+        {
+            do
+                Assert.True(await batches.MoveNextAsync());
+            while (batches.Current.Changes.Count == 0);
+            return Assert.Single(batches.Current.Changes).Entry!.Value.Value.Length;
+        }
     }
 
     private static string IdOf(List<string> lines) => lines.Single(l => l.StartsWith("id: ", StringComparison.Ordinal))[4..];

@@ -41,6 +41,9 @@ public static class WatchCommand
     public static void SetStartRevision(Span<byte> command, ulong from) =>
         BinaryPrimitives.WriteUInt64LittleEndian(command[CommandEnvelope.Size..], from);
 
+    /// <summary>Returns the start revision of an encoded command.</summary>
+    public static ulong StartRevisionOf(ReadOnlySpan<byte> command) => BinaryPrimitives.ReadUInt64LittleEndian(command[CommandEnvelope.Size..]);
+
     public static ReadOnlySpan<byte> PrefixOf(ReadOnlySpan<byte> command) => command[PrefixOffset..];
 
     /// <summary>Writes the result of a read that has waited long enough: no matching change up to a revision.</summary>
