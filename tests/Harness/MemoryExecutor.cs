@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Transactions;
 using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State.Changes;
 using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Machine;
 using RaftKv.Engine.Store;
@@ -28,9 +29,9 @@ public sealed class MemoryExecutor : IOperationExecutor, IDisposable
     /// <summary>Creates an empty group.</summary>
     /// <param name="mode">Determines when operations are applied.</param>
     /// <param name="group">Number of the group.</param>
-    public MemoryExecutor(MemoryExecutorMode mode = MemoryExecutorMode.Inline, uint group = 1)
+    public MemoryExecutor(MemoryExecutorMode mode = MemoryExecutorMode.Inline, uint group = 1, long historyBytes = 1 << 20)
     {
-        _machine = new StateMachine(_store.Open(group));
+        _machine = new StateMachine(_store.Open(group), new HistoryBudget(historyBytes));
         _manual = mode == MemoryExecutorMode.Manual;
         if (mode != MemoryExecutorMode.Thread)
             return;

@@ -51,7 +51,7 @@ internal sealed class HttpNode : IAsyncDisposable
     /// <summary>Warnings and errors of the web server.</summary>
     public LineLogger Log { get; } = new();
 
-    public MemoryExecutor Executor { get; } = new();
+    public MemoryExecutor Executor { get; } = new(historyBytes: 8 << 20);
 
     public TenantDirectory Tenants { get; }
 
