@@ -11,13 +11,17 @@ namespace RaftKv.Tests.Unit.Hosting;
 /// <summary>A real cluster inside the test process: real files, real sockets on the loopback address.</summary>
 internal sealed class TestCluster : IAsyncDisposable
 {
-    private readonly string _directory = Directory.CreateTempSubdirectory("raftkv-test-").FullName;
+    private readonly string _directory;
     private readonly Action<RaftKvOptions>? _configure;
     private readonly RaftKvMember[] _members;
     private readonly List<RaftKvNode> _joined = [];
 
-    public TestCluster(int nodes, Action<RaftKvOptions>? configure = null)
+    /// <summary>Starts no node yet. The files are below <paramref name="parent"/>, by default the temporary directory.</summary>
+    public TestCluster(int nodes, Action<RaftKvOptions>? configure = null, string? parent = null)
     {
+        _directory = parent is null
+            ? Directory.CreateTempSubdirectory("raftkv-test-").FullName
+            : Directory.CreateDirectory(Path.Combine(parent, $"raftkv-test-{Guid.NewGuid():N}")).FullName;
         _configure = configure;
         _members = [.. Enumerable.Range(1, nodes).Select(i => new RaftKvMember($"n{i}", $"127.0.0.1:{FreePorts.Take()}"))];
         Nodes = new RaftKvNode?[nodes];

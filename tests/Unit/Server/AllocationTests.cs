@@ -31,12 +31,18 @@ public sealed class AllocationTests
     /// <summary>The same limit for three nodes, which also exchange heartbeats.</summary>
     private const double MostOfThree = 400;
 
+    /// <summary>
+    /// Directory for the nodes; null if the system has no RAM disk with room. If a sync takes milliseconds, a round lasts a second, and the
+    /// periodic work of that time exceeds the limit.
+    /// </summary>
+    private static string? RamDisk => Directory.Exists("/dev/shm") && new DriveInfo("/dev/shm").AvailableFreeSpace > 2L << 30 ? "/dev/shm" : null;
+
     [Theory]
     [InlineData(1, Most)]
     [InlineData(3, MostOfThree)]
     public async Task Embedded_puts_and_gets_allocate_nothing(int nodes, double most)
     {
-        await using var cluster = new TestCluster(nodes, o => o.ChangeHistoryBytes = 1 << 20);
+        await using var cluster = new TestCluster(nodes, o => o.ChangeHistoryBytes = 1 << 20, RamDisk);
         await cluster.StartAllAsync();
         await cluster[0].FirstReady;
         var tenant = cluster.Nodes.Single(n => n!.Name == cluster[0].Describe().Groups[0].Leader)!.DefaultTenant;
@@ -65,7 +71,7 @@ public sealed class AllocationTests
     [Fact]
     public async Task A_Redis_client_s_SET_and_GET_allocate_nothing()
     {
-        await using var cluster = new TestCluster(1, o => o.ChangeHistoryBytes = 1 << 20);
+        await using var cluster = new TestCluster(1, o => o.ChangeHistoryBytes = 1 << 20, RamDisk);
         var node = await cluster.StartAsync(0);
         await node.FirstReady;
         var context = new ServerContext(node.Executor, node.DefaultKeys, node.Describe, NullLogger.Instance)
