@@ -121,7 +121,8 @@ internal sealed class SurvivorRecovery
     /// </summary>
     private void RefuseMissingEntries(DataDirectory directory, IEnumerable<WalRecoveredGroup> logs)
     {
-        var options = new FasterStoreOptions { IsSynchronous = true, MemoryBytes = 128L << 20, Keys = directory.Keys };
+        // New parities would stay in memory: 3 % of the store.
+        var options = new FasterStoreOptions { IsSynchronous = true, MemoryBytes = 128L << 20, Keys = directory.Keys, WritesParities = false };
         foreach (var ofStore in logs.Where(g => g.StartIndex > 0).GroupBy(g => NodeConfiguration.ShardOf(g.Group, directory.Stores)))
         {
             using var store = FasterStateStore.Open(new OverlayFileSystem(_files), directory.StorePath(ofStore.Key), options);
