@@ -24,8 +24,10 @@ internal sealed class PartitionWriter(CommandContext context, StagedState state,
     /// <summary>Milliseconds of an outage that the locks behind the searched keys may lose. A longer outage ends the transfer.</summary>
     private const long ToleratedOutage = 1_000;
 
-    /// <summary>Bytes of locks after which the activation of a partition renews no further ones.</summary>
-    private const long MaxRenewedBytes = 4 << 20;
+    /// <summary>
+    /// Bytes of locks after which the activation of a partition renews no further ones. They fit into the room that a store keeps for any entry.
+    /// </summary>
+    private const long MaxRenewedBytes = 512 << 10;
 
     private Space Users => new(context.PartitionNumber, Keyspace.User);
 
