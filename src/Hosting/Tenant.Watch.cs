@@ -99,9 +99,9 @@ public sealed partial class Tenant
             return found;
         }
 
-        // Only a page with a single long entry exceeds its maximum by much.
+        // Only a page with a single long entry exceeds its maximum by much. Before the read, the command's length stands for that of the page.
         public Task<ChangePage> ReadAsync(int index, PartitionCursor cursor, int maxBytes) =>
-            ReadAsync(index, cursor, maxBytes, resize is null || maxBytes == 0 ? int.MaxValue : 2 * maxBytes);
+            ReadAsync(index, cursor, maxBytes, resize is null || maxBytes == 0 ? int.MaxValue : (2 * maxBytes) + prefix.Length);
 
         /// <summary>Reads a page, and leaves it out if it has more bytes than <paramref name="room"/>.</summary>
         private async Task<ChangePage> ReadAsync(int index, PartitionCursor cursor, int maxBytes, int room)

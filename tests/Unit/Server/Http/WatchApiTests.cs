@@ -113,6 +113,20 @@ public class WatchApiTests
         }
     }
 
+    /// <summary>The pages of many partitions are shorter than the key.</summary>
+    [Fact]
+    public async Task A_watch_of_a_long_key_gets_its_changes()
+    {
+        await using var node = await HttpNode.StartAsync(partitions: 64);
+        var (orders, key) = (node.Tenants.Open("orders"), new string('k', 40 << 10));
+        var from = new WatchOptions { From = IdOf(await ReadEventAsync(node)) };
+        await orders.PutAsync(key, "v");
+        using var memory = new BodyMemory(8 << 20).Begin("orders");
+        using var patience = new CancellationTokenSource(TimeSpan.FromSeconds(30));
+        var batch = await WatchApi.WatchAsync(orders, key, from, memory, patience.Token).FirstAsync(b => b.Changes.Count > 0);
+        Assert.Equal(key, Assert.Single(batch.Changes).Name);
+    }
+
     private static string IdOf(List<string> lines) => lines.Single(l => l.StartsWith("id: ", StringComparison.Ordinal))[4..];
 
     /// <summary>Returns the lines of the first event.</summary>
