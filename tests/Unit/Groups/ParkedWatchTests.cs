@@ -1,6 +1,9 @@
 using System.Text;
 using RaftKv.Consensus.Groups;
+using RaftKv.Consensus.Groups.Peers;
+using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Locks;
 using RaftKv.Engine.State.Commands.Watches;
 using RaftKv.Engine.State.Encoding;
 using Xunit;
@@ -71,6 +74,63 @@ public sealed class ParkedWatchTests : IDisposable
         _node.Run(5);
         Assert.Equal(["orders/1"], Heard(second));
     }
+
+    [Fact]
+    public void Thousands_of_forwarded_watches_wait_together_and_get_their_change()
+    {
+        _node.FeatureLevel = 3;
+        _node.Connect(2);
+        for (var request = 1UL; request <= 3_000; request++)
+            ForwardWatch(request, $"{request}/", 1_500);
+        _node.Run(1_000);
+        Assert.Equal(Enumerable.Repeat(ForwardAnswer.Waiting, 3_000), Answers().Select(a => a.Answer));
+        _node.Sent.Clear();
+        _node.Write("2999/a", "1");
+        _node.Run(5);
+        Assert.Equal([(2_999UL, ForwardAnswer.Done)], Answers());
+    }
+
+    /// <summary>A change of a longer key serves the watch again, and must not lengthen its wait. Earlier programs name no time.</summary>
+    [Theory]
+    [InlineData(0, 150)]
+    [InlineData(600, 600)]
+    public void A_forwarded_watch_returns_after_the_time_that_its_sender_names(int named, int wait)
+    {
+        _node.Connect(2);
+        ForwardWatch(1, "orders", named, isWhole: true);
+        _node.Run(wait - 10);
+        _node.Write("orders/1", "1");
+        _node.Run(5);
+        Assert.Empty(Answers());
+        _node.Run(110);
+        Assert.Equal([(1UL, ForwardAnswer.Done)], Answers());
+    }
+
+    /// <summary>Otherwise some hundred waiting owners would delay all reads of a node without a replica.</summary>
+    [Fact]
+    public void The_sender_of_a_read_learns_that_it_waits_for_a_lock()
+    {
+        _node.FeatureLevel = 3;
+        _node.Connect(2);
+        _node.Answer(into => AcquireLockCommand.Encode(into, "lock"u8, "a"u8, 10_000, wait: true));
+        _node.Answer(into => AcquireLockCommand.Encode(into, "lock"u8, "b"u8, 10_000, wait: true));
+        using var command = new PooledBuffer();
+        AwaitLockCommand.Encode(command, "lock"u8, "b"u8);
+        _node.HearRequest(2, 1, isFirst: false, command.Span);
+        _node.Run(5);
+        Assert.Equal([(1UL, ForwardAnswer.Waiting)], Answers());
+    }
+
+    private void ForwardWatch(ulong request, string prefix, int milliseconds, bool isWhole = false)
+    {
+        using var command = new PooledBuffer();
+        WatchCommand.Encode(command, _node.Replica.Machine.Applied.Index, 1 << 20, isWhole, Encoding.UTF8.GetBytes(prefix));
+        CommandEnvelope.SetIdentity(command.WritableSpan, 0, request, (ulong)milliseconds * 1_000_000);
+        _node.HearRequest(2, request, isFirst: false, command.Span);
+    }
+
+    /// <summary>The answers to peers, without hints.</summary>
+    private List<(ulong Request, ForwardAnswer Answer)> Answers() => _node.Answers().FindAll(a => a.Request != 0);
 
     private ShardFixture.TestOperation Watch(string prefix, bool isWhole = false) =>
         _node.Query(into => WatchCommand.Encode(into, _node.Replica.Machine.Applied.Index, 1 << 20, isWhole, Encoding.UTF8.GetBytes(prefix)));

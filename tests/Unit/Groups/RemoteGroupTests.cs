@@ -1,6 +1,8 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Peers;
 using RaftKv.Consensus.Groups.Requests;
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Watches;
 using RaftKv.Engine.State.Encoding;
 using Xunit;
 
@@ -136,6 +138,71 @@ public sealed class RemoteGroupTests : IDisposable
             _node.Read("free", Group);
         _node.Run(1);
         Assert.Equal(100, _node.TakeForwards(2).Count(f => f.Command.Length > 0));
+    }
+
+    [Fact]
+    public void Thousands_of_watches_wait_at_the_leader_together()
+    {
+        _node.FeatureLevel = 3;
+        Hear(from: 2, leader: 2, term: 5);
+        for (var i = 0; i < 3_000; i++)
+            Watch();
+        Assert.Equal(3_000, LetReadsWait());
+        _node.Run(1_600);
+        Assert.DoesNotContain(_node.TakeForwards(2), f => f.Command.Length > 0);
+        Assert.True(IsAsked(2));
+    }
+
+    /// <summary>Below level 3 a waiting watch keeps others from being forwarded.</summary>
+    [Theory]
+    [InlineData(3, 5_000, 1_500)]
+    [InlineData(3, 1_000, 500)]
+    [InlineData(2, 5_000, 0)]
+    public void A_watch_lets_the_leader_keep_it_for_a_part_of_its_time(int level, long timeout, long wait)
+    {
+        _node.FeatureLevel = level;
+        Hear(from: 2, leader: 2, term: 5);
+        Watch().Deadline = _node.Now + (timeout * 1_000_000);
+        _node.Shard.RunTurn();
+        var (_, command) = Assert.Single(_node.TakeForwards(2), f => f.Command.Length > 0);
+        Assert.Equal((ulong)wait * 1_000_000, CommandEnvelope.AcknowledgedBelow(command));
+    }
+
+    [Fact]
+    public void A_stop_does_not_wait_for_a_watch_at_the_leader()
+    {
+        Hear(from: 2, leader: 2, term: 5);
+        var watch = Watch();
+        LetReadsWait();
+        var isIdle = false;
+        _node.Shard.Idle.Add(() => isIdle = true);
+        _node.Run(1);
+        Assert.True(isIdle);
+        var result = new CommandResult(watch.Result.Span);
+        WatchCommand.ReadResult(result, out var through);
+        Assert.Equal((ResultStatus.NotYet, 7UL), (result.Status, through));
+    }
+
+    private ShardFixture.TestOperation Watch()
+    {
+        var watch = _node.Query(into => WatchCommand.Encode(into, 7, 1 << 20, isWhole: false, "key"u8));
+        watch.Route = new PartitionRoute(Group, 0);
+        return watch;
+    }
+
+    /// <summary>The leader answers that each forwarded read waits. Returns their number.</summary>
+    private int LetReadsWait()
+    {
+        _node.Run(1);
+        var count = 0;
+        while (_node.TakeForwards(2).FindAll(f => f.Command.Length > 0) is { Count: > 0 } asked)
+        {
+            count += asked.Count;
+            foreach (var (request, _) in asked)
+                _node.HearAnswer(2, request, ForwardAnswer.Waiting, [], Group);
+        }
+
+        return count;
     }
 
     private void Hear(ulong from, ulong leader, ulong term, ulong request = 0)

@@ -23,7 +23,8 @@ internal enum ForwardAnswer : byte
     ResultDropped = 3,
 
     /// <summary>
-    /// The read waits at the leader for a transaction. Another answer follows. Needs <see cref="ForwardCodec.WaitingLevel"/>.
+    /// The read waits at the leader for a transaction, a lock or a change of keys. Another answer follows.
+    /// Needs <see cref="ForwardCodec.WaitingLevel"/>.
     /// </summary>
     Waiting = 4,
 }

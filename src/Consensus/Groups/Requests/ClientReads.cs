@@ -239,7 +239,11 @@ internal sealed class ClientReads
     }
 
     /// <summary>Completes all reads that wait for a change of keys, with the result that there was none.</summary>
-    public void EndWatches() => _parked.Watches.Expire(long.MaxValue);
+    public void EndWatches()
+    {
+        _parked.Watches.Expire(long.MaxValue);
+        _forwarded.EndWatches();
+    }
 
     /// <summary>
     /// A transaction has ended, or this node has lost leadership: reads that waited for a transaction are served again.
@@ -366,11 +370,17 @@ internal sealed class ClientReads
         _context.Queue.ChargeRead(operation, touched);
         _view.CountWork(touched);
         if (operation.Result.Span[0] == (byte)ResultStatus.NotYet)
-            _parked.Add(operation, _context.Now);
+            Park(operation);
         else if (MayLeaderRememberMore(operation))
             ForwardForChanges(operation);
         else
             operation.Complete(OperationStatus.Completed, null);
+    }
+
+    private void Park(Operation operation)
+    {
+        (operation as PeerRead)?.OnHeld();
+        _parked.Add(operation, _context.Now);
     }
 
     private int ResultLengthOf(Operation operation) =>

@@ -1,6 +1,7 @@
 using RaftKv.Consensus.Groups.Peers;
 using RaftKv.Engine;
 using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Watches;
 using RaftKv.Engine.State.Encoding;
 
 namespace RaftKv.Consensus.Groups.Requests;
@@ -14,6 +15,9 @@ internal sealed class ForwardedReads(IGroupAccess group)
     /// <summary>An unanswered read is sent again after this time, which doubles up to the maximum.</summary>
     private const long FirstResendAfter = 250_000_000, MaxResendAfter = 2_000_000_000;
 
+    /// <summary>Nanoseconds for which the leader may keep a watch without a change. Its answer arrives before the read is sent again.</summary>
+    private const long MaxWatchWait = 1_500_000_000;
+
     // By request number. A read that was sent again has several entries, linked by Earlier and Later, so that a late
     // answer still counts.
     private readonly Dictionary<ulong, SentRequest> _requests = [];
@@ -23,14 +27,17 @@ internal sealed class ForwardedReads(IGroupAccess group)
 
     public int Count { get; private set; }
 
-    /// <summary>Number of reads that may wait for a change of keys.</summary>
+    /// <summary>Number of watches, except those that are <see cref="Held"/>.</summary>
     public int Watches { get; private set; }
 
-    /// <summary>Number of other reads that wait at the leader for a transaction.</summary>
+    /// <summary>Number of reads that wait at the leader: see <see cref="ForwardAnswer.Waiting"/>.</summary>
     public int Held { get; private set; }
 
     /// <summary>True if a read may wait for a change of keys.</summary>
     public static bool IsWatch(Operation operation) => CommandEnvelope.Kind(operation.Command.Span) == CommandKind.Watch;
+
+    /// <summary>Returns the nanoseconds for which the sender lets the leader keep a forwarded watch; 0 if it names no time.</summary>
+    public static long WatchWaitOf(ReadOnlySpan<byte> command) => (long)Math.Min(CommandEnvelope.AcknowledgedBelow(command), MaxWatchWait);
 
     /// <summary>True if another node can be asked.</summary>
     public bool CanForward => group.ForwardTarget is not 0 and var target && target != group.Node && group.IsConnected(target);
@@ -41,8 +48,11 @@ internal sealed class ForwardedReads(IGroupAccess group)
         Count++;
         Watches += IsWatch(operation) ? 1 : 0;
         operation.IsHeld = false;
-        // The same in all copies of the read, so that the leader serves it once. Reads have no other use for it.
-        CommandEnvelope.SetIdentity(operation.Command.WritableSpan, 0, group.Writes.NextRequestNumber(), 0);
+        // Below this level a waiting watch keeps its place among the few that are forwarded at once, so it must return soon.
+        var mayWait = IsWatch(operation) && group.FeatureLevel >= ForwardCodec.WaitingLevel;
+        var wait = mayWait ? Math.Clamp((operation.Deadline / 2) - (now / 2), 0, MaxWatchWait) : 0;
+        // Reads have no other use for these fields. The number is the same in all copies of the read, so that the leader serves it once.
+        CommandEnvelope.SetIdentity(operation.Command.WritableSpan, 0, group.Writes.NextRequestNumber(), (ulong)wait);
         Forward(new SentRequest(operation, group.ForwardTarget, now, group.Configuration.OverdueAfter(FirstResendAfter), 0, 0));
     }
 
@@ -57,8 +67,10 @@ internal sealed class ForwardedReads(IGroupAccess group)
             return false;
         if (answer == ForwardAnswer.Waiting)
         {
-            if (!IsWatch(sent.Operation) && !sent.Operation.IsHeld)
-                Held++;
+            if (sent.Operation.IsHeld)
+                return true;
+            Held++;
+            Watches -= IsWatch(sent.Operation) ? 1 : 0;
             sent.Operation.IsHeld = true;
             return true;
         }
@@ -127,6 +139,18 @@ internal sealed class ForwardedReads(IGroupAccess group)
         }
     }
 
+    /// <summary>Completes the watches that wait at the leader, with the result that there was no change.</summary>
+    public void EndWatches()
+    {
+        CollectRequests(static (sent, _) => sent.Operation.IsHeld && IsWatch(sent.Operation), 0);
+        foreach (var request in _found)
+        {
+            var watch = RemoveRead(request);
+            WatchCommand.WriteNoChanges(watch.Result, WatchCommand.StartRevisionOf(watch.Command.Span));
+            watch.Complete(OperationStatus.Completed, null);
+        }
+    }
+
     private ulong Forward(in SentRequest sent)
     {
         var request = group.Writes.NextRequestNumber();
@@ -156,10 +180,10 @@ internal sealed class ForwardedReads(IGroupAccess group)
         for (var (later, other) = (sent.Later, default(SentRequest)); later != 0; later = other.Later)
             _requests.Remove(later, out other);
         Count--;
-        if (IsWatch(sent.Operation))
-            Watches--;
-        else if (sent.Operation.IsHeld)
+        if (sent.Operation.IsHeld)
             Held--;
+        else if (IsWatch(sent.Operation))
+            Watches--;
         return sent.Operation;
     }
 

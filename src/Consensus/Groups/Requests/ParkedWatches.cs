@@ -21,9 +21,6 @@ internal sealed class ParkedWatches(StateMachine machine) : IChangeListener
     /// </summary>
     private const long MaxWait = 2_000_000_000;
 
-    /// <summary>The same for a read that a peer has forwarded. The peer sends it again.</summary>
-    private const long MaxPeerWait = 150_000_000;
-
     private readonly Dictionary<uint, WatchedPrefixes> _partitions = [];
 
     // Ordered by the time at which they return.
@@ -44,10 +41,9 @@ internal sealed class ParkedWatches(StateMachine machine) : IChangeListener
         var partition = CommandEnvelope.Partition(operation.Command.Span);
         if (!_partitions.TryGetValue(partition, out var prefixes))
             _partitions.Add(partition, prefixes = new WatchedPrefixes());
-        var isPeers = operation is PeerRead;
-        var watch = new ParkedWatch(operation, Math.Min(now + (isPeers ? MaxPeerWait : MaxWait), operation.Deadline));
+        var (queue, until) = operation is PeerRead forwarded ? (_peers, forwarded.WatchReturnsAt) : (_own, now + MaxWait);
+        var watch = new ParkedWatch(operation, Math.Min(until, operation.Deadline));
         prefixes.Add(watch);
-        var queue = isPeers ? _peers : _own;
         // The new watch almost always belongs at the end.
         var before = queue.Last;
         while (before is not null && before.Value.Until > watch.Until)

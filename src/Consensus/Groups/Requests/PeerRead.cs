@@ -9,6 +9,9 @@ namespace RaftKv.Consensus.Groups.Requests;
 /// </summary>
 internal sealed class PeerRead : Operation
 {
+    /// <summary>Nanoseconds after which a watch returns if its sender names no time. Further watches of the sender wait for its place.</summary>
+    private const long ShortWatchWait = 150_000_000;
+
     private readonly PeerRequests _requests;
     private readonly ShardContext _context;
     private readonly ulong _peer;
@@ -21,12 +24,17 @@ internal sealed class PeerRead : Operation
         (_requests, _context, _peer, _request) = (requests, context, peer, request);
         (Route, Kind) = (new PartitionRoute(group, CommandEnvelope.Partition(command)), OperationKind.Read);
         _number = CommandEnvelope.Sequence(command);
+        WatchReturnsAt = context.Now + (ForwardedReads.WatchWaitOf(command) is > 0 and var wait ? wait : ShortWatchWait);
         requests.PendingReads++;
         Command.Write(command);
     }
 
+    /// <summary>When a watch returns without a change, monotonic nanoseconds.</summary>
+    public long WatchReturnsAt { get; }
+
     /// <summary>
-    /// The read waits for a transaction. Other reads get its place, and its sender learns that it is no sign of overload.
+    /// The read waits for a transaction, a lock or a change of keys. Other reads get its place, and its sender learns that it is no sign
+    /// of overload.
     /// </summary>
     public void OnHeld()
     {

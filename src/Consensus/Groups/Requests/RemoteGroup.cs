@@ -21,8 +21,8 @@ namespace RaftKv.Consensus.Groups.Requests;
 internal sealed class RemoteGroup : IGroupAccess
 {
     /// <summary>
-    /// Maximum number of reads that are forwarded at once. Further reads wait here. Reads that wait at the leader for a transaction do not
-    /// count: others must not wait for it.
+    /// Maximum number of reads that are forwarded at once. Further reads wait here. Reads that wait at the leader do not count
+    /// (<see cref="ForwardAnswer.Waiting"/>): others must not wait behind them.
     /// </summary>
     private const int MaxReads = 256;
 
@@ -179,7 +179,7 @@ internal sealed class RemoteGroup : IGroupAccess
         }
         else if (declined.IsHeld)
         {
-            // It has waited for a transaction, and the leader lets no read wait for long.
+            // It has waited at the leader, and the leader lets no read wait for long.
             QueueOf(declined).AddLast(declined.ListNode);
         }
         else
@@ -231,6 +231,9 @@ internal sealed class RemoteGroup : IGroupAccess
         if (Leader == 0 || LogTimeOffset == LogClock.Unknown || Now - LeaderCache.LogTimeHeardAt > LogTimeValidFor)
             RequestHints();
     }
+
+    /// <inheritdoc cref="ForwardedReads.EndWatches"/>
+    public void EndWatches() => _reads.EndWatches();
 
     /// <summary>Removes and returns all waiting reads.</summary>
     public IReadOnlyList<Operation> TakeReads()

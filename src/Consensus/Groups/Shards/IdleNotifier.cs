@@ -14,11 +14,14 @@ internal sealed class IdleNotifier(ReplicaTable replicas, FairQueue queue, Remot
     /// <summary>Called at the end of a turn.</summary>
     public void Check()
     {
-        if (_waiting.Count == 0 || queue.HasWaiting || remotes.HasRequests)
+        if (_waiting.Count == 0 || queue.HasWaiting)
+            return;
+        // Watches end first: they could wait for a long time.
+        remotes.EndWatches();
+        if (remotes.HasRequests)
             return;
         foreach (var replica in replicas)
         {
-            // Watches end first: they could wait for a long time.
             replica.Reads.EndWatches();
             if (replica.Writes.Outstanding > 0 || replica.Reads.HasReads)
                 return;

@@ -98,6 +98,13 @@ internal sealed class RemoteGroups(ShardContext context)
         return any;
     }
 
+    /// <inheritdoc cref="RemoteGroup.EndWatches"/>
+    public void EndWatches()
+    {
+        foreach (var group in _groups.Values)
+            group.EndWatches();
+    }
+
     /// <summary>Ends all requests, because the node stops.</summary>
     public void EndAll(string reason)
     {
