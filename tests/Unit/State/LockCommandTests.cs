@@ -1,6 +1,7 @@
 using RaftKv.Engine.Buffers;
 using System.Text;
 using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Locks;
 using RaftKv.Engine.State.Encoding;
@@ -85,6 +86,41 @@ public sealed class LockCommandTests : IDisposable
         Assert.Equal(LockClaimStatus.None, Renew("a"));
         _group.Time += TimeToLive + 1;
         Assert.Equal(LockClaimStatus.Holding, Acquire("c"));
+    }
+
+    /// <summary>A waiting client renews its claim only every 200 ms. Replicas of earlier programs drop the claim.</summary>
+    [Theory]
+    [InlineData(2, LockClaimStatus.None)]
+    [InlineData(3, LockClaimStatus.Holding)]
+    public void A_waiting_owner_with_a_short_time_to_live_keeps_its_place_for_a_second(int level, LockClaimStatus status)
+    {
+        _group.Apply(into => SetFeatureLevelCommand.Encode(into, level));
+        Acquire("a");
+        _group.Apply(into => AcquireLockCommand.Encode(into, "lock"u8, "b"u8, 100, wait: true, LockValue.SharedPermits, LockValue.SharedPermits));
+        Acquire("c", wait: true);
+        _group.Time += 1_000;
+        _group.Apply(into => RenewLockCommand.Encode(into, "lock"u8, "b"u8, 100));
+        _group.Time += 1_000;
+        Release("a");
+        Assert.Equal(status, Standing("b"));
+
+        // The lock itself lives no longer.
+        _group.Time += 101;
+        Expire();
+        Assert.Equal(LockClaimStatus.Holding, Standing("c"));
+    }
+
+    [Fact]
+    public void A_move_leaves_a_waiting_owner_a_second_for_its_renewal()
+    {
+        var value = new LockValue();
+        value.Holders.Add(new LockClaim([1]) { TimeToLive = 100 });
+        value.Waiters.Add(new LockClaim([2]) { TimeToLive = 100 });
+        using PooledBuffer stored = new(), moved = new();
+        value.Write(stored);
+        LockValue.Shift(stored.Span, by: 0, moved, renewedAt: 5_000);
+        value = LockValue.Read(moved.Span);
+        Assert.Equal((5_100, 6_000), (value.Holders[0].Deadline, value.Waiters[0].Deadline));
     }
 
     /// <summary>An owner may acquire a lock for a long time and renew it for a short one. The later end counts.</summary>

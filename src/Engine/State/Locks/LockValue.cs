@@ -29,6 +29,12 @@ public sealed class LockValue
     /// <summary>Maximum number of holders and waiters together: every change reads and writes the whole value.</summary>
     public const int MaxClaims = 1_000;
 
+    /// <summary>
+    /// Minimum milliseconds for which a waiting claim lives, from feature level 3 on. Its client renews it only between two reads of the
+    /// lock, and each read waits for 200 ms.
+    /// </summary>
+    private const long ShortestWaitingTimeToLive = 1_000;
+
     /// <summary>Milliseconds for which a renewal may wait for a transaction, however long its claim lives.</summary>
     private const long LongestDelay = 1_000;
 
@@ -106,20 +112,20 @@ public sealed class LockValue
     /// <param name="by">Milliseconds to add to the deadlines.</param>
     /// <param name="renewedAt">
     /// Time of the lease clock before which no owner could renew its claim; null for none. Each claim then lives at least as long as one
-    /// that is granted at this time after a wait.
+    /// that is granted at this time after a wait, and a waiting claim as long as one that is renewed at this time.
     /// </param>
     public static void Shift(ReadOnlySpan<byte> bytes, long by, PooledBuffer into, long? renewedAt = null)
     {
         var value = Read(bytes);
-        Shift(value.Holders);
-        Shift(value.Waiters);
+        Shift(value.Holders, shortest: 0);
+        Shift(value.Waiters, ShortestWaitingTimeToLive);
         value.Write(into);
 
-        void Shift(List<LockClaim> claims)
+        void Shift(List<LockClaim> claims, long shortest)
         {
             for (var i = 0; i < claims.Count; i++)
             {
-                var renewed = renewedAt is { } now ? now + Math.Min(claims[i].TimeToLive, WaitingTimeToLive) : long.MinValue;
+                var renewed = renewedAt is { } now ? now + Math.Clamp(claims[i].TimeToLive, shortest, WaitingTimeToLive) : long.MinValue;
                 claims[i] = claims[i] with { Deadline = Math.Max(claims[i].Deadline + by, renewed) };
             }
         }
@@ -145,12 +151,14 @@ public sealed class LockValue
     /// <summary>Renews the claims of an owner.</summary>
     /// <param name="leaseTime">Time of the lease clock.</param>
     /// <param name="timeToLive">Milliseconds. A renewal never shortens a held claim: the owner may have acquired the lock several times.</param>
-    public void Renew(ReadOnlySpan<byte> owner, long leaseTime, uint timeToLive)
+    /// <param name="level">Feature level of the group.</param>
+    public void Renew(ReadOnlySpan<byte> owner, long leaseTime, uint timeToLive, int level)
     {
+        var shortest = level >= 3 ? ShortestWaitingTimeToLive : 0;
         if (IndexOfOwner(Holders, owner) is var held and >= 0)
             Holders[held] = Holders[held] with { Deadline = Math.Max(Holders[held].Deadline, leaseTime + timeToLive) };
         if (IndexOfOwner(Waiters, owner) is var waits and >= 0)
-            Waiters[waits] = Waiters[waits] with { Deadline = leaseTime + Math.Min(timeToLive, WaitingTimeToLive) };
+            Waiters[waits] = Waiters[waits] with { Deadline = leaseTime + Math.Clamp(timeToLive, shortest, WaitingTimeToLive) };
     }
 
     /// <summary>

@@ -124,7 +124,7 @@ public readonly ref struct AcquireLockCommand : IRecordCommand<AcquireLockComman
             }
         }
 
-        value.Renew(Owner, context.Locks.Now, TimeToLive);
+        value.Renew(Owner, context.Locks.Now, TimeToLive, context.Level);
         WriteAndReply(context, value, Owner);
     }
 

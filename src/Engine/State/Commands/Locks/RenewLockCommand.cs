@@ -70,7 +70,7 @@ public readonly ref struct RenewLockCommand : IRecordCommand<RenewLockCommand>
             return;
         var value = context.Locks.Read(Name) ?? new LockValue();
         var owner = Token == 0 ? Owner : value.OwnerOf(Token);
-        value.Renew(owner, context.Locks.Now, TimeToLive);
+        value.Renew(owner, context.Locks.Now, TimeToLive, context.Level);
         if (!value.IsFree)
             context.Locks.Write(Name, value);
         context.Reply(ResultStatus.Ok);

@@ -72,7 +72,7 @@ public static class RenewLocksCommand
         if (context.Locks.Read(name) is not { } value || LockValue.IndexOfOwner(value.Holders, owner) is not (>= 0 and var held)
             || value.Holders[held].Token != token)
             return LockRenewal.Lost;
-        value.Renew(owner, context.Locks.Now, timeToLive);
+        value.Renew(owner, context.Locks.Now, timeToLive, context.Level);
         context.Locks.Write(name, value);
         return LockRenewal.Done;
     }
