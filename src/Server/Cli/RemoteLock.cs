@@ -5,10 +5,17 @@ using RaftKv.Server.Http;
 namespace RaftKv.Server.Cli;
 
 /// <summary>A lock that this process holds through a node.</summary>
+/// <remarks>
+/// Invariant: a waiting process keeps its place in the queue. A node releases the claim once when a request's wait is over, so a second
+/// request acquires the claim again before that (<c>RemoteLockTests</c>).
+/// </remarks>
 internal sealed class RemoteLock(string endpoint, string path, TimeSpan timeToLive)
 {
     /// <summary>Time between two claims while another owner holds the lock.</summary>
     private static readonly TimeSpan ClaimInterval = TimeSpan.FromSeconds(20);
+
+    /// <summary>Time after which a second request joins a claim that still waits.</summary>
+    private static readonly TimeSpan BridgeAfter = TimeSpan.FromSeconds(15);
 
     /// <summary>Pause after a request that no node answered.</summary>
     private static readonly TimeSpan RetryInterval = TimeSpan.FromMilliseconds(500);
@@ -29,6 +36,12 @@ internal sealed class RemoteLock(string endpoint, string path, TimeSpan timeToLi
     private int _claims;
     private bool _isAnswered;
 
+    // The latest request that keeps the place in the queue between two claims; null if there was none.
+    private Task? _bridge;
+
+    /// <summary>Measures <see cref="BridgeAfter"/>.</summary>
+    public TimeProvider Clock { get; init; } = TimeProvider.System;
+
     /// <summary>
     /// Waits until this process holds the lock. The wait continues during restarts of nodes and without a majority.
     /// </summary>
@@ -40,17 +53,11 @@ internal sealed class RemoteLock(string endpoint, string path, TimeSpan timeToLi
         var isReported = false;
         for (var began = Stopwatch.GetTimestamp(); ;)
         {
-            var left = wait is { } all ? all - Stopwatch.GetElapsedTime(began) : ClaimInterval;
-            _renewedAt = Stopwatch.GetTimestamp();
-            var request = new LockRequest(Owner, (long)timeToLive.TotalMilliseconds,
-                (long)Math.Clamp(left.TotalMilliseconds, 0, ClaimInterval.TotalMilliseconds));
+            var left = wait is { } all ? all - Stopwatch.GetElapsedTime(began) : TimeSpan.MaxValue;
             LockState state;
             try
             {
-                state = await RequestAsync(HttpMethod.Post, request, null, cancellation);
-                // After a wait the time of the grant is unknown, so the lock is renewed at once.
-                if (state.IsHeld && Stopwatch.GetElapsedTime(_renewedAt) > timeToLive / 3)
-                    state = await RenewOnceAsync(null, cancellation);
+                state = await ClaimAsync(left, cancellation);
             }
             catch (CommandLineException e) when (e.IsTransient
                 && Stopwatch.GetElapsedTime(began) < (wait ?? (_isAnswered ? TimeSpan.MaxValue : FirstAnswerTime)))
@@ -65,7 +72,7 @@ internal sealed class RemoteLock(string endpoint, string path, TimeSpan timeToLi
             isReported = false;
             if (state.IsHeld)
                 return state.FencingToken;
-            if (left <= ClaimInterval && wait is not null)
+            if (left <= ClaimInterval)
                 throw new CommandLineException(ExitCode.Failed,
                     $"the lock is not free; {state.Holder} has held it since {Terminal.Time(state.HeldSince)}");
         }
@@ -99,6 +106,34 @@ internal sealed class RemoteLock(string endpoint, string path, TimeSpan timeToLi
     }
 
     private TimeSpan RemainingTime => TimeSpan.FromTicks(Math.Max(0, (timeToLive - Stopwatch.GetElapsedTime(_renewedAt)).Ticks));
+
+    /// <summary>Waits for the lock, for <see cref="ClaimInterval"/> at most.</summary>
+    private async Task<LockState> ClaimAsync(TimeSpan left, CancellationToken cancellation)
+    {
+        _renewedAt = Stopwatch.GetTimestamp();
+        var claim = RequestAsync(HttpMethod.Post, ClaimFor(left), null, cancellation);
+        if (left > ClaimInterval && await Task.WhenAny(claim, Task.Delay(BridgeAfter, Clock, CancellationToken.None)) != claim)
+            _bridge = BridgeAsync(left - BridgeAfter, cancellation);
+        var state = await claim;
+        if (!state.IsHeld)
+            return state;
+        // The grant also ends the second request. If its wait was over just then, it releases the lock once.
+        if (_bridge is not null)
+            await _bridge.WaitAsync(timeToLive / 3, cancellation).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        // After a wait the time of the grant is unknown, so the lock is renewed at once.
+        return _bridge is not null || Stopwatch.GetElapsedTime(_renewedAt) > timeToLive / 3 ? await RenewOnceAsync(null, cancellation) : state;
+    }
+
+    /// <summary>Waits for the lock beside the present claim and the next one. These learn the outcome.</summary>
+    private async Task BridgeAsync(TimeSpan left, CancellationToken cancellation)
+    {
+        Interlocked.Increment(ref _claims);
+        Task request = NodeClient.SendAsync(_endpoints[_endpoint], HttpMethod.Post, path, ClusterJson.ToText(ClaimFor(left)), cancellation);
+        await request.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+    }
+
+    private LockRequest ClaimFor(TimeSpan left) =>
+        new(Owner, (long)timeToLive.TotalMilliseconds, (long)Math.Clamp(left.TotalMilliseconds, 0, ClaimInterval.TotalMilliseconds));
 
     private async Task<LockState> RenewOnceAsync(TimeSpan? time, CancellationToken cancellation)
     {
@@ -138,7 +173,7 @@ internal sealed class RemoteLock(string endpoint, string path, TimeSpan timeToLi
             using var late = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
             late.CancelAfter(time / _endpoints.Length ?? Timeout.InfiniteTimeSpan);
             if (method == HttpMethod.Post)
-                _claims++;
+                Interlocked.Increment(ref _claims);
             try
             {
                 var answer = await NodeClient.SendAsync(node, method, path + query, json, late.Token, alsoAccepted: [409, 410]);
