@@ -57,15 +57,16 @@ public sealed partial class Tenant
             : throw error;
     }
 
-    /// <summary>Runs an operation when all members can apply its custom commands. Waits for that only while the cluster starts.</summary>
+    /// <summary>Runs an operation when all members can apply its custom commands. Waits only for announcements that are under way.</summary>
     private async ValueTask<T> RunWhenAnnouncedAsync<T>(
         PendingOperation<T> operation, IReadOnlyList<string> commands, Func<PendingOperation<T>, T> read, CancellationToken cancellationToken)
     {
         try
         {
-            while (FindObstacle(commands) is { } obstacle)
+            while (FindObstacle(commands) is not null)
             {
-                if (!Commands!.IsStarting || _executor.Now >= operation.Deadline)
+                // The announcements can have become complete since the first check.
+                if ((!Commands!.IsIncomplete || _executor.Now >= operation.Deadline) && FindObstacle(commands) is { } obstacle)
                     throw new UnavailableException(obstacle);
                 await Task.Delay(AnnouncementInterval, cancellationToken).ConfigureAwait(false);
             }

@@ -288,7 +288,7 @@ public sealed class MemberDirectory
             throw new MembershipException($"all {NodeIdentity.MaxNumber} node numbers have been used");
         return record with
         {
-            Members = [.. others, new MemberRecord(number, ask.Name, ask.Address)],
+            Members = [.. others, new MemberRecord(number, ask.Name, ask.Address, CommandsHash: ask.CommandsHash)],
             Left = before is null ? record.Left : [.. record.Left, before],
         };
     }

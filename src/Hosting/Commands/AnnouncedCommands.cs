@@ -14,6 +14,7 @@ namespace RaftKv.Hosting.Commands;
 /// <remarks>
 /// Invariant: a call is sent only while all members have announced its command. Otherwise replicas without the command would halt:
 /// <c>CustomCommandClusterTests</c>.
+/// Invariant: a node that joins with the same commands stops no calls, also if it never starts: <c>CustomCommandJoinTests</c>.
 /// </remarks>
 internal sealed class AnnouncedCommands(
     CommandRegistry own, IOperationExecutor executor, Func<OpenNode?> node, TimeSpan timeout, CancellationToken stopping)
@@ -26,12 +27,16 @@ internal sealed class AnnouncedCommands(
 
     private readonly Tenant _catalogue = new(executor, new FixedRoute(PartitionRoute.Catalogue), CommandLimits.Default, timeout);
     private readonly BackgroundUpdate _update = new(stopping);
-    private volatile CommandsRecord? _known;
+    private volatile Known? _known;
     private ulong _seen;
     private long _announcedAt;
 
-    /// <summary>True while the cluster may still be starting, so that obstacles are likely to end soon.</summary>
-    public bool IsStarting => _known is null || Stopwatch.GetElapsedTime(Volatile.Read(ref _announcedAt)) < StartTime;
+    /// <summary>
+    /// True if obstacles are likely to end soon: the cluster may still be starting, or this node has not read the commands of a new member.
+    /// </summary>
+    public bool IsIncomplete =>
+        _known is not { } known || Stopwatch.GetElapsedTime(Volatile.Read(ref _announcedAt)) < StartTime
+        || known.MembersVersion < node()?.Runtime.Members.Version;
 
     /// <summary>Reads the announcements and writes this node's, if they have changed. Call it about once a second.</summary>
     public void Update()
@@ -53,7 +58,7 @@ internal sealed class AnnouncedCommands(
             return $"the cluster has feature level {open.Runtime.FeatureLevel}, and custom commands need level "
                 + $"{FeatureLevel.Of(CommandKind.Custom)}; "
                 + UpgradeObstacle.Describe(open.Runtime, open.Directory.Identity.Number, FeatureLevel.Of(CommandKind.Custom));
-        return open.Runtime.Members.Members.FirstOrDefault(m => !known.Of(m.Number).Contains(command)) is { } member
+        return open.Runtime.Members.Members.FirstOrDefault(m => !known.Commands.Of(m.Number).Contains(command)) is { } member
             ? $"the program of node {member.Name} does not have the command"
             : null;
     }
@@ -62,12 +67,18 @@ internal sealed class AnnouncedCommands(
     {
         // Read this first, so that entries during the update cause another one.
         var applied = open.Runtime.Meta.AppliedIndex;
-        var (record, _) = await ReadAsync(new ReadOptions { Consistency = ReadConsistency.Stale }).ConfigureAwait(false);
-        if (!record.Of(open.Directory.Identity.Number).SequenceEqual(own.Names))
+        var stale = new ReadOptions { Consistency = ReadConsistency.Stale };
+        var (record, _) = await ReadAsync(stale).ConfigureAwait(false);
+        var members = await _catalogue.GetAsync(CatalogueKeys.Members, stale, stopping).ConfigureAwait(false) is { } entry
+            ? entry.Read(MembersRecord.Read)
+            : new MembersRecord(1, [], []);
+        var self = open.Directory.Identity.Number;
+        // A program without commands has to announce that if its node has joined with some.
+        if (!record.Of(self).SequenceEqual(own.Names) || !record.WithJoined(members.Members).Of(self).SequenceEqual(own.Names))
             record = await AnnounceAsync(open).ConfigureAwait(false);
         if (_known is null)
             Volatile.Write(ref _announcedAt, Stopwatch.GetTimestamp());
-        _known = record;
+        _known = new Known(record.WithJoined(members.Members), members.Version);
         _seen = applied;
     }
 
@@ -89,4 +100,7 @@ internal sealed class AnnouncedCommands(
         await _catalogue.GetAsync(Key, options, stopping).ConfigureAwait(false) is { } entry
             ? (entry.Read(CommandsRecord.Read), entry.Revision)
             : (None, 0);
+
+    /// <summary>The commands of the members, and the version of the members that they were read with.</summary>
+    private sealed record Known(CommandsRecord Commands, ulong MembersVersion);
 }

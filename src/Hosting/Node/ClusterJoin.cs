@@ -46,7 +46,8 @@ internal static class ClusterJoin
                     options.ClusterName,
                     options.Groups == 0 ? null : options.Groups,
                     Level: FeatureLevel.Current,
-                    Program: PeerVersions.Program),
+                    Program: PeerVersions.Program,
+                    CommandsHash: CommandsRecord.HashOf(options.Commands.Names)),
                 options.ElectionTimeout,
                 security,
                 cancellationToken)

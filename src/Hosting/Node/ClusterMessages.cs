@@ -12,6 +12,7 @@ namespace RaftKv.Hosting.Node;
 /// <param name="Number">Number of the member in its cluster.</param>
 /// <param name="Level">Highest feature level that the program knows; 0 from the first released version.</param>
 /// <param name="Program">Version of the program; empty from the first released version.</param>
+/// <param name="CommandsHash">Identifies the custom commands of the program: <see cref="CommandsRecord.HashOf"/>.</param>
 internal sealed record JoinRequest(
     string Name,
     string Address,
@@ -20,7 +21,8 @@ internal sealed record JoinRequest(
     ulong MemberOf = 0,
     ulong Number = 0,
     int Level = 0,
-    string? Program = null);
+    string? Program = null,
+    uint CommandsHash = 0);
 
 /// <summary>
 /// Answer to a <see cref="JoinRequest"/>: a place in the cluster, or the reason of the refusal. Both sides ignore unknown

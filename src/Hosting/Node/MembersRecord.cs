@@ -32,7 +32,8 @@ internal sealed record MembersRecord(ulong Version, IReadOnlyList<MemberRecord> 
 }
 
 /// <summary>A member in the catalogue. Its number is never reused. A member that drains must not vote in any group.</summary>
-internal sealed record MemberRecord(ulong Number, string Name, string Address, bool Drains = false) : CatalogueObject
+/// <remarks><c>CommandsHash</c> is that of its <see cref="JoinRequest"/>; 0 for a founder.</remarks>
+internal sealed record MemberRecord(ulong Number, string Name, string Address, bool Drains = false, uint CommandsHash = 0) : CatalogueObject
 {
     public static MemberRecord Of(Member member) => new(member.Number, member.Name, member.Address);
 

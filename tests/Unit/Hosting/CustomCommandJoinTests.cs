@@ -1,0 +1,73 @@
+using RaftKv.Engine.State;
+using RaftKv.Hosting;
+using RaftKv.Hosting.Node;
+using RaftKv.Tests.Harness;
+using Xunit;
+
+namespace RaftKv.Tests.Unit.Hosting;
+
+/// <summary>Custom commands while nodes join, on nodes with real files and sockets.</summary>
+public sealed class CustomCommandJoinTests : IDisposable
+{
+    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
+
+    private readonly string _home = Directory.CreateTempSubdirectory("raftkv-join-").FullName;
+
+    public void Dispose() => Directory.Delete(_home, recursive: true);
+
+    [Fact]
+    public async Task A_member_that_never_starts_stops_only_the_commands_that_its_program_lacks()
+    {
+        await using var node = await StartAsync("n1", join: null);
+        await AdmitAsync(node, "n2", "ping");
+        Assert.Equal("pong", (await node.DefaultTenant.ExecuteAsync("ping", ["k"])).Text);
+
+        await AdmitAsync(node, "n3", "other");
+        var refusal = await Assert.ThrowsAsync<UnavailableException>(() => node.DefaultTenant.ExecuteAsync("ping", ["k"]).AsTask());
+        Assert.Contains("node n3 does not have the command", refusal.Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task A_node_names_its_commands_when_it_joins()
+    {
+        await using var node = await StartAsync("n1", join: null);
+        await using var joined = await StartAsync("n2", node.Options.Members[0].Address);
+        var members = await node.Members.ReadLocalAsync(CancellationToken.None);
+        Assert.Equal(CommandsRecord.HashOf(["ping"]), members?.Find("n2")?.CommandsHash);
+    }
+
+    [Fact]
+    public void An_announcement_replaces_the_commands_with_which_a_node_has_joined()
+    {
+        var record = new CommandsRecord([new(1, ["ping"]), new(2, [])]);
+        Assert.Empty(record.WithJoined([new(2, "n2", "", CommandsHash: CommandsRecord.HashOf(["ping"]))]).Of(2));
+    }
+
+    private static async Task AdmitAsync(RaftKvNode node, string name, string command)
+    {
+        var request = new JoinRequest(
+            name, $"127.0.0.1:{FreePorts.Take()}", Level: FeatureLevel.Current, CommandsHash: CommandsRecord.HashOf([command]));
+        await node.Members.AnswerJoinRequestAsync(ClusterMessages.Serialize(request), names: null, CancellationToken.None);
+        Assert.True(SpinWait.SpinUntil(() => node.Runtime.Members.Find(name) is not null, Patience));
+    }
+
+    private async Task<RaftKvNode> StartAsync(string name, string? join)
+    {
+        var options = new RaftKvOptions
+        {
+            NodeName = name,
+            DataDirectory = Path.Combine(_home, name),
+            Members = [new(name, $"127.0.0.1:{FreePorts.Take()}")],
+            Join = join,
+            Groups = 1,
+            Shards = 1,
+            StoreMemoryBytes = 128 << 20,
+            LogSegmentBytes = 4 << 20,
+            RequestTimeout = Patience,
+        };
+        options.Commands.Add("ping", static context => context.Reply("pong"));
+        var node = await RaftKvNode.StartAsync(options);
+        await node.FirstReady.WaitAsync(Patience);
+        return node;
+    }
+}
