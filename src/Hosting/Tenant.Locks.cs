@@ -104,7 +104,7 @@ public sealed partial class Tenant
     private async IAsyncEnumerable<LockDescription> ListLocksAsync(byte[] from, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
         await foreach (var entry in MergeAsync(from, from, [], default, cancellationToken, locks: true).ConfigureAwait(false))
-            yield return LockDescription.Of(entry);
+            yield return LockDescription.Of(entry, _executor.TimeOf(_keys.RouteOf(_keys.HashOf(entry.Key.Span)).Group));
     }
 
     private async Task<(HeldLock? Held, LockState State)> HoldAsync(string name, LockOptions options, CancellationToken cancellationToken)

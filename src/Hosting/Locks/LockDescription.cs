@@ -1,4 +1,5 @@
 using System.Text;
+using RaftKv.Consensus.Groups;
 using RaftKv.Engine.State.Locks;
 
 namespace RaftKv.Hosting.Locks;
@@ -6,7 +7,7 @@ namespace RaftKv.Hosting.Locks;
 /// <summary>A holder of a lock.</summary>
 /// <param name="Owner">Name of the owner.</param>
 /// <param name="FencingToken">Fencing token of the owner.</param>
-/// <param name="Since">Log time at which the lock was granted. It follows the wall clocks of the nodes.</param>
+/// <param name="Since">Time at which the lock was granted, by the wall clocks of the nodes.</param>
 public sealed record LockHolder(string Owner, ulong FencingToken, DateTimeOffset Since)
 {
     /// <summary>
@@ -21,7 +22,7 @@ public sealed record LockHolder(string Owner, ulong FencingToken, DateTimeOffset
 /// <param name="Waiting">Waiting owners, the next one first.</param>
 public sealed record LockDescription(string Name, IReadOnlyList<LockHolder> Holders, IReadOnlyList<string> Waiting)
 {
-    internal static LockDescription Of(KeyEntry entry)
+    internal static LockDescription Of(KeyEntry entry, GroupTime time)
     {
         var value = LockValue.Read(entry.Entry.Value.Span);
         // The record expires with the first claim. While it removes the keys of an ended lease, it is due earlier.
@@ -30,7 +31,7 @@ public sealed record LockDescription(string Name, IReadOnlyList<LockHolder> Hold
             entry.Name,
             [
                 .. value.Holders.Select(h =>
-                    new LockHolder(Encoding.UTF8.GetString(h.Owner), h.Token, DateTimeOffset.FromUnixTimeMilliseconds(h.Since))
+                    new LockHolder(Encoding.UTF8.GetString(h.Owner), h.Token, DateTimeOffset.FromUnixTimeMilliseconds(time.ToWall(h.Since)))
                     {
                         ExpiresAt = first?.AddMilliseconds(h.Deadline - value.Earliest),
                     }),

@@ -18,14 +18,15 @@ internal sealed class LockRenewer : IDisposable
     private static readonly TimeSpan LongestPause = TimeSpan.FromSeconds(1);
 
     private readonly IOperationExecutor _executor;
+    private readonly Action<Exception>? _logDefect;
     private readonly Lock _gate = new();
     private readonly HashSet<HeldLock> _held = [];
     private readonly Timer _timer;
     private long _next = long.MaxValue;
 
-    public LockRenewer(IOperationExecutor executor)
+    public LockRenewer(IOperationExecutor executor, Action<Exception>? logDefect = null)
     {
-        _executor = executor;
+        (_executor, _logDefect) = (executor, logDefect);
         _timer = new Timer(static renewer => ((LockRenewer)renewer!).OnTimer(), this, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
     }
 
@@ -78,10 +79,11 @@ internal sealed class LockRenewer : IDisposable
             RenewDue();
         }
 #pragma warning disable CA1031 // see the summary
-        catch (Exception)
+        catch (Exception e)
 #pragma warning restore CA1031
         {
             // The timer is set. If the defect stays, holders learn of it by the loss of their locks.
+            _logDefect?.Invoke(e);
         }
     }
 

@@ -77,10 +77,10 @@ public sealed class TransactionDirectory
         return new TransactionDescription(id, status, null, []);
     }
 
-    private static TransactionDescription Describe(VoteId id, IReadOnlyList<PreparedTransaction> votes) => new(
+    internal TransactionDescription Describe(VoteId id, IReadOnlyList<PreparedTransaction> votes) => new(
         new RequestId(id.Group, id.Session, id.Sequence),
         TransactionStatus.Prepared,
-        DateTimeOffset.FromUnixTimeMilliseconds(votes.Min(v => v.Since)),
+        DateTimeOffset.FromUnixTimeMilliseconds(votes.Min(v => _executor.TimeOf(v.Vote.Group).ToWall(v.Since))),
         [.. votes.Select(v => v.Vote.Group).Order()]);
 
     private async Task<IReadOnlyList<PreparedTransaction>?> TryListAsync(uint group, CancellationToken cancellationToken)

@@ -121,10 +121,23 @@ public sealed class LockTests
     }
 
     [Fact]
-    public async Task An_exception_in_the_timer_of_renewals_does_not_end_later_checks()
+    public async Task The_list_of_locks_has_dates_of_the_wall_clocks()
+    {
+        using var executor = new FakeExecutor { WallLead = 3_600_000 };
+        using var renewer = new LockRenewer(executor);
+        var tenant = new Tenant(executor, new FixedRoute(new PartitionRoute(1, 0)), new CommandLimits(), TimeSpan.FromSeconds(5), renewer: renewer);
+        await tenant.AcquireLockAsync("orders", "me");
+        var holder = Assert.Single((await tenant.ListLocksAsync().SingleAsync()).Holders);
+        var now = DateTimeOffset.FromUnixTimeMilliseconds(executor.Time + executor.WallLead);
+        Assert.Equal((now, now.AddSeconds(30)), (holder.Since, holder.ExpiresAt));
+    }
+
+    [Fact]
+    public async Task An_exception_in_the_timer_of_renewals_is_reported_and_does_not_end_later_checks()
     {
         using var executor = new FakeExecutor();
-        using var renewer = new LockRenewer(executor);
+        Exception? reported = null;
+        using var renewer = new LockRenewer(executor, defect => reported = defect);
         var tenant = new Tenant(executor, new FixedRoute(new PartitionRoute(1, 0)), new CommandLimits(), TimeSpan.FromSeconds(5), renewer: renewer);
         await using var held = await tenant.LockAsync("orders", new LockOptions { TimeToLive = TimeSpan.FromHours(1) });
         var lost = new TaskCompletionSource();
@@ -133,6 +146,7 @@ public sealed class LockTests
         var escaped = Record.Exception(renewer.OnTimer);
         executor.HasDefect = false;
         Assert.Null(escaped);
+        Assert.Equal("planted by the test", reported?.Message);
         executor.Now += 4_000_000_000_000;
         await lost.Task.WaitAsync(TimeSpan.FromSeconds(30));
     }

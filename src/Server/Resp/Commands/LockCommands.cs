@@ -176,10 +176,11 @@ internal static class LockCommands
                 return true;
             }
 
+            var time = s.Server.Executor.TimeOf(operation.Group);
             s.Writer.Array(3);
             s.Writer.Bulk(answer.Holder);
-            s.Writer.Integer(answer.HeldSince);
-            s.Writer.Integer(Math.Max(0, answer.HeldUntil - s.Server.Executor.TimeOf(operation.Group).Now));
+            s.Writer.Integer(time.ToWall(answer.HeldSince));
+            s.Writer.Integer(Math.Max(0, answer.HeldUntil - time.Now));
             return true;
         });
     }

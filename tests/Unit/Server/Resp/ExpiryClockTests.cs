@@ -80,6 +80,16 @@ public sealed class ExpiryClockTests : IDisposable
         Assert.Equal("$-1\r\n", _client.Do("GET", "k"));
     }
 
+    [Theory]
+    [MemberData(nameof(Errors))]
+    public void LOCK_INFO_returns_the_date_of_the_grant_by_the_wall_clocks(long error)
+    {
+        Set(error, 0);
+        _client.Do("LOCK.ACQUIRE", "lock", "me", "60000");
+        Set(error, 1_000);
+        Assert.Equal($"*3\r\n$2\r\nme\r\n:{Wall}\r\n:59000\r\n", _client.Do("LOCK.INFO", "lock"));
+    }
+
     [Fact]
     public void Small_clock_offsets_do_not_change_a_date()
     {
