@@ -98,7 +98,7 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
         _stopped = new Lazy<Task>(() => Task.Run(StopOnceAsync));
         _sampling = new Timer(static node => ((RaftKvNode)node!).Sample(), this, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
         var limits = new CommandLimits { MaxKeyBytes = Options.MaxKeyBytes, MaxValueBytes = Options.MaxValueBytes };
-        _renewer = new LockRenewer(_starting);
+        _renewer = new LockRenewer(_starting, defect => NodeLog.CheckFailed(_logger, defect, Name));
         _commands = new AnnouncedCommands(Options.Commands, _starting, () => _open, Options.RequestTimeout, _stopping.Token);
         Metrics = new NodeMetrics(Options.NodeName);
         DefaultTenant = new Tenant(_starting, DefaultKeys, limits, Options.RequestTimeout, Limiters.Acquire(TenantRecord.Default), _renewer)
