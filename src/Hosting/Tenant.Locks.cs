@@ -164,7 +164,7 @@ public sealed partial class Tenant
             ResultStatus.WrongKind =>
                 throw new LockMismatchException(
                     $"Key {NameOf(operation)} holds a value, and only a key without one can be a lock; nothing was changed."),
-            _ => throw TenantChecks.ErrorOf(result, operation.Request),
+            _ => throw TenantChecks.ErrorOf(result, operation.Request, _executor.TimeOf(operation.Group)),
         };
     }
 

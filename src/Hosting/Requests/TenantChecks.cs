@@ -137,8 +137,12 @@ internal static class TenantChecks
     /// <summary>Returns the exception for a call of a disposed node.</summary>
     public static ObjectDisposedException NodeDisposed() => new("RaftKvNode", "The node is disposed. The request had no effect.");
 
+    private static string DescribeDeadlock(CommandResult result, GroupTime time) =>
+        LockCycle.Describe(LockCycle.Read(result), since => $"{DateTimeOffset.FromUnixTimeMilliseconds(time.ToWall(since)):O}");
+
     /// <summary>Returns the exception for a refusal.</summary>
-    public static Exception ErrorOf(CommandResult result, RequestId request) => result.Status switch
+    /// <param name="time">Converts the log times in the result to dates.</param>
+    public static Exception ErrorOf(CommandResult result, RequestId request, GroupTime time = default) => result.Status switch
     {
         ResultStatus.NotAnInteger => new WrongValueException("The value is not a decimal 64-bit integer."),
         ResultStatus.NotAFloat => new WrongValueException("The value is not a decimal number."),
@@ -156,8 +160,7 @@ internal static class TenantChecks
         ResultStatus.DifferentPartitions =>
             new ArgumentException(
                 "The key is in another partition of the tenant than the lease: give both the same {tag}. Nothing was changed."),
-        ResultStatus.Deadlock =>
-            new DeadlockException(LockCycle.Describe(LockCycle.Read(result), static time => $"{DateTimeOffset.FromUnixTimeMilliseconds(time):O}")),
+        ResultStatus.Deadlock => new DeadlockException(DescribeDeadlock(result, time)),
         ResultStatus.StaleToken => StaleFencingTokenException.Of(TokenRefusal.Read(result)),
         ResultStatus.Conflict => new UnavailableException("The transaction has not ended yet: repeat the call."),
         ResultStatus.Refused => new CommandRefusedException(Encoding.UTF8.GetString(result.Body)),

@@ -20,11 +20,13 @@ internal static class LockCommands
     private const double MaxExtraTimeout = 60e9;
 
     /// <summary>The fencing token, or null if the owner does not hold the lock.</summary>
-    public static readonly ReplyFormat TokenOrNull = static (RespSession s, RespOperation _, in ReplyPlan _, ref ResultCursor results) =>
+    public static readonly ReplyFormat TokenOrNull = static (RespSession s, RespOperation operation, in ReplyPlan _, ref ResultCursor results) =>
     {
         var result = results.Next();
         if (result.Status == ResultStatus.ConditionFailed)
             s.Writer.Error("ERR " + LockRefusal.Read(result).Describe("the lock"));
+        else if (result.Status == ResultStatus.Deadlock)
+            s.Writer.Error(Replies.DescribeDeadlock(result, s.Server.Executor.TimeOf(operation.Group)));
         else if (result.Status == ResultStatus.NotFound)
             s.Writer.Null();
         else if (result.Status == ResultStatus.NotYet || !Replies.TryWriteError(s, result))

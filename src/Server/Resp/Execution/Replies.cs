@@ -1,3 +1,4 @@
+using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Encoding;
@@ -214,6 +215,10 @@ internal static class Replies
 
     public static string PatternTooLong(int length) => $"ERR the pattern has {length} bytes; the limit is {GlobPattern.MaxBytes} bytes";
 
+    /// <summary>Describes the cycle in a result with <see cref="ResultStatus.Deadlock"/>, with dates of the wall clocks.</summary>
+    public static string DescribeDeadlock(CommandResult result, GroupTime time) =>
+        "DEADLOCK " + LockCycle.Describe(LockCycle.Read(result), since => $"{DateTimeOffset.FromUnixTimeMilliseconds(time.ToWall(since)):O}");
+
     public static string Describe(CommandResult result) => result.Status switch
     {
         ResultStatus.NotFound => NoSuchKey,
@@ -230,8 +235,7 @@ internal static class Replies
         ResultStatus.Moved => "TRYAGAIN the keys are being moved, or their tenant was dropped; nothing was changed",
         ResultStatus.DifferentPartitions => result.Body is [2] ? ApartFromLock : result.Body.IsEmpty ? NotTogether : ApartFromLease,
         ResultStatus.QuotaExceeded => $"{QuotaCode} {PartitionQuota.Describe(result.Quota, result.QuotaLimit)} Nothing was changed.",
-        ResultStatus.Deadlock =>
-            $"DEADLOCK {LockCycle.Describe(LockCycle.Read(result), static time => $"{DateTimeOffset.FromUnixTimeMilliseconds(time):O}")}",
+        ResultStatus.Deadlock => DescribeDeadlock(result, default),
         ResultStatus.StaleToken => $"STALETOKEN {TokenRefusal.Read(result).Describe()} Nothing was changed.",
         ResultStatus.Skipped => "ERR the command could not be applied because of a defect and was skipped by an operator; nothing was changed",
         _ => "ERR the cluster does not support this command; nothing was changed",

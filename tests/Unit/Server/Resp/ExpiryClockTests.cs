@@ -1,4 +1,11 @@
 using System.Globalization;
+using RaftKv.Consensus.Groups;
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Locks;
+using RaftKv.Engine.State.Locks;
+using RaftKv.Hosting;
+using RaftKv.Hosting.Locks;
+using RaftKv.Hosting.Requests;
 using RaftKv.Tests.Harness;
 using Xunit;
 
@@ -88,6 +95,26 @@ public sealed class ExpiryClockTests : IDisposable
         _client.Do("LOCK.ACQUIRE", "lock", "me", "60000");
         Set(error, 1_000);
         Assert.Equal($"*3\r\n$2\r\nme\r\n:{Wall}\r\n:59000\r\n", _client.Do("LOCK.INFO", "lock"));
+    }
+
+    [Fact]
+    public async Task A_deadlock_has_dates_of_the_wall_clocks()
+    {
+        var (executor, route) = (_fixture.Executor, new PartitionRoute(1, 0));
+        Set(3_600_000, 0);
+        _client.Do("LOCK.ACQUIRE", "a", "x", "60000");
+        _client.Do("LOCK.ACQUIRE", "b", "y", "60000");
+        var wait = PendingOperation<bool>.Rent();
+        (wait.Kind, wait.Route, wait.Deadline) = (OperationKind.Write, route, long.MaxValue);
+        AcquireLockCommand.Encode(wait.Command, "a"u8, "y"u8, 60_000, wait: true, LockValue.SharedPermits, LockValue.SharedPermits);
+        await wait.RunAsync(executor, static _ => true, CancellationToken.None);
+
+        var since = $"y has held lock b since {DateTimeOffset.FromUnixTimeMilliseconds(Wall):O}";
+        Assert.Contains(since, _client.Do("LOCK.ACQUIRE", "b", "x", "60000", "WAIT", "1000"), StringComparison.Ordinal);
+        using var renewer = new LockRenewer(executor);
+        var tenant = new Tenant(executor, new FixedRoute(route), new CommandLimits(), TimeSpan.FromSeconds(5), renewer: renewer);
+        var refusal = await Assert.ThrowsAsync<DeadlockException>(() => tenant.LockAsync("b", new LockOptions { Owner = "x" }));
+        Assert.Contains(since, refusal.Message, StringComparison.Ordinal);
     }
 
     [Fact]
