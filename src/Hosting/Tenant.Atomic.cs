@@ -214,7 +214,8 @@ public sealed partial class Tenant
         try
         {
             batch.CopyTo(operation.Command);
-            if (operation.Refusal is null)
+            // The request has counted as one operation, also if the batch has only conditions.
+            if (operation.Refusal is null && batch.Count > 1)
                 _limiter?.CountOperations(batch.Count - 1);
             batch.Address(operation);
         }

@@ -41,6 +41,18 @@ public sealed class TenantQuotaTests : IDisposable
     }
 
     [Fact]
+    public async Task A_batch_with_only_conditions_counts_as_one_operation()
+    {
+        var tenant = await _tenants.CreateAsync("small", new TenantSettings { MaxOperationsPerSecond = 2 });
+        await tenant.GetAsync("a");
+        _limiters.All.Single().ApplyLimits(await _tenants.ReadLocalRecordAsync("small", default));
+        using var batch = tenant.CreateBatch().Require("a", 0);
+        await tenant.BatchAsync(batch);
+        await tenant.BatchAsync(batch);
+        await Assert.ThrowsAsync<QuotaExceededException>(() => tenant.BatchAsync(batch).AsTask());
+    }
+
+    [Fact]
     public async Task Large_values_of_embedded_callers_count_as_several_operations()
     {
         var tenant = await _tenants.CreateAsync("small", new TenantSettings { MaxOperationsPerSecond = 10 });
