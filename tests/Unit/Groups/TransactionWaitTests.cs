@@ -258,6 +258,25 @@ public sealed class TransactionWaitTests : IDisposable
         };
     }
 
+    /// <summary>The second write waits for the first one, which uses up the bytes that their partition may have under way.</summary>
+    [Fact]
+    public void A_forwarded_write_that_waits_for_its_partition_is_returned_before_its_session_forgets_it()
+    {
+        var session = new CommandResult(_node.Answer(OpenSessionCommand.Encode)).Revision;
+        _node.DiskHangs = true;
+        Forward(1, isFirst: true, Numbered(60_000, 8 << 20));
+        Forward(2, isFirst: false, Numbered(1, 1));
+        _node.DiskAnswers();
+        _node.Run(5);
+        Assert.Equal([(1UL, ForwardAnswer.Done), (2UL, ForwardAnswer.Declined)], _node.Answers());
+
+        Action<PooledBuffer> Numbered(ulong sequence, int bytes) => into =>
+        {
+            PutCommand.Encode(into, "a"u8, new byte[bytes]);
+            CommandEnvelope.SetIdentity(into.WritableSpan, session, sequence, 0);
+        };
+    }
+
     [Fact]
     public void Read_only_transactions_share_a_key_and_do_not_overtake_a_waiting_write()
     {
@@ -349,6 +368,29 @@ public sealed class TransactionWaitTests : IDisposable
 
             throw new InvalidOperationException("the leader was not asked");
         }
+    }
+
+    /// <summary>The vote was encoded before the transaction waited in another group, or it is sent again.</summary>
+    [Fact]
+    public void A_forwarded_vote_names_the_time_that_is_left_of_its_transaction()
+    {
+        using var node = new ShardFixture(3);
+        node.Connect(2);
+        node.Connect(3);
+        node.Ask(into => Write(into, new VoteId(1, 2, 1), "a", mayWait: true));
+        node.Pass(4_500);
+        node.Hear(new AppendEntries
+        {
+            From = 2,
+            To = 1,
+            Term = 5,
+            PreviousIndex = 0,
+            PreviousTerm = 0,
+            CommitIndex = 1,
+            Entries = [new LogEntry(1, 5, EntryKind.NoOp, 0, Array.Empty<byte>())],
+        });
+        node.Run(2);
+        Assert.InRange(PrepareTransactionCommand.TimeoutOf(Assert.Single(node.TakeForwards(2)).Command), 490u, 500u);
     }
 
     [Fact]

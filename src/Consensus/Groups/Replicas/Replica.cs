@@ -332,6 +332,7 @@ internal sealed class Replica : IReplicaAccess
     public void OnPeerDisconnected(ulong peer)
     {
         _leaderlessTime.BeforeWake();
+        PeerRequests.OnPeerDisconnected(peer);
         Core.OnPeerDisconnected(peer, _context.Now);
         _leaderSearch.OnPeerDisconnected(peer);
     }

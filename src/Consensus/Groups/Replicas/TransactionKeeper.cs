@@ -23,6 +23,9 @@ internal sealed class TransactionKeeper(Replica replica, ShardContext context)
     /// </summary>
     private const long RecoverAfter = 1_000_000_000;
 
+    /// <summary>Nanoseconds after which the votes that wait for a prepared transaction may be cancelled: its recovery has not ended it.</summary>
+    private const long InDoubtAfter = 2 * RecoverAfter;
+
     /// <summary>
     /// Nanoseconds after which a committed transaction is forgotten, unless its session has confirmed earlier that all
     /// groups have ended it. The recovery makes sure of that first.
@@ -106,6 +109,7 @@ internal sealed class TransactionKeeper(Replica replica, ShardContext context)
                 StartRecovery(transaction, isCommitted: false, _recovering);
         }
 
+        Gate.WaitingVotes.SetInDoubt(replica.Machine.Prepared.Where(t => now - _seen[t.Vote] >= InDoubtAfter));
         foreach (var transaction in replica.Machine.Committed)
         {
             if (IsOverdue(transaction.Vote, now, ForgetAfter) && _forgetting.Count < MaxForgetting && _forgetting.Add(transaction.Vote))

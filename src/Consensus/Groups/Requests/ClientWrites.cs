@@ -3,6 +3,7 @@ using RaftKv.Consensus.Groups.Transactions;
 using RaftKv.Engine;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Control;
+using RaftKv.Engine.State.Commands.Transactions;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Machine;
 using RaftKv.Engine.State.Sessions;
@@ -358,6 +359,9 @@ internal sealed partial class ClientWrites : IProposer
             // Forwarded writes have to fit into the window and the queue to the leader. The rest waits here.
             if (!_forwarded.HasRoomFor(operation, target, _group))
                 return false;
+            // The transaction may have waited in other groups, and the leader must not vote after its deadline.
+            if (CommandEnvelope.Kind(operation.Command.Span) == CommandKind.PrepareTransaction)
+                PrepareTransactionCommand.SetTimeout(operation.Command.WritableSpan, operation.Deadline - _group.Now);
             // Internal commands behind this write are still sent, because it may wait for them.
             if (!_forwarded.TrySend(operation, target, _group))
                 return true;

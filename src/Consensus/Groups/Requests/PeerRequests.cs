@@ -7,6 +7,7 @@ using RaftKv.Consensus.Raft;
 using RaftKv.Engine;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Control;
+using RaftKv.Engine.State.Commands.Transactions;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Machine;
 
@@ -101,6 +102,19 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
         _reads.RemoveWhere(read => read.Peer == peer);
     }
 
+    /// <summary>
+    /// A peer may have stopped. Its waiting votes are declined, so that a recovery frees the keys of their transactions. A peer that still
+    /// runs sends them again.
+    /// </summary>
+    public void OnPeerDisconnected(ulong peer)
+    {
+        foreach (var write in _heldWrites)
+        {
+            if (write.Peer == peer && IsVote(write.Command.Span))
+                write.Deadline = context.Now;
+        }
+    }
+
     /// <summary>The inbox has dropped requests of a peer. Its later writes must not overtake them.</summary>
     public void OnRequestsDropped(ulong peer) => _firstNumbers.Remove(peer);
 
@@ -167,9 +181,8 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
     }
 
     /// <summary>
-    /// Proposes the held writes again, and declines the overdue ones, and those that their session would refuse as forgotten: the peer gives
-    /// these another number. Called when a transaction has ended, when this
-    /// node may propose in its new term, and when it has lost leadership.
+    /// Proposes the held writes again, and declines the overdue ones. Called when a transaction has ended, when this node may propose in its
+    /// new term, and when it has lost leadership.
     /// </summary>
     public void RetryHeld()
     {
@@ -179,7 +192,7 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
         _heldWrites = [];
         foreach (var write in held)
         {
-            if (write.Deadline > context.Now && !_machine.IsForgottenSoon(write.Command.Span))
+            if (write.Deadline > context.Now)
             {
                 write.Flow!.Begin(write.Cost);
                 Propose(write);
@@ -192,10 +205,21 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
         }
     }
 
-    /// <summary>Proposes a write that has waited for its tenant's share.</summary>
+    /// <summary>
+    /// Proposes a write that has waited. Declines it if its session would refuse it as forgotten: the peer gives it another number.
+    /// </summary>
     public void Propose(PeerWrite write)
     {
-        Propose(write.Peer, write.Number, write.Command.Span, write.Flow!, write.Cost, write.WaitsSince, write.Trace);
+        if (_machine.IsForgottenSoon(write.Command.Span))
+        {
+            write.Flow!.End(write.Cost);
+            DeclineWrite(write.Peer, write.Number, write.Command.Span);
+        }
+        else
+        {
+            Propose(write.Peer, write.Number, write.Command.Span, write.Flow!, write.Cost, write.WaitsSince, write.Trace);
+        }
+
         write.Command.Dispose();
     }
 
@@ -257,12 +281,13 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
         Sometimes.Reached(Sometimes.RequestRelayed);
         // A follower serves reads from its own replica, under a read index of the leader.
         if (IsRead(command))
-            EnqueueRead(peer, request, command);
-        else
         {
-            context.Inbox.Post(
-                new RelayedWrite(this, replica.Group, peer, request, command) { Deadline = context.Now + LongestWait, Trace = trace });
+            EnqueueRead(peer, request, command);
+            return;
         }
+
+        var wait = IsVote(command) ? Math.Min(LongestWait, PrepareTransactionCommand.TimeoutOf(command) * 1_000_000L) : LongestWait;
+        context.Inbox.Post(new RelayedWrite(this, replica.Group, peer, request, command) { Deadline = context.Now + wait, Trace = trace });
     }
 
     private void Propose(
@@ -314,6 +339,8 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
         if (_firstNumbers.TryGetValue(peer, out var first) && request >= first)
             _firstNumbers.Remove(peer);
     }
+
+    private static bool IsVote(ReadOnlySpan<byte> command) => CommandEnvelope.Kind(command) == CommandKind.PrepareTransaction;
 
     /// <summary>A batch that contains writes has a session.</summary>
     private static bool IsRead(ReadOnlySpan<byte> command) =>

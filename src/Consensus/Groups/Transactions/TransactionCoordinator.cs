@@ -265,11 +265,15 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
 
     /// <summary>
     /// No group has rejected the transaction, and at least one has not answered. A recovery that finds all votes may
-    /// still commit it, so only the home group can be asked to abort it, and the home may have decided already.
+    /// still commit it, so the home group is asked first to abort it, and the home may have decided already.
     /// </summary>
     private void OnUnknown(List<Participant> asked)
     {
-        RequestAbort(asked[..1]);
+        // A home that has not answered may still vote after the request to abort, so its answer to that request proves nothing.
+        if (asked[0] is { HasAccepted: true, Vote.Session: not 0 })
+            node.Endings.EnqueueAbortAtHome(asked[0].Vote, [.. asked.Skip(1).Select(p => p.Vote)]);
+        else
+            RequestAbort(asked[..1]);
         // If the transaction is committed after all, its groups have to remember that until all of them know.
         asked.ForEach(p => node.Sessions.AbandonSession(p.Vote));
         var status = _parts.TrueForAll(p => p.IsReadOnly) ? OperationStatus.Unavailable : OperationStatus.OutcomeUnknown;

@@ -61,6 +61,13 @@ internal sealed class TransactionEndings(IOperationExecutor executor)
     }
 
     /// <summary>
+    /// Asks a home that has voted for its transaction to abort it. Unless a recovery has committed it before, sends "aborted" to the other
+    /// groups after that: they would hold their keys until their own recovery.
+    /// </summary>
+    public void EnqueueAbortAtHome(VoteId home, IReadOnlyList<VoteId> others) =>
+        Enqueue(home, TransactionEnding.Aborted, 0, isAborted => EnqueueAborts(isAborted ? others : []));
+
+    /// <summary>
     /// Sends a group's waiting outcomes without further delay, because a transaction is about to use the group. If an
     /// entry is under way, they follow it.
     /// </summary>
@@ -142,18 +149,19 @@ internal sealed class TransactionEndings(IOperationExecutor executor)
 
     private void OnSent(GroupEndings group, bool isDone)
     {
-        List<Action<bool>?> completed;
+        List<(Action<bool>? Callback, bool IsEnded)> completed;
         lock (_gate)
         {
-            completed = [.. group.UnderWay];
+            completed = [.. group.UnderWay.Select((sent, i) => (sent.Completed, isDone
+                && (sent.Ending == TransactionEnding.Committed || EndTransactionsCommand.IsNotCommitted(new CommandResult(group.Result.Span), i))))];
             group.UnderWay.Clear();
             // Inside the lock, because another thread may encode the next entry right after it.
             group.DisposeBuffers();
         }
 
         SendIfDue(group.Number);
-        foreach (var callback in completed)
-            callback?.Invoke(isDone);
+        foreach (var (callback, isEnded) in completed)
+            callback?.Invoke(isEnded);
     }
 
     private sealed class GroupEndings(TransactionEndings owner, uint group) : Operation
@@ -162,8 +170,8 @@ internal sealed class TransactionEndings(IOperationExecutor executor)
 
         public Queue<(VoteId Vote, TransactionEnding Ending, long Bytes, Action<bool>? Completed)> Waiting { get; } = new();
 
-        /// <summary>Callbacks of the entry that is under way; called with true if it was applied.</summary>
-        public List<Action<bool>?> UnderWay { get; } = [];
+        /// <summary>Outcomes of the entry that is under way. A callback gets true if the group has this outcome now.</summary>
+        public List<(TransactionEnding Ending, Action<bool>? Completed)> UnderWay { get; } = [];
 
         /// <summary>When the oldest waiting outcome is sent at the latest.</summary>
         public long DueAt { get; set; }
@@ -179,7 +187,7 @@ internal sealed class TransactionEndings(IOperationExecutor executor)
             for (var bytes = 0L; UnderWay.Count < MaxPerEntry && bytes < MaxBytesPerEntry && Waiting.TryDequeue(out var next); bytes += next.Bytes)
             {
                 EndTransactionsCommand.Add(Command, next.Vote, next.Ending);
-                UnderWay.Add(next.Completed);
+                UnderWay.Add((next.Ending, next.Completed));
             }
         }
 

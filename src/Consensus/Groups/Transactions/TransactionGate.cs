@@ -19,7 +19,7 @@ internal enum GateDecision
     /// <summary>Keep the command, and check it again when a transaction has ended.</summary>
     Wait,
 
-    /// <summary>Refuse the command: it is a transaction that does not wait, and its keys are held.</summary>
+    /// <summary>Refuse the command: it is a transaction that does not wait, and its keys are held, or it would cancel a waiting vote.</summary>
     Refuse,
 }
 
@@ -82,6 +82,8 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
     /// </summary>
     public bool ShouldRetryWaiting { get; private set; }
 
+    public WaitingVotes WaitingVotes { get; } = new(time);
+
     /// <summary>Monotonic time of the next <see cref="Tick"/>.</summary>
     public long NextDeadline => _cut.NextDeadline;
 
@@ -98,6 +100,8 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
         // A query for the outcome of a vote waits until the transaction has ended.
         if (IsOutcomeQuery(command))
             return GateDecision.Wait;
+        if (SettleTransactionCommand.TryReadCommand(command, group, out var vote) && WaitingVotes.ShouldKeep(vote))
+            return GateDecision.Refuse;
         _scope.Read(command);
         var isTransaction = CommandEnvelope.Kind(command) == CommandKind.PrepareTransaction;
         var isHeld = machine.ShouldDelayCommand(_scope, _endingKeys);
@@ -118,7 +122,11 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
         // so they are reserved.
         if (isTransaction || _scope.Keys.Count > 1)
             Reserve(_reservedKeys, _scope.Keys, since);
-        if (!isTransaction)
+        if (isTransaction)
+        {
+            WaitingVotes.Add(new VoteId(group, CommandEnvelope.Session(command), CommandEnvelope.Sequence(command)), _scope.Keys);
+        }
+        else
         {
             _waitingWriteKeys.UnionWith(_scope.Keys);
             _waitingWritePartitions.UnionWith(_scope.Partitions);
@@ -128,9 +136,15 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
         return GateDecision.Wait;
     }
 
-    /// <summary>Writes the result of a refused command, which names the conflict.</summary>
+    /// <summary>Writes the result of a refused command. That of a vote names the conflict.</summary>
     public void Refuse(ReadOnlySpan<byte> command, PooledBuffer result)
     {
+        if (CommandEnvelope.Kind(command) == CommandKind.SettleTransaction)
+        {
+            SettleTransactionCommand.WriteNotSettled(result);
+            return;
+        }
+
         _scope.Read(command);
         machine.WriteConflict(_scope, result);
     }
@@ -226,6 +240,7 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
     {
         ShouldRetryWaiting = false;
         _cut.OnRetry();
+        WaitingVotes.OnRetry();
         _reservedKeys.Clear();
         _reservedPartitions.Clear();
         _waitingWriteKeys.Clear();

@@ -16,6 +16,6 @@ public enum TransactionOutcome : byte
     /// <summary>The session of the vote was evicted. The group cannot vote any more and holds no keys for the transaction.</summary>
     Forgotten = 3,
 
-    /// <summary>The vote's sequence number is too far ahead to be cancelled yet. Ask again.</summary>
+    /// <summary>The vote waits for its keys, or its sequence number is too far ahead to be cancelled yet. Ask again.</summary>
     NotSettled = 4,
 }

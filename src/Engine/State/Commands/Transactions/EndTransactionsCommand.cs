@@ -42,6 +42,10 @@ public static class EndTransactionsCommand
     /// <summary>True if the group has a record that the first transaction is committed.</summary>
     public static bool IsCommitted(in CommandResult result) => result is { Status: ResultStatus.Ok, Body: [1, ..] };
 
+    /// <summary>True if the group has answered that it has no record of a commit for the transaction with this index.</summary>
+    public static bool IsNotCommitted(in CommandResult result, int index) =>
+        result.Status == ResultStatus.Ok && index < result.Body.Length && result.Body[index] == 0;
+
     /// <summary>Returns this group's votes on the transactions of an encoded command.</summary>
     public static IEnumerable<VoteId> ReadVotes(ReadOnlySpan<byte> command, uint group)
     {

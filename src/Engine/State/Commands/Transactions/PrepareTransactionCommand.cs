@@ -56,6 +56,13 @@ public readonly ref struct PrepareTransactionCommand
     public static uint TimeoutOf(ReadOnlySpan<byte> command) =>
         command.Length < TimeoutOffset + sizeof(uint) ? 0 : BinaryPrimitives.ReadUInt32LittleEndian(command[TimeoutOffset..]);
 
+    /// <summary>Sets <see cref="TimeoutOf"/> of an encoded command to the nanoseconds that are left.</summary>
+    public static void SetTimeout(Span<byte> command, long left)
+    {
+        if (command.Length >= TimeoutOffset + sizeof(uint))
+            BinaryPrimitives.WriteUInt32LittleEndian(command[TimeoutOffset..], (uint)Math.Clamp(left / 1_000_000, 0, uint.MaxValue));
+    }
+
     /// <summary>True if an encoded command may wait for other transactions; false if a conflict refuses it at once.</summary>
     public static bool CanWait(ReadOnlySpan<byte> command) =>
         command.Length > CommandEnvelope.Size && (command[CommandEnvelope.Size] & CanWaitFlag) != 0;

@@ -30,6 +30,25 @@ public static class SettleTransactionCommand
         into.WriteByte(aborts ? (byte)1 : (byte)0);
     }
 
+    /// <summary>Reads the vote of an encoded command. False for a command of another kind.</summary>
+    public static bool TryReadCommand(ReadOnlySpan<byte> command, uint group, out VoteId vote)
+    {
+        vote = default;
+        if (CommandEnvelope.Kind(command) != CommandKind.SettleTransaction)
+            return false;
+        var reader = new ByteReader(command[CommandEnvelope.Size..]);
+        var isRead = reader.TryReadUInt64(out var session) & reader.TryReadUInt64(out var sequence);
+        vote = new VoteId(group, session, sequence);
+        return isRead;
+    }
+
+    /// <summary>Writes the result with which a leader answers a command that it does not propose.</summary>
+    public static void WriteNotSettled(PooledBuffer result)
+    {
+        CommandResult.Write(result, ResultStatus.Ok);
+        result.WriteByte((byte)TransactionOutcome.NotSettled);
+    }
+
     public static TransactionOutcome ReadResult(in CommandResult result) => (TransactionOutcome)result.Body[0];
 
     /// <summary>
