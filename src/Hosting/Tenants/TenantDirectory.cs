@@ -287,7 +287,8 @@ public sealed partial class TenantDirectory
     /// <remarks>
     /// A tenant above a lowered quota keeps its keys, but cannot grow. More partitions come from the division of existing
     /// ones, one after the other, while clients use them. <see cref="ListMovesAsync"/> returns the progress,
-    /// <see cref="DescribeAsync"/> the present number.
+    /// <see cref="DescribeAsync"/> the present number. With several partitions, the keys of a custom command need the same {tag}, and so
+    /// do a key and its lease. The number can never be reduced again.
     /// </remarks>
     /// <param name="name">Name of the tenant.</param>
     /// <param name="change">Returns the new settings for the present ones. It is called again if the settings change concurrently.</param>

@@ -53,16 +53,30 @@ internal static class TenantCommand
     private static Command CreateAlter()
     {
         var (name, endpoint, json) = (Name(), NodeClient.EndpointOption(), NodeClient.JsonOption());
-        var settings = new Settings();
+        var (settings, yes) = (new Settings(), Confirmation.Option());
         var command = new Command("alter",
             "Changes the given settings of a tenant. Existing data stays even if it exceeds a new quota. New partitions are created in "
                 + "the background; 'raftkv group moves' shows the progress.")
         {
-            name, endpoint, json,
+            name, yes, endpoint, json,
         };
         settings.AddTo(command);
-        command.SetAction((parsed, cancellation) => SendAndShowAsync(parsed, name, endpoint, json, HttpMethod.Patch, settings.Read(parsed),
-            cancellation));
+        command.SetAction(async (parsed, cancellation) =>
+        {
+            var (at, path, request) = (parsed.GetValue(endpoint)!, PathOf(parsed, name), settings.Read(parsed));
+            // The node refuses to divide the default tenant, so there is nothing to confirm.
+            if (request.Partitions > 1 && parsed.GetValue(name) != TenantRecord.Default && Confirmation.IsNeeded(parsed, yes)
+                && NodeClient.Read<TenantDescription>(at, await NodeClient.SendAsync(at, HttpMethod.Get, path, null, cancellation))
+                    is { Settings.Partitions: 1 } tenant)
+            {
+                Confirmation.Require(parsed, yes,
+                    $"The tenant {tenant.Name} can never have one partition again. The keys of a custom command, a key and its lease, and "
+                    + "the keys of RENAME or COPY inside MULTI then need the same {tag}; other such calls can fail.",
+                    tenant.Name);
+            }
+
+            return await SendAndShowAsync(parsed, name, endpoint, json, HttpMethod.Patch, request, cancellation);
+        });
         return command;
     }
 
@@ -180,7 +194,7 @@ internal static class TenantCommand
         {
             Description = "Number of partitions for the keys, 1 to 1024. A new tenant has 1, and the number can "
                 + "only grow. Each partition has an even share of the quotas, so one can be full before the others. Commands on several "
-                + "keys are faster if the keys have the same {tag}",
+                + "keys are faster if the keys have the same {tag}; custom commands and leases need that",
             HelpName = "N",
         };
 

@@ -30,6 +30,7 @@ public class ConfirmationTests
     [Theory]
     [InlineData("tenant drop orders")]
     [InlineData("tenant revoke orders")]
+    [InlineData("tenant alter orders --partitions 2")]
     [InlineData("node remove n2")]
     [InlineData("group skip --group 1 --index 17")]
     [InlineData("group replicas 1")]
@@ -52,6 +53,19 @@ public class ConfirmationTests
             Assert.Contains("refused", text, StringComparison.Ordinal);
             Assert.Single(node.Requests, r => !r.StartsWith("GET", StringComparison.Ordinal));
         }
+    }
+
+    [Theory]
+    [InlineData(1, "--partitions 2", true)]
+    [InlineData(1, "--partitions 1", false)]
+    [InlineData(1, "--max-keys 5", false)]
+    [InlineData(2, "--partitions 4", false)]
+    public async Task The_first_division_of_a_tenant_warns_of_the_calls_that_need_a_tag(int partitions, string options, bool warns)
+    {
+        var tenant = new TenantDescription("orders", new TenantSettings { Partitions = partitions }, 0, 3, 9, [1]);
+        await using var node = new FakeNode(_ => FakeNode.Answer("200 OK", ClusterJson.ToText(tenant)));
+        var (exit, text) = await BuiltProgram.RunAsync(InTerminal($"tenant alter orders {options} --endpoint {node.Endpoint}", "yes"));
+        Assert.Equal((ExitCode.Ok, warns), (exit, text.Contains("custom command", StringComparison.Ordinal)));
     }
 
     /// <summary>Runs the program in a terminal of its own, and types an answer.</summary>
