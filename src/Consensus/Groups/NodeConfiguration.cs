@@ -64,9 +64,10 @@ public sealed record NodeConfiguration
 
     /// <summary>
     /// Bytes of unanswered commands that this node may forward to the leader of one group; one command is always
-    /// allowed. Further commands wait here.
+    /// allowed. Further commands wait here. More than <see cref="MaxPartitionWriteBytes"/>, so that a partition whose writes wait at
+    /// the leader leaves room for other partitions and for its mover.
     /// </summary>
-    public long MaxForwardedBytes { get; init => field = Allowed.AtLeast(value, 1); } = 8 << 20;
+    public long MaxForwardedBytes { get; init => field = Allowed.AtLeast(value, 1); } = 12 << 20;
 
     /// <summary>
     /// Returns the nanoseconds after which an answer of another node is overdue: the usual time, but at least the election timeout, which

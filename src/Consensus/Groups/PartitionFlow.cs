@@ -25,6 +25,9 @@ internal sealed class PartitionFlow(uint group, uint partition, long maxUnderWay
     /// <summary>Bytes that the unfinished writes make this node read and write.</summary>
     public long BytesUnderWay { get; private set; }
 
+    /// <summary>Set while the changes of the partition are sent to another group.</summary>
+    public MoveThrottle? Throttle { get; set; }
+
     /// <summary>The last round of the queue with a request for this partition.</summary>
     public long LastRound { get; set; }
 

@@ -27,7 +27,7 @@ public enum MoveOutcome : byte
 /// <summary>
 /// Moves a partition to another group, or divides it into two, while clients read and write it:
 /// 1. It copies all records.
-/// 2. It copies the records that have changed meanwhile, until few are left.
+/// 2. It copies the records that have changed meanwhile, until few are left. <see cref="MoveThrottle"/> slows clients that are faster.
 /// 3. The old group releases the partition, which is the commit point.
 /// 4. The new group activates it with the remaining changes. Between steps 3 and 4, for about two consensus rounds,
 /// requests wait. Each step is an operation like that of a client, sent from any node. The caller updates the
@@ -54,6 +54,9 @@ public sealed class PartitionMover : Operation
     /// faster than it is copied would never move.
     /// </summary>
     private const int RoundsBeforeRelaxing = 32;
+
+    /// <summary>Number of rounds of changes after which a move counts as long. Its pages have their full size by then.</summary>
+    private const int ManyRounds = 8 * RoundsBeforeRelaxing;
 
     /// <summary>
     /// Nanoseconds after which the difference between the groups' log times is measured again. It can change by 2 % of that time, and keys
@@ -163,6 +166,9 @@ public sealed class PartitionMover : Operation
     /// holds a key of the partition: that does not affect other partitions of the group. Thread-safe.
     /// </summary>
     public uint UnresponsiveGroup => Volatile.Read(ref _unresponsiveGroup);
+
+    /// <summary>True if the partition changes so fast that the move may take much longer than its copy. Thread-safe.</summary>
+    public bool IsLong => Volatile.Read(ref _rounds) >= ManyRounds;
 
     public void Start() => SubmitStep(Step.BeginExport);
 

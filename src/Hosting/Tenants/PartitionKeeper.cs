@@ -17,8 +17,11 @@ namespace RaftKv.Hosting.Tenants;
 internal sealed class PartitionKeeper(
     TenantDirectory tenants, IOperationExecutor executor, Func<HashRing?> ring, Func<int> longestCommand, CancellationToken stopping)
 {
-    /// <summary>Maximum number of concurrent moves whose groups answer.</summary>
+    /// <summary>Maximum number of concurrent moves whose groups answer, without the long ones.</summary>
     private const int MaxMoves = 2;
+
+    /// <summary>The same with the long ones, see <see cref="PartitionMover.IsLong"/>.</summary>
+    private const int MaxWithLongMoves = 8;
 
     /// <summary>Maximum number of concurrent moves. Moves that wait for an unreachable group count as well.</summary>
     private const int MaxAllMoves = 64;
@@ -121,8 +124,11 @@ internal sealed class PartitionKeeper(
     /// True if another move can start. Removals do not count: they cost little, and can wait long for a group without a
     /// leader.
     /// </summary>
-    private static bool HasRoom(List<ActiveMove> underWay) =>
-        underWay.Count(m => !m.Record.IsDone) < MaxAllMoves && underWay.Count(m => !m.Record.IsDone && m.UnresponsiveGroup == 0) < MaxMoves;
+    private static bool HasRoom(List<ActiveMove> underWay)
+    {
+        var running = underWay.FindAll(m => !m.Record.IsDone && m.UnresponsiveGroup == 0);
+        return underWay.Count(m => !m.Record.IsDone) < MaxAllMoves && running.Count < MaxWithLongMoves && running.Count(m => !m.IsLong) < MaxMoves;
+    }
 
     /// <summary>Records some moves that the tenants or the ring require. Returns false if there is none.</summary>
     private async Task<bool> BeginMovesAsync(List<PartitionMoveRecord> underWay)
@@ -194,6 +200,7 @@ internal sealed class PartitionKeeper(
             while (await Task.WhenAny(ended.Task, Task.Delay(ReportInterval, stopping)).ConfigureAwait(false) != ended.Task)
             {
                 moving.UnresponsiveGroup = mover.UnresponsiveGroup;
+                moving.IsLong |= mover.IsLong;
                 if (!_leads || stopping.IsCancellationRequested)
                     break;
                 // Another node has changed the record: it drives the move, or has sent the partition elsewhere. Read the record again.
@@ -227,6 +234,7 @@ internal sealed class PartitionKeeper(
     {
         private volatile PartitionMoveRecord _record;
         private volatile uint _unresponsiveGroup;
+        private volatile bool _isLong;
 
         public ActiveMove(PartitionMoveRecord record, Func<ActiveMove, Task> move)
         {
@@ -244,6 +252,13 @@ internal sealed class PartitionKeeper(
         {
             get => _unresponsiveGroup;
             set => _unresponsiveGroup = value;
+        }
+
+        /// <summary>True once an attempt was <see cref="PartitionMover.IsLong"/>.</summary>
+        public bool IsLong
+        {
+            get => _isLong;
+            set => _isLong = value;
         }
 
         public void UpdateRecord(PartitionMoveRecord now)

@@ -23,6 +23,7 @@ public sealed class PartitionKeeperTests : IDisposable
     private readonly TenantDirectory _tenants;
     private readonly PartitionKeeper _keeper;
     private HashRing _ring = Whole;
+    private int _longestCommand = 64 << 20;
     private ulong _applied;
 
     public PartitionKeeperTests()
@@ -33,7 +34,7 @@ public sealed class PartitionKeeperTests : IDisposable
             new TenantDirectory(_heldUp, () => _ring, new CommandLimits(), TimeSpan.FromSeconds(5)),
             _heldUp,
             () => _ring,
-            () => 64 << 20,
+            () => _longestCommand,
             _stopping.Token);
     }
 
@@ -247,6 +248,43 @@ public sealed class PartitionKeeperTests : IDisposable
         (_groups[3].Fault, _heldUp.Before) = (null, null);
         await keeperRun;
         Assert.Empty(await _tenants.ReadMovesLocallyAsync(default));
+    }
+
+    /// <summary>A leader of an earlier version does not slow the clients of a partition that changes faster than it is sent.</summary>
+    [Fact]
+    public async Task Two_partitions_that_never_arrive_do_not_block_other_moves()
+    {
+        var tenants = new Dictionary<uint, Tenant>();
+        foreach (var name in new[] { "a", "b", "c" })
+        {
+            var tenant = await _tenants.CreateAsync(name);
+            await tenant.PutAsync("key", "value");
+            await _tenants.BeginMoveAsync(name, 0, 1);
+            if (name != "c")
+                tenants[(await _tenants.ReadLocalRecordAsync(name, default))!.Partitions[0].Number] = tenant;
+        }
+
+        await RunKeeperAsync();
+        var sending = new ConcurrentDictionary<uint, bool>();
+        _heldUp.Before = operation =>
+            CommandEnvelope.Kind(operation.Command.Span) != CommandKind.Import || !tenants.TryGetValue(operation.Route.Partition, out var busy)
+            ? null
+            : async () =>
+            {
+                sending[operation.Route.Partition] = true;
+                for (var i = 0; i < 10; i++)
+                    await busy.PutAsync($"{i}", new string('v', 100));
+            };
+        await _tenants.BeginMoveAsync("a", 0, 2);
+        await _tenants.BeginMoveAsync("b", 0, 2);
+        _longestCommand = 1_000;
+        var keeperRun = RunKeeperAsync();
+        while (sending.Count < 2 && !keeperRun.IsCompleted)
+            await Task.Yield();
+        await _tenants.MoveAsync("c", 0, 2).WaitAsync(TimeSpan.FromSeconds(30));
+        Assert.Equal((1u, 1u), ((await _tenants.DescribeAsync("a")).Groups[0], (await _tenants.DescribeAsync("b")).Groups[0]));
+        _heldUp.Before = null;
+        await keeperRun;
     }
 
     private async Task RunKeeperAsync()

@@ -5,6 +5,7 @@ using RaftKv.Consensus.Raft.Messages;
 using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Transfers;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Machine;
 using RaftKv.Engine.Store;
@@ -195,6 +196,8 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
             entry.Kind == EntryKind.Command && entry.Payload.Length > 0 ? CommandEnvelope.Kind(entry.Payload.Span) : 0);
         var result = context.ResultBuffer;
         var granted = Machine.GrantedClaims.Count;
+        long? unsent = entry.Kind == EntryKind.Command && ForgetChangesCommand.EndsRound(entry.Payload.Span)
+            ? context.Queue.CountChanges(replica.Group, CommandEnvelope.Partition(entry.Payload.Span)) : null;
         try
         {
             Apply(entry, result);
@@ -213,6 +216,7 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
             context.Queue.ChargeEntry(replica.Group, entry.Payload.Span, touched + result.Length);
             replica.View.CountWork(touched + result.Length);
             replica.Transactions.OnApplied(entry);
+            ReportMove(entry.Payload.Span, result.Span, unsent);
             if (CommandEnvelope.Kind(entry.Payload.Span) is CommandKind.Cut or CommandKind.ResumeCut or CommandKind.UpdateCut)
                 replica.Cuts.OnApplied(entry, result.Span);
             // A release may have granted the lock to a client that waits at a follower, so the followers get the commit
@@ -225,6 +229,18 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
         if (replica.Proposals.OnApplied(entry.Index, entry.Term, result.Span) is { } proposedAt
             && context.Instruments is { CommitDuration.Enabled: true } instruments)
             instruments.CommitDuration.Record((context.Now - proposedAt) / 1e9, _groupTag);
+    }
+
+    /// <summary>Tells the fair queue the progress of a move.</summary>
+    /// <param name="unsent">Number of changed keys before the entry, if it ends a round of the mover.</param>
+    private void ReportMove(ReadOnlySpan<byte> command, ReadOnlySpan<byte> result, long? unsent)
+    {
+        if (result is not [(byte)ResultStatus.Ok, ..])
+            return;
+        if (unsent is { } before)
+            context.Queue.OnMoveRound(replica.Group, CommandEnvelope.Partition(command), before);
+        else if (CommandEnvelope.Kind(command) is CommandKind.Release or CommandKind.BeginExport)
+            context.Queue.OnMoveEnded(replica.Group, CommandEnvelope.Partition(command));
     }
 
     private void Apply(in LogEntry entry, PooledBuffer result)

@@ -41,6 +41,9 @@ internal sealed class FairQueue(NodeConfiguration configuration, ShardTime time,
     /// </summary>
     private const long OverloadedAfter = 2_000_000_000;
 
+    /// <summary>Usual nanoseconds for which a move may stop the writes of its partition; less than <see cref="OverloadedAfter"/>.</summary>
+    private const long LongestStop = 1_000_000_000;
+
     /// <summary>Smallest cost of a write, in bytes: thousands of small writes take as long as a few large ones.</summary>
     private const long SmallestCost = 2048;
 
@@ -91,7 +94,7 @@ internal sealed class FairQueue(NodeConfiguration configuration, ShardTime time,
         {
             foreach (var flow in _waiting)
             {
-                if (flow.Waiting.Peek() is not { Kind: OperationKind.Write } write || flow.HasRoom(CostOf(flow, write.Command.Span)))
+                if (flow.Waiting.Peek() is not { Kind: OperationKind.Write } write || HasRoom(flow, CostOf(flow, write.Command.Span)))
                     return true;
             }
 
@@ -211,6 +214,17 @@ internal sealed class FairQueue(NodeConfiguration configuration, ShardTime time,
             Charge(FindActive(group, CommandEnvelope.Partition(command)), bytes);
     }
 
+    /// <summary>Returns the number of changed keys that the move of a partition has not sent yet.</summary>
+    public long CountChanges(uint group, uint partition) => stateOf(group)?.Count(new Space(partition, Keyspace.Changes)) ?? 0;
+
+    /// <summary>A move has sent a page of changed keys. <paramref name="before"/> is their number before its entry was applied.</summary>
+    public void OnMoveRound(uint group, uint partition, long before) =>
+        (Find(group, partition).Throttle ??= new MoveThrottle(configuration.OverdueAfter(LongestStop)))
+            .OnRound(before, CountChanges(group, partition), time.Now);
+
+    /// <summary>A partition was released, or its move was cancelled or begins again.</summary>
+    public void OnMoveEnded(uint group, uint partition) => Find(group, partition).Throttle = null;
+
     /// <summary>Ends waiting requests that are past their deadline.</summary>
     public void Expire(long now)
     {
@@ -246,8 +260,8 @@ internal sealed class FairQueue(NodeConfiguration configuration, ShardTime time,
             $"the deadline of the request passed while it waited behind earlier requests for its partition of group {flow.Group}");
 
     /// <summary>
-    /// True for the rare commands of the nodes themselves that other requests depend on: they renew the locks of a node
-    /// and end transactions. They go to partition 0 of a group, which the default tenant also uses in group 1.
+    /// True for the rare commands of the nodes themselves that other requests depend on: they renew the locks of a node,
+    /// end transactions and move partitions. Most go to partition 0 of a group, which the default tenant also uses in group 1.
     /// </summary>
     private static bool IsUrgent(ReadOnlySpan<byte> command) => CommandEnvelope.Kind(command).IsUrgent();
 
@@ -267,12 +281,15 @@ internal sealed class FairQueue(NodeConfiguration configuration, ShardTime time,
     private bool TryBeginWrite(PartitionFlow flow, ReadOnlySpan<byte> command, out long cost)
     {
         cost = CostOf(flow, command);
-        if (!flow.HasRoom(cost))
+        if (!HasRoom(flow, cost))
             return false;
         flow.Begin(cost);
         Charge(flow, GroupView.RequestCost + command.Length);
         return true;
     }
+
+    private bool HasRoom(PartitionFlow flow, long cost) =>
+        flow.HasRoom(cost) && flow.Throttle?.MustWait(CountChanges(flow.Group, flow.Partition), flow.BytesUnderWay, time.Now) != true;
 
     private bool HasShareLeft(PartitionFlow flow) => !IsShared || flow.Share.HasBytesLeft(_round, _roundScale);
 

@@ -47,7 +47,7 @@ internal enum CommandTraits
     Unordered = 512,
 
     /// <summary>
-    /// Not delayed by the fair queue: nodes send it seldom, and locks or transactions of all tenants depend on it.
+    /// Not delayed by the fair queue: nodes send it seldom, and locks, transactions or the waiting writes of a moving partition depend on it.
     /// </summary>
     Urgent = 1024,
 

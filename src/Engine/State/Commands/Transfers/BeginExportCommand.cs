@@ -18,7 +18,8 @@ public static class BeginExportCommand
 {
     internal static CommandDefinition Definition { get; } = new(
         CommandKind.BeginExport,
-        CommandTraits.ForAnyPartition | CommandTraits.ChangesSeveral | CommandTraits.NeedsNoSpace | CommandTraits.IgnoresTransactions,
+        CommandTraits.ForAnyPartition | CommandTraits.ChangesSeveral | CommandTraits.NeedsNoSpace | CommandTraits.IgnoresTransactions
+            | CommandTraits.Urgent,
         TryApply);
 
     public static void Encode(PooledBuffer into, uint group, ulong order)

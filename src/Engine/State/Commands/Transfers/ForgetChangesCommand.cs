@@ -14,7 +14,8 @@ public static class ForgetChangesCommand
 {
     internal static CommandDefinition Definition { get; } = new(
         CommandKind.ForgetChanges,
-        CommandTraits.ForAnyPartition | CommandTraits.ChangesSeveral | CommandTraits.NeedsNoSpace | CommandTraits.IgnoresTransactions,
+        CommandTraits.ForAnyPartition | CommandTraits.ChangesSeveral | CommandTraits.NeedsNoSpace | CommandTraits.IgnoresTransactions
+            | CommandTraits.Urgent,
         TryApply);
 
     public static void Encode(PooledBuffer into, ulong number, ulong through, ReadOnlySpan<byte> last)
@@ -23,6 +24,15 @@ public static class ForgetChangesCommand
         into.WriteUInt64(number);
         into.WriteUInt64(through);
         into.WriteBytes(last);
+    }
+
+    /// <summary>True if an encoded command reports a page that was sent. With log index 0 it only asks for the log time.</summary>
+    public static bool EndsRound(ReadOnlySpan<byte> command)
+    {
+        if (command.Length < CommandEnvelope.Size || CommandEnvelope.Kind(command) != CommandKind.ForgetChanges)
+            return false;
+        var reader = new ByteReader(command[CommandEnvelope.Size..]);
+        return reader.TryReadUInt64(out _) && reader.TryReadUInt64(out var through) && through != 0;
     }
 
     private static bool TryApply(CommandContext context, ReadOnlySpan<byte> body)

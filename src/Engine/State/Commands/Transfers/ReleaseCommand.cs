@@ -18,8 +18,10 @@ namespace RaftKv.Engine.State.Commands.Transfers;
 public static class ReleaseCommand
 {
     // No group serves a released partition until the other group has activated it. A full disk must not interrupt that.
-    internal static CommandDefinition Definition { get; } =
-        new(CommandKind.Release, CommandTraits.ForAnyPartition | CommandTraits.ChangesSeveral | CommandTraits.NeedsNoSpace, TryApply);
+    internal static CommandDefinition Definition { get; } = new(
+        CommandKind.Release,
+        CommandTraits.ForAnyPartition | CommandTraits.ChangesSeveral | CommandTraits.NeedsNoSpace | CommandTraits.Urgent,
+        TryApply);
 
     /// <summary>Maximum number of expired records that one entry removes.</summary>
     private const int MaxExpired = 10_000;

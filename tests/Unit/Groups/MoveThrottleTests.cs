@@ -1,0 +1,156 @@
+using System.Text;
+using RaftKv.Consensus.Groups;
+using RaftKv.Consensus.Groups.Replicas;
+using RaftKv.Consensus.Tenants;
+using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Batches;
+using RaftKv.Engine.State.Commands.Control;
+using RaftKv.Engine.State.Commands.Strings;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.Store;
+using Xunit;
+
+namespace RaftKv.Tests.Unit.Groups;
+
+/// <summary>Moves of a partition whose clients write faster than the mover sends their changes.</summary>
+public sealed class MoveThrottleTests : IDisposable
+{
+    private const uint Busy = 7, Quiet = 8;
+
+    private readonly ShardFixture _node = new();
+    private readonly ShardExecutor _executor;
+    private readonly Replica _target;
+    private readonly HashSet<string> _written = [];
+    private readonly List<Client> _clients = [];
+    private MoveOutcome? _outcome;
+
+    public MoveThrottleTests()
+    {
+        _executor = new ShardExecutor(_node);
+        _target = _node.AddGroup(2);
+        _node.Run(1_000);
+        foreach (var partition in new[] { Busy, Quiet })
+            Submit(partition, static into => SetPartitionCommand.Encode(into, default));
+        _node.Run(10);
+    }
+
+    public void Dispose() => _node.Dispose();
+
+    /// <summary>A page has 10 to 20 records. The clients write new keys, or the same ones again and again.</summary>
+    [Theory]
+    [InlineData(20, 1, 1_000)]
+    [InlineData(20, 1, 40)]
+    [InlineData(4, 20, 1_000)]
+    public void The_partition_arrives_with_all_keys_and_no_write_waits_for_long(int clients, int keysPerWrite, int keys)
+    {
+        StartClients(Busy, clients, keysPerWrite, keys);
+        var quiet = StartClients(Quiet, 1, 1, 1)[0];
+        StartMove();
+        for (var passed = 0; passed < 5_000 && _outcome is null; passed++)
+            Run(1);
+        Assert.Equal(MoveOutcome.Moved, _outcome);
+        Run(20);
+        Assert.All(_clients, client => Assert.Equal(client == quiet ? ResultStatus.Ok : ResultStatus.Moved, client.LastStatus));
+        Assert.Equal(_written.Count, _target.Machine.State.Count(new Space(Busy, Keyspace.User)));
+        Assert.InRange(_clients.Max(client => client.LongestWait), 0, 200);
+        Assert.InRange(quiet.LongestWait, 0, 5);
+    }
+
+    /// <summary>The node of the mover stops while the writes wait for the mover.</summary>
+    [Fact]
+    public void Writes_wait_for_a_mover_that_has_stopped_for_about_a_second()
+    {
+        var clients = StartClients(Busy, 20, 1, 200);
+        Run(20);
+        StartMove();
+        for (var passed = 0; passed < 5_000 && !clients.TrueForAll(client => _node.Now - client.SentAt > 2_000_000); passed++)
+            Run(1);
+        _executor.IsLost = static operation => CommandEnvelope.Kind(operation.Command.Span) != CommandKind.Batch;
+        Run(1_200);
+        Assert.InRange(clients.Max(client => client.LongestWait), 900, 1_100);
+        clients.ForEach(client => client.LongestWait = 0);
+        Run(20);
+        Assert.InRange(clients.Max(client => client.LongestWait), 1, 5);
+    }
+
+    private void StartMove() => new PartitionMover(_executor, new PartitionMoveRecord("orders", Busy, Busy, 0, 1, 2), order: 1,
+        longestCommand: 40_000, (_, ended) => _outcome = ended).Start();
+
+    private List<Client> StartClients(uint partition, int count, int keysPerWrite, int keys)
+    {
+        var next = 0;
+        List<Client> clients = [.. Enumerable.Range(0, count).Select(_ => new Client(partition, NextKeys))];
+        _clients.AddRange(clients);
+        return clients;
+
+        string[] NextKeys() => [.. Enumerable.Range(0, keysPerWrite).Select(_ => $"key {++next * 37 % keys}")];
+    }
+
+    /// <summary>Each client sends its next write when the previous one has ended.</summary>
+    private void Run(int milliseconds)
+    {
+        for (var passed = 0; passed < milliseconds; passed++)
+        {
+            foreach (var client in _clients.Where(c => c.Write is not { CompletedAt: < 0 }))
+            {
+                if (client.Write is { } ended)
+                {
+                    Assert.Equal(OperationStatus.Completed, ended.Status);
+                    client.LastStatus = new CommandResult(ended.Result.Span).Status;
+                    client.LongestWait = Math.Max(client.LongestWait, (ended.CompletedAt - client.SentAt) / 1_000_000);
+                    if (client is { Partition: Busy, LastStatus: ResultStatus.Ok })
+                        _written.UnionWith(client.Keys);
+                }
+
+                (client.Keys, client.SentAt) = (client.NextKeys(), _node.Now);
+                client.Write = Submit(client.Partition, client.Encode);
+            }
+
+            _node.Run(1);
+        }
+    }
+
+    private ShardFixture.TestOperation Submit(uint partition, Action<PooledBuffer> encode)
+    {
+        var operation = new ShardFixture.TestOperation
+        {
+            Shard = _node.Shard,
+            Route = new PartitionRoute(1, partition),
+            Kind = OperationKind.Write,
+            Deadline = _node.Now + 5_000_000_000,
+        };
+        encode(operation.Command);
+        _executor.Submit(operation);
+        return operation;
+    }
+
+    private sealed class Client(uint partition, Func<string[]> nextKeys)
+    {
+        public uint Partition => partition;
+
+        public Func<string[]> NextKeys => nextKeys;
+
+        public string[] Keys { get; set; } = [];
+
+        public ShardFixture.TestOperation? Write { get; set; }
+
+        public long SentAt { get; set; }
+
+        public ResultStatus LastStatus { get; set; }
+
+        /// <summary>Milliseconds that its slowest write has taken.</summary>
+        public long LongestWait { get; set; }
+
+        public void Encode(PooledBuffer into)
+        {
+            var batch = new BatchBuilder(into);
+            foreach (var key in Keys)
+            {
+                using var put = new PooledBuffer();
+                PutCommand.Encode(put, Encoding.UTF8.GetBytes(key), new byte[1_000]);
+                batch.Add(put.Span);
+            }
+        }
+    }
+}
