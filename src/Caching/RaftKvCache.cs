@@ -11,7 +11,8 @@ namespace RaftKv.Caching;
 /// Invariant: each read restarts a sliding window, with a write that does not contain the value: <c>RaftKvCacheTests</c>.
 /// Invariant: the clock of an instance matters only for dates that it writes, because the clocks of instances differ:
 /// <c>RaftKvCacheTests</c>.
-/// Invariant: a full tenant takes new entries. It never loses a tag of <c>HybridCache</c>: <c>FullCacheTests</c>.
+/// Invariant: a full tenant takes new entries. Only the full partition loses entries, and never a tag of <c>HybridCache</c>:
+/// <c>FullCacheTests</c>.
 /// Invariant: a synchronous call never waits for an asynchronous one, which needs a thread of the pool: <c>SynchronousCallTests</c>.
 /// </remarks>
 internal sealed class RaftKvCache(Tenant tenant, string keyPrefix, TimeProvider clock) : IBufferDistributedCache, IDisposable
@@ -85,6 +86,10 @@ internal sealed class RaftKvCache(Tenant tenant, string keyPrefix, TimeProvider 
         _synchronousTurn.Dispose();
     }
 
+    /// <summary>True if the removal of other entries can make room for a record that was refused.</summary>
+    private static bool CanMakeRoom(QuotaExceededException refusal, int bytes) =>
+        refusal.Quota == TenantQuota.Keys || (refusal.Quota == TenantQuota.Bytes && bytes <= refusal.Limit);
+
     private static bool IsBefore(byte[] one, byte[] other) => one.AsSpan().SequenceCompareTo(other) < 0;
 
     private async ValueTask WriteAsync(
@@ -102,6 +107,13 @@ internal sealed class RaftKvCache(Tenant tenant, string keyPrefix, TimeProvider 
             await PutAsync(encodedKey, record.AsMemory(0, length), new WriteOptions { ExpiresAfter = header.TimeToLive(now) }, mayBlock, token)
                 .ConfigureAwait(false);
         }
+        catch (QuotaExceededException e) when (e.Quota != TenantQuota.Operations)
+        {
+            // The former value is out of date, and a repeated call cannot replace it. An earlier invalidation of a tag stays true.
+            if (!key.StartsWith(TagPrefix, StringComparison.Ordinal))
+                await tenant.DeleteAsync(encodedKey, cancellationToken: token).ConfigureAwait(false);
+            throw;
+        }
         finally
         {
             ArrayPool<byte>.Shared.Return(record);
@@ -117,7 +129,7 @@ internal sealed class RaftKvCache(Tenant tenant, string keyPrefix, TimeProvider 
             await tenant.PutAsync(key, record, options, token).ConfigureAwait(false);
             return;
         }
-        catch (QuotaExceededException)
+        catch (QuotaExceededException e) when (CanMakeRoom(e, key.Length + record.Length))
         {
             // The calls that find the tenant full take turns. The first one makes room for the others.
             var waiting = turn.WaitAsync(token);
@@ -138,13 +150,17 @@ internal sealed class RaftKvCache(Tenant tenant, string keyPrefix, TimeProvider 
                     await tenant.PutAsync(key, record, options, token).ConfigureAwait(false);
                     return;
                 }
-                catch (QuotaExceededException e) when (samples < MaxSamples)
+                catch (QuotaExceededException e) when (samples < MaxSamples && CanMakeRoom(e, key.Length + record.Length))
                 {
                     if (!await RemoveEntriesAsync(key, token).ConfigureAwait(false))
                     {
                         throw new QuotaExceededException(
                             $"{e.Message} The cache cannot make room: the partition holds only tags of HybridCache and keys of other "
-                            + "programs. Raise the quota.");
+                            + "programs. Raise the quota.")
+                        {
+                            Quota = e.Quota,
+                            Limit = e.Limit,
+                        };
                     }
                 }
             }
@@ -156,7 +172,7 @@ internal sealed class RaftKvCache(Tenant tenant, string keyPrefix, TimeProvider 
     }
 
     /// <summary>
-    /// Takes a sample of the entries that follow a key in byte order, and removes the half that expires next. Returns false if there are none.
+    /// Takes a sample of the entries that follow a key in its partition, and removes the half that expires next. Returns false if there are none.
     /// </summary>
     private async Task<bool> RemoveEntriesAsync(byte[] key, CancellationToken token)
     {
@@ -164,7 +180,7 @@ internal sealed class RaftKvCache(Tenant tenant, string keyPrefix, TimeProvider 
         var options = new ScanOptions { KeysOnly = true, PageSize = SampleSize };
         foreach (var (from, end) in RangesAfter(key).TakeWhile(_ => sample.Count < SampleSize))
         {
-            await foreach (var entry in tenant.ScanRangeAsync(from, end, options, token).ConfigureAwait(false))
+            await foreach (var entry in tenant.ScanPartitionAsync(key, from, end, options, token).ConfigureAwait(false))
             {
                 sample.Add(entry);
                 if (sample.Count == SampleSize)

@@ -36,7 +36,14 @@ public sealed class WrongValueException(string message) : RaftKvException(messag
 /// message names the quota. Nothing was changed.
 /// </summary>
 /// <remarks>Operations that make the tenant smaller are always accepted, within its quota of operations.</remarks>
-public sealed class QuotaExceededException(string message) : RaftKvException(message);
+public sealed class QuotaExceededException(string message) : RaftKvException(message)
+{
+    /// <summary>The quota that has refused the request.</summary>
+    public TenantQuota Quota { get; init; }
+
+    /// <summary>Maximum number of keys or bytes: the partition's share, or the length of one value. 0 for the quota of operations.</summary>
+    public long Limit { get; init; }
+}
 
 /// <summary>
 /// The request is too long, or would read, write or return too much. The message names the limit. Nothing was changed.

@@ -143,7 +143,7 @@ internal sealed class PendingOperation<T> : Operation, IValueTaskSource<T>, IThr
         StartSpan();
         if (Refusal is { } refusal)
         {
-            var refused = new QuotaExceededException(refusal);
+            var refused = new QuotaExceededException(refusal) { Quota = TenantQuota.Operations };
             EndMeasurement();
             ReportMeasurement(refused);
             Return();

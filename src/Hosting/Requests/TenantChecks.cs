@@ -153,7 +153,16 @@ internal static class TenantChecks
             new OutcomeUnknownException($"Write {request} is too old: its group no longer remembers the outcome.", request),
         ResultStatus.LimitExceeded => new LimitExceededException(CommandLimits.Describe(result.Ceiling) + " Nothing was changed."),
         ResultStatus.WrongKind => new WrongValueException("The key holds another kind of value than the operation works on."),
-        ResultStatus.QuotaExceeded => new QuotaExceededException(PartitionQuota.Describe(result.Quota, result.QuotaLimit) + " Nothing was changed."),
+        ResultStatus.QuotaExceeded => new QuotaExceededException(PartitionQuota.Describe(result.Quota, result.QuotaLimit) + " Nothing was changed.")
+        {
+            Quota = result.Quota switch
+            {
+                QuotaKind.Bytes => TenantQuota.Bytes,
+                QuotaKind.Keys => TenantQuota.Keys,
+                _ => TenantQuota.ValueBytes,
+            },
+            Limit = result.QuotaLimit,
+        },
         ResultStatus.Moved => new UnavailableException("The tenant's keys are being moved, or the tenant was dropped; nothing was changed."),
         ResultStatus.DifferentPartitions when result.Body.IsEmpty =>
             new ArgumentException("The keys of the command are in several partitions of the tenant: give them the same {tag}. Nothing was changed."),

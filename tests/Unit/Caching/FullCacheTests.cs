@@ -1,11 +1,17 @@
+using System.Text;
 using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.Caching.Hybrid;
 using Microsoft.Extensions.DependencyInjection;
 using RaftKv.Caching;
+using RaftKv.Consensus.Groups;
+using RaftKv.Engine.State;
 using RaftKv.Hosting;
+using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Testing;
+using RaftKv.Tests.Harness;
 using Xunit;
+using FakeExecutor = RaftKv.Tests.Unit.Hosting.FakeExecutor;
 
 namespace RaftKv.Tests.Unit.Caching;
 
@@ -70,6 +76,31 @@ public sealed class FullCacheTests : IAsyncLifetime
         Assert.Empty(await KeysAsync(tenant));
     }
 
+    [Theory]
+    [InlineData(1000, 0, TenantQuota.Bytes)]
+    [InlineData(0, 1000, TenantQuota.ValueBytes)]
+    public async Task A_value_that_can_never_fit_costs_no_other_entry(int maxBytes, int maxValueBytes, TenantQuota quota)
+    {
+        var (cache, tenant) = await CreateAsync(new TenantSettings { MaxBytes = maxBytes, MaxValueBytes = maxValueBytes });
+        await cache.SetStringAsync("k", "small");
+        await cache.SetStringAsync("other", "small");
+        var refusal = await Assert.ThrowsAsync<QuotaExceededException>(() => cache.SetAsync("k", new byte[2000]));
+        Assert.Equal((quota, 1000L), (refusal.Quota, refusal.Limit));
+        Assert.Equal(["cache:other"], await KeysAsync(tenant));
+    }
+
+    [Fact]
+    public async Task Only_the_full_partition_loses_entries()
+    {
+        var (cache, tenant) = await CreateAsync(new TenantSettings { Partitions = 4, MaxKeys = 40 });
+        var full = tenant.RouteOf("{a}"u8);
+        var others = Enumerable.Range(0, 100).Select(i => $"{i}").Where(k => tenant.RouteOf(Encoding.UTF8.GetBytes($"cache:{k}")) != full)
+            .Take(8).ToList();
+        foreach (var key in others.Concat(Enumerable.Range(0, 30).Select(i => $"{{a}}{i}")))
+            await cache.SetStringAsync(key, "v");
+        Assert.Empty(others.Select(k => $"cache:{k}").Except(await KeysAsync(tenant)));
+    }
+
     /// <summary>The keys of tags lie between those with Z and those with a.</summary>
     [Theory]
     [InlineData("Z")]
@@ -99,6 +130,42 @@ public sealed class FullCacheTests : IAsyncLifetime
         await cache.SetStringAsync("__MSFT_HCT__t", "time");
         var refusal = await Assert.ThrowsAsync<QuotaExceededException>(() => cache.SetStringAsync("k", "v"));
         Assert.EndsWith("Raise the quota.", refusal.Message, StringComparison.Ordinal);
+    }
+
+    /// <summary>The rate allows requests again just after two refusals.</summary>
+    [Fact]
+    public async Task A_refusal_for_the_rate_removes_no_entry()
+    {
+        using var group = new FakeExecutor();
+        var executor = new HeldUpExecutor(group);
+        var tenant = new Tenant(executor, new FixedRoute(new PartitionRoute(1, 0)), CommandLimits.Default, TimeSpan.FromSeconds(5));
+        using var cache = new RaftKvCache(tenant, "cache:", TimeProvider.System);
+        await cache.SetStringAsync("k", "v");
+        var operation = PendingOperation<bool>.Rent();
+        operation.Refusal = "the rate is used up";
+        var refusal = await Assert.ThrowsAsync<QuotaExceededException>(() => operation.RunAsync(group, _ => true, default).AsTask());
+        var refusals = 0;
+        executor.Before = _ => ++refusals <= 2 ? throw refusal : null;
+        await Assert.ThrowsAsync<QuotaExceededException>(() => cache.SetStringAsync("k", "w"));
+        executor.Before = null;
+        Assert.Equal(TenantQuota.Operations, refusal.Quota);
+        Assert.Equal("v", await cache.GetStringAsync("k"));
+    }
+
+    [Fact]
+    public async Task The_scans_of_all_partitions_list_each_key_of_a_range_once()
+    {
+        var (_, tenant) = await CreateAsync(new TenantSettings { Partitions = 4 });
+        var keys = Enumerable.Range(10, 40).Select(i => Encoding.UTF8.GetBytes($"{i}")).ToList();
+        foreach (var key in keys)
+            await tenant.PutAsync(key, key);
+        foreach (var partition in keys[5..35].GroupBy(k => tenant.RouteOf(k)))
+        {
+            var found = new List<byte[]>();
+            await foreach (var entry in tenant.ScanPartitionAsync(partition.First(), keys[5], keys[35], new ScanOptions { PageSize = 2 }))
+                found.Add(entry.Entry.Value.ToArray());
+            Assert.Equal(partition, found);
+        }
     }
 
     private async Task<(IDistributedCache Cache, Tenant Tenant)> CreateAsync(TenantSettings settings)

@@ -89,7 +89,7 @@ public sealed class SynchronousCallTests : IDisposable
             var write = Interlocked.Increment(ref count);
             writers[write - 1] = Thread.CurrentThread;
             if (write is 1 or 3)
-                throw new QuotaExceededException("planted by the test");
+                throw new QuotaExceededException("planted by the test") { Quota = TenantQuota.Keys };
             if (write == 2)
             {
                 second.Start();
@@ -113,7 +113,7 @@ public sealed class SynchronousCallTests : IDisposable
         var (pool, count) = (new TaskCompletionSource(), 0);
         executor.Before = _ => ++count switch
         {
-            1 or 3 => throw new QuotaExceededException("planted by the test"),
+            1 or 3 => throw new QuotaExceededException("planted by the test") { Quota = TenantQuota.Keys },
             2 => () => pool.Task,
             _ => null,
         };

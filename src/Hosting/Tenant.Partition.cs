@@ -1,0 +1,47 @@
+using System.Runtime.CompilerServices;
+using RaftKv.Engine.State.Commands.Keys;
+using RaftKv.Hosting.Requests;
+
+namespace RaftKv.Hosting;
+
+/// <content>Scans of one partition.</content>
+public sealed partial class Tenant
+{
+    /// <summary>
+    /// Lists the keys of a range that are in the same partition as <paramref name="key"/>, in byte order. These keys share their part of the
+    /// tenant's quota.
+    /// </summary>
+    /// <remarks>Each page is a consistent read. If the partition is divided, the scan continues in the half of the key.</remarks>
+    /// <param name="key">Selects the partition. The key need not exist.</param>
+    /// <param name="from">First key of the range, inclusive.</param>
+    /// <param name="end">End of the range, exclusive. Empty for no end.</param>
+    /// <param name="options">Options of the scan.</param>
+    /// <param name="cancellationToken">Ends the scan.</param>
+    public IAsyncEnumerable<KeyEntry> ScanPartitionAsync(
+        ReadOnlyMemory<byte> key,
+        ReadOnlyMemory<byte> from,
+        ReadOnlyMemory<byte> end,
+        ScanOptions options = default,
+        CancellationToken cancellationToken = default)
+    {
+        CheckKey(key);
+        CheckKey(from);
+        CheckKey(end);
+        return new GuardedEnumerable<KeyEntry>(ReadPartitionAsync(key.ToArray(), from.ToArray(), end.ToArray(), options, cancellationToken));
+    }
+
+    private async IAsyncEnumerable<KeyEntry> ReadPartitionAsync(
+        byte[] key, byte[] from, byte[] end, ScanOptions options, [EnumeratorCancellation] CancellationToken cancellationToken)
+    {
+        var count = (uint)(options.PageSize == 0 ? ScanOptions.DefaultPageSize : options.PageSize);
+        for (var (page, isExclusive) = (new Page([], from, true), false); page.HasMore; isExclusive = true)
+        {
+            // A request that is addressed by a key follows it through moves and divisions.
+            var operation = Rent<Page>(key, TenantChecks.Kind(options.Consistency), options.Timeout);
+            ScanCommand.Encode(operation.Command, [], page.Cursor.Span, isExclusive, end, count, PageBytes, options.KeysOnly);
+            page = await operation.RunAsync(_executor, _readPage, cancellationToken).ConfigureAwait(false);
+            foreach (var entry in page.Entries)
+                yield return entry;
+        }
+    }
+}
