@@ -450,8 +450,8 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
         MarkDisposed();
     }
 
-    /// <summary>Renews all locks of this node's callers now. Locks that have ended then count as lost.</summary>
-    internal Task RenewLocksAsync() => _renewer.RenewAllAsync();
+    /// <summary>Renews the locks of this node's callers.</summary>
+    internal LockRenewer Renewer => _renewer;
 
     private static bool IsSkipped(PendingOperation<bool> operation)
     {

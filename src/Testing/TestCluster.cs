@@ -140,6 +140,8 @@ public sealed class TestCluster : IAsyncDisposable
         await _advancing.WaitAsync().ConfigureAwait(false);
         try
         {
+            // Holders learn of the loss before a group gives their locks to others.
+            await Task.WhenAll(Nodes.Select(n => n.Node.Renewer.SkipTimeAsync(time))).ConfigureAwait(false);
             var running = Nodes.Where(n => n.IsRunning && !n.IsPaused).ToList();
             var replicas = running.SelectMany(n => n.Node.Runtime.Views.Where(v => v.HasReplica).Select(v => (Node: n, View: v)))
                 .ToLookup(r => r.View.Group);
@@ -147,9 +149,8 @@ public sealed class TestCluster : IAsyncDisposable
             var times = replicas.ToDictionary(
                 g => g.Key, g => g.Max(r => r.Node.Node.Runtime.TimeOf(g.Key).Now) + (long)time.TotalMilliseconds + 1);
             await Task.WhenAll(running.Select(n => n.AdvanceAsync(times))).ConfigureAwait(false);
-            var served = await Task.WhenAll(replicas.Select(g => CommitTimeAsync(g.Select(r => r.View).MaxBy(v => v.AppliedIndex)!, running)))
+            await Task.WhenAll(replicas.Select(g => CommitTimeAsync(g.Select(r => r.View).MaxBy(v => v.AppliedIndex)!, running)))
                 .ConfigureAwait(false);
-            await Task.WhenAll(served.SelectMany(nodes => nodes).Distinct().Select(n => n.Node.RenewLocksAsync())).ConfigureAwait(false);
         }
         finally
         {
@@ -157,15 +158,16 @@ public sealed class TestCluster : IAsyncDisposable
         }
     }
 
-    /// <summary>Commits the time of a group if it has a majority. Returns the nodes that reach this majority.</summary>
-    private static async Task<List<TestNode>> CommitTimeAsync(GroupView group, List<TestNode> running)
+    /// <summary>Commits the time of a group and renews its locks. Without a majority nothing expires before there is a leader again.</summary>
+    private static async Task CommitTimeAsync(GroupView group, List<TestNode> running)
     {
         var configuration = group.Configuration;
         var served = running
             .Where(n => ReachesMajority(n, configuration.Voters) && (!configuration.IsJoint || ReachesMajority(n, configuration.Outgoing))).ToList();
-        if (served.Count > 0)
-            await served[0].CommitAsync(group.Group).ConfigureAwait(false);
-        return served;
+        if (served.Count == 0)
+            return;
+        await served[0].CommitAsync(group.Group).ConfigureAwait(false);
+        await Task.WhenAll(served.Select(n => n.Node.Renewer.RenewAllAsync(group.Group))).ConfigureAwait(false);
 
         bool ReachesMajority(TestNode node, IReadOnlyList<ulong> voters) =>
             running.Count(n => (n == node || (n.IsReachable && node.IsReachable)) && voters.Any(v => ReplicaId.NodeOf(v) == n.Number))

@@ -122,6 +122,24 @@ public sealed class HeldLock : IAsyncDisposable
         }
     }
 
+    /// <summary>Lets a time pass at once, for the clock of a test. If the lock ends by it, <see cref="Lost"/> has fired when the task ends.</summary>
+    internal Task SkipTimeAsync(TimeSpan time)
+    {
+        lock (_gate)
+        {
+            if (_isDisposed)
+                return Task.CompletedTask;
+            // The clock of a test has no drift, so the margin for it shrinks with the time.
+            var left = -_renewer.Since(EndsAt) - (time * Certain);
+            IsLost |= left <= TimeSpan.Zero;
+            if (IsLost)
+                return _lost.CancelAsync();
+            EndsAt = _renewer.Now + (left.Ticks * TimeSpan.NanosecondsPerTick);
+            _lost.CancelAfter(left);
+            return Task.CompletedTask;
+        }
+    }
+
     internal void MarkLost()
     {
         lock (_gate)

@@ -64,11 +64,18 @@ internal sealed class LockRenewer : IDisposable
         _timer.Dispose();
     }
 
-    /// <summary>Renews all locks, each with a request of its own.</summary>
-    public Task RenewAllAsync()
+    /// <summary>Renews all locks of a group, each with a request of its own.</summary>
+    public Task RenewAllAsync(uint group)
     {
         lock (_gate)
-            return Task.WhenAll(_held.Select(static held => held.RenewAsync()));
+            return Task.WhenAll(_held.Where(held => !held.IsLost && held.Route.Group == group).Select(static held => held.RenewAsync()));
+    }
+
+    /// <summary>Lets a time pass for all locks at once, for the clock of a test.</summary>
+    public Task SkipTimeAsync(TimeSpan time)
+    {
+        lock (_gate)
+            return Task.WhenAll(_held.Select(held => held.SkipTimeAsync(time)));
     }
 
     /// <summary>Renews the locks that are due. A defect costs these renewals, not the process (<c>LockTests</c>).</summary>

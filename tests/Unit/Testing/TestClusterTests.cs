@@ -81,6 +81,30 @@ public class TestClusterTests
         Assert.True(next!.FencingToken > held.FencingToken);
     }
 
+    [Theory]
+    [InlineData("cut off")]
+    [InlineData("paused")]
+    [InlineData("killed")]
+    public async Task A_holder_that_cannot_renew_its_lock_knows_of_the_loss_when_the_advance_ends(string fault)
+    {
+        await using var cluster = await TestCluster.StartAsync(3);
+        var (leader, holder) = (cluster.Leader, cluster.Nodes.First(n => n != cluster.Leader));
+        var held = await holder.Tenant.LockAsync("job", new LockOptions { TimeToLive = TimeSpan.FromHours(1) });
+        if (fault == "cut off")
+            holder.CutOff();
+        else if (fault == "paused")
+            holder.Pause();
+        else
+            await holder.KillAsync();
+
+        await cluster.Clock.AdvanceAsync(TimeSpan.FromMinutes(59));
+        Assert.False(held.Lost.IsCancellationRequested);
+        await cluster.Clock.AdvanceAsync(TimeSpan.FromMinutes(1));
+        Assert.True(held.Lost.IsCancellationRequested);
+        await using var next = await leader.Tenant.TryLockAsync("job");
+        Assert.NotNull(next);
+    }
+
     [Fact]
     public async Task A_node_that_was_stopped_in_order_does_not_run_and_can_be_restarted()
     {
