@@ -140,8 +140,7 @@ internal static class TenantChecks
     private static string DescribeDeadlock(CommandResult result, GroupTime time) =>
         LockCycle.Describe(LockCycle.Read(result), since => $"{DateTimeOffset.FromUnixTimeMilliseconds(time.ToWall(since)):O}");
 
-    /// <summary>Returns the exception for a refusal.</summary>
-    /// <param name="time">Converts the log times in the result to dates.</param>
+    /// <summary>Returns the exception for a refusal. <paramref name="time"/> converts the log times in the result to dates.</summary>
     public static Exception ErrorOf(CommandResult result, RequestId request, GroupTime time = default) => result.Status switch
     {
         ResultStatus.NotAnInteger => new WrongValueException("The value is not a decimal 64-bit integer."),
