@@ -68,7 +68,7 @@ public sealed class DisposedNodeTests
         var held = await node.DefaultTenant.LockAsync("lock");
         var leadership = await new Election(node.DefaultTenant, "election").CampaignAsync("me");
         await node.DisposeAsync();
-        await node.RenewLocksAsync();
+        await node.Renewer.RenewAllAsync(held.Route.Group);
         await held.DisposeAsync();
         await leadership.DisposeAsync();
     }
