@@ -36,7 +36,7 @@ internal sealed class AnnouncedCommands(
     /// </summary>
     public bool IsIncomplete =>
         _known is not { } known || Stopwatch.GetElapsedTime(Volatile.Read(ref _announcedAt)) < StartTime
-        || known.MembersVersion < node()?.Runtime.Members.Version;
+        || known.Members.Version < node()?.Runtime.Members.Version;
 
     /// <summary>Reads the announcements and writes this node's, if they have changed. Call it about once a second.</summary>
     public void Update()
@@ -58,9 +58,11 @@ internal sealed class AnnouncedCommands(
             return $"the cluster has feature level {open.Runtime.FeatureLevel}, and custom commands need level "
                 + $"{FeatureLevel.Of(CommandKind.Custom)}; "
                 + UpgradeObstacle.Describe(open.Runtime, open.Directory.Identity.Number, FeatureLevel.Of(CommandKind.Custom));
-        return open.Runtime.Members.Members.FirstOrDefault(m => !known.Commands.Of(m.Number).Contains(command)) is { } member
-            ? $"the program of node {member.Name} does not have the command"
-            : null;
+        if (open.Runtime.Members.Members.FirstOrDefault(m => !known.Commands.Of(m.Number).Contains(command)) is not { } member)
+            return null;
+        return known.HasUnknownCommands(member.Number)
+            ? $"node {member.Name} has joined with other commands than the members have, and has not announced them; start or remove that node"
+            : $"the program of node {member.Name} does not have the command";
     }
 
     private async Task UpdateAsync(OpenNode open)
@@ -78,7 +80,7 @@ internal sealed class AnnouncedCommands(
             record = await AnnounceAsync(open).ConfigureAwait(false);
         if (_known is null)
             Volatile.Write(ref _announcedAt, Stopwatch.GetTimestamp());
-        _known = new Known(record.WithJoined(members.Members), members.Version);
+        _known = new Known(record.WithJoined(members.Members), members);
         _seen = applied;
     }
 
@@ -101,6 +103,11 @@ internal sealed class AnnouncedCommands(
             ? (entry.Read(CommandsRecord.Read), entry.Revision)
             : (None, 0);
 
-    /// <summary>The commands of the members, and the version of the members that they were read with.</summary>
-    private sealed record Known(CommandsRecord Commands, ulong MembersVersion);
+    /// <summary>The commands of the members, and the record of members that they were read with.</summary>
+    private sealed record Known(CommandsRecord Commands, MembersRecord Members)
+    {
+        /// <summary>True if a member has joined with commands whose names no announcement has.</summary>
+        public bool HasUnknownCommands(ulong member) =>
+            Members.Members.Any(m => m.Number == member && m.CommandsHash != 0) && Commands.Members.All(m => m.Number != member);
+    }
 }

@@ -16,15 +16,24 @@ public sealed class CustomCommandJoinTests : IDisposable
     public void Dispose() => Directory.Delete(_home, recursive: true);
 
     [Fact]
-    public async Task A_member_that_never_starts_stops_only_the_commands_that_its_program_lacks()
+    public async Task A_member_that_never_starts_stops_calls_only_if_it_has_joined_with_other_commands()
     {
         await using var node = await StartAsync("n1", join: null);
         await AdmitAsync(node, "n2", "ping");
         Assert.Equal("pong", (await node.DefaultTenant.ExecuteAsync("ping", ["k"])).Text);
 
-        await AdmitAsync(node, "n3", "other");
+        await AdmitAsync(node, "n3", "other", "ping");
         var refusal = await Assert.ThrowsAsync<UnavailableException>(() => node.DefaultTenant.ExecuteAsync("ping", ["k"]).AsTask());
-        Assert.Contains("node n3 does not have the command", refusal.Message, StringComparison.Ordinal);
+        Assert.Contains("node n3 has joined with other commands", refusal.Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task A_member_that_has_joined_without_commands_stops_calls()
+    {
+        await using var node = await StartAsync("n1", join: null);
+        await AdmitAsync(node, "n2");
+        var refusal = await Assert.ThrowsAsync<UnavailableException>(() => node.DefaultTenant.ExecuteAsync("ping", ["k"]).AsTask());
+        Assert.Contains("node n2 does not have the command", refusal.Message, StringComparison.Ordinal);
     }
 
     [Fact]
@@ -43,10 +52,10 @@ public sealed class CustomCommandJoinTests : IDisposable
         Assert.Empty(record.WithJoined([new(2, "n2", "", CommandsHash: CommandsRecord.HashOf(["ping"]))]).Of(2));
     }
 
-    private static async Task AdmitAsync(RaftKvNode node, string name, string command)
+    private static async Task AdmitAsync(RaftKvNode node, string name, params string[] commands)
     {
         var request = new JoinRequest(
-            name, $"127.0.0.1:{FreePorts.Take()}", Level: FeatureLevel.Current, CommandsHash: CommandsRecord.HashOf([command]));
+            name, $"127.0.0.1:{FreePorts.Take()}", Level: FeatureLevel.Current, CommandsHash: CommandsRecord.HashOf(commands));
         await node.Members.AnswerJoinRequestAsync(ClusterMessages.Serialize(request), names: null, CancellationToken.None);
         Assert.True(SpinWait.SpinUntil(() => node.Runtime.Members.Find(name) is not null, Patience));
     }
