@@ -36,6 +36,9 @@ internal sealed class RaftKvCache(Tenant tenant, string keyPrefix, TimeProvider 
     private readonly SemaphoreSlim _asynchronousTurn = new(1);
     private readonly SemaphoreSlim _synchronousTurn = new(1);
 
+    // Number of turns that have failed because the cluster did not answer.
+    private int _unansweredTurns;
+
     public async Task<byte[]?> GetAsync(string key, CancellationToken token = default)
     {
         var value = new ArrayBufferWriter<byte>();
@@ -124,50 +127,69 @@ internal sealed class RaftKvCache(Tenant tenant, string keyPrefix, TimeProvider 
     private async Task PutAsync(byte[] key, ReadOnlyMemory<byte> record, WriteOptions options, bool mayBlock, CancellationToken token)
     {
         var turn = mayBlock ? _synchronousTurn : _asynchronousTurn;
-        try
+        while (true)
         {
-            await tenant.PutAsync(key, record, options, token).ConfigureAwait(false);
-            return;
-        }
-        catch (QuotaExceededException e) when (CanMakeRoom(e, key.Length + record.Length))
-        {
-            // The calls that find the tenant full take turns. The first one makes room for the others.
-            var waiting = turn.WaitAsync(token);
-            // The pool soon replaces a thread that waits for a task, but not one that waits in the semaphore.
-#pragma warning disable CA1849 // an asynchronous wait continues on the pool, whose threads may all be blocked in such calls
-            if (mayBlock)
-                waiting.Wait(CancellationToken.None);
-#pragma warning restore CA1849
-            await waiting.ConfigureAwait(false);
-        }
-
-        try
-        {
-            for (var samples = 0; ; samples++)
+            var unansweredBefore = Volatile.Read(ref _unansweredTurns);
+            try
             {
-                try
-                {
-                    await tenant.PutAsync(key, record, options, token).ConfigureAwait(false);
-                    return;
-                }
-                catch (QuotaExceededException e) when (samples < MaxSamples && CanMakeRoom(e, key.Length + record.Length))
-                {
-                    if (!await RemoveEntriesAsync(key, token).ConfigureAwait(false))
-                    {
-                        throw new QuotaExceededException(
-                            $"{e.Message} The cache cannot make room: the partition holds only tags of HybridCache and keys of other "
-                            + "programs. Raise the quota.")
-                        {
-                            Quota = e.Quota,
-                            Limit = e.Limit,
-                        };
-                    }
-                }
+                await tenant.PutAsync(key, record, options, token).ConfigureAwait(false);
+                return;
+            }
+            catch (QuotaExceededException e) when (CanMakeRoom(e, key.Length + record.Length))
+            {
+                // The calls that find the tenant full take turns. The first one makes room for the others.
+                var waiting = turn.WaitAsync(token);
+                // The pool soon replaces a thread that waits for a task, but not one that waits in the semaphore.
+#pragma warning disable CA1849 // an asynchronous wait continues on the pool, whose threads may all be blocked in such calls
+                if (mayBlock)
+                    waiting.Wait(CancellationToken.None);
+#pragma warning restore CA1849
+                await waiting.ConfigureAwait(false);
+            }
+
+            try
+            {
+                // During an outage each turn lasts a whole timeout. The waiting calls start again, so their timeouts pass side by side.
+                if (Volatile.Read(ref _unansweredTurns) != unansweredBefore)
+                    continue;
+                await MakeRoomAndPutAsync(key, record, options, token).ConfigureAwait(false);
+                return;
+            }
+            catch (RaftKvException e) when (e is UnavailableException or OutcomeUnknownException)
+            {
+                Interlocked.Increment(ref _unansweredTurns);
+                throw;
+            }
+            finally
+            {
+                turn.Release();
             }
         }
-        finally
+    }
+
+    /// <summary>Removes entries until the tenant accepts a record. The caller has the turn.</summary>
+    private async Task MakeRoomAndPutAsync(byte[] key, ReadOnlyMemory<byte> record, WriteOptions options, CancellationToken token)
+    {
+        for (var samples = 0; ; samples++)
         {
-            turn.Release();
+            try
+            {
+                await tenant.PutAsync(key, record, options, token).ConfigureAwait(false);
+                return;
+            }
+            catch (QuotaExceededException e) when (samples < MaxSamples && CanMakeRoom(e, key.Length + record.Length))
+            {
+                if (!await RemoveEntriesAsync(key, token).ConfigureAwait(false))
+                {
+                    throw new QuotaExceededException(
+                        $"{e.Message} The cache cannot make room: the partition holds only tags of HybridCache and keys of other "
+                        + "programs. Raise the quota.")
+                    {
+                        Quota = e.Quota,
+                        Limit = e.Limit,
+                    };
+                }
+            }
         }
     }
 

@@ -152,6 +152,30 @@ public sealed class FullCacheTests : IAsyncLifetime
         Assert.Equal("v", await cache.GetStringAsync("k"));
     }
 
+    /// <summary>The outage begins during the turn of the first write. The two others get an answer only when both have asked.</summary>
+    [Fact]
+    public async Task Writes_that_wait_for_room_during_an_outage_time_out_side_by_side()
+    {
+        using var group = new FakeExecutor { ForcedStatus = OperationStatus.Unavailable };
+        var executor = new HeldUpExecutor(group);
+        var tenant = new Tenant(executor, new FixedRoute(new PartitionRoute(1, 0)), CommandLimits.Default, TimeSpan.FromSeconds(5));
+        using var cache = new RaftKvCache(tenant, "cache:", TimeProvider.System);
+        var (firstTimeout, secondTimeout, count) = (new TaskCompletionSource(), new TaskCompletionSource(), 0);
+        executor.Before = _ =>
+        {
+            var request = Interlocked.Increment(ref count);
+            if (request is 1 or 3 or 4)
+                throw new QuotaExceededException("planted by the test") { Quota = TenantQuota.Keys };
+            if (request == 6)
+                secondTimeout.SetResult();
+            return () => request == 2 ? firstTimeout.Task : secondTimeout.Task;
+        };
+        var writes = Enumerable.Range(0, 3).Select(i => cache.SetStringAsync($"{i}", "v")).ToList();
+        firstTimeout.SetResult();
+        foreach (var write in writes)
+            await Assert.ThrowsAsync<UnavailableException>(() => write.WaitAsync(TimeSpan.FromSeconds(30)));
+    }
+
     [Fact]
     public async Task The_scans_of_all_partitions_list_each_key_of_a_range_once()
     {
