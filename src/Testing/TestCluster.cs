@@ -141,7 +141,7 @@ public sealed class TestCluster : IAsyncDisposable
         try
         {
             // Holders learn of the loss before a group gives their locks to others.
-            await Task.WhenAll(Nodes.Select(n => n.Node.Renewer.SkipTimeAsync(time))).ConfigureAwait(false);
+            await Task.WhenAll(Nodes.Select(n => n.SkipTimeOfLocksAsync(time))).ConfigureAwait(false);
             var running = Nodes.Where(n => n.IsRunning && !n.IsPaused).ToList();
             var replicas = running.SelectMany(n => n.Node.Runtime.Views.Where(v => v.HasReplica).Select(v => (Node: n, View: v)))
                 .ToLookup(r => r.View.Group);

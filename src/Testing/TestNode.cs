@@ -9,6 +9,7 @@ using RaftKv.Engine;
 using RaftKv.Engine.State.Commands.Locks;
 using RaftKv.Engine.Store;
 using RaftKv.Hosting;
+using RaftKv.Hosting.Locks;
 using RaftKv.Hosting.Node;
 using RaftKv.Hosting.Requests;
 using RaftKv.Testing.Machines;
@@ -28,6 +29,7 @@ public sealed class TestNode
     private readonly MemoryDisk _disk = new();
     private readonly ulong _number;
     private readonly Lock _gate = new();
+    private readonly ConcurrentQueue<LockRenewer> _formerRenewers = new();
     private ManualResetEventSlim? _pause;
     private volatile Task _closed = Task.CompletedTask;
     private volatile bool _isStarted;
@@ -91,6 +93,7 @@ public sealed class TestNode
         if (IsRunning)
             throw new InvalidOperationException($"Node {Name} runs. Kill or stop it first.");
         await KillAsync().ConfigureAwait(false);
+        _formerRenewers.Enqueue(Node.Renewer);
         Volatile.Write(ref _node, Create());
         await StartAsync().ConfigureAwait(false);
     }
@@ -171,6 +174,10 @@ public sealed class TestNode
             return true;
         },
         default).AsTask();
+
+    /// <summary>Lets a time pass for the locks that were taken through this node, also before a restart.</summary>
+    internal Task SkipTimeOfLocksAsync(TimeSpan time) =>
+        Task.WhenAll(_formerRenewers.Prepend(Node.Renewer).Distinct().Select(renewer => renewer.SkipTimeAsync(time)));
 
     /// <summary>Advances the log time of each group to a given time, and the wall clocks to that of the test.</summary>
     /// <param name="times">Milliseconds since the Unix epoch, by group.</param>

@@ -85,6 +85,7 @@ public class TestClusterTests
     [InlineData("cut off")]
     [InlineData("paused")]
     [InlineData("killed")]
+    [InlineData("restarted")]
     public async Task A_holder_that_cannot_renew_its_lock_knows_of_the_loss_when_the_advance_ends(string fault)
     {
         await using var cluster = await TestCluster.StartAsync(3);
@@ -96,6 +97,8 @@ public class TestClusterTests
             holder.Pause();
         else
             await holder.KillAsync();
+        if (fault == "restarted")
+            await holder.RestartAsync();
 
         await cluster.Clock.AdvanceAsync(TimeSpan.FromMinutes(59));
         Assert.False(held.Lost.IsCancellationRequested);
