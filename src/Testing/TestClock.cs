@@ -182,7 +182,8 @@ public sealed class TestClock : TimeProvider
         private void SetDue(TimeSpan time)
         {
             var isWaiting = time != Timeout.InfiniteTimeSpan;
-            _dueAt = isWaiting ? _clock.GetTimestamp() + time.Ticks : long.MaxValue;
+            var now = _clock.GetTimestamp();
+            _dueAt = isWaiting ? now + Math.Min(time.Ticks, long.MaxValue - now) : long.MaxValue;
             lock (_clock._gate)
                 _ = isWaiting ? _clock._timers.Add(this) : _clock._timers.Remove(this);
         }

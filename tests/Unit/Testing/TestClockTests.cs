@@ -41,6 +41,15 @@ public class TestClockTests
     }
 
     [Fact]
+    public async Task A_timer_with_the_longest_time_is_never_due()
+    {
+        var hasFired = false;
+        await using var timer = _clock.CreateTimer(_ => hasFired = true, null, TimeSpan.MaxValue, Timeout.InfiniteTimeSpan);
+        await _clock.AdvanceAsync(TimeSpan.FromHours(1));
+        Assert.False(hasFired);
+    }
+
+    [Fact]
     public async Task An_advance_waits_for_a_callback_that_has_begun_by_itself()
     {
         using var mayEnd = new ManualResetEventSlim();
