@@ -15,7 +15,9 @@ namespace RaftKv.Caching;
 /// <c>FullCacheTests</c>.
 /// Invariant: a synchronous call never waits for an asynchronous one, which needs a thread of the pool: <c>SynchronousCallTests</c>.
 /// </remarks>
-internal sealed class RaftKvCache(Tenant tenant, string keyPrefix, TimeProvider clock) : IBufferDistributedCache, IDisposable
+#pragma warning disable CA1001 // the semaphores hold no handle, and a disposed semaphore never ends the calls that wait for it
+internal sealed class RaftKvCache(Tenant tenant, string keyPrefix, TimeProvider clock) : IBufferDistributedCache
+#pragma warning restore CA1001
 {
     /// <summary>Number of entries of which a full cache removes half.</summary>
     private const int SampleSize = 64;
@@ -82,12 +84,6 @@ internal sealed class RaftKvCache(Tenant tenant, string keyPrefix, TimeProvider 
     public void Refresh(string key) => SynchronousCall.Run(() => RefreshAsync(key));
 
     public void Remove(string key) => SynchronousCall.Run(() => RemoveAsync(key));
-
-    public void Dispose()
-    {
-        _asynchronousTurn.Dispose();
-        _synchronousTurn.Dispose();
-    }
 
     /// <summary>True if the removal of other entries can make room for a record that was refused.</summary>
     private static bool CanMakeRoom(QuotaExceededException refusal, int bytes) =>

@@ -28,7 +28,5 @@ public sealed class CacheFailoverTests
         Assert.Equal("ada", await caches[left[1]].GetStringAsync("session"));
         await cluster.Clock.AdvanceAsync(TimeSpan.FromMinutes(20));
         Assert.Null(await caches[left[1]].GetStringAsync("session"));
-        foreach (var cache in caches.Values)
-            cache.Dispose();
     }
 }

@@ -139,7 +139,7 @@ public sealed class FullCacheTests : IAsyncLifetime
         using var group = new FakeExecutor();
         var executor = new HeldUpExecutor(group);
         var tenant = new Tenant(executor, new FixedRoute(new PartitionRoute(1, 0)), CommandLimits.Default, TimeSpan.FromSeconds(5));
-        using var cache = new RaftKvCache(tenant, "cache:", TimeProvider.System);
+        var cache = new RaftKvCache(tenant, "cache:", TimeProvider.System);
         await cache.SetStringAsync("k", "v");
         var operation = PendingOperation<bool>.Rent();
         operation.Refusal = "the rate is used up";
@@ -159,7 +159,7 @@ public sealed class FullCacheTests : IAsyncLifetime
         using var group = new FakeExecutor { ForcedStatus = OperationStatus.Unavailable };
         var executor = new HeldUpExecutor(group);
         var tenant = new Tenant(executor, new FixedRoute(new PartitionRoute(1, 0)), CommandLimits.Default, TimeSpan.FromSeconds(5));
-        using var cache = new RaftKvCache(tenant, "cache:", TimeProvider.System);
+        var cache = new RaftKvCache(tenant, "cache:", TimeProvider.System);
         var (firstTimeout, secondTimeout, count) = (new TaskCompletionSource(), new TaskCompletionSource(), 0);
         executor.Before = _ =>
         {

@@ -31,11 +31,7 @@ public sealed class RaftKvCacheTests : IDisposable
         _cache = new RaftKvCache(_tenant, "cache:", _clock);
     }
 
-    public void Dispose()
-    {
-        _cache.Dispose();
-        _executor.Dispose();
-    }
+    public void Dispose() => _executor.Dispose();
 
     /// <summary>ASP.NET reads sessions in this way, and its requests can block all threads of the pool at once.</summary>
     [Fact]
@@ -51,7 +47,7 @@ public sealed class RaftKvCacheTests : IDisposable
             },
         };
         var tenant = new Tenant(executor, new FixedRoute(new PartitionRoute(1, 0)), new CommandLimits(), TimeSpan.FromSeconds(5));
-        using var cache = new RaftKvCache(tenant, "cache:", _clock);
+        var cache = new RaftKvCache(tenant, "cache:", _clock);
         cache.Set("a", new byte[1], Forever);
         cache.Set("b", new ReadOnlySequence<byte>(new byte[1]), Forever);
         Assert.NotNull(cache.Get("a"));

@@ -81,7 +81,7 @@ public sealed class SynchronousCallTests : IDisposable
     {
         var executor = new HeldUpExecutor(_executor);
         var tenant = new Tenant(executor, new FixedRoute(new PartitionRoute(1, 0)), CommandLimits.Default, TimeSpan.FromSeconds(5));
-        using var cache = new RaftKvCache(tenant, "", TimeProvider.System);
+        var cache = new RaftKvCache(tenant, "", TimeProvider.System);
         var (first, second) = (Thread.CurrentThread, new Thread(() => cache.Set("second", [2], new DistributedCacheEntryOptions())));
         var (writers, count) = (new Thread[4], 0);
         executor.Before = _ =>
@@ -109,7 +109,7 @@ public sealed class SynchronousCallTests : IDisposable
     {
         var executor = new HeldUpExecutor(_executor);
         var tenant = new Tenant(executor, new FixedRoute(new PartitionRoute(1, 0)), CommandLimits.Default, TimeSpan.FromSeconds(5));
-        using var cache = new RaftKvCache(tenant, "", TimeProvider.System);
+        var cache = new RaftKvCache(tenant, "", TimeProvider.System);
         var (pool, count) = (new TaskCompletionSource(), 0);
         executor.Before = _ => ++count switch
         {
