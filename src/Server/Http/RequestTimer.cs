@@ -30,7 +30,8 @@ internal sealed class RequestTimer(RequestMetrics metrics)
         var started = Stopwatch.GetTimestamp();
         // The name of a route, not the path: paths contain names of clients, and each name would be another series.
         var route = (context.GetEndpoint() as RouteEndpoint)?.RoutePattern.RawText;
-        var operation = route is null ? "unknown" : $"{context.Request.Method} {route}";
+        // Routes accept a method in any case, and each spelling would be another series too.
+        var operation = route is null ? "unknown" : $"{HttpMethods.GetCanonicalizedValue(context.Request.Method)} {route}";
         // ASP.NET Core has an activity of its own, which no listener gets: a span below it would have no parent.
         Activity.Current = null;
         ActivityContext.TryParse(context.Request.Headers.TraceParent, context.Request.Headers.TraceState, isRemote: true, out var caller);
@@ -40,7 +41,10 @@ internal sealed class RequestTimer(RequestMetrics metrics)
         try
         {
             await next(context);
-            answered = context.Response.StatusCode;
+            // A handler whose client is gone returns without a response, and leaves the initial status 200.
+            var isUntouched = context.Response is { HasStarted: false, StatusCode: StatusCodes.Status200OK };
+            if (!isUntouched || !context.RequestAborted.IsCancellationRequested)
+                answered = context.Response.StatusCode;
         }
         finally
         {

@@ -3,6 +3,8 @@ using System.Diagnostics.Metrics;
 using System.Net;
 using System.Net.Sockets;
 using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Routing;
+using Microsoft.AspNetCore.Routing.Patterns;
 using Microsoft.Extensions.Logging.Abstractions;
 using RaftKv.Engine.State;
 using RaftKv.Hosting;
@@ -78,6 +80,28 @@ public sealed class TracingTests
     }
 
     [Fact]
+    public async Task A_request_whose_client_leaves_before_the_answer_is_no_success_and_names_no_invented_tenant()
+    {
+        using var meter = new Meter("test");
+        using var trace = new SpanRecorder();
+        var (metrics, context) = (new RequestMetrics(meter), RequestOfTenant("GET", "invented", trace));
+        context.RequestAborted = new CancellationToken(canceled: true);
+        await new RequestTimer(metrics).RunAsync(
+            context, request => ApiResponse.WriteAsync(request, () => throw new OperationCanceledException(request.RequestAborted)));
+        Assert.Equal(StatusCodes.Status499ClientClosedRequest, Assert.Single(trace.Ended).GetTagItem("http.response.status_code"));
+        Assert.False(metrics.Tenants.Contains("invented"));
+    }
+
+    [Fact]
+    public async Task All_spellings_of_an_HTTP_method_are_one_operation()
+    {
+        using var meter = new Meter("test");
+        using var trace = new SpanRecorder();
+        await new RequestTimer(new RequestMetrics(meter)).RunAsync(RequestOfTenant("dElEtE", "carts", trace), _ => Task.CompletedTask);
+        Assert.Equal("DELETE /v1/tenants/{name}", Assert.Single(trace.Ended).OperationName);
+    }
+
+    [Fact]
     public async Task Requests_of_clients_have_spans_and_HTTP_continues_the_trace_of_the_client()
     {
         await using var cluster = new TestCluster(1);
@@ -118,5 +142,16 @@ public sealed class TracingTests
 
         List<Activity> Appends() =>
             [.. trace.Ended.Where(s => s.OperationName == "append" && s.GetTagItem("db.namespace") is "traced")];
+    }
+
+    private static DefaultHttpContext RequestOfTenant(string method, string tenant, SpanRecorder trace)
+    {
+        var context = new DefaultHttpContext
+        {
+            Request = { Method = method, Path = $"/v1/tenants/{tenant}", Headers = { TraceParent = trace.Root.Id } },
+        };
+        context.Request.RouteValues["name"] = tenant;
+        context.SetEndpoint(new RouteEndpoint(_ => Task.CompletedTask, RoutePatternFactory.Parse("/v1/tenants/{name}"), 0, null, null));
+        return context;
     }
 }
