@@ -24,8 +24,9 @@ groups:
         annotations:
           summary: 'Nodes are down: {{ $value }}. One more, and groups can lose their quorum'
 
+      # increase() extrapolates to the whole range: without round(), 4 changes count as more than 4.
       - alert: RaftKvLeaderChanges
-        expr: sum by (raftkv_group) (increase(raftkv_leader_changes_total{raftkv_cause!="transfer"}[15m])) > 4
+        expr: round(sum by (raftkv_group) (increase(raftkv_leader_changes_total{raftkv_cause!="transfer"}[15m]))) > 4
         labels: { severity: warning }
         annotations:
           summary: 'Group {{ $labels.raftkv_group }} loses its leader again and again'
