@@ -200,6 +200,9 @@ async function refreshKey() {
   } catch (error) {
     if (current === before && error.status === 404)
       say('This key has expired, or another client has deleted it.', true)
+    // The list can be read although the key could not, at the end of an election. No later change may come to repeat the read.
+    else if (!(error.status < 500))
+      isListOld = isKeyOld = true
   }
 }
 

@@ -85,6 +85,17 @@ public sealed class ConsoleKeysTests(Browser browser) : IClassFixture<Browser>
     }
 
     [BrowserFact]
+    public async Task A_failed_read_of_the_open_key_is_repeated()
+    {
+        await using var node = await StartAsync();
+        var page = await OpenKeyAsync(await browser.OpenAsync(node.Address));
+        await node.Tenants.Open("orders").PutAsync("k", "meanwhile");
+        await page.RouteAsync("**/keys/k", route => route.FulfillAsync(new() { Status = 503, Body = "no leader is known" }), new() { Times = 1 });
+        await page.EvaluateAsync("void refresh(true)");
+        await Expect(ValueOf(page)).ToHaveValueAsync("meanwhile");
+    }
+
+    [BrowserFact]
     public async Task Times_to_live_run_down_and_expired_keys_leave_the_list()
     {
         await using var node = await StartAsync();
