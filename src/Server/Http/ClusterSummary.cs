@@ -5,18 +5,23 @@ using RaftKv.Hosting.Tenants;
 namespace RaftKv.Server.Http;
 
 /// <summary>State of the cluster in sentences, as one node sees it. The console begins with it.</summary>
-/// <param name="Headline">Whether all groups serve, and while a node is missing, the effect of one more failure.</param>
+/// <param name="Headline">Whether all groups serve, and while a node is missing or impaired, the effect of one more failure.</param>
 /// <param name="Nodes">Number of connected nodes.</param>
 /// <param name="Problems">Problems for an operator, in the order in which to solve them.</param>
-/// <param name="IsServing">True if all groups have leaders, so that all keys can be read and written.</param>
+/// <param name="IsServing">True if all keys can be read and written through this node, as far as its view of the groups shows.</param>
 internal sealed record ClusterSummary(string Headline, string Nodes, IReadOnlyList<ClusterProblem> Problems, bool IsServing)
 {
     /// <summary>Part of a quota, in percent, from which a tenant is reported.</summary>
     private const int NearlyFull = 90;
 
+    /// <summary>Beginning of <see cref="ReadinessDescription.Reason"/> while the node waits for the other founders (ClusterSummaryTests).</summary>
+    private const string FoundingReason = "the nodes create the cluster";
+
     public static ClusterSummary Of(ClusterDescription cluster, ReadinessDescription readiness, LiveDetails? details = null)
     {
-        var quorums = new Quorums(cluster);
+        if (readiness.Reason?.StartsWith(FoundingReason, StringComparison.Ordinal) == true)
+            return DescribeFounding(cluster, readiness);
+        var quorums = new Quorums(cluster, readiness);
         var (groups, stopped) = (quorums.Groups, quorums.Stopped);
         List<ClusterProblem> problems = groups.Count == 0 ? [] : [.. quorums.Missing.Select(n => DescribeMissing(n, quorums))];
         problems.AddRange(DescribeStopped(quorums));
@@ -24,14 +29,14 @@ internal sealed record ClusterSummary(string Headline, string Nodes, IReadOnlyLi
             Text($"Group {g.Id} is being repaired on this node; the other nodes serve it: {g.HaltReason}"))));
         if (cluster.Scrub is { DamagedParts: > 0 and var parts })
             problems.Add(new(Text($"{parts} {(parts == 1 ? "part" : "parts")} of this node's stored data are damaged: see its log.")));
-        problems.AddRange(groups.Where(g => g.HaltedAt != 0 && !g.IsBeingRepaired).Select(DescribeHalt));
+        problems.AddRange(quorums.Halted.Select(DescribeHalt));
         problems.AddRange(cluster.Nodes.Where(n => n.Problem is not null).Select(n => new ClusterProblem($"Node {n.Name}: {n.Problem}")));
         if (!readiness.Ready && (stopped.Count == 0 || readiness.Reason is not null))
             problems.Add(new($"Node {readiness.Node} is not ready: {readiness.Reason
                 ?? string.Join("; ", readiness.Groups.Select(g => Text($"group {g.Id}: {g.Reason}")))}"));
         if (details is not null)
             problems.AddRange(Of(details));
-        var isServing = groups.Count > 0 && stopped.Count == 0;
+        var isServing = groups.Count > 0 && stopped.Count == 0 && quorums.CanCommit && quorums.Halted.Count == 0;
         var nodes = cluster.Nodes.Count == 1 ? "The cluster has one node."
             : Text($"{quorums.Connected.Count} of {cluster.Nodes.Count} nodes {(quorums.Connected.Count == 1 ? "is" : "are")} connected.");
         // Two nodes, or groups with one replica, have no reserve even while all is well.
@@ -39,6 +44,13 @@ internal sealed record ClusterSummary(string Headline, string Nodes, IReadOnlyLi
             nodes += $" One failure {risk}.";
         return new ClusterSummary(HeadlineOf(quorums), nodes, problems, isServing);
     }
+
+    /// <summary>The founding needs all first members, not a majority, and there is no data to recover yet.</summary>
+    private static ClusterSummary DescribeFounding(ClusterDescription cluster, ReadinessDescription readiness) => new(
+        "This node waits for the cluster to be created.",
+        $"The first members are {string.Join(", ", cluster.Nodes.Select(n => $"{n.Name} ({n.Address})"))}.",
+        [new ClusterProblem($"Start all first members, with the same --cluster. Node {readiness.Node} is not ready: {readiness.Reason}")],
+        IsServing: false);
 
     private static string HeadlineOf(Quorums quorums)
     {
@@ -50,6 +62,11 @@ internal sealed record ClusterSummary(string Headline, string Nodes, IReadOnlyLi
             return "No majority: this node cannot read or write.";
         if (stopped.Count > 0)
             return stopped is [var one] ? Text($"Group {one.Id} has no leader.") : Text($"{stopped.Count} of {all} groups have no leader.");
+        if (quorums.Halted.Count > 0)
+            return quorums.Halted is [var halted] ? Text($"Group {halted.Id} is halted on this node.")
+                : Text($"{quorums.Halted.Count} of {all} groups are halted on this node.");
+        if (!quorums.CanCommit)
+            return "Writes can fail now: too few nodes can store them.";
         if (!quorums.IsComplete)
             return DescribeRisk(quorums) is { } risk ? $"One more failure {risk}." : "The cluster can bear one more failure.";
         return all == 1 ? "The group has a leader." : Text($"All {all} groups have leaders.");

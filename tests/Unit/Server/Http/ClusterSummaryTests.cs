@@ -2,6 +2,7 @@ using RaftKv.Hosting.Cluster;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Server.Cli;
 using RaftKv.Server.Http;
+using RaftKv.Tests.Unit.Hosting;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Server.Http;
@@ -66,6 +67,50 @@ public class ClusterSummaryTests
     }
 
     [Theory]
+    [InlineData("++!", "123", "One more failure can stop all writes.", true)]
+    [InlineData("+-!", "123", "Writes can fail now: too few nodes can store them.", false)]
+    [InlineData("+-!++", "12345", "One more failure can stop all writes.", true)]
+    [InlineData("++!++", "12345", "The cluster can bear one more failure.", true)]
+    public void A_node_with_a_full_disk_is_no_reserve(string nodes, string voters, string headline, bool isServing)
+    {
+        var summary = Summarize(nodes, voters);
+        Assert.Equal((headline, isServing), (summary.Headline, summary.IsServing));
+        Assert.DoesNotContain(HiddenCommandsOf(summary), c => c.Contains("recover", StringComparison.Ordinal));
+    }
+
+    [Theory]
+    [InlineData("this node's disk is full", false, "One more failure can stop all writes.")]
+    [InlineData("the newest backup in /archive is 90 min old", true, "The group has a leader.")]
+    public void A_problem_of_this_node_counts_only_if_the_node_is_not_ready(string problem, bool isReady, string headline)
+    {
+        var cluster = Cluster(Group(1));
+        cluster = cluster with { Nodes = [cluster.Nodes[0] with { Problem = problem }, .. cluster.Nodes.Skip(1)] };
+        Assert.Equal(headline, ClusterSummary.Of(cluster, Ready with { Ready = isReady }).Headline);
+    }
+
+    [Theory]
+    [InlineData(false, "Group 2 is halted on this node.")]
+    [InlineData(true, "All 2 groups have leaders.")]
+    public void A_halted_replica_serves_only_while_it_is_being_repaired(bool isBeingRepaired, string headline)
+    {
+        var halted = Group(2) with { HaltedAt = 17, HaltReason = "entry 17 is damaged", IsBeingRepaired = isBeingRepaired };
+        var summary = ClusterSummary.Of(Cluster(Group(1), halted), Ready);
+        Assert.Equal((headline, isBeingRepaired), (summary.Headline, summary.IsServing));
+    }
+
+    [Fact]
+    public async Task Before_the_founding_the_only_advice_is_to_start_the_other_nodes()
+    {
+        await using var cluster = new TestCluster(3);
+        await cluster.StartAsync(0);
+        var summary = ClusterSummary.Of(cluster[0].Describe(), cluster[0].DescribeReadiness());
+        Assert.Equal(("This node waits for the cluster to be created.", false), (summary.Headline, summary.IsServing));
+        var problem = Assert.Single(summary.Problems);
+        Assert.Contains("n2, n3 have not answered yet", problem.Text, StringComparison.Ordinal);
+        Assert.Null(problem.Question);
+    }
+
+    [Theory]
     [InlineData("+-+", "123", "serve")]
     [InlineData("+-++", "123", "serve node")]
     [InlineData("+--++", "123 145", "")]
@@ -79,14 +124,15 @@ public class ClusterSummaryTests
     }
 
     /// <summary>Describes a cluster in which each group still names its first voter as the leader.</summary>
-    /// <param name="nodes">A plus for each connected node, a minus for each other one.</param>
+    /// <param name="nodes">A plus for each connected node, an exclamation mark for one with a full disk, a minus for each other one.</param>
     /// <param name="voters">For each group, the numbers of its nodes.</param>
     private static ClusterSummary Summarize(string nodes, string voters)
     {
         var groups = voters.Split(' ').Select((numbers, i) =>
             Group((uint)i + 1) with { Leader = $"n{numbers[0]}", Voters = [.. numbers.Select(n => $"n{n}")], IsElsewhere = numbers[0] != '1' });
-        return ClusterSummary.Of(
-            new([.. nodes.Select((state, i) => new NodeDescription($"n{i + 1}", $"127.0.0.1:700{i + 1}", state == '+'))], 1, [.. groups]), Ready);
+        var members = nodes.Select((state, i) =>
+            new NodeDescription($"n{i + 1}", $"127.0.0.1:700{i + 1}", state != '-') { Problem = state == '!' ? "its disk is full" : null });
+        return ClusterSummary.Of(new([.. members], 1, [.. groups]), Ready);
     }
 
     private static List<string> HiddenCommandsOf(ClusterSummary summary)
