@@ -41,8 +41,8 @@ public enum MoveOutcome : byte
 public sealed class PartitionMover : Operation
 {
     /// <summary>
-    /// Maximum bytes of records in one entry. Larger entries would delay other requests; smaller ones would need more
-    /// rounds.
+    /// Usual maximum of bytes of records in one entry. Larger entries would delay other requests; smaller ones would need more
+    /// rounds. Pages of changes grow to <see cref="MaxLastBytes"/> in a long move.
     /// </summary>
     private const int MaxPartBytes = 512 << 10;
 

@@ -25,8 +25,8 @@ public static class ExportCommand
     public const uint PageCeiling = 8 << 20;
 
     /// <summary>
-    /// A mover asks for more bytes only if the partition changes faster than it is copied. It releases the partition when one page has all
-    /// changes, so pages of <see cref="ImportCommand.PartKeys"/> keys would keep such a partition from moving.
+    /// A mover asks for more bytes only after many rounds of changes. It releases the partition when one page has all changes, so pages of
+    /// <see cref="ImportCommand.PartKeys"/> keys would stop the move of a partition with more busy keys whose writes are not throttled.
     /// </summary>
     private const uint LargePageBytes = 1 << 20;
 

@@ -16,7 +16,7 @@ public static class ImportCommand
     /// <summary>
     /// Senders put at most this many records into one part. A shard sends no heartbeats while it applies an entry, and 10,000 small records
     /// take a node that has just started about half an election timeout.
-    /// Only parts with the changes of a busy partition can have more (<see cref="ExportCommand"/>).
+    /// Only parts with the changes of a long move can have more (<see cref="ExportCommand"/>).
     /// </summary>
     public const int PartKeys = 2000;
 
