@@ -249,6 +249,8 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
         {
             if (_output.IsBroken)
             {
+                if (MultiExec.MessagesOf(operation).Length > 0 && TryDeferToPool(operation))
+                    return;
                 // The client is gone, and a flush in progress may never end. The results must not wait for it.
                 _executor.DropResult(operation);
                 continue;
@@ -263,17 +265,20 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
                     _pending.ResubmitDeferred();
                 return;
             }
-            if (operation.Plan.IsSlow && !_isPoolThread)
-            {
-                _continuesLater = _needsPoolThread = true;
-                return;
-            }
-
-            if (!_executor.WriteReply(operation))
+            if (TryDeferToPool(operation) || !_executor.WriteReply(operation))
                 return;
             if (_output.UnflushedBytes > _server.Context.Limits.OutputHighWater)
                 _output.Flush();
         }
+    }
+
+    /// <summary>True if an operation is too slow for this thread. The connection then continues on the thread pool.</summary>
+    private bool TryDeferToPool(RespOperation operation)
+    {
+        if (!operation.Plan.IsSlow || _isPoolThread)
+            return false;
+        _continuesLater = _needsPoolThread = true;
+        return true;
     }
 
     /// <summary>

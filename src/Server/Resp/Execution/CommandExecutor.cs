@@ -198,9 +198,13 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
         return answered;
     }
 
-    /// <summary>Removes the first operation, which has completed, without a reply: the client is gone.</summary>
+    /// <summary>
+    /// Removes the first operation, which has completed, without a reply: the client is gone. An EXEC still publishes its messages.
+    /// </summary>
     public void DropResult(RespOperation operation)
     {
+        foreach (var message in MultiExec.MessagesOf(operation))
+            message.PublishOnce(session);
         if (operation.AuditAction is { } action)
         {
             const string Result = "the client disconnected before the end";

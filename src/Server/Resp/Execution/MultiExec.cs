@@ -17,6 +17,7 @@ namespace RaftKv.Server.Resp.Execution;
 /// watched key still has its revision from WATCH.
 /// Invariant: if the revision of a watched key is unknown, EXEC fails (RespConnectionTests).
 /// Invariant: a failed EXEC leaves nothing for the next one (RespConnectionTests).
+/// Invariant: if the result of an EXEC is a success, its messages are published once, also if the client is gone (ClusterPublishTests).
 /// Invariant: a command that is refused has encoded nothing (checked in <see cref="Encode"/>).
 /// </summary>
 internal sealed class MultiExec : IDisposable
@@ -292,9 +293,11 @@ internal sealed class MultiExec : IDisposable
         // The queue is cleared here and not with the reply: an EXEC that ends as unavailable or unknown has no reply of
         // its own, and its commands must not run with the next EXEC.
         ForgetQueue();
+        // The plan keeps the messages, because the answers are dropped when the client is disconnected.
+        var messages = hasMessages ? _answers.Select(static a => a.Plan.State).OfType<QueuedMessage>().ToArray() : null;
         if (sink.Count == 0 && !hasConditions)
         {
-            plan = new ReplyPlan { Write = WriteAnswers, IsLocal = true, IsSlow = takesLong };
+            plan = new ReplyPlan { Write = WriteAnswers, IsLocal = true, IsSlow = takesLong, State = messages };
             if (hasMessages && session.Server.Channels.Nodes.HasPeers)
                 return true;
             var none = default(ResultCursor);
@@ -309,8 +312,20 @@ internal sealed class MultiExec : IDisposable
             IsSlow = takesLong,
             HandlesRefusals = sink.HasRequired,
             IsExclusive = sink.HasRequired || hasLocal,
+            State = messages,
         };
         return true;
+    }
+
+    /// <summary>Returns the messages of a completed operation if it is an EXEC that has taken effect; otherwise none.</summary>
+    public static QueuedMessage[] MessagesOf(RespOperation operation)
+    {
+        if (operation.Plan.State is not QueuedMessage[] messages)
+            return [];
+        // An operation that was never submitted has the status of its last use, and no result.
+        var hasTakenEffect = operation.Plan.IsLocal || (operation.Status == OperationStatus.Completed && operation.Result.Length > 0
+            && new CommandResult(operation.Result.Span).Status == ResultStatus.Ok);
+        return hasTakenEffect ? messages : [];
     }
 
     public void Dispose()

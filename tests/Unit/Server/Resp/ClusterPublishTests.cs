@@ -67,6 +67,39 @@ public sealed class ClusterPublishTests : IDisposable
         Assert.Equal(0, _nodes[0].Server.Clients.Single().Session.Buffers!.CommandBytes);
     }
 
+    [Theory]
+    [InlineData("other", 1)]
+    [InlineData("k", 0)]
+    public void A_transaction_whose_client_is_gone_publishes_if_it_takes_effect(string watched, int messages)
+    {
+        using var nodes = new RespNodes(MemoryExecutorMode.Manual);
+        var (speaker, listener) = (nodes[0].Connect(), nodes[1].Connect());
+        listener.Do("SUBSCRIBE", "news");
+        speaker.Do("WATCH", watched);
+        nodes[0].Executor.Turn();
+        speaker.Do("SET", "k", "old");
+        nodes[0].Executor.Turn();
+        speaker.Send("MULTI\r\nSET k new\r\nPUBLISH news 1\r\nEXEC\r\n");
+        Assert.Equal(1, nodes[0].Executor.Waiting);
+
+        nodes[0].Server.Clients.Single().Disconnect();
+        nodes[0].Executor.Turn();
+        nodes.Run();
+        Assert.Equal(string.Concat(Enumerable.Repeat(Message("1"), messages)), listener.Received());
+        Assert.True(speaker.IsClosed);
+    }
+
+    [Fact]
+    public void A_transaction_whose_client_leaves_during_the_count_publishes_once()
+    {
+        var (speaker, listener) = (_nodes[0].Connect(), Subscribe(1));
+        speaker.Send("MULTI\r\nSET k v\r\nPUBLISH news 1\r\nEXEC\r\n");
+        _nodes[0].Server.Clients.Single().Disconnect();
+        _nodes.Run();
+        Assert.Equal(Message("1"), listener.Received());
+        Assert.True(speaker.IsClosed);
+    }
+
     [Fact]
     public void A_node_that_dies_is_not_waited_for()
     {
