@@ -1,5 +1,6 @@
 using System.Buffers.Text;
 using System.Globalization;
+using RaftKv.Consensus.Groups;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Keys;
@@ -122,7 +123,7 @@ internal static class ScanCommands
         }
 
         var page = result.Scan;
-        var index = operation.PartitionIndex ?? 0;
+        var index = IndexOf(s.Keys, operation.Route.Partition) ?? operation.PartitionIndex ?? 0;
         var cursor = page.HasMore ? Add(operation.Route.Partition, index, page.Cursor.ToArray())
             : index + 1 < s.Keys.Partitions ? Add(s.Keys.RouteOfPartition(index + 1).Partition, index + 1, []) : 0;
         s.Writer.Array(2);
@@ -179,9 +180,22 @@ internal static class ScanCommands
         return new() { Write = KeysReply, ResultCount = 1, State = new KeysState(pattern) };
     }
 
-    /// <summary>Fetches a cursor of another node. False while the command has to wait for it.</summary>
-    public static bool TryFetchCursor(RespSession session, RespArguments a) =>
-        !TryParseCursor(a[1], out var cursor) || cursor == 0 || session.TryFetchCursor(cursor);
+    /// <summary>
+    /// Fetches a cursor of another node, and new routes if those of the connection lack the cursor's partition. False while the command
+    /// has to wait for them.
+    /// </summary>
+    public static bool TryFetchCursor(RespSession session, RespArguments a)
+    {
+        if (!TryParseCursor(a[1], out var cursor) || cursor == 0)
+            return true;
+        if (!session.TryFetchCursor(cursor))
+            return false;
+        var database = session.MultiExec.QueuedDatabase ?? session.Database;
+        if (session.Server.Cursors.FindPlace(session.ChannelScope, database, cursor) is not { } place)
+            return true;
+        var keys = session.KeysOf(database);
+        return IndexOf(keys, place.Partition) is not null || session.TryRefreshRoutes(keys);
+    }
 
     /// <summary>SCAN cursor [MATCH pattern] [COUNT n] [TYPE type]</summary>
     public static ReplyPlan Scan(RespSession session, RespArguments a, CommandSink sink)
@@ -222,7 +236,7 @@ internal static class ScanCommands
         {
             Write = ScanReply,
             ResultCount = 1,
-            PartitionIndex = place?.Index ?? 0,
+            PartitionIndex = place is null ? 0 : IndexOf(session.Keys, place.Partition) ?? place.Index,
             State = new ScanState(cursor, place, pattern, noType),
         };
     }
@@ -237,6 +251,23 @@ internal static class ScanCommands
     {
         CountCommand.Encode(sink.BeginCommand());
         return ReplyPlan.Of(Replies.Sum);
+    }
+
+    /// <summary>
+    /// Returns the index of a partition in a connection's routes; null if they lack it. Each connection learns of a division by itself, so
+    /// the index can differ between two connections.
+    /// </summary>
+    private static int? IndexOf(IKeyRouter keys, uint partition)
+    {
+        if (keys.Layout is not { } layout)
+            return null;
+        for (var i = 0; i < layout.Partitions.Count; i++)
+        {
+            if (layout.Partitions[i].Number == partition)
+                return i;
+        }
+
+        return null;
     }
 
     private static bool TryParseCursor(ReadOnlySpan<byte> text, out ulong cursor) =>

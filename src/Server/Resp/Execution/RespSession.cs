@@ -27,6 +27,9 @@ internal sealed class RespSession(ServerContext server, IClients clients, long i
     // True if the other nodes were asked for the cursor of the next command.
     private bool _hasAskedForCursor;
 
+    // True if the routes were looked up for the next command.
+    private bool _hasRefreshedRoutes;
+
     // Routers of the tenant's databases that the client has used.
     private IKeyRouter?[] _databases = [server.Keys];
 
@@ -81,7 +84,7 @@ internal sealed class RespSession(ServerContext server, IClients clients, long i
 
     /// <summary>
     /// No further command is executed until this task ends: a long published message is still being sent, other
-    /// clients write the same key first, or a cursor comes from another node. Null if there was no reason yet.
+    /// clients write the same key first, or a SCAN waits for its cursor or for routes. Null if there was no reason yet.
     /// </summary>
     public Task? PauseTask { get; private set; }
 
@@ -304,6 +307,20 @@ internal sealed class RespSession(ServerContext server, IClients clients, long i
     }
 
     /// <summary>
+    /// Looks up routes again, once for each command. False until the look-up has succeeded or failed; <see cref="PauseTask"/> ends with it.
+    /// </summary>
+    public bool TryRefreshRoutes(IKeyRouter keys)
+    {
+        if (_hasRefreshedRoutes)
+            return true;
+        _hasRefreshedRoutes = true;
+        var refreshed = new TaskCompletionSource();
+        PauseTask = refreshed.Task;
+        keys.Refresh(server.Executor.Now + server.RequestTimeoutNanoseconds, _ => refreshed.SetResult());
+        return refreshed.Task.IsCompleted;
+    }
+
+    /// <summary>
     /// Joins the queue of clients that read and then write a key. False if it is not the client's turn; <see
     /// cref="PauseTask"/> then ends when it is.
     /// </summary>
@@ -323,7 +340,7 @@ internal sealed class RespSession(ServerContext server, IClients clients, long i
     public void OnCommandExecuted()
     {
         Commands++;
-        _hasAskedForCursor = false;
+        _hasAskedForCursor = _hasRefreshedRoutes = false;
         Channel.OnCommandExecuted();
     }
 

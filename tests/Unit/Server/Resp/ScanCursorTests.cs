@@ -1,5 +1,7 @@
 using System.Globalization;
 using System.Text;
+using RaftKv.Consensus.Tenants;
+using RaftKv.Hosting.Tenants;
 using RaftKv.Server.Resp.Execution;
 using Xunit;
 
@@ -70,6 +72,42 @@ public sealed class ScanCursorTests : IDisposable
         Assert.StartsWith("*2\r\n",
             client.Do("SCAN", $"{_fixture.Server.Context.Cursors.Add(new ScanPlace("default:0", 0, 0, 0, "k0005"u8.ToArray(), 0))}"),
             StringComparison.Ordinal);
+    }
+
+    /// <summary>Each letter is a page on another connection, whose routes are from before (o) or after (n) the division.</summary>
+    [Theory]
+    [InlineData("nooo")]
+    [InlineData("nnon")]
+    [InlineData("nnno")]
+    public async Task A_scan_that_began_after_a_division_continues_on_connections_with_any_routes(string routes)
+    {
+        var token = await _fixture.CreateTenantAsync("orders", new TenantSettings { Partitions = 4 });
+        // In the fixture, the keys of the default tenant are also the catalogue.
+        var (catalogue, writer) = (_fixture.Connect(), _fixture.Connect());
+        await DoAsync(writer, "AUTH", "orders", token);
+        string[] keys = [.. Enumerable.Range(0, 40).Select(i => $"k{i:d2}")];
+        foreach (var key in keys)
+            await DoAsync(writer, "SET", key, "v");
+        var record = TenantRecord.Read(Encoding.Latin1.GetBytes(catalogue.Do("GET", "tenant/orders").Split("\r\n")[1]));
+        var parts = record.Partitions;
+        var before = record with { InitialPartitionCount = 3, Partitions = [parts[0] with { Number = 999 }, parts[2], parts[3]] };
+        var after = before with { Partitions = [parts[0] with { Divisions = 1 }, parts[1] with { Divisions = 1 }, parts[2], parts[3]] };
+
+        var (found, cursor) = (new List<string>(), "0");
+        foreach (var age in routes)
+        {
+            var client = _fixture.Connect();
+            catalogue.Do("SET", "tenant/orders", Encoding.Latin1.GetString((age == 'o' ? before : after).Write()));
+            Assert.Equal("+OK\r\n", await DoAsync(client, "AUTH", "orders", token));
+            catalogue.Do("SET", "tenant/orders", Encoding.Latin1.GetString(after.Write()));
+            var page = (await DoAsync(client, "SCAN", cursor, "COUNT", "100")).Split("\r\n");
+            Assert.Equal("*2", page[0]);
+            found.AddRange(page.Where(line => line.StartsWith('k')));
+            cursor = page[2];
+        }
+
+        Assert.Equal("0", cursor);
+        Assert.Equal(keys, found.Order(StringComparer.Ordinal));
     }
 
     [Fact]
