@@ -1,5 +1,6 @@
 using RaftKv.Server.Cli;
 
+HomeVariable.SetIfUnknown();
 Console.SetError(new Terminal.Errors(Console.Error));
 if (LimitCheck.Run(args) is { } refused)
     return refused;
