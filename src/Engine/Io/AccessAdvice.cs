@@ -24,9 +24,10 @@ public sealed partial class AccessAdvice(uint user)
     /// <param name="isRecursive">True to include the content of a directory.</param>
     public string CommandToRestrict(string path, string mode, bool isRecursive = false)
     {
-        var option = isRecursive ? "-R " : "";
-        var change = $"chmod {option}{mode} {path}";
-        return user != Root && NativeMethods.OwnerOf(path) is { } owner && owner.User != user ? $"chown {option}{user} {path} && {change}" : change;
+        ArgumentNullException.ThrowIfNull(path);
+        var (option, word) = (isRecursive ? "-R " : "", QuoteForShell(path));
+        var change = $"chmod {option}{mode} {word}";
+        return user != Root && NativeMethods.OwnerOf(path) is { } owner && owner.User != user ? $"chown {option}{user} {word} && {change}" : change;
     }
 
     /// <summary>Returns the message of a failure, with the remedy if the system has denied access to a file.</summary>
@@ -41,6 +42,11 @@ public sealed partial class AccessAdvice(uint user)
 
         return failure.Message;
     }
+
+    /// <summary>Returns a path as one word of a shell. Without quotes, <c>chown -R 1654 /srv/my data</c> would change /srv/my.</summary>
+    private static string QuoteForShell(string path) => path.All(c => char.IsLetterOrDigit(c) || c is '/' or '.' or '_' or '-')
+        ? path
+        : "'" + path.Replace("'", @"'\''", StringComparison.Ordinal) + "'";
 
     [LibraryImport("libc", EntryPoint = "geteuid")]
     private static partial uint GetEffectiveUser();

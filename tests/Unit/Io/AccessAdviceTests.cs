@@ -24,6 +24,13 @@ public sealed class AccessAdviceTests : IDisposable
         [new AccessAdvice(NativeMethods.OwnerOf(_path)!.Value.User), new AccessAdvice(0), AccessAdvice.ForThisProcess],
         advice => Assert.Equal($"chmod o= {_path}", advice.CommandToRestrict(_path, "o=")));
 
+    [Theory]
+    [InlineData("/srv/my data", "'/srv/my data'")]
+    [InlineData("/srv/$shop", "'/srv/$shop'")]
+    [InlineData("/srv/ann's", @"'/srv/ann'\''s'")]
+    public void A_path_is_one_word_of_the_command(string path, string word) =>
+        Assert.Equal($"chmod -R o= {word}", new AccessAdvice(0).CommandToRestrict(path, "o=", isRecursive: true));
+
     [Fact]
     public void A_denied_access_names_the_user_that_needs_it()
     {
