@@ -35,5 +35,10 @@ public static class PrintableText
         return text.Length > KeyCharacters ? $"{text[..KeyCharacters]}..." : text;
     }
 
+    /// <summary>Returns a path as one word of a shell. Without quotes, <c>chown -R 1654 /srv/my data</c> would change /srv/my.</summary>
+    public static string ForShell(string path) => path.All(c => char.IsLetterOrDigit(c) || c is '/' or '.' or '_' or '-')
+        ? path
+        : "'" + path.Replace("'", @"'\''", StringComparison.Ordinal) + "'";
+
     private static bool IsPlain(string text) => !text.AsSpan().ContainsAnyExceptInRange(' ', '~');
 }

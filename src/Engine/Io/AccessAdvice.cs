@@ -25,7 +25,7 @@ public sealed partial class AccessAdvice(uint user)
     public string CommandToRestrict(string path, string mode, bool isRecursive = false)
     {
         ArgumentNullException.ThrowIfNull(path);
-        var (option, word) = (isRecursive ? "-R " : "", QuoteForShell(path));
+        var (option, word) = (isRecursive ? "-R " : "", PrintableText.ForShell(path));
         var change = $"chmod {option}{mode} {word}";
         return user != Root && NativeMethods.OwnerOf(path) is { } owner && owner.User != user ? $"chown {option}{user} {word} && {change}" : change;
     }
@@ -42,11 +42,6 @@ public sealed partial class AccessAdvice(uint user)
 
         return failure.Message;
     }
-
-    /// <summary>Returns a path as one word of a shell. Without quotes, <c>chown -R 1654 /srv/my data</c> would change /srv/my.</summary>
-    private static string QuoteForShell(string path) => path.All(c => char.IsLetterOrDigit(c) || c is '/' or '.' or '_' or '-')
-        ? path
-        : "'" + path.Replace("'", @"'\''", StringComparison.Ordinal) + "'";
 
     [LibraryImport("libc", EntryPoint = "geteuid")]
     private static partial uint GetEffectiveUser();

@@ -98,6 +98,9 @@ public sealed class CertificateFiles
     /// <exception cref="UnauthorizedAccessException">The file cannot be read.</exception>
     public static string ReadText(string file)
     {
+        // .NET would report a denied access.
+        if (Directory.Exists(file))
+            throw new IOException("it is a directory; Docker creates one if a mounted file does not exist");
         using var stream = File.OpenRead(file);
         if (!stream.CanSeek)
             throw new IOException("it is a pipe, and this node needs a file that it can read again");

@@ -2,6 +2,7 @@ using System.Buffers.Text;
 using System.Security.Cryptography;
 using System.Text;
 using RaftKv.Consensus.Tenants;
+using RaftKv.Engine;
 
 namespace RaftKv.Server.Http;
 
@@ -40,7 +41,7 @@ internal sealed partial class AdministratorToken
             // Logs an invalid file when the node starts, before an administrator needs it.
             Refresh();
             if (!OperatingSystem.IsWindows() && (File.GetUnixFileMode(_path) & UnixFileMode.OtherRead) != 0)
-                LogReadable(_logger, _path);
+                LogReadable(_logger, PrintableText.ForShell(_path));
             return;
         }
 

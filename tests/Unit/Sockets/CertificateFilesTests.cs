@@ -2,6 +2,7 @@ using System.IO.Pipes;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using System.Text;
+using RaftKv.Consensus.Transport.Security;
 using RaftKv.Engine.Sockets;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.Backup;
@@ -109,6 +110,15 @@ public sealed class CertificateFilesTests : IDisposable
         Assert.Equal(
             $"{path} cannot be read: it is a pipe, and this node needs a file that it can read again",
             Assert.Throws<InvalidDataException>(() => new CertificateFiles(path, path)).Message);
+    }
+
+    [Fact]
+    public void A_directory_is_refused_with_its_reason()
+    {
+        var path = AppContext.BaseDirectory;
+        var reason = $"{path} cannot be read: it is a directory; Docker creates one if a mounted file does not exist";
+        Assert.Equal(reason, Assert.Throws<InvalidDataException>(() => new CertificateFiles(path, path)).Message);
+        Assert.Equal(reason, Assert.Throws<IOException>(() => new PeerSecurity(new PeerSecurityOptions { Node = "n1", SecretFile = path })).Message);
     }
 
     /// <summary>The links of a Kubernetes secret: the files link to a directory, which is itself a link that is replaced.</summary>

@@ -277,7 +277,17 @@ internal sealed class PeerSecurity : IDisposable
     {
         using var hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
         foreach (var file in _options.Files)
-            hash.AppendData(SHA256.HashData(Encoding.UTF8.GetBytes(CertificateFiles.ReadText(file))));
+        {
+            try
+            {
+                hash.AppendData(SHA256.HashData(Encoding.UTF8.GetBytes(CertificateFiles.ReadText(file))));
+            }
+            catch (IOException e) when (e is not (FileNotFoundException or DirectoryNotFoundException))
+            {
+                throw new IOException($"{file} cannot be read: {e.Message}", e);
+            }
+        }
+
         return hash.GetHashAndReset();
     }
 
