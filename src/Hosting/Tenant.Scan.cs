@@ -89,7 +89,9 @@ public sealed partial class Tenant
         {
             while (scan.Position == scan.Page.Entries.Count && scan.Page.HasMore)
             {
-                var operation = Rent<Page>(TenantChecks.Kind(options.Consistency), options.Timeout);
+                // The short pages and the first full one are one operation for the tenant's quota.
+                var continues = scan.PageSize is > 0 and < ScanOptions.DefaultPageSize;
+                var operation = Rent<Page>(TenantChecks.Kind(options.Consistency), options.Timeout, continues);
                 operation.AddressPartition(_keys, scan.Index);
                 if (scan.Number is { } number && operation.Route.Partition != number)
                 {

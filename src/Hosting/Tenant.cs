@@ -226,18 +226,20 @@ public sealed partial class Tenant
         return operation;
     }
 
-    private PendingOperation<T> Rent<T>(OperationKind kind, TimeSpan? timeout)
+    /// <summary>If <paramref name="continues"/> is true, the quota has admitted the operation with an earlier one. Only its bytes count.</summary>
+    private PendingOperation<T> Rent<T>(OperationKind kind, TimeSpan? timeout, bool continues = false)
     {
         var wait = TenantChecks.Nanoseconds(timeout, _timeout);
         var operation = PendingOperation<T>.Rent();
         operation.Kind = kind;
         operation.Deadline = _executor.Now + wait;
-        operation.Refusal = _limiter?.OperationRefusal;
+        operation.Refusal = continues ? null : _limiter?.OperationRefusal;
         if (Metrics is { MeasuresCalls: true } metrics && _limiter is not null)
             operation.BeginMeasurement(metrics, _limiter.Name);
         if (operation.Refusal is not null || _limiter is null)
             return operation;
-        _limiter.CountOperations();
+        if (!continues)
+            _limiter.CountOperations();
         operation.Limiter = _limiter;
         return operation;
     }

@@ -3,6 +3,7 @@ using RaftKv.Consensus.Groups.Clock;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Engine.State;
 using RaftKv.Hosting;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Hosting;
@@ -26,6 +27,20 @@ public sealed class ScanPageTests : IDisposable
 
     [Fact]
     public async Task The_node_reads_its_catalogue_in_long_pages() => Assert.Equal([1_000, 1_000, 200], await PagesAsync(Open(null), default));
+
+    [Fact]
+    public async Task Short_pages_cost_no_more_of_the_quota_than_a_full_page()
+    {
+        var limiter = new TenantLimiter("orders", new StandingClock());
+        var tenant = Open(limiter);
+        using var batch = tenant.CreateBatch();
+        for (var i = 0; i < 200; i++)
+            batch.Put($"key {i}", "v");
+        await tenant.BatchAsync(batch);
+        limiter.ApplyLimits(new TenantRecord { Id = 1, InitialPartitionCount = 1, Partitions = [], MaxOperationsPerSecond = 1 });
+        Assert.Equal(200, await tenant.ScanAsync("").CountAsync());
+        await Assert.ThrowsAsync<QuotaExceededException>(() => tenant.ScanAsync("").ToListAsync().AsTask());
+    }
 
     private Tenant OfApplication() => Open(new TenantLimiters(MonotonicClock.Instance).Acquire("orders"));
 
