@@ -63,7 +63,8 @@ public sealed partial class Tenant
     {
         try
         {
-            while (FindObstacle(commands) is not null)
+            // A disposed node reads no more announcements. RunAsync refuses the operation.
+            while (!_executor.IsDisposed && FindObstacle(commands) is not null)
             {
                 // The announcements can have become complete since the first check.
                 if ((!Commands!.IsIncomplete || _executor.Now >= operation.Deadline) && FindObstacle(commands) is { } obstacle)

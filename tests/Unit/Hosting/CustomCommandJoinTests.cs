@@ -46,6 +46,15 @@ public sealed class CustomCommandJoinTests : IDisposable
     }
 
     [Fact]
+    public async Task A_call_ends_with_ObjectDisposedException_if_the_node_is_disposed_before_its_peers_have_started()
+    {
+        await using var cluster = new TestCluster(3, o => o.Commands.Add("ping", static context => context.Reply("pong")));
+        var node = await cluster.StartAsync(0);
+        await node.DisposeAsync();
+        await Assert.ThrowsAsync<ObjectDisposedException>(() => node.DefaultTenant.ExecuteAsync("ping", ["k"]).AsTask());
+    }
+
+    [Fact]
     public void An_announcement_replaces_the_commands_with_which_a_node_has_joined()
     {
         var record = new CommandsRecord([new(1, ["ping"]), new(2, [])]);
