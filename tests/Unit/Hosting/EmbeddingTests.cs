@@ -8,6 +8,7 @@ using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine.Io;
+using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Node;
@@ -427,12 +428,23 @@ public sealed class EmbeddingTests : IDisposable
     {
         var lines = new ConcurrentQueue<string>();
         using var loggers = LoggerFactory.Create(b => b.AddProvider(new LineProvider(lines)));
+        var options = Options();
+        // A node warns of a turn or a sync that is long compared with this time. A single node does not wait for it.
+        options.ElectionTimeout = TimeSpan.FromSeconds(10);
         for (var round = 0; round < 2; round++)
         {
-            await using var node = await RaftKvNode.StartAsync(Options(), loggers);
+            await using var node = await RaftKvNode.StartAsync(options, loggers);
             for (var i = 0; i < 50; i++)
                 await node.DefaultTenant.PutAsync($"k{round}-{i}", "v");
             await node.FirstReady;
+            // A leader raises the level and compares states also during a stop. These entries could follow the checkpoint.
+            if (round == 0)
+            {
+                Assert.True(SpinWait.SpinUntil(
+                    () => node.Runtime.Views.All(v => v.FeatureLevel == FeatureLevel.Current && !v.Machine.HasToCompareStates),
+                    TimeSpan.FromMinutes(1)));
+            }
+
             Assert.True(node.IsReady);
             Assert.True(node.DescribeReadiness().Ready);
             await node.TransferLeadershipsAsync();
