@@ -131,7 +131,7 @@ public sealed class RaftKvCacheTests : IDisposable
     public async Task An_instance_whose_clock_is_wrong_extends_an_entry_as_the_others_would(int minutesAhead)
     {
         await SetAsync("k", new() { SlidingExpiration = TimeSpan.FromMinutes(60) });
-        using var wrong = new RaftKvCache(_tenant, "cache:", new GroupClock(_executor) { Ahead = TimeSpan.FromMinutes(minutesAhead) });
+        var wrong = new RaftKvCache(_tenant, "cache:", new GroupClock(_executor) { Ahead = TimeSpan.FromMinutes(minutesAhead) });
         for (var i = 0; i < 4; i++)
         {
             _executor.Time += 25 * 60_000;
