@@ -70,9 +70,9 @@ internal sealed class ArchiveRestores(RealCluster cluster, string directory, str
         RunAsync(node, cancellation, "restore", ArchiveOf(directory), "--tenant", tenant, "--as", copy, "--key-file", KeyOf(directory));
 
     /// <summary>Runs a command for a node. Returns null, or what the command said when it failed.</summary>
-    private static async Task<string?> RunAsync(RealNode node, CancellationToken cancellation, params string[] arguments)
+    private async Task<string?> RunAsync(RealNode node, CancellationToken cancellation, params string[] arguments)
     {
-        using var process = ServerProcess.Start(RealCluster.BuiltServer(), [.. arguments, "--endpoint", $"127.0.0.1:{node.HttpPort}"], node.LogFile);
+        using var process = ServerProcess.Start(cluster.Executable, [.. arguments, "--endpoint", $"127.0.0.1:{node.HttpPort}"], node.LogFile);
         var hasEnded = await RealTime.Until(() => Task.FromResult(!process.IsAlive || cancellation.IsCancellationRequested), Patience);
         if (process.IsAlive)
         {

@@ -22,7 +22,6 @@ internal sealed class RealCluster : IDisposable
     private static readonly TimeSpan StartTime = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan DeathTime = TimeSpan.FromSeconds(10);
 
-    private readonly string _executable;
     private readonly string? _config;
     private readonly int _descriptors;
     private readonly List<RealNode> _nodes;
@@ -41,7 +40,7 @@ internal sealed class RealCluster : IDisposable
     public RealCluster(string directory, string executable, string? config = null, int nodes = 3, ClusterSeams? seams = null,
         IReadOnlyList<string>? names = null)
     {
-        _executable = executable;
+        Executable = executable;
         _descriptors = seams?.Descriptors ?? 0;
         Directory = directory;
         System.IO.Directory.CreateDirectory(directory);
@@ -60,6 +59,9 @@ internal sealed class RealCluster : IDisposable
         if (config is not null)
             File.WriteAllText(_config = Path.Combine(directory, "config.json"), config);
     }
+
+    /// <summary>The server program of all nodes that have no other.</summary>
+    public string Executable { get; }
 
     /// <summary>Directory with data and logs.</summary>
     public string Directory { get; }
@@ -118,7 +120,7 @@ internal sealed class RealCluster : IDisposable
     public ServerProcess Start(RealNode node, IEnumerable<string>? moreArguments = null)
     {
         node.Process?.Dispose();
-        return node.Process = ServerProcess.Start(node.Executable ?? _executable, [.. Arguments(node), .. moreArguments ?? []], node.LogFile,
+        return node.Process = ServerProcess.Start(node.Executable ?? Executable, [.. Arguments(node), .. moreArguments ?? []], node.LogFile,
             node.Machine?.Environment, _descriptors);
     }
 
