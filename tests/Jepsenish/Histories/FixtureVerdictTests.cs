@@ -8,14 +8,11 @@ namespace RaftKv.Tests.Jepsenish.Histories;
 /// <summary>The checkers agree with the known verdicts on recorded histories of other projects.</summary>
 public class FixtureVerdictTests(ITestOutputHelper output)
 {
-    [Fact]
+    [SkippableFact]
     public void Every_verdict_of_the_porcupine_fixtures_is_ours_too()
     {
-        if (Fixtures.Find("porcupine") is not { } folder)
-        {
-            output.WriteLine("skipped: there is no shared/fixtures/porcupine beside the repository");
-            return;
-        }
+        var folder = Fixtures.Find("porcupine");
+        Skip.If(folder is null, "there is no shared/fixtures/porcupine beside the repository");
         var wrong = new List<string>();
         var rows = File.ReadLines(Path.Combine(folder, "VERDICTS.tsv")).Skip(1).Where(l => l.Length > 0).Select(l => l.Split('\t')).ToList();
         foreach (var row in rows)
@@ -33,7 +30,7 @@ public class FixtureVerdictTests(ITestOutputHelper output)
         Assert.Empty(wrong);
     }
 
-    [Fact]
+    [SkippableFact]
     public void Every_verdict_of_the_elle_fixtures_is_ours_too()
     {
         foreach (var (file, row) in Rows("elle-cli"))
@@ -44,7 +41,7 @@ public class FixtureVerdictTests(ITestOutputHelper output)
         }
     }
 
-    [Fact]
+    [SkippableFact]
     public void Every_verdict_of_the_isovista_fixtures_is_ours_too()
     {
         foreach (var (file, row) in Rows("isovista"))
@@ -55,13 +52,10 @@ public class FixtureVerdictTests(ITestOutputHelper output)
         }
     }
 
-    private List<(string File, string[] Row)> Rows(string name)
+    private static List<(string File, string[] Row)> Rows(string name)
     {
-        if (Fixtures.Find(name) is not { } folder)
-        {
-            output.WriteLine($"skipped: there is no shared/fixtures/{name} beside the repository");
-            return [];
-        }
+        var folder = Fixtures.Find(name);
+        Skip.If(folder is null, $"there is no shared/fixtures/{name} beside the repository");
         var rows = File.ReadLines(Path.Combine(folder, "VERDICTS.tsv")).Skip(1).Where(l => l.Length > 0).Select(l => l.Split('\t')).ToList();
         Assert.NotEmpty(rows);
         return [.. rows.Select(r => (Path.Combine(folder, r[0]), r))];

@@ -19,11 +19,10 @@ public sealed partial class DescriptorTests
     /// The runtime ends a process that cannot start a thread. A returning peer asks for a liveness connection, whose socket must not be
     /// created where a failure ends the node.
     /// </summary>
-    [Fact]
+    [SkippableFact]
     public async Task A_node_without_a_free_descriptor_lives_while_a_peer_comes_back_and_takes_writes_when_there_are_some()
     {
-        if (!OperatingSystem.IsLinux())
-            return;
+        Skip.IfNot(OperatingSystem.IsLinux(), "the system is not Linux");
         using var bench = await Bench.StartAsync(3);
         var (node, peer) = (bench.Cluster.Nodes[0], bench.Cluster.Nodes[1]);
         await Bench.AwaitWritesAsync(node);

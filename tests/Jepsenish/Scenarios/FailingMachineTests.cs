@@ -14,12 +14,11 @@ public class FailingMachineTests(ITestOutputHelper output)
     private static readonly ClusterSeams Seams = new() { Machine = true };
 
     /// <summary>hashicorp/raft#503: the leader's disk hangs while its heartbeats continue, so no other node takes over.</summary>
-    [Fact]
+    [SkippableFact]
     public async Task A_leader_whose_disk_hangs_is_replaced()
     {
         using var bench = await Bench.StartAsync(3, seams: Seams);
-        if (IsMissing(bench))
-            return;
+        SkipWithoutShim(bench);
         var old = await bench.Cluster.AwaitLeaderAsync();
         var other = bench.Cluster.Nodes.First(n => n != old);
         await Bench.FillAsync(old, "before", 50);
@@ -49,12 +48,11 @@ public class FailingMachineTests(ITestOutputHelper output)
         Assert.True(old.Process!.IsAlive);
     }
 
-    [Fact]
+    [SkippableFact]
     public async Task A_failed_sync_ends_the_node_and_nothing_is_acknowledged_after_it()
     {
         using var bench = await Bench.StartAsync(1, seams: Seams);
-        if (IsMissing(bench))
-            return;
+        SkipWithoutShim(bench);
         var node = bench.Cluster.Nodes[0];
         await Bench.FillAsync(node, "before", 50);
         using var client = await Bench.ConnectAsync(node);
@@ -84,13 +82,12 @@ public class FailingMachineTests(ITestOutputHelper output)
         Assert.Empty(bench.Cluster.Findings);
     }
 
-    [Fact]
+    [SkippableFact]
     public async Task A_wall_clock_that_jumps_changes_the_time_that_is_told_and_no_leader()
     {
         // Prevents elections for any other reason than the clock, even on a busy machine.
         using var bench = await Bench.StartAsync(3, config: """{ "electionTimeoutMs": 3000 }""", seams: Seams);
-        if (IsMissing(bench))
-            return;
+        SkipWithoutShim(bench);
         var leader = await bench.Cluster.AwaitLeaderAsync();
         await Bench.FillAsync(leader, "before", 20);
         var jump = TimeSpan.FromHours(-5);
@@ -109,11 +106,5 @@ public class FailingMachineTests(ITestOutputHelper output)
     private static async Task<double> TellAsync(RespClient client) =>
         double.Parse((await client.AskAsync("TIME")).Items![0].Text!, CultureInfo.InvariantCulture);
 
-    private bool IsMissing(Bench bench)
-    {
-        if (bench.Cluster.HasMachine)
-            return false;
-        output.WriteLine("skipped: there is no C compiler to build the shim with");
-        return true;
-    }
+    private static void SkipWithoutShim(Bench bench) => Skip.IfNot(bench.Cluster.HasMachine, "there is no C compiler to build the shim with");
 }

@@ -12,7 +12,7 @@ public class FullDiskTests(ITestOutputHelper output)
 {
     private const string SmallLog = """{ "logSegmentBytes": 4194304 }""";
 
-    [Fact]
+    [SkippableFact]
     public Task Writes_are_refused_reads_go_on_and_space_heals_it() =>
         OnSmallDiskAsync(96, mount => FillDiskAsync(Path.Combine(mount, "cluster"), Path.Combine(mount, "filler")));
 
@@ -20,7 +20,7 @@ public class FullDiskTests(ITestOutputHelper output)
     /// Overwrites one key with several times the disk's capacity, with the memory and checkpoint settings of a large node: garbage must be
     /// reclaimed before the disk is full.
     /// </summary>
-    [Fact]
+    [SkippableFact]
     public Task One_key_overwritten_for_long_never_fills_a_disk_of_400_MB() => OnSmallDiskAsync(400, async mount =>
     {
         using var bench = await Bench.StartAsync(1, Path.Combine(mount, "cluster"), SmallLog);
@@ -47,7 +47,7 @@ public class FullDiskTests(ITestOutputHelper output)
     /// Different keys fill the disk. After a removal the space is free within seconds, in a running process and in one that starts with a
     /// full disk.
     /// </summary>
-    [Theory]
+    [SkippableTheory]
     [InlineData(false)]
     [InlineData(true)]
     public Task What_is_removed_from_a_full_disk_makes_room_for_writes(bool restart) => OnSmallDiskAsync(400, async mount =>
@@ -81,15 +81,13 @@ public class FullDiskTests(ITestOutputHelper output)
         Assert.Empty(await Bench.MissingAsync(node, "after", 50));
     });
 
-    private async Task OnSmallDiskAsync(int mebibytes, Func<string, Task> test)
+    private static async Task OnSmallDiskAsync(int mebibytes, Func<string, Task> test)
     {
         var mount = Directory.CreateTempSubdirectory("raftkv-small-disk-").FullName;
-        if (!await TryRunAsync("mount", "-t", "tmpfs", "-o", $"size={mebibytes}m", "raftkv-test", mount))
-        {
+        var isMounted = await TryRunAsync("mount", "-t", "tmpfs", "-o", $"size={mebibytes}m", "raftkv-test", mount);
+        if (!isMounted)
             Directory.Delete(mount);
-            output.WriteLine("skipped: this user may not mount a small file system");
-            return;
-        }
+        Skip.IfNot(isMounted, "this user may not mount a small file system");
         try
         {
             await test(mount);

@@ -25,10 +25,11 @@ public sealed partial class ReadmeTests(ITestOutputHelper output) : IDisposable
     private readonly string _directory = Directory.CreateTempSubdirectory("raftkv-readme-").FullName;
     private readonly CancellationTokenSource _end = new();
     private readonly List<Task> _servers = [];
+    private readonly List<string> _linesWithoutProgram = [];
 
     private string Sources => Path.Combine(_directory, "RaftKv");
 
-    [Fact]
+    [SkippableFact]
     public async Task Every_shell_line_runs()
     {
         var repository = DataDrivenFile.FindInRepository("");
@@ -51,6 +52,8 @@ public sealed partial class ReadmeTests(ITestOutputHelper output) : IDisposable
         }
 
         Assert.Equal(2, _servers.Count);
+        // The skip comes last, so that a missing program hides no failure of another line.
+        Skip.If(_linesWithoutProgram.Count > 0, $"a program is not installed for: {string.Join("; ", _linesWithoutProgram)}");
     }
 
     /// <inheritdoc/>
@@ -78,7 +81,7 @@ public sealed partial class ReadmeTests(ITestOutputHelper output) : IDisposable
         }, answer is null ? TimeSpan.Zero : Patience);
         Assert.True(succeeded, $"{line}: exit code {result?.ExitCode}\n{result?.Tail}");
         if (result!.ExitCode == NotInstalled)
-            output.WriteLine("skipped: the program is not installed");
+            _linesWithoutProgram.Add(line);
     }
 
     private static void CopySources(string repository, string copy)

@@ -18,13 +18,13 @@ public class RefusedCallTests(ITestOutputHelper output)
     private static readonly int[] Errors = [NotPermitted, NoSuchCall, Invalid, NotSupported];
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
 
-    [Fact]
+    [SkippableFact]
     public Task A_node_serves_and_restarts_without_each_optional_call_in_turn() => RestartAsync(
         [.. SystemCallFilter.Optional.Select((call, i) => (Errors[i % Errors.Length], Refused(call.Name)))],
         node => ["serve", "--id", "n1", "--cluster", $"n1=127.0.0.1:{node.PeerPort}"]);
 
     /// <summary>Three nodes in one process: their connections use other socket options than clients'.</summary>
-    [Fact]
+    [SkippableFact]
     public Task A_cluster_serves_and_restarts_without_any_optional_call() =>
     RestartAsync([.. Errors.Select(error => (error, Array.Empty<string>()))], _ => ["dev"]);
 
@@ -35,8 +35,7 @@ public class RefusedCallTests(ITestOutputHelper output)
 
     private async Task RestartAsync(IReadOnlyList<(int Error, string[] Calls)> refusals, Func<RealNode, string[]> command)
     {
-        if (!OperatingSystem.IsLinux())
-            return;
+        Skip.IfNot(OperatingSystem.IsLinux(), "the system is not Linux");
         var directory = Directory.CreateTempSubdirectory("raftkv-refused-").FullName;
         try
         {

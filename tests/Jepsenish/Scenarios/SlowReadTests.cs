@@ -1,25 +1,20 @@
 using System.Globalization;
 using RaftKv.Tests.Jepsenish.Nemesis;
 using Xunit;
-using Xunit.Abstractions;
 
 namespace RaftKv.Tests.Jepsenish.Scenarios;
 
 /// <summary>With more data than memory and a slow disk, only requests for data on the disk wait. Needs a C compiler.</summary>
 [Collection(RealProcesses.Name)]
-public class SlowReadTests(ITestOutputHelper output)
+public class SlowReadTests
 {
     private const int Keys = 2_600;
 
-    [Fact]
+    [SkippableFact]
     public async Task Reads_from_disk_hold_up_neither_other_clients_nor_writes()
     {
         using var bench = await Bench.StartAsync(1, config: """{ "storeMemoryBytes": 134217728 }""", seams: new ClusterSeams { Machine = true });
-        if (!bench.Cluster.HasMachine)
-        {
-            output.WriteLine("skipped: there is no C compiler to build the shim with");
-            return;
-        }
+        Skip.IfNot(bench.Cluster.HasMachine, "there is no C compiler to build the shim with");
         var node = bench.Cluster.Nodes[0];
         await FillAsync(node);
         var reads = node.Machine!.ReadCount;

@@ -48,11 +48,10 @@ public sealed class SmallMachineTests : IDisposable
         await AssertRefusedAsync(process, "may use 192 MiB of memory, and a node needs 256 MiB");
     }
 
-    [Fact]
+    [SkippableFact]
     public async Task Too_little_address_space_is_refused_in_one_sentence()
     {
-        if (!OperatingSystem.IsLinux())
-            return;
+        Skip.IfNot(OperatingSystem.IsLinux(), "the system is not Linux");
         using var process = ServerProcess.Start("/bin/sh", ["-c", "ulimit -v 3145728; exec \"$0\" \"$@\"", RealCluster.BuiltServer(), .. Arguments],
             _node.LogFile);
         await AssertRefusedAsync(process, "the limit of address space is 3072 MiB, but a node needs 4352 MiB");

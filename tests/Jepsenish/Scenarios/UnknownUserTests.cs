@@ -16,11 +16,10 @@ public sealed class UnknownUserTests : IDisposable
 
     private readonly string _directory = Directory.CreateTempSubdirectory("raftkv-user-").FullName;
 
-    [Fact]
+    [SkippableFact]
     public async Task A_node_with_a_cluster_secret_starts_without_a_home_directory()
     {
-        if (!OperatingSystem.IsLinux() || !await HasUserNamespacesAsync())
-            return;
+        Skip.IfNot(OperatingSystem.IsLinux() && await HasUserNamespacesAsync(), "this user may not create a user namespace");
         var secret = Path.Combine(_directory, "secret");
         await File.WriteAllTextAsync(secret, new string('s', 64));
         string[] arguments =

@@ -5,7 +5,6 @@ using RaftKv.Consensus.Groups.Node;
 using RaftKv.Tests.Jepsenish.Nemesis;
 using RaftKv.Tests.Jepsenish.Scenarios;
 using Xunit;
-using Xunit.Abstractions;
 
 namespace RaftKv.Tests.Jepsenish.Upgrades;
 
@@ -14,7 +13,7 @@ namespace RaftKv.Tests.Jepsenish.Upgrades;
 /// released program when it opens them again.
 /// </summary>
 [Collection(RealProcesses.Name)]
-public class ReleasedDataTests(ITestOutputHelper output)
+public class ReleasedDataTests
 {
     /// <summary>Simulated age of the directories, if the machine has a C compiler.</summary>
     private static readonly TimeSpan Age = TimeSpan.FromDays(400);
@@ -26,7 +25,7 @@ public class ReleasedDataTests(ITestOutputHelper output)
     /// <summary>The releases with an archive.</summary>
     public static IEnumerable<object[]> Archives => Recorded().Where(r => r.Name == DataRecorder.Archive).Select(r => new object[] { r.Release });
 
-    [Theory]
+    [SkippableTheory]
     [MemberData(nameof(Clusters))]
     public async Task A_directory_of_a_released_version_opens_whole(string release, string name)
     {
@@ -51,12 +50,11 @@ public class ReleasedDataTests(ITestOutputHelper output)
 
             // The cluster still has the release's feature level, so the released program can open data written by the current one.
             var released = await ReleasedHost.FindAsync(release);
-            if (released is null)
-                output.WriteLine($"the history does not have commit {release}: the directories are opened again by today's program only");
             foreach (var node in cluster.Nodes)
                 await cluster.ReplaceProgramAsync(node, released ?? RealCluster.BuiltServer(), key);
             Assert.Equal([], await DifferencesAsync(cluster, $"{path}.txt"));
             Assert.Empty(cluster.Findings);
+            Skip.If(released is null, $"the history does not have commit {release}: only the current program has opened the directories");
         }
         finally
         {

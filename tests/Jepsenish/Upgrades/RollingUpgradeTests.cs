@@ -20,14 +20,11 @@ public class RollingUpgradeTests(ITestOutputHelper output)
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
     private static readonly string Today = RealCluster.BuiltServer();
 
-    [Fact]
+    [SkippableFact]
     public async Task A_cluster_is_upgraded_node_by_node_and_no_request_that_retries_once_is_lost()
     {
-        if (await ReleasedHost.FindAsync(ReleasedHost.First) is not { } released)
-        {
-            output.WriteLine($"skipped: the history does not have commit {ReleasedHost.First}");
-            return;
-        }
+        var released = await ReleasedHost.FindAsync(ReleasedHost.First);
+        Skip.If(released is null, $"the history does not have commit {ReleasedHost.First}");
 
         var run = await RealRun.RunAsync(
             new RealRunOptions

@@ -17,14 +17,11 @@ public sealed class TlsSwitchTests(ITestOutputHelper output) : IDisposable
 
     public void Dispose() => Directory.Delete(_directory, recursive: true);
 
-    [Fact]
+    [SkippableFact]
     public async Task A_running_cluster_switches_to_TLS_node_by_node()
     {
-        if (await ReleasedHost.FindAsync(ReleasedHost.First) is not { } released)
-        {
-            output.WriteLine($"skipped: the history does not have commit {ReleasedHost.First}");
-            return;
-        }
+        var released = await ReleasedHost.FindAsync(ReleasedHost.First);
+        Skip.If(released is null, $"the history does not have commit {ReleasedHost.First}");
 
         var secret = Path.Combine(_directory, "cluster.secret");
         await File.WriteAllTextAsync(secret, "a secret for one test, which has enough characters\n");

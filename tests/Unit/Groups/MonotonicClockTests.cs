@@ -21,11 +21,10 @@ public sealed class MonotonicClockTests
         Assert.True(last > first);
     }
 
-    [Fact]
+    [SkippableFact]
     public void The_clock_counts_nanoseconds_since_boot_where_the_system_provides_that()
     {
-        if (!File.Exists("/proc/uptime"))
-            return;
+        Skip.IfNot(File.Exists("/proc/uptime"), "the system has no /proc/uptime");
         var uptime = double.Parse(File.ReadAllText("/proc/uptime").Split(' ')[0], System.Globalization.CultureInfo.InvariantCulture);
         Assert.InRange(MonotonicClock.Instance.Now / 1e9, uptime - 1, uptime + 60);
     }

@@ -15,11 +15,10 @@ public sealed class DescriptorReserveTests
     Assert.Equal(isShort, DescriptorReserve.IsShortWith(free, wasShort));
 
     /// <summary>Standard input, output and error are always open, and the highest descriptor numbers are free.</summary>
-    [Fact]
+    [SkippableFact]
     public void Free_descriptors_are_counted_below_the_limit()
     {
-        if (!OperatingSystem.IsLinux())
-            return;
+        Skip.IfNot(OperatingSystem.IsLinux(), "the system is not Linux");
         Assert.Equal(0, ProcessLimits.CountFree(3, 24));
         Assert.InRange(ProcessLimits.CountFree(int.MaxValue, 24), 24, 64);
     }

@@ -10,6 +10,9 @@ namespace RaftKv.Tests.Unit.Io;
 public sealed class DurableWritesTests : IDisposable
 {
     private const int Size = 1 << 20;
+    private const string NoDurableWrites = "the system has no asynchronous durable writes";
+    private const string NoDirectWrites = "the file system refuses direct writes";
+    private const string NoQueue = "the system does not have this queue, or forbids it";
 
     private readonly string _path = Path.Combine(Directory.CreateTempSubdirectory("raftkv-writes-").FullName, "file");
     private readonly Reactor _reactor = new();
@@ -20,13 +23,12 @@ public sealed class DurableWritesTests : IDisposable
         Directory.Delete(Path.GetDirectoryName(_path)!, recursive: true);
     }
 
-    [Fact]
+    [SkippableFact]
     public void Written_data_is_visible_through_the_normal_file_handle()
     {
         using var file = Create();
         using var writes = DurableWrites.TryCreate(_reactor);
-        if (writes is null)
-            return; // The system does not support such writes.
+        Skip.If(writes is null, NoDurableWrites);
         var read = new byte[Size];
         for (var i = 0; i < 200; i++)
         {
@@ -40,13 +42,12 @@ public sealed class DurableWritesTests : IDisposable
         }
     }
 
-    [Fact]
+    [SkippableFact]
     public void A_long_write_is_split_into_parts()
     {
         using var file = Create();
         using var writes = DurableWrites.TryCreate(_reactor);
-        if (writes is null)
-            return;
+        Skip.If(writes is null, NoDurableWrites);
         var bytes = new byte[(3 * DurableWrites.PartBytes) + DurableWrites.Alignment];
         new Random(1).NextBytes(bytes);
         file.Write(0, new byte[bytes.Length]);
@@ -61,7 +62,7 @@ public sealed class DurableWritesTests : IDisposable
     }
 
     /// <summary>The kernel releases the lock with the last write of a killed process. The log must not be read before.</summary>
-    [Fact]
+    [SkippableFact]
     public void A_file_is_locked_until_its_direct_writes_have_ended()
     {
         var bytes = new byte[DurableWrites.PartBytes];
@@ -69,15 +70,14 @@ public sealed class DurableWritesTests : IDisposable
         for (byte i = 1; i <= 20; i++)
         {
             using var writes = DurableWrites.TryCreate(_reactor);
-            if (writes is null)
-                return;
+            Skip.If(writes is null, NoDurableWrites);
             bytes.AsSpan().Fill(i);
             var path = $"{_path}-{i}";
             using (var file = Create(path))
             {
                 file.Write(0, new byte[bytes.Length]);
-                if (!file.TryBeginDurableWrite(writes, 0, bytes, _ => { }))
-                    return;
+                var hasBegun = file.TryBeginDurableWrite(writes, 0, bytes, _ => { });
+                Skip.IfNot(hasBegun, NoDirectWrites);
             }
 
             using var again = new PhysicalFileSystem().Open(path, OpenMode.Existing);
@@ -91,18 +91,16 @@ public sealed class DurableWritesTests : IDisposable
     /// An unaligned write is refused, like most writes on a device with longer sectors. The reactor's thread must not wait for the device, so
     /// another one writes the data.
     /// </summary>
-    [Fact]
+    [SkippableFact]
     public void A_write_that_the_kernel_refuses_is_left_to_the_caller_and_no_other_one_begins()
     {
         using var file = Create();
         using var writes = DurableWrites.TryCreate(_reactor);
-        if (writes is null)
-            return;
+        Skip.If(writes is null, NoDurableWrites);
         var bytes = new byte[(2 * DurableWrites.PartBytes) + 3];
         new Random(1).NextBytes(bytes);
         file.Write(0, new byte[bytes.Length + 200]);
-        if (!RefusesUnalignedWrites())
-            return;
+        Skip.IfNot(RefusesUnalignedWrites(), "the file system has no direct writes, or accepts any alignment");
         Assert.Null(Write(file, writes, 100, bytes));
         Assert.True(writes.HasRest);
         Assert.True(writes.IsRefused);
@@ -117,19 +115,18 @@ public sealed class DurableWritesTests : IDisposable
     }
 
     /// <summary>The thread of the reactor may stand still.</summary>
-    [Fact]
+    [SkippableFact]
     public void Another_thread_can_take_the_end_of_a_write()
     {
         using var file = Create();
         using var writes = DurableWrites.TryCreate(_reactor);
-        if (writes is null)
-            return;
+        Skip.If(writes is null, NoDurableWrites);
         var bytes = new byte[2 * DurableWrites.PartBytes];
         new Random(1).NextBytes(bytes);
         file.Write(0, new byte[bytes.Length]);
         var ends = 0;
-        if (!file.TryBeginDurableWrite(writes, 0, bytes, _ => ends++))
-            return;
+        var hasBegun = file.TryBeginDurableWrite(writes, 0, bytes, _ => ends++);
+        Skip.IfNot(hasBegun, NoDirectWrites);
         while (ends == 0)
             writes.Poll();
         // The thread that polls does not begin the second part.
@@ -143,13 +140,12 @@ public sealed class DurableWritesTests : IDisposable
         Assert.Equal(bytes, read);
     }
 
-    [Fact]
+    [SkippableFact]
     public void Closing_waits_for_the_current_write()
     {
         using var file = Create();
         var writes = DurableWrites.TryCreate(_reactor);
-        if (writes is null)
-            return;
+        Skip.If(writes is null, NoDurableWrites);
         var block = new byte[DurableWrites.Alignment];
         block.AsSpan().Fill(9);
         if (file.TryBeginDurableWrite(writes, 0, block, _ => { }))
@@ -161,14 +157,13 @@ public sealed class DurableWritesTests : IDisposable
     }
 
     /// <summary>Tests the queue directly. Through DurableWrites, a failed write would be repeated and only take longer.</summary>
-    [Theory]
+    [SkippableTheory]
     [InlineData(true)]
     [InlineData(false)]
     public unsafe void A_device_queue_returns_the_number_of_written_bytes(bool isRing)
     {
         using var queue = isRing ? UringQueue.TryCreate() : (IDeviceQueue?)AioQueue.TryCreate();
-        if (queue is null)
-            return; // The system does not have this queue, or forbids it.
+        Skip.If(queue is null, NoQueue);
         File.WriteAllBytes(_path, new byte[Size]);
         using var file = File.OpenHandle(_path, FileMode.Open, FileAccess.ReadWrite);
         var bytes = new byte[5000];
@@ -193,14 +188,14 @@ public sealed class DurableWritesTests : IDisposable
     }
 
     /// <summary>Memory returned to the system may belong to the next queue.</summary>
-    [Theory]
+    [SkippableTheory]
     [InlineData(true)]
     [InlineData(false)]
     public unsafe void Closing_a_queue_twice_does_not_affect_the_next_queue(bool isRing)
     {
         IDeviceQueue? TryCreate() => isRing ? UringQueue.TryCreate() : AioQueue.TryCreate();
-        if (TryCreate() is not { } first)
-            return; // The system does not have this queue, or forbids it.
+        var first = TryCreate();
+        Skip.If(first is null, NoQueue);
         first.Dispose();
         // One of these queues gets the memory of the first queue.
         var next = Enumerable.Range(0, 20).Select(_ => TryCreate()!).ToList();

@@ -13,14 +13,13 @@ public sealed class FileOwnerTests : IDisposable
 
     public void Dispose() => Directory.Delete(_home, recursive: true);
 
-    [Theory]
+    [SkippableTheory]
     [InlineData(false)]
     [InlineData(true)]
     public async Task A_new_file_is_given_away_only_if_it_is_in_a_directory_of_that_owner(bool isReplacedByLink)
     {
-        // Only root can give files away.
-        if (!OperatingSystem.IsLinux() || !Environment.IsPrivilegedProcess)
-            return;
+        Skip.IfNot(OperatingSystem.IsLinux(), "the system is not Linux");
+        Skip.IfNot(Environment.IsPrivilegedProcess, "only root can give files away");
         var data = Directory.CreateDirectory(Path.Combine(_home, "data")).FullName;
         using (var change = Process.Start("chown", [$"{OtherUser}:{OtherUser}", data]))
             await change.WaitForExitAsync();

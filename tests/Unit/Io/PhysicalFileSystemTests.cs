@@ -106,12 +106,11 @@ public sealed class PhysicalFileSystemTests : IDisposable
         Assert.Equal(Everything, File.GetUnixFileMode(PathOf("a")));
     }
 
-    [Fact]
+    [SkippableFact]
     public void A_full_disk_has_its_own_exception()
     {
         // The kernel's device for a full disk.
-        if (!OperatingSystem.IsLinux())
-            return;
+        Skip.IfNot(OperatingSystem.IsLinux(), "the system is not Linux");
         using var file = _files.Open("/dev/full", OpenMode.Existing);
         Assert.Contains("disk is full", Assert.Throws<DiskFullException>(() => file.Write(0, "x"u8)).Message, StringComparison.Ordinal);
     }
@@ -135,11 +134,10 @@ public sealed class PhysicalFileSystemTests : IDisposable
     }
 
     /// <summary>A lock on a replaced file would not exclude a process that opens the new file.</summary>
-    [Fact]
+    [SkippableFact]
     public void A_lock_notices_that_its_file_was_replaced()
     {
-        if (!OperatingSystem.IsLinux())
-            return;
+        Skip.IfNot(OperatingSystem.IsLinux(), "the system is not Linux");
         using var file = File.Open(PathOf("lock"), FileMode.CreateNew);
         Assert.True(NativeMethods.IsSameInode(file.SafeFileHandle, PathOf("lock")));
         File.WriteAllText(PathOf("new"), "");

@@ -74,13 +74,12 @@ public class AsyncSocketTests
     }
 
     /// <summary>An event that arrives during the move is reported by one of the reactors.</summary>
-    [Theory(Timeout = 60_000)]
+    [SkippableTheory(Timeout = 60_000)]
     [InlineData(true)]
     [InlineData(false)]
     public async Task No_event_is_lost_when_a_socket_moves_to_another_reactor(bool mayBatch)
     {
-        if (!Reactor.HasSockets)
-            return;
+        Skip.IfNot(Reactor.HasSockets, "the system has no epoll");
         Reactor[] reactors = [ReactorThread.Start(mayBatch), ReactorThread.Start(mayBatch), ReactorThread.Start(mayBatch)];
         var used = new HashSet<Reactor>();
         await Task.WhenAll(Enumerable.Range(0, 4).Select(async _ =>

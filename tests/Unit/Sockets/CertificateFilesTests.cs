@@ -100,11 +100,10 @@ public sealed class CertificateFilesTests : IDisposable
     }
 
     /// <summary>In a shell, <c>--tls-cert &lt;(COMMAND)</c> names a pipe. It can be read once, and the files are read again all the time.</summary>
-    [Fact]
+    [SkippableFact]
     public void A_pipe_is_refused_with_its_reason()
     {
-        if (!OperatingSystem.IsLinux())
-            return;
+        Skip.IfNot(OperatingSystem.IsLinux(), "the system is not Linux");
         using var pipe = new AnonymousPipeServerStream(PipeDirection.In);
         var path = $"/proc/self/fd/{pipe.SafePipeHandle.DangerousGetHandle()}";
         Assert.Equal(

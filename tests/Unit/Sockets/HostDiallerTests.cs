@@ -21,13 +21,12 @@ public sealed class HostDiallerTests
     }
 
     /// <summary>Linux drops the packets of new connections while a listener's queue is full.</summary>
-    [Theory(Timeout = 60_000)]
+    [SkippableTheory(Timeout = 60_000)]
     [InlineData(true)]
     [InlineData(false)]
     public async Task The_next_address_is_used_if_one_drops_packets(bool onReactor)
     {
-        if (!OperatingSystem.IsLinux())
-            return;
+        Skip.IfNot(OperatingSystem.IsLinux(), "the system is not Linux");
         using var listener = Listen(IPAddress.Loopback, 0);
         var port = ((IPEndPoint)listener.LocalEndPoint!).Port;
         using var silent = Listen(IPAddress.Parse("127.0.0.2"), port);

@@ -85,11 +85,10 @@ public class ReactorTests
     }
 
     /// <summary>With hundreds of active clients, other nodes are served first, and the owner can send heartbeats in between.</summary>
-    [Fact]
+    [SkippableFact]
     public void Nodes_are_served_before_clients_and_many_clients_in_several_steps()
     {
-        if (!Reactor.HasSockets)
-            return;
+        Skip.IfNot(Reactor.HasSockets, "the system has no epoll");
         using var reactor = new Reactor();
         using var listener = new TcpListener(IPAddress.Loopback, 0);
         listener.Start();
@@ -137,13 +136,12 @@ public class ReactorTests
     /// <summary>
     /// A node that receives more than it can process must still serve its other connections, or its groups lose their leaders.
     /// </summary>
-    [Theory]
+    [SkippableTheory]
     [InlineData(true)]
     [InlineData(false)]
     public void A_sender_as_fast_as_the_reader_does_not_occupy_the_thread(bool isUrgent)
     {
-        if (!Reactor.HasSockets)
-            return;
+        Skip.IfNot(Reactor.HasSockets, "the system has no epoll");
         const int MaxReceived = 64 << 20;
         using var reactor = new Reactor();
         using var listener = new TcpListener(IPAddress.Loopback, 0);
@@ -178,11 +176,10 @@ public class ReactorTests
     }
 
     /// <summary>Otherwise two threads would run callbacks of one socket.</summary>
-    [Fact]
+    [SkippableFact]
     public void A_socket_moves_only_while_its_reactor_has_no_work_for_it()
     {
-        if (!Reactor.HasSockets)
-            return;
+        Skip.IfNot(Reactor.HasSockets, "the system has no epoll");
         using var reactor = new Reactor();
         using var other = new Reactor();
         using var listener = new TcpListener(IPAddress.Loopback, 0);
@@ -246,11 +243,10 @@ public class ReactorTests
     }
 
     /// <summary>The callbacks take time, and the owner must send heartbeats in between.</summary>
-    [Fact]
+    [SkippableFact]
     public void Completed_sends_of_a_batch_are_reported_in_several_steps()
     {
-        if (!Reactor.HasSockets)
-            return;
+        Skip.IfNot(Reactor.HasSockets, "the system has no epoll");
         using var reactor = new Reactor();
         using var listener = new TcpListener(IPAddress.Loopback, 0);
         listener.Start();

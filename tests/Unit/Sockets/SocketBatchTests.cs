@@ -13,14 +13,13 @@ public class SocketBatchTests
     private const int Clients = 40;
     private const int Tcp = 6, LargestSegment = 2; // IPPROTO_TCP, TCP_MAXSEG
 
-    [Theory(Timeout = 60_000)]
+    [SkippableTheory(Timeout = 60_000)]
     [InlineData(true)]
     [InlineData(false)]
     public async Task Batched_replies_arrive_complete_and_in_order_at_slow_clients(bool mayBatch)
     {
         const int Length = 200_000;
-        if (!Reactor.HasSockets)
-            return;
+        Skip.IfNot(Reactor.HasSockets, "the system has no epoll");
         var reactor = ReactorThread.Start(mayBatch);
         await Task.WhenAll(Enumerable.Range(0, Clients).Select(async number =>
         {
@@ -61,13 +60,12 @@ public class SocketBatchTests
     }
 
     /// <summary>The next socket can get the number of a closed descriptor, but must not get its data.</summary>
-    [Theory(Timeout = 60_000)]
+    [SkippableTheory(Timeout = 60_000)]
     [InlineData(true)]
     [InlineData(false)]
     public async Task A_new_socket_never_gets_data_of_a_closed_one(bool mayBatch)
     {
-        if (!Reactor.HasSockets)
-            return;
+        Skip.IfNot(Reactor.HasSockets, "the system has no epoll");
         var reactor = ReactorThread.Start(mayBatch);
         await Task.WhenAll(Enumerable.Range(0, Clients).Select(number => Task.Run(async () =>
         {
@@ -95,11 +93,10 @@ public class SocketBatchTests
         })));
     }
 
-    [Fact(Timeout = 60_000)]
+    [SkippableFact(Timeout = 60_000)]
     public async Task The_end_of_a_connection_is_detected_after_the_last_request()
     {
-        if (!Reactor.HasSockets)
-            return;
+        Skip.IfNot(Reactor.HasSockets, "the system has no epoll");
         var reactor = ReactorThread.Start();
         await Task.WhenAll(Enumerable.Range(0, Clients).Select(async _ =>
         {

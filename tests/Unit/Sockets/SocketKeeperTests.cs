@@ -8,7 +8,7 @@ namespace RaftKv.Tests.Unit.Sockets;
 public sealed class SocketKeeperTests
 {
     /// <summary>When the process is killed, the kernel closes the descriptors of this thread first.</summary>
-    [Fact]
+    [SkippableFact]
     public void A_kept_socket_is_open_in_one_thread_only_until_the_remote_end_closes_it()
     {
         using var listener = new TcpListener(IPAddress.Loopback, 0);
@@ -19,13 +19,14 @@ public sealed class SocketKeeperTests
         {
             socket.Connect(listener.LocalEndpoint);
             other = listener.AcceptSocket();
-            if (!SocketKeeper.TryKeep(socket))
+            var isKept = SocketKeeper.TryKeep(socket);
+            if (!isKept)
             {
                 other.Dispose();
                 Assert.False(OperatingSystem.IsLinux(), "this system should have close_range(2)");
-                return;
             }
 
+            Skip.IfNot(isKept, "the system has no close_range(2)");
             kept = new FileInfo($"/proc/self/fd/{socket.Handle}").LinkTarget!;
         }
 

@@ -77,13 +77,12 @@ public sealed class ConnectionLivenessTests : IDisposable
     /// The thread may have received bytes that it has not counted yet, because it waits for a processor. The peer is
     /// then alive.
     /// </summary>
-    [Theory]
+    [SkippableTheory]
     [InlineData(false)]
     [InlineData(true)]
     public void Only_the_receiving_thread_closes_a_silent_connection(bool hasBytes)
     {
-        if (!Reactor.HasSockets)
-            return;
+        Skip.IfNot(Reactor.HasSockets, "the system has no epoll");
         using var reactor = new Reactor();
         using var listener = new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
         listener.Bind(new IPEndPoint(IPAddress.Loopback, 0));

@@ -177,11 +177,10 @@ public sealed class BackupDirectoryTests : IDisposable
     }
 
     /// <summary>Opening a pipe waits until another program writes to it.</summary>
-    [Fact]
+    [SkippableFact]
     public async Task Pipes_and_devices_are_refused_and_passed_over()
     {
-        if (!OperatingSystem.IsLinux())
-            return;
+        Skip.IfNot(OperatingSystem.IsLinux(), "the system is not Linux");
         var pipe = Path.Combine(_home, "pipe");
         using (var make = System.Diagnostics.Process.Start("mkfifo", [pipe]))
             await make.WaitForExitAsync();

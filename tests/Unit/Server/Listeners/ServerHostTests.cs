@@ -288,12 +288,11 @@ public sealed class ServerHostTests
     }
 
     /// <summary>The threads exchange the clients all the time, while requests and replies are under way.</summary>
-    [Fact]
+    [SkippableFact]
     public async Task Replies_stay_complete_and_in_order_while_clients_move_between_reactors()
     {
         const int Clients = 8, Rounds = 200, Pipeline = 20;
-        if (!Reactor.HasSockets)
-            return;
+        Skip.IfNot(Reactor.HasSockets, "the system has no epoll");
         Reactor[] reactors = [ReactorThread.Start(), ReactorThread.Start(), ReactorThread.Start()];
         var moves = 0;
         using var executor = new MemoryExecutor(MemoryExecutorMode.Thread);

@@ -60,11 +60,10 @@ public sealed class TlsTests : IDisposable
         await app.StopAsync();
     }
 
-    [Fact]
+    [SkippableFact]
     public async Task Clients_move_between_reactors_over_TLS()
     {
-        if (!Reactor.HasSockets)
-            return;
+        Skip.IfNot(Reactor.HasSockets, "the system has no epoll");
         Reactor[] reactors = [ReactorThread.Start(), ReactorThread.Start()];
         var moves = 0;
         var server = new RespServer(Context(), reactors: reactors, reactorOf: (_, _) => reactors[Interlocked.Increment(ref moves) % 2]);

@@ -3,14 +3,13 @@ using System.Text;
 using RaftKv.Consensus.Raft;
 using RaftKv.Tests.Harness.DataDriven;
 using Xunit;
-using Xunit.Abstractions;
 
 namespace RaftKv.Tests.Unit.Consensus.Raft.Quorum;
 
 /// <summary>Checks configuration changes with the test scripts of etcd-io/raft.</summary>
-public class ConfigurationScriptTests(ITestOutputHelper output)
+public class ConfigurationScriptTests
 {
-    [Theory]
+    [SkippableTheory]
     [InlineData("joint_autoleave.txt")]
     [InlineData("joint_idempotency.txt")]
     [InlineData("joint_learners_next.txt")]
@@ -21,11 +20,8 @@ public class ConfigurationScriptTests(ITestOutputHelper output)
     [InlineData("zero.txt")]
     public void Changes_agree_with_etcd(string script)
     {
-        if (DataDrivenFile.FindSharedFixtures() is not { } fixtures)
-        {
-            output.WriteLine("skipped: no folder shared/fixtures beside the repository");
-            return;
-        }
+        var fixtures = DataDrivenFile.FindSharedFixtures();
+        Skip.If(fixtures is null, "there is no folder shared/fixtures beside the repository");
 
         var group = new Group();
         Assert.Null(DataDrivenFile.Run(Path.Combine(fixtures, "etcd-raft/confchange/testdata", script), group.Execute));

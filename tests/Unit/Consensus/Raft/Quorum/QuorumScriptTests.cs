@@ -3,24 +3,20 @@ using System.Text;
 using RaftKv.Consensus.Raft;
 using RaftKv.Tests.Harness.DataDriven;
 using Xunit;
-using Xunit.Abstractions;
 
 namespace RaftKv.Tests.Unit.Consensus.Raft.Quorum;
 
 /// <summary>Checks quorums with the test scripts of etcd-io/raft.</summary>
-public class QuorumScriptTests(ITestOutputHelper output)
+public class QuorumScriptTests
 {
-    [Theory]
+    [SkippableTheory]
     [InlineData("majority_commit.txt")]
     [InlineData("majority_vote.txt")]
     [InlineData("joint_vote.txt")]
     public void Quorums_agree_with_etcd(string script)
     {
-        if (DataDrivenFile.FindSharedFixtures() is not { } fixtures)
-        {
-            output.WriteLine("skipped: no folder shared/fixtures beside the repository");
-            return;
-        }
+        var fixtures = DataDrivenFile.FindSharedFixtures();
+        Skip.If(fixtures is null, "there is no folder shared/fixtures beside the repository");
 
         Assert.Null(DataDrivenFile.Run(Path.Combine(fixtures, "etcd-raft/quorum/testdata", script), Execute));
     }
