@@ -4,7 +4,7 @@ using System.Reflection;
 namespace RaftKv.Hosting.Settings;
 
 /// <summary>
-/// Declares an option. Its range, its messages, its names for <c>raftkv serve</c> and its row in docs/guide/operate.md
+/// Declares an option. Its range, its messages, its names for <c>raftkv serve</c> and its row in docs/guide/settings.md
 /// follow from the declaration.
 /// Invariant: the summary of a property of <see cref="RaftKvOptions"/> begins with the declared description, default and
 /// range: <c>SettingsTableTests</c>.

@@ -39,7 +39,7 @@ public class ManualTests
     [Fact]
     public void The_page_for_operators_has_every_exit_code()
     {
-        var page = SourceTree.Read("docs/guide/operate.md");
+        var page = SourceTree.Read("docs/guide/command-line.md");
         var codes = typeof(ExitCode).GetFields(BindingFlags.Public | BindingFlags.Static).Select(f => (int)f.GetRawConstantValue()!);
         Assert.All(codes, c => Assert.Contains($"\n| {c.ToString(CultureInfo.InvariantCulture)} | ", page, StringComparison.Ordinal));
     }
@@ -47,7 +47,7 @@ public class ManualTests
     [Fact]
     public void The_page_for_operators_quotes_log_lines_as_they_are()
     {
-        var section = SourceTree.Read("docs/guide/operate.md").Split("\n## ")
+        var section = SourceTree.Read("docs/guide/troubleshooting.md").Split("\n## ")
             .Single(s => s.StartsWith("A group has no leader", StringComparison.Ordinal));
         var causes = section.Split('\n').Where(l => l.StartsWith("| `", StringComparison.Ordinal)).Select(l => l.Split(" | ")[0]);
         var quotes = new ManualPage("", string.Join('\n', causes)).InlineCode.Select(c => c.Text).ToList();

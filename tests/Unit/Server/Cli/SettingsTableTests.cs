@@ -10,7 +10,7 @@ namespace RaftKv.Tests.Unit.Server.Cli;
 /// <summary>The manual and the documentation of the API say the same of a setting as its declaration.</summary>
 public partial class SettingsTableTests
 {
-    private const string Page = "docs/guide/operate.md";
+    private const string Page = "docs/guide/settings.md";
     private const string Begin = "<!-- settings: begin -->\n";
     private const string End = "<!-- settings: end -->";
 
