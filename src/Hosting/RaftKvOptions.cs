@@ -168,7 +168,7 @@ public sealed class RaftKvOptions
     public bool InsecurePeers { get; set; }
 
     /// <summary>
-    /// Number of Raft groups, fixed when the cluster is created. Defaults to that of the cluster, 8 in a new one.
+    /// Initial number of Raft groups; commands add and remove groups later. Defaults to that of the cluster, 8 in a new one.
     /// Allowed: 1 to 1024.
     /// </summary>
     /// <remarks>
@@ -176,7 +176,7 @@ public sealed class RaftKvOptions
     /// the default. A number that differs from the cluster's is refused.
     /// </remarks>
     [Setting(
-        "Number of Raft groups, fixed when the cluster is created",
+        "Initial number of Raft groups; commands add and remove groups later",
         Minimum = 1, Maximum = NodeIdentity.MaxGroups, Default = "that of the cluster, 8 in a new one")]
     public int Groups { get; set => field = value == 0 ? 0 : InRange(value); }
 
@@ -202,13 +202,13 @@ public sealed class RaftKvOptions
     public TimeSpan ReplaceLostNodesAfter { get; set => field = InRange(value); } = TimeSpan.FromMinutes(10);
 
     /// <summary>
-    /// Number of threads that own groups. Another number than before copies groups at the start. Defaults to one per two
-    /// cores, then as before. Allowed: 0 to 64.
+    /// Number of threads that own groups. If it changes, the next start copies groups between them. Defaults to one per two
+    /// cores at the first start, then unchanged. Allowed: 0 to 64.
     /// </summary>
     /// <remarks>0 stands for the default.</remarks>
     [Setting(
-        "Number of threads that own groups. Another number than before copies groups at the start",
-        Minimum = 0, Maximum = 64, Default = "one per two cores, then as before")]
+        "Number of threads that own groups. If it changes, the next start copies groups between them",
+        Minimum = 0, Maximum = 64, Default = "one per two cores at the first start, then unchanged")]
     public int Shards { get; set => field = InRange(value); }
 
     /// <summary>Maximum length of a key. Defaults to 64 KiB. Allowed: 1 byte to 64 KiB.</summary>
