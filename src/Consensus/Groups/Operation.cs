@@ -277,12 +277,13 @@ public abstract class Operation
     }
 
     /// <summary>Addresses a batch whose keys may be in several databases.</summary>
-    /// <param name="keys">The router for each condition of the batch, then for each command.</param>
+    /// <param name="keys">The router for each condition of the batch, then for each command. The operation keeps a copy.</param>
     public void AddressTransaction(IReadOnlyList<IKeyRouter> keys)
     {
         ArgumentNullException.ThrowIfNull(keys);
         AddressTransaction(keys[0]);
-        _routersOfParts = keys;
+        // Each attempt reads the routers on a shard's thread. A connection clears its list when its client is gone.
+        _routersOfParts = [.. keys];
     }
 
     /// <summary>
