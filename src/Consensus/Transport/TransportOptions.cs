@@ -26,8 +26,7 @@ public sealed record TransportOptions
 
     /// <summary>
     /// Interval of keep-alives. A peer with regular keep-alives is disconnected after a silence of three and a half
-    /// intervals (<see cref="SilenceDetector"/>). With the default of 50 ms a frozen or isolated peer is detected in
-    /// about 180 ms, and an idle node wakes rarely.
+    /// intervals (<see cref="SilenceDetector"/>). A node derives the interval from its election timeout.
     /// </summary>
     public TimeSpan KeepAliveInterval { get; init => field = Checked(value); } = TimeSpan.FromMilliseconds(50);
 
