@@ -146,9 +146,17 @@ public sealed class WalWriterTests : WalFixture
         writer.Post(Entries(1, 11, 15), recorder);
         // A new leader replaces the entries from index 5 on.
         writer.Post(Entries(1, 5, 5, term: 2), recorder);
-        writer.StartWrites();
+        // The log's thread may not have released the log yet. It then wakes the shard, which calls again.
+        Assert.True(SpinWait.SpinUntil(StartAndCheck, Patience));
         Assert.Null(recorder.Await());
         Assert.Null(recorder.Await());
+
+        bool StartAndCheck()
+        {
+            writer.StartWrites();
+            lock (recorder.Results)
+                return recorder.Results.Count == 3;
+        }
     }
 
     /// <summary>The thread found the log in use, so the one that uses it must look once more after the release.</summary>
