@@ -140,6 +140,7 @@ public sealed class TestCluster : IAsyncDisposable
         await _advancing.WaitAsync().ConfigureAwait(false);
         try
         {
+            await AwaitLeadersAsync().ConfigureAwait(false);
             // Holders learn of the loss before a group gives their locks to others.
             await Task.WhenAll(Nodes.Select(n => n.SkipTimeOfLocksAsync(time))).ConfigureAwait(false);
             var running = Nodes.Where(n => n.IsRunning && !n.IsPaused).ToList();
@@ -158,16 +159,32 @@ public sealed class TestCluster : IAsyncDisposable
         }
     }
 
+    /// <summary>Waits for a leader in each group that has a majority. Locks do not age by time that passes without a leader.</summary>
+    private async Task AwaitLeadersAsync()
+    {
+        var running = Nodes.Where(n => n.IsRunning && !n.IsPaused).ToList();
+        var groups = running.SelectMany(n => n.Node.Runtime.Views.Where(v => v.HasReplica)).GroupBy(v => v.Group);
+        await Task.WhenAll(groups.Select(g => NodesWithMajority(g.MaxBy(v => v.AppliedIndex)!, running) is [var node, ..]
+            ? node.CommitAsync(g.Key)
+            : Task.CompletedTask)).ConfigureAwait(false);
+    }
+
     /// <summary>Commits the time of a group and renews its locks. Without a majority nothing expires before there is a leader again.</summary>
     private static async Task CommitTimeAsync(GroupView group, List<TestNode> running)
     {
-        var configuration = group.Configuration;
-        var served = running
-            .Where(n => ReachesMajority(n, configuration.Voters) && (!configuration.IsJoint || ReachesMajority(n, configuration.Outgoing))).ToList();
+        var served = NodesWithMajority(group, running);
         if (served.Count == 0)
             return;
         await served[0].CommitAsync(group.Group).ConfigureAwait(false);
         await Task.WhenAll(served.Select(n => n.Node.Renewer.RenewAllAsync(group.Group))).ConfigureAwait(false);
+    }
+
+    /// <summary>Returns the running nodes that reach a majority of a group's voters.</summary>
+    private static List<TestNode> NodesWithMajority(GroupView group, List<TestNode> running)
+    {
+        var configuration = group.Configuration;
+        return running
+            .Where(n => ReachesMajority(n, configuration.Voters) && (!configuration.IsJoint || ReachesMajority(n, configuration.Outgoing))).ToList();
 
         bool ReachesMajority(TestNode node, IReadOnlyList<ulong> voters) =>
             running.Count(n => (n == node || (n.IsReachable && node.IsReachable)) && voters.Any(v => ReplicaId.NodeOf(v) == n.Number))

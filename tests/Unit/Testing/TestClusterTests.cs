@@ -108,6 +108,28 @@ public class TestClusterTests
         Assert.NotNull(next);
     }
 
+    [Theory]
+    [InlineData("cut off")]
+    [InlineData("paused")]
+    [InlineData("killed")]
+    public async Task A_lock_ends_in_an_advance_right_after_the_loss_of_the_leader(string fault)
+    {
+        await using var cluster = await TestCluster.StartAsync(3);
+        var leader = cluster.Leader;
+        var held = await leader.Tenant.LockAsync("job", new LockOptions { TimeToLive = TimeSpan.FromHours(1) });
+        if (fault == "cut off")
+            leader.CutOff();
+        else if (fault == "paused")
+            leader.Pause();
+        else
+            await leader.KillAsync();
+
+        await cluster.Clock.AdvanceAsync(TimeSpan.FromHours(2));
+        Assert.True(held.Lost.IsCancellationRequested);
+        await using var next = await cluster.Nodes.First(n => n != leader).Tenant.TryLockAsync("job");
+        Assert.NotNull(next);
+    }
+
     [Fact]
     public async Task A_node_that_was_stopped_in_order_does_not_run_and_can_be_restarted()
     {
