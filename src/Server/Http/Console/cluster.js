@@ -36,8 +36,11 @@ const describeProblem = ({ text, command, question, answers }) => [
 /* The first of several sentences is the one to read in a hurry. */
 function emphasize(text) {
   const end = text.indexOf('. ') + 1
-  return end ? [make('b', {}, text.slice(0, end)), text.slice(end)] : [text]
+  return end ? [make('b', {}, ...keepFlagsWhole(text.slice(0, end))), text.slice(end)] : [text]
 }
+
+/* A narrow window must not break a line behind the hyphens of a flag. */
+const keepFlagsWhole = text => text.split(/(--[a-z-]+)/).map((part, i) => i % 2 ? make('span', { className: 'flag' }, part) : part)
 
 /* Returns the requests of the last second, or of the last minute if they are fewer than one a second. */
 function rateOf({ requestsPerSecond }) {
@@ -96,7 +99,7 @@ function showCharts({ load, cluster }) {
   const isWhole = cluster.nodes.every(n => !n.alive || load.nodes.includes(n.id))
   const of = isWhole ? '' : ` at ${load.nodes.join(', ')}`
   const rate = rateOf(load)
-  const figure = rate.isLow && pointedAt === null ? ['last minute', number.format(rate.count)] : null
+  const figure = rate.isLow && pointedAt === null ? ['sum of 1 min', number.format(rate.count)] : null
   show($('charts'),
     chart(`Requests per second${of}`, [{ name: '', values: load.requestsPerSecond }], { format: number.format, figure }),
     chart(`Latency${of}`, [{ name: 'p50', values: load.p50Ms }, { name: 'p99', values: load.p99Ms }], { isLogarithmic: true, format: duration }))
@@ -131,6 +134,7 @@ function showDetails({ details }) {
     used(t.keys, t.settings.maxKeys, number.format), used(t.bytes, t.settings.maxBytes, size), number.format(t.settings.partitions),
     t.settings.maxOperationsPerSecond ? `up to ${number.format(t.settings.maxOperationsPerSecond)}` : 'no limit']))
   show($('names'), ...details.tenants.map(t => make('option', { value: t.name })))
+  refreshEmptyList(details.tenants)
 }
 
 function showLive(status) {

@@ -206,6 +206,19 @@ async function refreshKey() {
   }
 }
 
+// The tenant's number of keys when its empty list was last read again.
+let countedKeys = 0
+
+/* Reads an empty list again if the table of tenants counts keys. Once for each count, because the list does not show all that is counted. */
+function refreshEmptyList(tenants) {
+  const keys = tenants.find(t => t.name === filter.tenant.value.trim())?.keys
+  if (listed?.length !== 0 || filter.prefix.value || keys === countedKeys)
+    return
+  countedKeys = keys
+  if (keys)
+    refresh(false)
+}
+
 /* Counts the times to live down, and repeats a failed read. Called once a second. */
 function showTimesLeft() {
   // Another client may have prolonged a key that seems to have expired, so the node is asked, too.
@@ -232,6 +245,7 @@ function startBrowser() {
 
 function restart() {
   listed = null
+  countedKeys = 0
   show($('keys'))
   edit(null)
   say('')

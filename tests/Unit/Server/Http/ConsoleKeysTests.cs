@@ -8,6 +8,18 @@ namespace RaftKv.Tests.Unit.Server.Http;
 public sealed class ConsoleKeysTests(Browser browser) : IClassFixture<Browser>
 {
     [BrowserFact]
+    public async Task An_empty_list_shows_the_first_key_of_its_tenant()
+    {
+        await using var node = await HttpNode.StartAsync();
+        var page = await browser.OpenAsync(node.Address);
+        await page.GetByRole(AriaRole.Button, new() { Name = "orders", Exact = true }).ClickAsync();
+        await Expect(page.GetByText("This tenant has no keys yet.")).ToBeVisibleAsync();
+        await node.Tenants.Open("orders").PutAsync("k", "0");
+        await Expect(page.GetByRole(AriaRole.Button, new() { Name = "k", Exact = true })).ToBeVisibleAsync();
+        Assert.Empty(browser.Errors);
+    }
+
+    [BrowserFact]
     public async Task A_busy_key_is_read_by_one_request_at_a_time()
     {
         await using var node = await StartAsync();
