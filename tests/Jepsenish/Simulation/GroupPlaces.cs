@@ -113,7 +113,8 @@ internal sealed class GroupPlaces(Cluster cluster)
         var replicas = new List<ulong>();
         for (; replicas.Count < count; left.Remove(replicas[^1]))
             replicas.Add(random.Pick(left));
-        if (2 * replicas.Count(n => cluster.Machine(n) is { IsDamaged: false, IsGivenUp: false }) <= count)
+        // Only a majority of correct states shows which state is wrong.
+        if (2 * replicas.Select(cluster.Machine).Count(m => !m.IsDamaged && !m.IsGivenUp && !m.WrongStates.Contains(group)) <= count)
             return false;
         cluster.Story.Tell($"group {group} is to be held by {string.Join(", ", replicas.Order())}");
         Begin(ChangeAsync(process,
