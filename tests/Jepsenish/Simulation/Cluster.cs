@@ -82,7 +82,7 @@ internal sealed class Cluster
     public long StoppedUntil { get; set; }
 
     /// <summary>Times in which no machine ran.</summary>
-    public Standstill Standstill => field ??= new Standstill(Scheduler);
+    public Standstill Standstill => field ??= new Standstill(Scheduler, Options.ElectionTimeout);
 
     /// <summary>Node that clients prefer meanwhile; null for any.</summary>
     public ulong? HotSpot { get; private set; }

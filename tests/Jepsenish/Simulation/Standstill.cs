@@ -1,8 +1,10 @@
 namespace RaftKv.Tests.Jepsenish.Simulation;
 
-/// <summary>Times in which no machine ran. They must not count against the time to live of a lock.</summary>
-internal sealed class Standstill(Scheduler scheduler)
+/// <summary>Times in which no machine ran. Those longer than an election timeout must not count against the time to live of a lock.</summary>
+internal sealed class Standstill(Scheduler scheduler, long electionTimeout)
 {
+    // A leader measures its delay from its next heartbeat.
+    private readonly long _tolerated = electionTimeout + (electionTimeout / 12);
     private readonly List<(long From, long Until)> _times = [];
 
     /// <summary>All machines stand still from now on.</summary>
@@ -15,7 +17,7 @@ internal sealed class Standstill(Scheduler scheduler)
             _times[i] = (_times[i].From, Math.Min(_times[i].Until, Math.Max(_times[i].From, scheduler.Now)));
     }
 
-    /// <summary>Returns the time since <paramref name="start"/> in which no machine ran.</summary>
+    /// <summary>Returns the time since <paramref name="start"/> in which no machine ran, without short pauses.</summary>
     public long Since(long start) =>
-        _times.Sum(t => Math.Max(0, Math.Min(t.Until, scheduler.Now) - Math.Max(t.From, start)));
+        _times.Where(t => t.Until - t.From > _tolerated).Sum(t => Math.Max(0, Math.Min(t.Until, scheduler.Now) - Math.Max(t.From, start)));
 }
