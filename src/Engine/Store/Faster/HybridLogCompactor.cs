@@ -114,9 +114,7 @@ internal sealed class HybridLogCompactor(
     }
 
     /// <summary>Requests compaction without entries if most of the log, or a whole space, became garbage.</summary>
-    public void OnSpaceDropped() =>
-        _hasMuchNewGarbage |= HasUnreclaimedPages
-            || (log.TailAddress - log.BeginAddress >= store.Options.CompactionFloor && HasGarbage(tight: false));
+    public void OnSpaceDropped() => _hasMuchNewGarbage |= HasUnreclaimedPages || HasGarbage(tight: false);
 
     /// <summary>
     /// Runs a step without waiting for entries. True if a checkpoint is needed to continue: to make records
@@ -156,9 +154,11 @@ internal sealed class HybridLogCompactor(
     private bool HasGarbage(bool tight)
     {
         var length = log.TailAddress - log.BeginAddress;
-        return tight
-            ? length >= 2 * _pageBytes && store.LiveBytes <= length * (1 - Math.Min(MinGarbageOnTightDisk, store.Options.MaxGarbage))
-            : length >= store.Options.CompactionFloor && store.LiveBytes <= length * (1 - store.Options.MaxGarbage);
+        var (floor, maxGarbage) = (store.Options.CompactionFloor, store.Options.MaxGarbage);
+        if (tight)
+            return length >= 2 * _pageBytes && store.LiveBytes <= length * (1 - Math.Min(MinGarbageOnTightDisk, maxGarbage));
+        // A start reads the whole log. So a short log is compacted too, if there is little to copy.
+        return length >= floor / 4 && store.LiveBytes <= length * (1 - maxGarbage) / (length < floor ? 2 : 1);
     }
 
     /// <summary>

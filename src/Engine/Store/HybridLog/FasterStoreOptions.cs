@@ -45,8 +45,8 @@ public sealed record FasterStoreOptions
     public double MaxGarbage { get; init => field = Allowed.If(value is > 0 and < 1, value, "above 0 and below 1"); } = 0.5;
 
     /// <summary>
-    /// Size of the log below which compaction never starts. Defaults to 128 MiB. With less, records of a small store
-    /// would often be copied just before they are overwritten.
+    /// Size of the log below which compaction starts only at half the usual share of live records, because they would often be copied just
+    /// before they are overwritten. Below a quarter of this size, it never starts. Defaults to 128 MiB.
     /// </summary>
     public long CompactionFloor { get; init => field = Allowed.AtLeast(value, 0); } = 128L << 20;
 

@@ -1,0 +1,42 @@
+using RaftKv.Engine.Store;
+using Xunit;
+
+namespace RaftKv.Tests.Unit.Store;
+
+/// <summary>A start reads the whole log of a store. So a log below the floor of compaction must not keep all of its garbage.</summary>
+public sealed class ShortLogTests
+{
+    private const int Floor = 1 << 20, ValueBytes = 1000;
+
+    [Theory]
+    [InlineData(700, 100, true)]
+    [InlineData(700, 280, false)]
+    [InlineData(200, 10, false)]
+    public void A_short_log_is_compacted_only_if_little_of_it_is_live(int written, int kept, bool isCompacted)
+    {
+        using var fixture = new StoreFixture(StoreFixture.Small with { CompactionFloor = Floor });
+        for (var i = 0; i < written; i++)
+            fixture.Put(i, StoreFixture.Value(i, ValueBytes));
+        fixture.Checkpoint();
+        var before = fixture.Store.LogBytes;
+        for (var i = kept; i < written; i++)
+        {
+            fixture.Group.Remove(Keyspace.User, StoreFixture.Key(i));
+            fixture.Complete();
+        }
+
+        for (var round = 0; round < 100; round++)
+        {
+            fixture.Put(0, StoreFixture.Value(0, ValueBytes));
+            if (fixture.Store.HasReclaimableSpace && fixture.Store.ReclaimSpace())
+                fixture.Checkpoint();
+        }
+
+        Assert.False(fixture.Store.HasReclaimableSpace);
+        fixture.Checkpoint();
+        fixture.Restart();
+        Assert.Equal(isCompacted, fixture.Store.LogBytes < before);
+        for (var i = 0; i < written; i++)
+            Assert.Equal(i < kept ? StoreFixture.Value(i, ValueBytes) : null, fixture.Get(i));
+    }
+}
