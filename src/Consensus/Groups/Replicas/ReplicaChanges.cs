@@ -1,5 +1,6 @@
 using RaftKv.Consensus.Groups.Turns;
 using RaftKv.Consensus.Raft;
+using RaftKv.Consensus.Raft.Messages;
 
 namespace RaftKv.Consensus.Groups.Replicas;
 
@@ -31,6 +32,8 @@ internal sealed class ReplicaChange : Operation
 /// Invariant: a learner becomes a voter only when it holds nearly all committed entries, and only if a quorum of the
 /// new voters is connected. A change is in force as soon as it is in the log. If its voters had no quorum, it could
 /// neither be committed nor revoked (ReplicaChangeTests).
+/// Invariant: a change leaves a majority of voters whose state is not known to be wrong. Only such a majority can repair the others
+/// (StateRepairTests).
 /// </remarks>
 internal sealed class ReplicaChanges(Replica replica, ShardContext context)
 {
@@ -67,6 +70,12 @@ internal sealed class ReplicaChanges(Replica replica, ShardContext context)
         {
             var unreachable = $"too few of the new voters of group {replica.Group} are connected: the group would have no leader until they return";
             change.Complete(OperationStatus.Unavailable, unreachable);
+            return;
+        }
+
+        if (next is not null && CanRepair(Core.Configuration) && !CanRepair(next))
+        {
+            change.Complete(OperationStatus.Unavailable, $"a replica of group {replica.Group} has a wrong state, and needs the others to replace it");
             return;
         }
 
@@ -152,6 +161,9 @@ internal sealed class ReplicaChanges(Replica replica, ShardContext context)
     }
 
     private bool IsCatchingUp(ulong id) => Core.StatusOf(id).MatchIndex == 0 || Core.StatusOf(id).MatchIndex + MaxLag < Core.CommitIndex;
+
+    private bool CanRepair(Configuration configuration) =>
+        2 * configuration.Voters.Count(voter => Core.StatusOf(voter).StateRequest == StateRequest.Differs) < configuration.Voters.Count;
 
     private long IsInReach(ulong voter) => ReplicaId.NodeOf(voter) is var node && (node == replica.Node || context.IsConnected(node)) ? 1 : 0;
 

@@ -1,3 +1,4 @@
+using RaftKv.Consensus.Raft;
 using RaftKv.Engine;
 using RaftKv.Tests.Jepsenish.Simulation.Machines;
 using Xunit;
@@ -184,6 +185,24 @@ public sealed class StateRepairTests
         stage.Kill(other);
         Damage(stage, damaged);
         stage.Until(() => !IsHalted(damaged), "the state is replaced");
+    });
+
+    /// <summary>Of two voters, none could show that the other's state is right. The wrong one would stay halted.</summary>
+    [Fact]
+    public void A_voter_is_not_removed_while_another_one_needs_it_for_its_repair() => Stage.Play(NodesThatCompare, stage =>
+    {
+        var leader = stage.AwaitLeader();
+        stage.AskUntilDone(leader, "SET", "x", "1");
+        var (wrong, correct) = (stage.Others(leader)[0], stage.Others(leader)[1]);
+        stage.SpoilSnapshots(1000);
+        stage.ChangeState(wrong);
+        stage.AskUntilDone(leader, "SET", "x", "2");
+        stage.Until(() => IsHalted(wrong), "the difference is noticed", 30 * Second);
+        stage.Pass(Second);
+        var change = stage.Change(leader, (ConfigurationStep.Remove, correct.Number));
+        Stage.Assert(change.Reason?.Contains("has a wrong state", StringComparison.Ordinal) == true, $"the change ended with {change}");
+        stage.SpoilSnapshots(0);
+        stage.Until(() => !IsHalted(wrong), "the state is replaced", 60 * Second);
     });
 
     private static SimulationOptions ShortLogsThatCompare(int nodes) => Stage.NodesWithShortLogs(nodes) with { UpgradedAt = 0 };
