@@ -9,27 +9,20 @@ public sealed class ShortLogTests
     private const int Floor = 1 << 20, ValueBytes = 1000;
 
     [Theory]
-    [InlineData(700, 100, true)]
+    [InlineData(700, 50, true)]
     [InlineData(700, 280, false)]
     [InlineData(200, 10, false)]
-    public void A_short_log_is_compacted_only_if_little_of_it_is_live(int written, int kept, bool isCompacted)
+    public void A_short_log_is_compacted_without_extra_checkpoints_if_little_of_it_is_live(int written, int kept, bool isCompacted)
     {
         using var fixture = new StoreFixture(StoreFixture.Small with { CompactionFloor = Floor });
         for (var i = 0; i < written; i++)
             fixture.Put(i, StoreFixture.Value(i, ValueBytes));
         fixture.Checkpoint();
         var before = fixture.Store.LogBytes;
-        for (var i = kept; i < written; i++)
+        for (var i = 0; i < written - kept; i++)
         {
             fixture.Group.Remove(Keyspace.User, StoreFixture.Key(i));
             fixture.Complete();
-        }
-
-        for (var round = 0; round < 100; round++)
-        {
-            fixture.Put(0, StoreFixture.Value(0, ValueBytes));
-            if (fixture.Store.HasReclaimableSpace && fixture.Store.ReclaimSpace())
-                fixture.Checkpoint();
         }
 
         Assert.False(fixture.Store.HasReclaimableSpace);
@@ -37,6 +30,6 @@ public sealed class ShortLogTests
         fixture.Restart();
         Assert.Equal(isCompacted, fixture.Store.LogBytes < before);
         for (var i = 0; i < written; i++)
-            Assert.Equal(i < kept ? StoreFixture.Value(i, ValueBytes) : null, fixture.Get(i));
+            Assert.Equal(i >= written - kept ? StoreFixture.Value(i, ValueBytes) : null, fixture.Get(i));
     }
 }

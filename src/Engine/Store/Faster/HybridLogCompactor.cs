@@ -96,7 +96,9 @@ internal sealed class HybridLogCompactor(
         var isDue = _sinceCheck >= _pageBytes / 4;
         if (isDue)
         {
-            if (_removedSinceCheck > 0 && store.LiveBytes < (log.TailAddress - log.BeginAddress) / 8)
+            // Urgent compaction costs checkpoints, which a small queue would pay for all the time.
+            var isLarge = log.TailAddress - store.ReclaimedEnd >= store.Options.CompactionFloor;
+            if (_removedSinceCheck > 0 && isLarge && store.LiveBytes < (log.TailAddress - log.BeginAddress) / 8)
                 OnSpaceDropped();
             (_sinceCheck, _removedSinceCheck) = (0, 0);
             store.MeasureSpace();
