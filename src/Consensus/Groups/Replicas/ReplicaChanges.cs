@@ -32,8 +32,8 @@ internal sealed class ReplicaChange : Operation
 /// Invariant: a learner becomes a voter only when it holds nearly all committed entries, and only if a quorum of the
 /// new voters is connected. A change is in force as soon as it is in the log. If its voters had no quorum, it could
 /// neither be committed nor revoked (ReplicaChangeTests).
-/// Invariant: a change leaves a majority of voters whose state is not known to be wrong. Only such a majority can repair the others
-/// (StateRepairTests).
+/// Invariant: no change takes the majority from the voters whose state is not known to be wrong, or removes the last of them. Only such a
+/// majority can repair the others (StateRepairTests).
 /// </remarks>
 internal sealed class ReplicaChanges(Replica replica, ShardContext context)
 {
@@ -73,7 +73,7 @@ internal sealed class ReplicaChanges(Replica replica, ShardContext context)
             return;
         }
 
-        if (next is not null && CanRepair(Core.Configuration) && !CanRepair(next))
+        if (next is not null && EndangersRepair(next))
         {
             change.Complete(OperationStatus.Unavailable, $"a replica of group {replica.Group} has a wrong state, and needs the others to replace it");
             return;
@@ -162,8 +162,12 @@ internal sealed class ReplicaChanges(Replica replica, ShardContext context)
 
     private bool IsCatchingUp(ulong id) => Core.StatusOf(id).MatchIndex == 0 || Core.StatusOf(id).MatchIndex + MaxLag < Core.CommitIndex;
 
-    private bool CanRepair(Configuration configuration) =>
-        2 * configuration.Voters.Count(voter => Core.StatusOf(voter).StateRequest == StateRequest.Differs) < configuration.Voters.Count;
+    private bool EndangersRepair(Configuration next) => next.Voters.All(IsWrong) || (CanRepair(Core.Configuration) && !CanRepair(next));
+
+    private bool CanRepair(Configuration configuration) => 2 * configuration.Voters.Count(IsWrong) < configuration.Voters.Count;
+
+    private bool IsWrong(ulong voter) =>
+        (voter == Core.Self ? replica.Halt?.StateRequest : Core.StatusOf(voter).StateRequest) == StateRequest.Differs;
 
     private long IsInReach(ulong voter) => ReplicaId.NodeOf(voter) is var node && (node == replica.Node || context.IsConnected(node)) ? 1 : 0;
 
