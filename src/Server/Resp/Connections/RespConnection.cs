@@ -13,7 +13,7 @@ namespace RaftKv.Server.Resp.Connections;
 /// server stopping) sets a bit. The thread that sets the first bit runs the connection until no bit is left. Received
 /// bytes run it on the transport's thread, completed operations through the <see cref="ReplyPump"/>. A run is <see
 /// cref="Process"/>. Its parts are <see cref="CommandInput"/>, <see cref="CommandExecutor"/>, <see
-/// cref="PendingOperations"/>, <see cref="OperationBatch"/> and <see cref="ReplyOutput"/>.
+/// cref="PendingOperations"/> and <see cref="ReplyOutput"/>.
 /// </summary>
 /// <remarks>
 /// Invariant: only the thread that runs the connection touches its parts, except for members that are documented as
@@ -55,7 +55,6 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
     private readonly CommandInput _input;
     private readonly CommandExecutor _executor;
     private readonly PendingOperations _pending;
-    private readonly OperationBatch _batch;
     private readonly ReplyOutput _output;
     private readonly TaskCompletionSource _closed = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private int _signals;
@@ -82,8 +81,7 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
         _pump = pump;
         _client = client;
         _input = new CommandInput(transport.Input, context.Limits, client, context.Clock, () => SignalAndRun(Signals.Received));
-        _batch = new OperationBatch(context.Executor, context.RequestTimeoutNanoseconds, OnOperationsCompleted);
-        _pending = new PendingOperations(_batch, context.Limits);
+        _pending = new PendingOperations(context.Executor, context.RequestTimeoutNanoseconds, context.Limits, OnOperationsCompleted);
         _executor = new CommandExecutor(context, CommandTable.Index, session, _pending);
         _output = new ReplyOutput(transport.Output, session, context.Logger, OnFlushed);
         session.Channel.Connect(transport.Output);
@@ -224,7 +222,7 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
             var executed = _executed;
             ExecuteCommands();
             WriteMessages();
-            _batch.Submit();
+            _pending.Submit();
             if (_executed == executed || !_executor.AwaitsExec || _output.UnflushedBytes > MaxHeldBackBytes)
                 _output.Flush();
         }
@@ -245,7 +243,7 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
 
     private void WriteCompleted()
     {
-        while (_pending.TryPeek(out var operation) && operation.IsDone)
+        while (_pending.First is { Stage: OperationStage.Done } operation)
         {
             if (_output.IsBroken)
             {
@@ -261,7 +259,7 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
             if (operation.Status == OperationStatus.Deferred)
             {
                 // Resubmit only when all operations are back, so that a later read is not served before an earlier one.
-                if (_batch.IsIdle && !IsWaitingForBudget(operation.ReplyBudget))
+                if (_pending.AreAllDone && !IsWaitingForBudget(operation.ReplyBudget))
                     _pending.ResubmitDeferred();
                 return;
             }
@@ -432,13 +430,13 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
         _output.Disconnect();
         // Operations prepared in the failed run were never submitted. Without them, only submitted operations are left,
         // which will be completed.
-        _batch.DropPrepared();
+        _pending.DropPrepared();
         if (isFirst)
         {
             LogDefect(_server.Context.Logger, defect, _client.Session.Id, _executor.Current);
             Interlocked.Or(ref _signals, (int)Signals.Completed);
         }
-        else if (_batch.IsIdle)
+        else if (_pending.AreAllDone)
         {
             // Not even the results can be dropped.
             Finish();

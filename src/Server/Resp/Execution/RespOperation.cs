@@ -7,17 +7,23 @@ namespace RaftKv.Server.Resp.Execution;
 
 /// <summary>
 /// A submitted command of a connection, with the plan for its reply. The connection reuses these objects.
-/// Invariant: between submission and <see cref="IsDone"/> the operation belongs to the shard, and the connection does
-/// not touch it (RespConnectionTests, OperationBatchTests).
+/// Invariant: while the operation is <see cref="OperationStage.InFlight"/>, the connection touches neither its command nor its result
+/// (RespConnectionTests, PendingOperationsTests).
 /// </summary>
-internal sealed class RespOperation(PendingOperations pending, OperationBatch batch) : Operation
+internal sealed class RespOperation(PendingOperations pending) : Operation
 {
     private const int MaxKeptBuffer = 64 << 10, UsualBuffer = 4 << 10;
 
     /// <summary>Results up to this length are not counted against limits, because the number of operations limits them.</summary>
     public const int UncountedResultBytes = 4096;
 
-    private bool _done;
+    private volatile OperationStage _stage;
+
+    /// <summary>Set by <see cref="PendingOperations"/> only.</summary>
+    public OperationStage Stage { get => _stage; set => _stage = value; }
+
+    /// <summary>The operation whose reply follows this one's; null for the last.</summary>
+    public RespOperation? Following { get; set; }
 
     public ReplyPlan Plan { get; set; }
 
@@ -47,7 +53,7 @@ internal sealed class RespOperation(PendingOperations pending, OperationBatch ba
     /// <summary>True if the client requested no reply.</summary>
     public bool IsSilent { get; set; }
 
-    /// <summary>True if the completion wakes the connection. Set on the last operation of a batch.</summary>
+    /// <summary>True if the completion wakes the connection. Set on the last operation of a submission.</summary>
     public bool WakesConnection { get; set; }
 
     /// <summary>True for the operation whose reply is next. Its result is always accepted.</summary>
@@ -64,13 +70,9 @@ internal sealed class RespOperation(PendingOperations pending, OperationBatch ba
     /// <summary>True if the reply has waited for other nodes. The command has no further step then.</summary>
     public bool HasWaited { get; private set; }
 
-    /// <summary>True if the shard has released the operation.</summary>
-    public bool IsDone => Volatile.Read(ref _done);
-
     public void Reset(bool keepsLarge)
     {
         var kept = keepsLarge ? MaxKeptBuffer : UsualBuffer;
-        _done = false;
         WakesConnection = false;
         IsSilent = false;
         IsNext = false;
@@ -92,25 +94,13 @@ internal sealed class RespOperation(PendingOperations pending, OperationBatch ba
             Result.Clear();
     }
 
-    /// <summary>Prepares the operation for the next step of the same command.</summary>
-    public void PrepareNextStep()
-    {
-        _done = false;
-        Result.Clear();
-    }
-
-    /// <summary>Marks an operation that was never submitted as done.</summary>
-    public void MarkDone() => _done = true;
-
     /// <summary>Delays the reply until a question has ended; it is then written again. False without a question.</summary>
     public bool WaitsFor(NodeQuestion? question)
     {
         if (question is null)
             return false;
-        Action end = EndWait;
-        (_done, HasWaited) = (false, true);
-        batch.OnWaiting();
-        question.WhenEnded(end);
+        pending.WaitFor(this, question);
+        HasWaited = true;
         return true;
     }
 
@@ -124,19 +114,5 @@ internal sealed class RespOperation(PendingOperations pending, OperationBatch ba
 
     protected override bool HasRoom(int resultBytes) => pending.HasRoom(this, resultBytes);
 
-    protected override void OnCompleted()
-    {
-        if (CountedBytes > 0)
-            pending.OnResult(this);
-        // Read first: after the write to _done, the connection may reuse this operation.
-        var wakes = WakesConnection;
-        Volatile.Write(ref _done, true);
-        batch.OnCompleted(wakes);
-    }
-
-    private void EndWait()
-    {
-        Volatile.Write(ref _done, true);
-        batch.OnCompleted(wakes: true);
-    }
+    protected override void OnCompleted() => pending.OnCompleted(this);
 }
