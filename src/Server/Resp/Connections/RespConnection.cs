@@ -9,15 +9,15 @@ using RaftKv.Server.Resp.Protocol;
 namespace RaftKv.Server.Resp.Connections;
 
 /// <summary>
-/// One client connection: an actor without a lock. Each event (bytes received, operations completed, output flushed,
-/// server stopping) sets a bit. The thread that sets the first bit runs the connection until no bit is left. Received
-/// bytes run it on the transport's thread, completed operations through the <see cref="ReplyPump"/>. A run is <see
-/// cref="Process"/>. Its parts are <see cref="CommandInput"/>, <see cref="CommandExecutor"/>, <see
-/// cref="PendingOperations"/> and <see cref="ReplyOutput"/>.
+/// One client connection: an actor without a lock. Each event sets a bit of <see cref="Signals"/>. The thread that sets the first bit runs
+/// the connection until no bit is left. A run is <see cref="Process"/>. Its parts are <see cref="CommandInput"/>,
+/// <see cref="CommandExecutor"/>, <see cref="PendingOperations"/> and <see cref="ReplyOutput"/>.
 /// </summary>
 /// <remarks>
 /// Invariant: only the thread that runs the connection touches its parts, except for members that are documented as
 /// called by shards (RespConnectionTests).
+/// Invariant: no wake-up is lost. An event changes its state before it sets its bit, and a run clears the bits before it reads any state
+/// (RespConnectionTests).
 /// Invariant: memory is bounded. The connection is not read while its commands are in flight, and only up to a limit
 /// while the client does not read. A command begins only while commands and expected replies fit their limits. <see
 /// cref="ClientMemory"/> limits all connections together (RespMemoryTests, RespMemoryFuzzTests).
@@ -32,13 +32,33 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
     private enum Signals
     {
         None = 0,
+
+        /// <summary>No event: a thread runs the connection, or it is in the queue of a <see cref="ReplyPump"/>.</summary>
         Running = 1,
+
+        /// <summary>The read of <see cref="CommandInput"/> has ended.</summary>
         Received = 2,
-        Completed = 4,
-        Flushed = 8,
-        Stop = 16,
-        Evict = 32,
-        Message = 64,
+
+        /// <summary>The flush of <see cref="ReplyOutput"/> has ended.</summary>
+        Flushed = 4,
+
+        /// <summary>The server stops.</summary>
+        Stop = 8,
+
+        /// <summary>Each run checks the rest: an operation is done, a message waits, a pause is over, or the client is evicted.</summary>
+        Changed = 16,
+    }
+
+    /// <summary>What the connection waits for after this run.</summary>
+    private enum NextRun
+    {
+        AtSignal,
+
+        /// <summary>Work is left, but the other connections of the thread go first.</summary>
+        AfterOthers,
+
+        /// <summary>The next command or reply is too slow for a thread that serves sockets.</summary>
+        OnPoolThread,
     }
 
     /// <summary>Replies up to this size may wait for the reply of an EXEC.</summary>
@@ -57,18 +77,16 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
     private readonly PendingOperations _pending;
     private readonly ReplyOutput _output;
     private readonly TaskCompletionSource _closed = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly Action _onResume;
     private int _signals;
-    private bool _isStopping;
-    private bool _isFinished;
+    private NextRun _nextRun;
+
+    // True while the reply budget or a pause has yet to call OnResume. One call is enough: the run after it checks both again.
+    private bool _awaitsResume;
     private bool _hasFailed;
     private long _runStartedAt;
     private int _runs;
     private int _executed;
-    private bool _continuesLater;
-    private bool _isPoolThread;
-    private bool _needsPoolThread;
-    private readonly Action _onResume;
-    private bool _isWaiting;
     private ReplyBudget _replyBudget = ReplyBudget.Unlimited;
     private long _countedReplies;
     private long _sentBefore;
@@ -87,7 +105,7 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
         session.Channel.Connect(transport.Output);
         session.Buffers = this;
         _onResume = OnResume;
-        client.OnDisconnect = () => SignalAndRun(Signals.Evict);
+        client.OnDisconnect = () => SignalAndRun(Signals.Changed);
         session.Subscriber.OnMessage = OnMessage;
         session.Subscriber.OnFull = OnMessagesFull;
     }
@@ -119,7 +137,9 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
 
     private bool IsClosing => _client.Session.ClosesAfterReply || _output.IsBroken;
 
-    public void Start() => SignalAndRun(Signals.Completed);
+    private bool IsStopping => _client.Session.IsServerStopping;
+
+    public void Start() => SignalAndRun(Signals.Changed);
 
     /// <summary>Answers the received commands, then closes. Callable from any thread.</summary>
     public void Stop() => SignalAndRun(Signals.Stop);
@@ -128,14 +148,13 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
     /// <param name="isPoolThread">True on a thread that serves no other sockets, so that slow commands may run.</param>
     public void Run(bool isPoolThread = false)
     {
-        _isPoolThread = isPoolThread;
         do
         {
             var signals = (Signals)Interlocked.Exchange(ref _signals, (int)Signals.Running);
             try
             {
                 _runStartedAt = _server.Context.Clock.GetTimestamp();
-                Process(signals);
+                Process(signals, isPoolThread);
             }
 #pragma warning disable CA1031 // see the last invariant of the class
             catch (Exception e)
@@ -144,12 +163,12 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
                 Fail(e);
             }
 
-            if (_continuesLater)
+            if (_nextRun != NextRun.AtSignal)
             {
-                // The Running bit stays set: this connection continues after the others in the queue.
-                var hasMuch = _needsPoolThread;
-                _continuesLater = _needsPoolThread = false;
-                _pump.Enqueue(this, hasMuch);
+                // The Running bit stays set. After Enqueue another thread may run the connection.
+                var needsPoolThread = _nextRun == NextRun.OnPoolThread;
+                _nextRun = NextRun.AtSignal;
+                _pump.Enqueue(this, needsPoolThread);
                 return;
             }
         }
@@ -168,7 +187,7 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
     /// <summary>Called on a shard's thread, so it never runs the connection here.</summary>
     private void OnOperationsCompleted()
     {
-        if (TrySignal(Signals.Completed))
+        if (TrySignal(Signals.Changed))
             _pump.Enqueue(this, _pending.HasLargeResults);
     }
 
@@ -191,9 +210,9 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
 
     private bool TrySignal(Signals signal) => (Interlocked.Or(ref _signals, (int)(signal | Signals.Running)) & (int)Signals.Running) == 0;
 
-    private void Process(Signals signals)
+    private void Process(Signals signals, bool isPoolThread)
     {
-        if (_isFinished)
+        if (Closed.IsCompleted)
             return;
         if ((signals & Signals.Received) != 0)
         {
@@ -203,35 +222,39 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
             _input.CompleteRead();
         }
 
-        // The client is gone: no reply can reach it.
-        if (_input.IsConnectionLost && !_output.IsBroken)
+        if (_client.IsEvicted || (_input.IsConnectionLost && !_output.IsBroken))
             Abandon();
         if ((signals & Signals.Flushed) != 0)
             _output.CompleteFlush();
         if ((signals & Signals.Stop) != 0)
-            _client.Session.IsServerStopping = _isStopping = true;
-        if ((signals & Signals.Evict) != 0)
-            Abandon();
-        _client.Session.IsDisconnecting = _isStopping || _input.HasEnded || _output.IsBroken;
+            _client.Session.IsServerStopping = true;
+        _client.Session.IsDisconnecting = IsStopping || _input.HasEnded || _output.IsBroken;
         // Replies first, because they make room for further commands. All commands of a run are submitted together, and
         // all replies are flushed together. The replies of a MULTI wait for the reply of its EXEC, which wakes the
         // client once.
         do
         {
-            WriteCompleted();
+            WriteCompleted(isPoolThread);
             var executed = _executed;
-            ExecuteCommands();
+            ExecuteCommands(isPoolThread);
             WriteMessages();
             _pending.Submit();
             if (_executed == executed || !_executor.AwaitsExec || _output.UnflushedBytes > MaxHeldBackBytes)
                 _output.Flush();
         }
-        while (!_continuesLater && !IsClosing && !_isStopping && !_executor.HasPendingError && _input.TryRead());
+        while (_nextRun == NextRun.AtSignal && !IsClosing && !IsStopping && !_executor.HasPendingError && _input.TryRead());
         // One read in each run, so that a client that sends for a long time does not occupy the thread.
-        _continuesLater |= _output.IsFlushing && !IsClosing && !_isStopping && _input.ReadAhead();
+        if (_output.IsFlushing && !IsClosing && !IsStopping && _input.ReadAhead())
+            YieldToOthers();
         IsBlocked = _pending.IsBlocked;
         ReportHeldBytes();
         FinishIfDone();
+    }
+
+    private void YieldToOthers()
+    {
+        if (_nextRun == NextRun.AtSignal)
+            _nextRun = NextRun.AfterOthers;
     }
 
     /// <summary>Lets the thread that owns the client's group serve the socket.</summary>
@@ -241,13 +264,13 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
             _pump = _server.PumpOf(_client, reactor);
     }
 
-    private void WriteCompleted()
+    private void WriteCompleted(bool isPoolThread)
     {
         while (_pending.First is { Stage: OperationStage.Done } operation)
         {
             if (_output.IsBroken)
             {
-                if (MultiExec.MessagesOf(operation).Length > 0 && TryDeferToPool(operation))
+                if (MultiExec.MessagesOf(operation).Length > 0 && TryDeferToPool(operation, isPoolThread))
                     return;
                 // The client is gone, and a flush in progress may never end. The results must not wait for it.
                 _executor.DropResult(operation);
@@ -263,7 +286,7 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
                     _pending.ResubmitDeferred();
                 return;
             }
-            if (TryDeferToPool(operation) || !_executor.WriteReply(operation))
+            if (TryDeferToPool(operation, isPoolThread) || !_executor.WriteReply(operation))
                 return;
             if (_output.UnflushedBytes > _server.Context.Limits.OutputHighWater)
                 _output.Flush();
@@ -271,11 +294,11 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
     }
 
     /// <summary>True if an operation is too slow for this thread. The connection then continues on the thread pool.</summary>
-    private bool TryDeferToPool(RespOperation operation)
+    private bool TryDeferToPool(RespOperation operation, bool isPoolThread)
     {
-        if (!operation.Plan.IsSlow || _isPoolThread)
+        if (!operation.Plan.IsSlow || isPoolThread)
             return false;
-        _continuesLater = _needsPoolThread = true;
+        _nextRun = NextRun.OnPoolThread;
         return true;
     }
 
@@ -292,7 +315,7 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
         }
     }
 
-    private void ExecuteCommands()
+    private void ExecuteCommands(bool isPoolThread)
     {
         // During a flush another thread sends from the same buffers.
         if (_output.IsFlushing)
@@ -308,32 +331,40 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
                 return;
             _executor.Current = CommandExecutor.NoCommand;
             var status = _input.ParseNext(data);
-            if (status == RespParseStatus.Command && !_executor.Execute(_input.Arguments(data), _isPoolThread))
+            if (status != RespParseStatus.Command)
             {
-                _continuesLater |= _executor.NeedsPoolThread;
-                _needsPoolThread |= _executor.NeedsPoolThread;
-                if (_executor.IsWaitingForTurn)
+                _input.Advance();
+                if (status == RespParseStatus.Incomplete)
+                {
+                    _input.KeepIncomplete(data);
+                    return;
+                }
+                if (status is RespParseStatus.Oversized or RespParseStatus.Error
+                    && !_executor.ReportParseError(_input.Problem, thenClose: status == RespParseStatus.Error))
+                    return;
+                continue;
+            }
+
+            var progress = _executor.Execute(_input.Arguments(data), isPoolThread);
+            switch (progress)
+            {
+                case CommandProgress.AwaitsReplies:
+                    return;
+                case CommandProgress.AwaitsPause:
+                    // IsPaused asks for the next run, unless the pause is already over.
                     continue;
-                return;
+                case CommandProgress.AwaitsPoolThread:
+                    _nextRun = NextRun.OnPoolThread;
+                    return;
             }
 
             _input.Advance();
-            if (status == RespParseStatus.Command && ((++_executed & 15) == 0 || _executor.HasAnsweredLocally)
+            if (((++_executed & 15) == 0 || progress == CommandProgress.ExecutedLocally)
                 && _server.Context.Clock.GetElapsedTime(_runStartedAt) > MaxRunTime)
             {
-                // The thread also serves other connections.
-                _continuesLater = true;
+                YieldToOthers();
                 return;
             }
-
-            if (status == RespParseStatus.Incomplete)
-            {
-                _input.KeepIncomplete(data);
-                return;
-            }
-            if (status is RespParseStatus.Oversized or RespParseStatus.Error
-                && !_executor.ReportParseError(_input.Problem, thenClose: status == RespParseStatus.Error))
-                return;
         }
     }
 
@@ -343,9 +374,9 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
     /// </summary>
     private bool IsWaitingForBudget(ReplyBudget room)
     {
-        if (room.IsFull && !Interlocked.Exchange(ref _isWaiting, true))
+        if (room.IsFull && !Interlocked.Exchange(ref _awaitsResume, true))
             room.NotifyWhenAvailable(_onResume);
-        return Volatile.Read(ref _isWaiting);
+        return Volatile.Read(ref _awaitsResume);
     }
 
     /// <summary>
@@ -355,7 +386,7 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
     {
         if (_client.Session.PauseTask is not { IsCompleted: false } pause)
             return false;
-        if (!Interlocked.Exchange(ref _isWaiting, true))
+        if (!Interlocked.Exchange(ref _awaitsResume, true))
             pause.GetAwaiter().UnsafeOnCompleted(_onResume);
         return true;
     }
@@ -363,7 +394,7 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
     /// <summary>Called on the publisher's thread.</summary>
     private void OnMessage()
     {
-        if (TrySignal(Signals.Message))
+        if (TrySignal(Signals.Changed))
             _pump.Enqueue(this);
     }
 
@@ -373,13 +404,12 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
         if (!_client.IsEvicted)
             _server.Memory.LogSlowSubscriber(_client.Session.Id, _client.Session.RemoteAddress, bytes);
         _client.MarkEvicted();
-        if (TrySignal(Signals.Evict))
-            _pump.Enqueue(this);
+        OnMessage();
     }
 
     private void OnResume()
     {
-        Volatile.Write(ref _isWaiting, false);
+        Volatile.Write(ref _awaitsResume, false);
         OnOperationsCompleted();
     }
 
@@ -387,7 +417,7 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
     private void CountReplies()
     {
         // While the server stops, it waits for each client, even for small replies.
-        var replies = _output.HeldBytes is var held && held >= (_isStopping ? 1 : ClientMemory.ReportStep) ? held : 0;
+        var replies = _output.HeldBytes is var held && held >= (IsStopping ? 1 : ClientMemory.ReportStep) ? held : 0;
         // Each flush begins anew: a client that has received the one before is reading.
         if (replies == 0)
             _client.ReplyStartedAt = null;
@@ -426,7 +456,7 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
     {
         var isFirst = !_hasFailed;
         _hasFailed = true;
-        _continuesLater = _needsPoolThread = false;
+        _nextRun = NextRun.AtSignal;
         _output.Disconnect();
         // Operations prepared in the failed run were never submitted. Without them, only submitted operations are left,
         // which will be completed.
@@ -434,29 +464,23 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
         if (isFirst)
         {
             LogDefect(_server.Context.Logger, defect, _client.Session.Id, _executor.Current);
-            Interlocked.Or(ref _signals, (int)Signals.Completed);
+            Interlocked.Or(ref _signals, (int)Signals.Changed);
         }
         else if (_pending.AreAllDone)
         {
             // Not even the results can be dropped.
-            Finish();
+            _closed.TrySetResult();
         }
     }
 
     private void FinishIfDone()
     {
         var isIdle = !_input.HasUnparsed && !_executor.HasPendingError;
-        if (!IsClosing && !((_input.HasEnded || _isStopping) && isIdle))
+        if (!IsClosing && !((_input.HasEnded || IsStopping) && isIdle))
             return;
         if (_pending.Count > 0 || (_output.IsFlushing && !_output.IsBroken))
             return;
         _input.ReturnBuffer();
-        Finish();
-    }
-
-    private void Finish()
-    {
-        _isFinished = true;
         _closed.TrySetResult();
     }
 

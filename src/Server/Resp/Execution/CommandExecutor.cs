@@ -59,70 +59,46 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
     /// <summary>True while an error of the parser waits for earlier replies. No command is executed until then.</summary>
     public bool HasPendingError => _pendingError is not null;
 
-    /// <summary>
-    /// True if the last command was answered on this thread without reading a key. Its duration is not known in
-    /// advance.
-    /// </summary>
-    public bool HasAnsweredLocally { get; private set; }
-
-    /// <summary>True if the last command was not executed because it may take long.</summary>
-    public bool NeedsPoolThread { get; private set; }
-
-    /// <summary>True if the last command was not executed because of <see cref="RespSession.PauseTask"/>.</summary>
-    public bool IsWaitingForTurn { get; private set; }
-
-    /// <summary>
-    /// Executes or submits one command. False if it has to wait for earlier commands, or for a pool thread (<see
-    /// cref="NeedsPoolThread"/>).
-    /// </summary>
+    /// <summary>Executes one command, prepares it for its group, or returns what it has to wait for.</summary>
     /// <param name="isPoolThread">True on a thread that serves no sockets, so that slow commands may run.</param>
-    public bool Execute(RespArguments arguments, bool isPoolThread)
+    public CommandProgress Execute(RespArguments arguments, bool isPoolThread)
     {
-        HasAnsweredLocally = NeedsPoolThread = IsWaitingForTurn = false;
         if (_isExclusive)
-            return false;
+            return CommandProgress.AwaitsReplies;
         AwaitsExec = false;
         BeginMeasurement();
         var command = session.LastCommand = commands.Find(arguments);
         Current = command?.Name ?? UnknownCommand;
-        NeedsPoolThread = !isPoolThread && command is not null
-            && (command.IsSlow || arguments.Count > ManyArguments || command.IsSlowWhen?.Invoke(session, arguments) is true);
-        if (NeedsPoolThread)
-            return false;
+        if (!isPoolThread && command is not null
+            && (command.IsSlow || arguments.Count > ManyArguments || command.IsSlowWhen?.Invoke(session, arguments) is true))
+            return CommandProgress.AwaitsPoolThread;
         if (command is not null && session.DescribeRefusal(command) is { } refusal)
-            return pending.Count == 0 && WriteRefusal(command, refusal);
+            return Refuse(command, refusal);
         if (command is not null && command.AcceptsCount(arguments.Count))
         {
-            IsWaitingForTurn = command.TryPrepare?.Invoke(session, arguments) is false;
-            if (IsWaitingForTurn)
-                return false;
+            if (command.TryPrepare?.Invoke(session, arguments) is false)
+                return CommandProgress.AwaitsPause;
             if (!session.MultiExec.IsOpen && command.AsksNodesWhen?.Invoke(session, arguments) is true)
-                return (pending.Count == 0 || pending.AreLocal) && AskNodes(command, arguments);
+                return pending.Count == 0 || pending.AreLocal ? AskNodes(command, arguments) : CommandProgress.AwaitsReplies;
         }
 
         if (command is null || session.MultiExec.IsOpen || !command.AcceptsCount(arguments.Count) || !command.NeedsGroup(session, arguments)
             || !KeysFit(command, arguments))
-            return pending.Count == 0 && ExecuteLocally(command, arguments);
+            return pending.Count == 0 ? ExecuteLocally(command, arguments) : CommandProgress.AwaitsReplies;
 
-        var kind = command!.IsWrite && !command.ReadsBeforeWriting ? OperationKind.Write : OperationKind.Read;
-        if (pending.Count > 0 && (pending.Kind != kind || pending.AreLocal))
-            return false;
-        if (command.ReadsBeforeWriting)
-        {
-            if (pending.Count > 0)
-                return false;
-            IsWaitingForTurn = !session.TryBeginWriteTurn(arguments[command.Keys.First]);
-            if (IsWaitingForTurn)
-                return false;
-        }
+        var kind = command.IsWrite && !command.ReadsBeforeWriting ? OperationKind.Write : OperationKind.Read;
+        if (pending.Count > 0 && (pending.Kind != kind || pending.AreLocal || command.ReadsBeforeWriting))
+            return CommandProgress.AwaitsReplies;
+        if (command.ReadsBeforeWriting && !session.TryBeginWriteTurn(arguments[command.Keys.First]))
+            return CommandProgress.AwaitsPause;
 
         var keys = new RequestKeys(session.Keys);
         var isOnePartition = command.TryAddKeys(arguments, ref keys);
         if (!isOnePartition && pending.Count > 0)
-            return false;
+            return CommandProgress.AwaitsReplies;
         if (isOnePartition && keys.Hash is not null && kind == OperationKind.Read && pending.Count == 0 && command.ReadsOneRecord(arguments.Count)
             && TryReadLocally(command, arguments, keys.Route))
-            return true;
+            return CommandProgress.Executed;
 
         var operation = pending.Rent();
         _sink.Begin(operation.Command, isOnePartition);
@@ -130,12 +106,12 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
         if (plan.Error is not null)
         {
             pending.Return(operation);
-            return pending.Count == 0 && WriteRefusal(command, plan.Error);
+            return Refuse(command, plan.Error);
         }
         if (!TrySubmit(operation, keys, isOnePartition, kind, plan.AsBatch(_sink.Complete(mustBeBatch: !isOnePartition))))
-            return false;
+            return CommandProgress.AwaitsReplies;
         session.OnCommandExecuted();
-        return true;
+        return CommandProgress.Executed;
     }
 
     /// <summary>Reports a parse error to the client. False if the error has to wait for earlier replies.</summary>
@@ -251,8 +227,10 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
 
     private bool KeysFit(RespCommand command, RespArguments arguments) => command.LongestKeyLength(arguments) <= context.Limits.MaxKeyBytes;
 
-    private bool WriteRefusal(RespCommand command, string error)
+    private CommandProgress Refuse(RespCommand command, string error)
     {
+        if (pending.Count > 0)
+            return CommandProgress.AwaitsReplies;
         session.EndWriteTurn();
         session.MultiExec.OnCommandRefused(command);
         session.Channel.Begin();
@@ -260,7 +238,7 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
         session.Channel.End();
         session.OnCommandExecuted();
         EndMeasurement(command.Name);
-        return true;
+        return CommandProgress.Executed;
     }
 
     /// <summary>
@@ -310,12 +288,11 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
     }
 
     /// <summary>Executes a command whose reply waits for other nodes. Further commands of its kind need not wait for the reply.</summary>
-    private bool AskNodes(RespCommand command, RespArguments arguments)
+    private CommandProgress AskNodes(RespCommand command, RespArguments arguments)
     {
-        HasAnsweredLocally = true;
         AddPending(pending.Rent(), command.AskNodes!(session, arguments));
         session.OnCommandExecuted();
-        return true;
+        return CommandProgress.ExecutedLocally;
     }
 
     /// <summary>Reads one key on this thread, without a hop to the shard, while this node holds the group's lease.</summary>
@@ -348,9 +325,8 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
     /// <summary>
     /// Executes commands that are answered at once, and commands between MULTI and EXEC. No operation is in flight.
     /// </summary>
-    private bool ExecuteLocally(RespCommand? command, RespArguments arguments)
+    private CommandProgress ExecuteLocally(RespCommand? command, RespArguments arguments)
     {
-        HasAnsweredLocally = true;
         session.Channel.Begin();
         var multi = session.MultiExec;
         var isQueued = false;
@@ -404,7 +380,7 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
         // EXEC stands for its queued commands, and ends later.
         if (!isQueued && !AwaitsExec)
             EndMeasurement(command?.Name);
-        return true;
+        return CommandProgress.ExecutedLocally;
     }
 
     private void Exec()
