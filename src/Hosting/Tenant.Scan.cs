@@ -1,5 +1,4 @@
 using System.Runtime.CompilerServices;
-using RaftKv.Consensus.Groups;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Hosting.Requests;
 
@@ -72,8 +71,7 @@ public sealed partial class Tenant
                 isWhole = await TryReadNextAsync(scans[i], next).ConfigureAwait(false);
             }
 
-            while (_keys.RouteOfPartition(0) == PartitionRoute.Unknown)
-                await Task.Yield();
+            await WaitForRoutesAsync(null, cancellationToken).ConfigureAwait(false);
             isWhole &= scans.Count == _keys.Partitions && scans.TrueForAll(s => s.Number == _keys.RouteOfPartition(s.Index).Partition);
             while (isWhole && next.TryDequeue(out var first, out _))
             {

@@ -90,10 +90,9 @@ public sealed partial class Tenant
             KeyLayout? found;
             while ((found = tenant._keys.Layout) is null)
             {
-                // A read of an unknown tenant loads its routes. They are visible a moment after the answer.
+                // A read of an unknown tenant loads its routes, or throws the reason.
                 await tenant.GetAsync(ReadOnlyMemory<byte>.Empty, cancellationToken: cancellationToken).ConfigureAwait(false);
-                if (tenant._keys.Layout is null)
-                    await Task.Delay(1, cancellationToken).ConfigureAwait(false);
+                await tenant.WaitForRoutesAsync(null, cancellationToken).ConfigureAwait(false);
             }
 
             return found;
@@ -106,29 +105,27 @@ public sealed partial class Tenant
         /// <summary>Reads a page, and leaves it out if it has more bytes than <paramref name="room"/>.</summary>
         private async Task<ChangePage> ReadAsync(int index, PartitionCursor cursor, int maxBytes, int room)
         {
+            var layout = tenant._keys.Layout;
             // The tenant's quota does not count this operation: the node decides how many are sent.
             var operation = PendingOperation<ChangePage>.Rent();
             (operation.Kind, operation.Deadline) = (OperationKind.Read, Now + TenantChecks.Nanoseconds(null, tenant._timeout));
             operation.AddressPartition(tenant._keys, index);
             if (operation.Route.Partition != cursor.Number)
             {
+                // The router already has a later layout than the watch.
                 operation.Return();
-            }
-            else
-            {
-                WatchCommand.Encode(operation.Command, cursor.Revision, (uint)maxBytes, isKey, prefix);
-                var length = 0;
-                operation.HasRoomFor = room == int.MaxValue ? null : bytes => (length = bytes) <= room;
-                var page = await operation.RunAsync(tenant._executor, tenant.ReadChanges, cancellationToken).ConfigureAwait(false);
-                if (length > room)
-                    return page with { ReadWithMemory = () => ReadLongAsync(index, new(cursor.Number, page.Through), maxBytes, length) };
-                if (page != ChangePage.Nothing)
-                    return page;
+                return ChangePage.Nothing;
             }
 
-            // The routes to the parts of a divided partition are known after a moment.
-            await Task.Delay(1, cancellationToken).ConfigureAwait(false);
-            return ChangePage.Nothing;
+            WatchCommand.Encode(operation.Command, cursor.Revision, (uint)maxBytes, isKey, prefix);
+            var length = 0;
+            operation.HasRoomFor = room == int.MaxValue ? null : bytes => (length = bytes) <= room;
+            var page = await operation.RunAsync(tenant._executor, tenant.ReadChanges, cancellationToken).ConfigureAwait(false);
+            if (length > room)
+                return page with { ReadWithMemory = () => ReadLongAsync(index, new(cursor.Number, page.Through), maxBytes, length) };
+            if (ReferenceEquals(page, ChangePage.Nothing))
+                await tenant.WaitForRoutesAsync(layout, cancellationToken).ConfigureAwait(false);
+            return page;
         }
 
         /// <summary>Waits for the memory of a page and reads it. If the page has grown, it is left out again.</summary>
@@ -137,6 +134,21 @@ public sealed partial class Tenant
             await resize!(length, cancellationToken).ConfigureAwait(false);
             return await ReadAsync(index, cursor, maxBytes, length).ConfigureAwait(false);
         }
+    }
+
+    /// <summary>
+    /// Waits for the routes that an answered request has loaded. The router publishes them after it has sent or ended the waiting requests, so
+    /// an answer can come first. Also ends if a look-up fails: the caller's next request then throws the reason.
+    /// </summary>
+    /// <param name="before">The layout before the request.</param>
+    /// <param name="cancellationToken">Ends the wait.</param>
+    private Task WaitForRoutesAsync(KeyLayout? before, CancellationToken cancellationToken)
+    {
+        if (_keys.Layout != before)
+            return Task.CompletedTask;
+        var refreshed = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        _keys.Refresh(_executor.Now + TenantChecks.Nanoseconds(null, _timeout), _ => refreshed.SetResult());
+        return refreshed.Task.WaitAsync(cancellationToken);
     }
 
     private ChangePage ReadChanges(PendingOperation<ChangePage> operation)

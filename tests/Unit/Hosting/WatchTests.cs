@@ -1,4 +1,6 @@
 using System.Globalization;
+using RaftKv.Consensus.Groups;
+using RaftKv.Engine.State;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Hosting.Watches;
@@ -144,6 +146,20 @@ public sealed class WatchTests
         Assert.Equal(position, await PositionAsync(other, position));
     }
 
+    [Fact]
+    public async Task A_watch_waits_for_routes_that_are_published_after_its_first_answer()
+    {
+        await using var cluster = new TestCluster(1);
+        var node = await cluster.StartAsync(0);
+        var routes = new LateRoutes();
+        var position = PositionAsync(new Tenant(node.Executor, routes, CommandLimits.Default, TimeSpan.FromSeconds(30)));
+        var publish = await routes.Asked.WaitAsync(TimeSpan.FromSeconds(30));
+        Assert.False(position.IsCompleted);
+        publish();
+        var from = await position;
+        Assert.Equal(from, await PositionAsync(node.DefaultTenant, from));
+    }
+
     private static async Task<string> PositionAsync(Tenant tenant, string? from = null, int batches = 1)
     {
         await foreach (var batch in tenant.WatchAsync("", new WatchOptions { From = from }))
@@ -166,5 +182,34 @@ public sealed class WatchTests
         }
 
         return changes;
+    }
+
+    /// <summary>Routes of the default tenant whose layout is unknown until the test ends their look-up.</summary>
+    private sealed class LateRoutes : IKeyRouter
+    {
+        private readonly TaskCompletionSource<Action> _asked = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+        /// <summary>Returns the action that publishes the layout.</summary>
+        public Task<Action> Asked => _asked.Task;
+
+        public int Partitions => 1;
+
+        public int Version => 0;
+
+        public KeyLayout? Layout { get; private set; }
+
+        public ulong HashOf(ReadOnlySpan<byte> key) => 0;
+
+        public PartitionRoute RouteOf(ulong hash) => PartitionRoute.Default;
+
+        public PartitionRoute RouteOfPartition(int index) => PartitionRoute.Default;
+
+        public bool TryReroute(Operation operation) => false;
+
+        public void Refresh(long deadline, Action<(string Reason, bool HasNoTenant)?> refreshed) => _asked.SetResult(() =>
+        {
+            Layout = new FixedRoute(PartitionRoute.Default).Layout;
+            refreshed(null);
+        });
     }
 }
