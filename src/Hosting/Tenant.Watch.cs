@@ -148,7 +148,8 @@ public sealed partial class Tenant
             return Task.CompletedTask;
         var refreshed = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         _keys.Refresh(_executor.Now + TenantChecks.Nanoseconds(null, _timeout), _ => refreshed.SetResult());
-        return refreshed.Task.WaitAsync(cancellationToken);
+        // The routes may have been published meanwhile. Then this look-up is a second one, which can wait for a leader.
+        return _keys.Layout != before ? Task.CompletedTask : refreshed.Task.WaitAsync(cancellationToken);
     }
 
     private ChangePage ReadChanges(PendingOperation<ChangePage> operation)
