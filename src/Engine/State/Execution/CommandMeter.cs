@@ -8,15 +8,20 @@ internal sealed class CommandMeter
 {
     private int _accesses;
 
+    /// <summary>Bytes read so far. Scans use it to stop before they reach a ceiling.</summary>
     public long ReadBytes { get; private set; }
 
     public long WrittenBytes { get; private set; }
 
+    /// <summary>Bytes read and written so far. This is the command's cost, however short its encoding is.</summary>
+    public long TouchedBytes => ReadBytes + WrittenBytes;
+
+    /// <summary>True once the command would exceed a ceiling. It has no effect from then on.</summary>
     public bool IsExceeded { get; private set; }
 
     public CeilingKind Exceeded { get; private set; }
 
-    /// <summary>True while at least half of each ceiling is left.</summary>
+    /// <summary>True while at least half of each ceiling is left. Commands that can continue in the next entry stop when it turns false.</summary>
     public bool HasRoom => _accesses < CommandLimits.AccessCeiling / 2 && ReadBytes < CommandLimits.ReadCeiling / 2
         && WrittenBytes < CommandLimits.WriteCeiling / 2;
 

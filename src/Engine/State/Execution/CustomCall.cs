@@ -30,7 +30,7 @@ public sealed class CustomCall
     /// <summary>Revision of the records that the call writes.</summary>
     public ulong Revision => _context.Revision;
 
-    private ResultStatus Status => (ResultStatus)_context.Result.Span[_resultStart];
+    private ResultStatus Status => (ResultStatus)_context.Reply.Buffer.Span[_resultStart];
 
     /// <summary>Returns a key.</summary>
     /// <exception cref="ArgumentOutOfRangeException">The call declares fewer keys.</exception>
@@ -49,7 +49,7 @@ public sealed class CustomCall
         buffer.Clear();
         try
         {
-            var isFound = _context.TryRead(name, buffer, out header);
+            var isFound = _context.Keys.TryRead(name, buffer, out header);
             value = buffer.Span;
             return isFound;
         }
@@ -65,7 +65,7 @@ public sealed class CustomCall
         if (!TryRead(key, out var text, out _))
             return 0;
         if (!Numbers.TryParse(text, out long number))
-            _context.Refuse(ResultStatus.NotAnInteger);
+            _context.Reply.Refuse(ResultStatus.NotAnInteger);
         return number;
     }
 
@@ -75,7 +75,7 @@ public sealed class CustomCall
         var name = GetKey(key);
         if (value.Length > CommandLimits.ValueCeiling)
         {
-            _context.Refuse(ResultStatus.TooLarge);
+            _context.Reply.Refuse(ResultStatus.TooLarge);
             return;
         }
 
@@ -83,8 +83,8 @@ public sealed class CustomCall
         {
             var before = default(RecordHeader);
             if (expiry.Mode == ExpiryMode.Keep)
-                _context.TryGetHeader(name, out before);
-            _context.Write(name, expiry, before, value);
+                _context.Keys.TryGetHeader(name, out before);
+            _context.Keys.Write(name, expiry, before, value);
         }
         catch (Exception e) when (IsNoted(e))
         {
@@ -98,7 +98,7 @@ public sealed class CustomCall
         var name = GetKey(key);
         try
         {
-            return _context.Remove(name);
+            return _context.Keys.Remove(name);
         }
         catch (Exception e) when (IsNoted(e))
         {
@@ -123,7 +123,7 @@ public sealed class CustomCall
         _storeError = null;
         while (keys.TryReadBytes(out var key))
             _keys.Add(key.ToArray());
-        _resultStart = _context.Result.Length;
+        _resultStart = _context.Reply.Buffer.Length;
         SetResult(ResultStatus.Ok, []);
         try
         {
@@ -147,15 +147,15 @@ public sealed class CustomCall
         }
 
         _storeError?.Throw();
-        if (Status != ResultStatus.Ok || _context.IsRefused)
+        if (Status != ResultStatus.Ok || _context.Reply.IsRefused)
             _context.Records.RollBack();
     }
 
     private void SetResult(ResultStatus status, ReadOnlySpan<byte> body)
     {
-        _context.Result.SetLength(_resultStart);
-        _context.Reply(status);
-        _context.Result.Write(body);
+        _context.Reply.Buffer.SetLength(_resultStart);
+        _context.Reply.Write(status);
+        _context.Reply.Buffer.Write(body);
     }
 
     private bool IsNoted(Exception error)

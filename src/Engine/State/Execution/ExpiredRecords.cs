@@ -11,7 +11,7 @@ namespace RaftKv.Engine.State.Execution;
 /// Invariant: a lock does not end in a group that is still receiving its partition, where no owner can renew it
 /// (<c>LeasedKeyTests</c>).
 /// </summary>
-internal sealed class ExpiredRecords(CommandContext context, IGroupState state, PartitionTable partitions, CommandMeter meter) : IDisposable
+internal sealed class ExpiredRecords(CommandContext context, IGroupState state, PartitionTable partitions) : IDisposable
 {
     /// <summary>Milliseconds until the next check of a lock whose partition is moving.</summary>
     private const long RetryInterval = 1_000;
@@ -37,13 +37,13 @@ internal sealed class ExpiredRecords(CommandContext context, IGroupState state, 
         while (state.TryMoveToNextExpiry(context.Time - 1, Cursor, inSpace))
         {
             Invariant.That(Cursor.Space.Keyspace == Keyspace.User, $"a record of keyspace {Cursor.Space.Keyspace} has an expiry: only user keys may");
-            if (!context.CountAccess())
+            if (!context.Meter.CountAccess())
                 return false;
             if (!context.Holds.Any || !context.Holds.IsHeld(HeldKey.HashOf(Cursor.Space.Partition, Cursor.Key.Span)))
-                return meter.CountWritten(Cursor.Key.Length) && Remove(Cursor.Space, Cursor.Key.Span);
+                return context.Meter.CountWritten(Cursor.Key.Length) && Remove(Cursor.Space, Cursor.Key.Span);
             Cursor.MovePastRecord();
             HasSkipped = true;
-            if (!context.HasRoom)
+            if (!context.Meter.HasRoom)
                 return false;
         }
 
@@ -73,7 +73,7 @@ internal sealed class ExpiredRecords(CommandContext context, IGroupState state, 
             else if (context.Locks.Read(key) is { } value)
                 context.Locks.Write(key, value);
             context.SelectPartition(partition, isKnown);
-            return !context.IsExceeded;
+            return !context.Meter.IsExceeded;
         }
 
         // Entries never write a record that is already expired, so this record is from an earlier entry, and no revision applies.

@@ -6,7 +6,7 @@ using RaftKv.Engine.Store;
 namespace RaftKv.Engine.State.Execution;
 
 /// <summary>
-/// Keys of the group that locks guard, and the lock tokens that the current entry has shown. <see cref="CommandContext"/> checks
+/// Keys of the group that locks guard, and the lock tokens that the current entry has shown. <see cref="UserKeys"/> checks
 /// it before every change of a user's key.
 /// </summary>
 /// <remarks>

@@ -102,10 +102,10 @@ internal sealed class LockRecords(CommandContext context, IGroupState state) : I
     {
         _value.Clear();
         _waiters = [];
-        if (!context.TryReadStored(name, _value, out var header))
-            return context.IsExceeded ? null : new LockValue();
+        if (!context.Keys.TryReadStored(name, _value, out var header))
+            return context.Meter.IsExceeded ? null : new LockValue();
         if (header.Kind != ValueKind.Lock)
-            return header.ExpireAt != 0 && context.IsExpired(header) ? new LockValue() : null;
+            return header.ExpireAt != 0 && context.Keys.IsExpired(header) ? new LockValue() : null;
         var value = TakeCached() ?? LockValue.Read(_value.Span);
         _waiters = [.. value.Waiters.Select(w => w.Owner)];
         ExpireAndGrant(name, value);
@@ -116,14 +116,15 @@ internal sealed class LockRecords(CommandContext context, IGroupState state) : I
     public LockValue ReadStored(ReadOnlySpan<byte> name)
     {
         _value.Clear();
-        return context.TryReadStored(name, _value, out var header) && header.Kind == ValueKind.Lock ? LockValue.Read(_value.Span) : new LockValue();
+        return context.Keys.TryReadStored(name, _value, out var header) && header.Kind == ValueKind.Lock
+            ? LockValue.Read(_value.Span) : new LockValue();
     }
 
     /// <summary>Returns only the claims that concern an owner: see <see cref="LockValue.ReadFor"/>.</summary>
     public LockValue ReadStored(ReadOnlySpan<byte> name, ReadOnlySpan<byte> owner)
     {
         _value.Clear();
-        return context.TryReadStored(name, _value, out var header) && header.Kind == ValueKind.Lock
+        return context.Keys.TryReadStored(name, _value, out var header) && header.Kind == ValueKind.Lock
             ? LockValue.ReadFor(_value.Span, owner) : new LockValue();
     }
 
@@ -159,7 +160,7 @@ internal sealed class LockRecords(CommandContext context, IGroupState state) : I
         if (value.IsFree && value.EndedLeases.Count == 0)
         {
             _waits.Update(context.PartitionNumber, name, _waiters, value.Waiters);
-            context.RemoveStored(name);
+            context.Keys.RemoveStored(name);
             return;
         }
 
@@ -170,9 +171,9 @@ internal sealed class LockRecords(CommandContext context, IGroupState state) : I
         // Keys whose lease has ended are left to remove: at once, or after a short pause if a transaction holds them.
         if (value.EndedLeases.Count > 0)
             dueAt = isDelayed ? Math.Min(dueAt, context.Time + RetryInterval) : Math.Max(1, context.Time);
-        context.WriteStored(name, new RecordHeader(context.Revision, dueAt, ValueKind.Lock), _value.Span);
+        context.Keys.WriteStored(name, new RecordHeader(context.Revision, dueAt, ValueKind.Lock), _value.Span);
         // The partition's quota may have refused the write.
-        if (!context.IsRefused)
+        if (!context.Reply.IsRefused)
             _waits.Update(context.PartitionNumber, name, _waiters, value.Waiters);
         if (value.Holders.Count + value.Waiters.Count >= CachedFromClaims)
             (_cached, _cachedBytes, _value) = (value, _value, _cachedBytes);
@@ -275,19 +276,19 @@ internal sealed class LockRecords(CommandContext context, IGroupState state) : I
             for (var isThere = TryGetLeased(value.EndedLeases[i]); isThere;
                 isThere = state.TryMoveToNextExpiry(value.EndedLeases[i], _leased, inSpace: true))
             {
-                if (removed == MaxRemovedKeys || !context.HasRoom)
+                if (removed == MaxRemovedKeys || !context.Meter.HasRoom)
                     return removed > 0;
-                if (context.IsHeldByOther(_leased.Key.Span))
+                if (context.Keys.IsHeldByOther(_leased.Key.Span))
                 {
                     // The transaction depends on this key, so it stays until the transaction ends. The lease's other keys do not wait for
                     // it.
                     isHeld = true;
-                    context.CountAccess();
+                    context.Meter.CountAccess();
                     _leased.MovePastRecord();
                     continue;
                 }
 
-                context.RemoveStored(_leased.Key.Span);
+                context.Keys.RemoveStored(_leased.Key.Span);
                 removed++;
             }
 

@@ -60,7 +60,7 @@ internal sealed class LockWaits(CommandContext context, IGroupState state) : IDi
         for (var i = 1; i < Math.Min(graph.Count, MaxOwners); i++)
         {
             var prefix = KeyOf(graph[i], []).ToArray();
-            for (var from = prefix; context.HasRoom && locks < MaxLocks && state.TryGetNextKey(Waits, from, exclusive: from != prefix, next)
+            for (var from = prefix; context.Meter.HasRoom && locks < MaxLocks && state.TryGetNextKey(Waits, from, exclusive: from != prefix, next)
                 && next.Span.StartsWith(prefix); from = next.Span.ToArray())
             {
                 var wanted = next.Span[prefix.Length..];

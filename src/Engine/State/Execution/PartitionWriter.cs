@@ -32,6 +32,12 @@ internal sealed class PartitionWriter(CommandContext context, StagedState state,
     private Space Users => new(context.PartitionNumber, Keyspace.User);
 
     /// <summary>
+    /// True if the group may import the partition. Only a restore imports partition 0, the default tenant: in group 0 it is the catalogue, and
+    /// earlier feature levels refuse it.
+    /// </summary>
+    public bool CanImport => context.PartitionNumber != 0 || (context.Level >= 2 && context.Group != 0);
+
+    /// <summary>
     /// Stores the settings of the partition. From the next entry on, its revisions are above <paramref name="minRevision"/>.
     /// </summary>
     public void Write(ulong minRevision, PartitionQuota quota, PartitionTransfer transfer)
@@ -170,7 +176,7 @@ internal sealed class PartitionWriter(CommandContext context, StagedState state,
     {
         context.Tracker.NoteAll();
         // Refused in a transaction over several groups.
-        if (!context.CountAccess() || state.IsActive || !(context.Guards.AllowsAll() || context.Refuse(ResultStatus.StaleToken)))
+        if (!context.Meter.CountAccess() || state.IsActive || !(context.Guards.AllowsAll() || context.Reply.Refuse(ResultStatus.StaleToken)))
             return 0;
         Invariant.That(!context.Holds.IsAnyHeld(context.PartitionNumber),
             $"all of partition {context.PartitionNumber} is removed while a transaction holds some of it");

@@ -268,7 +268,7 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
         var users = new Space(change.Partition, Keyspace.User);
         context.Locks.ForgetWaits(users, change.Key);
         // Entries never write a record that is already expired.
-        if (change.Value is null || context.IsExpired(change.Header))
+        if (change.Value is null || context.Keys.IsExpired(change.Header))
             context.Records.Remove(users, change.Key, context.Index + partitions.FindAny(change.Partition)!.Offset);
         else
             context.Records.Write(users, change.Key, change.Header, change.Value);

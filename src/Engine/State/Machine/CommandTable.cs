@@ -156,12 +156,12 @@ public static class CommandTable
 
     private static void Apply(CommandContext context, CommandDefinition? definition, ReadOnlySpan<byte> body)
     {
-        var start = context.BeginCommand();
+        var start = context.Reply.BeginCommand();
         var isAllowed = definition is not null
             && (context.MayWrite ? definition.Level <= context.Level : (definition.Traits & CommandTraits.Query) != 0);
         if (!isAllowed || definition!.Apply is not { } apply || !apply(context, body))
-            context.Reply(ResultStatus.Malformed);
-        context.EndCommand(start);
+            context.Reply.Write(ResultStatus.Malformed);
+        context.Reply.EndCommand(start);
     }
 
     private static CommandDefinition?[] Index()

@@ -21,16 +21,16 @@ public sealed partial class StateMachine
         try
         {
             if (command.Length < CommandEnvelope.Size || CommandEnvelope.Level(command) > FeatureLevel.Current)
-                _context.Reply(ResultStatus.Malformed);
+                _context.Reply.Write(ResultStatus.Malformed);
             else if (TrySelectPartition(command))
                 CommandTable.Apply(_context, CommandEnvelope.Kind(command), command[CommandEnvelope.Size..]);
-            if (!_context.CheckResult())
-                _context.ReplyExceeded(_context.Exceeded);
+            if (!_context.Reply.CheckLength())
+                _context.Reply.WriteExceeded(_context.Meter.Exceeded);
         }
         catch (OutOfMemoryException)
         {
             // The query is refused. The node continues, because a query changes nothing.
-            _context.ReplyExceeded(CeilingKind.Result);
+            _context.Reply.WriteExceeded(CeilingKind.Result);
         }
 
         _context.Trim();

@@ -217,7 +217,7 @@ public sealed partial class StateMachine : IDisposable
     public StateMark PresentState => new(State.Applied.Index, _context.Hash.Value);
 
     /// <summary>Bytes of keys and values that the last command has read and written.</summary>
-    public long TouchedBytes => _context.TouchedBytes;
+    public long TouchedBytes => _context.Meter.TouchedBytes;
 
     /// <summary>
     /// Applies a command entry that an operator skips, because no replica can apply it. It has no effect, and the state records
@@ -229,7 +229,7 @@ public sealed partial class StateMachine : IDisposable
     {
         result.Clear();
         _context.Begin(position.Index, Math.Max(_time, timestamp), mayWrite: true, result);
-        _context.Reply(ResultStatus.Skipped);
+        _context.Reply.Write(ResultStatus.Skipped);
         SkipEntryCommand.WriteSkipped(State, position.Index);
         ApplyEmpty(position, timestamp);
     }
@@ -335,7 +335,7 @@ public sealed partial class StateMachine : IDisposable
             ApplyToSessions(CommandEnvelope.Kind(command), command[CommandEnvelope.Size..]);
         ResolveVotes();
         if (session is not null && shouldApply)
-            _sessions.Record(session, CommandEnvelope.Sequence(command), _context.Revision, _context.Result.Span);
+            _sessions.Record(session, CommandEnvelope.Sequence(command), _context.Revision, _context.Reply.Buffer.Span);
     }
 
     /// <summary>Returns false, and writes a result, if a command must not be applied.</summary>
@@ -345,14 +345,14 @@ public sealed partial class StateMachine : IDisposable
         // The group's level decides, not the program's: a replica with an earlier version refuses a later command in the same way.
         if (command.Length < CommandEnvelope.Size || CommandEnvelope.Level(command) > _context.Level)
         {
-            _context.Reply(ResultStatus.Malformed);
+            _context.Reply.Write(ResultStatus.Malformed);
             return false;
         }
 
         if (command.Length > CommandLimits.CommandCeiling)
         {
-            _context.Exceed(CeilingKind.Command);
-            _context.ReplyExceeded(CeilingKind.Command);
+            _context.Meter.Exceed(CeilingKind.Command);
+            _context.Reply.WriteExceeded(CeilingKind.Command);
             return false;
         }
 
@@ -390,7 +390,7 @@ public sealed partial class StateMachine : IDisposable
             ResultStatus.Malformed => TransactionOutcome.NotSettled,
             _ => TransactionOutcome.Forgotten,
         };
-        _context.Result.WritableSpan[CommandResult.HeadSize] = (byte)known;
+        _context.Reply.Buffer.WritableSpan[CommandResult.HeadSize] = (byte)known;
     }
 
     /// <summary>Selects the command's partition. Returns false and writes a result if the group does not serve it.</summary>
@@ -402,7 +402,7 @@ public sealed partial class StateMachine : IDisposable
         var exempt = number == 0 ? CommandTraits.ForAnyPartition | CommandTraits.IgnoresTransactions : CommandTraits.ForAnyPartition;
         if (partition is not { IsServed: true } && !CommandEnvelope.Kind(command).Has(exempt))
         {
-            _context.Reply(ResultStatus.Moved);
+            _context.Reply.Write(ResultStatus.Moved);
             return false;
         }
 
@@ -441,18 +441,18 @@ public sealed partial class StateMachine : IDisposable
         }
 
         CommandTable.Apply(_context, kind, body);
-        if (!_context.CheckResult())
+        if (!_context.Reply.CheckLength())
         {
             // A command that changes a single record cannot exceed a ceiling after the change.
             Invariant.That(!_context.Records.HasIrreversibleChange,
-                $"group {State.Group}: a {kind} passed the ceiling on its {_context.Exceeded} after it had changed something");
+                $"group {State.Group}: a {kind} passed the ceiling on its {_context.Meter.Exceeded} after it had changed something");
             if (changesSeveral)
             {
                 _context.Records.RollBack();
                 _context.Prepared.RollBack();
             }
 
-            _context.ReplyExceeded(_context.Exceeded);
+            _context.Reply.WriteExceeded(_context.Meter.Exceeded);
             Sometimes.Reached(Sometimes.LimitExceeded);
         }
 

@@ -75,21 +75,21 @@ internal sealed class SessionTable : IDisposable
         if (!_sessions.TryGetValue(CommandEnvelope.Session(command), out session) || IsIdle(session, context.Time))
         {
             session = null;
-            context.Reply(ResultStatus.UnknownSession);
+            context.Reply.Write(ResultStatus.UnknownSession);
             return false;
         }
         var sequence = CommandEnvelope.Sequence(command);
         if (session.TryFind(sequence, out var outcome, out var forgotten))
         {
             Sometimes.Reached(Sometimes.DuplicateAnswered);
-            if (!session.TryWriteResult(outcome, context.Result))
-                context.Reply(ResultStatus.Forgotten);
+            if (!session.TryWriteResult(outcome, context.Reply.Buffer))
+                context.Reply.Write(ResultStatus.Forgotten);
             return false;
         }
         if (forgotten)
         {
             Sometimes.Reached(Sometimes.DuplicateForgotten);
-            context.Reply(sequence == 0 ? ResultStatus.Malformed : ResultStatus.Forgotten);
+            context.Reply.Write(sequence == 0 ? ResultStatus.Malformed : ResultStatus.Forgotten);
             return false;
         }
         return true;

@@ -127,11 +127,11 @@ public readonly ref struct BatchCommand : ICommand<BatchCommand>
         for (var i = 0u; i < ConditionCount; i++)
         {
             TryReadCondition(ref parts, out var expected, out var key, out var value);
-            if (!context.CountAccess())
+            if (!context.Meter.CountAccess())
                 return;
             if (key.Length > CommandLimits.KeyCeiling)
             {
-                context.Reply(ResultStatus.TooLarge);
+                context.Reply.Write(ResultStatus.TooLarge);
                 WriteFailure(context, true, i, 0);
                 return;
             }
@@ -139,28 +139,28 @@ public readonly ref struct BatchCommand : ICommand<BatchCommand>
             {
                 if (context.Locks.TryShowToken(key, expected & ~LockFlag, out var current))
                     continue;
-                context.Reply(ResultStatus.StaleToken);
-                TokenRefusal.Write(context.Result, i, key, expected & ~LockFlag, current);
+                context.Reply.Write(ResultStatus.StaleToken);
+                TokenRefusal.Write(context.Reply.Buffer, i, key, expected & ~LockFlag, current);
                 return;
             }
 
             if (IsConditionMet(context, expected, key, value, out var found))
                 continue;
-            context.Reply(ResultStatus.ConditionFailed);
+            context.Reply.Write(ResultStatus.ConditionFailed);
             WriteFailure(context, true, i, found);
             return;
         }
-        var start = context.Result.Length;
-        context.Reply(ResultStatus.Ok);
-        context.Result.WriteUInt32(CommandCount);
+        var start = context.Reply.Buffer.Length;
+        context.Reply.Write(ResultStatus.Ok);
+        context.Reply.Buffer.WriteUInt32(CommandCount);
         for (var i = 0u; i < CommandCount; i++)
         {
             TryReadCommand(ref parts, out var kind, out var body);
-            if (!context.CountAccess())
+            if (!context.Meter.CountAccess())
                 return;
-            var own = context.Result.Length;
+            var own = context.Reply.Buffer.Length;
             var status = Run(context, kind, body);
-            if (!context.CheckResult())
+            if (!context.Reply.CheckLength())
                 return;
             if (!(AllOrNothing || kind is CommandKind.Required or CommandKind.Custom) || !IsFailure(kind, status))
                 continue;
@@ -169,11 +169,11 @@ public readonly ref struct BatchCommand : ICommand<BatchCommand>
                 context.Records.RollBack();
             var scratch = context.Scratch;
             scratch.Clear();
-            scratch.Write(context.Result.Span[(own + 4)..]);
-            context.Result.SetLength(start);
-            context.Reply(status);
+            scratch.Write(context.Reply.Buffer.Span[(own + 4)..]);
+            context.Reply.Buffer.SetLength(start);
+            context.Reply.Write(status);
             WriteFailure(context, false, i, 0);
-            context.Result.Write(scratch.Span);
+            context.Reply.Buffer.Write(scratch.Span);
             return;
         }
     }
@@ -182,22 +182,22 @@ public readonly ref struct BatchCommand : ICommand<BatchCommand>
         expected switch
         {
             SameValue => HasValue(context, key, value, out found),
-            Present => !context.HasRevision(key, 0, out found),
-            _ => context.HasRevision(key, expected, out found),
+            Present => !context.Keys.HasRevision(key, 0, out found),
+            _ => context.Keys.HasRevision(key, expected, out found),
         };
 
     /// <summary>The value of a lock never matches.</summary>
     private static bool HasValue(CommandContext context, ReadOnlySpan<byte> key, ReadOnlySpan<byte> expected, out ulong found)
     {
         context.Scratch.Clear();
-        var isThere = context.TryReadStored(key, context.Scratch, out var header) && !context.IsExpired(header);
+        var isThere = context.Keys.TryReadStored(key, context.Scratch, out var header) && !context.Keys.IsExpired(header);
         found = isThere ? header.Revision : 0;
         return isThere && header.Kind == ValueKind.Bytes && context.Scratch.Span.SequenceEqual(expected);
     }
 
     private static ResultStatus Run(CommandContext context, CommandKind kind, ReadOnlySpan<byte> body)
     {
-        var result = context.Result;
+        var result = context.Reply.Buffer;
         var start = result.Length;
         result.WriteUInt32(0);
         context.RunInBatch(kind, body);
@@ -211,8 +211,8 @@ public readonly ref struct BatchCommand : ICommand<BatchCommand>
 
     private static void WriteFailure(CommandContext context, bool condition, uint number, ulong revision)
     {
-        context.Result.WriteByte(condition ? (byte)1 : (byte)0);
-        context.Result.WriteUInt32(number);
-        context.Result.WriteUInt64(revision);
+        context.Reply.Buffer.WriteByte(condition ? (byte)1 : (byte)0);
+        context.Reply.Buffer.WriteUInt32(number);
+        context.Reply.Buffer.WriteUInt64(revision);
     }
 }

@@ -34,6 +34,6 @@ public static class CompareStatesCommand
         if (isComparable && hash != own.Hash)
             throw new StatesDifferException(context.Group, own, hash);
         context.Hash.SetMark(context.Index, isComparable ? index : 0);
-        return context.Reply(ResultStatus.Ok);
+        return context.Reply.Write(ResultStatus.Ok);
     }
 }

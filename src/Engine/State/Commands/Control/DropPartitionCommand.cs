@@ -37,12 +37,12 @@ public static class DropPartitionCommand
     {
         var reader = new ByteReader(body);
         var order = 0UL;
-        if ((context.PartitionNumber == 0 && (body.IsEmpty || !context.CanImportOwnPartition))
+        if ((context.PartitionNumber == 0 && body.IsEmpty) || !context.PartitionWriter.CanImport
             || (!body.IsEmpty && !(reader.TryReadUInt64(out order) && reader.AtEnd)))
             return false;
         var transfer = context.Partition.Transfer;
         if (context.PartitionNumber == 0)
-            return context.ReplyNumber(EndOwnImport(context, order));
+            return context.Reply.WriteNumber(EndOwnImport(context, order));
         // The partition was to move here, and moved to another group instead. A record of that stops a late command from
         // importing it.
         if (!body.IsEmpty && (!context.IsPartitionKnown || transfer.Phase == PartitionPhase.Importing) && transfer.Order <= order)
@@ -52,7 +52,7 @@ public static class DropPartitionCommand
         }
 
         var isRemoved = body.IsEmpty || (transfer.Phase == PartitionPhase.Released && transfer.Order <= order);
-        return context.ReplyNumber(isRemoved ? context.PartitionWriter.Drop() : 0);
+        return context.Reply.WriteNumber(isRemoved ? context.PartitionWriter.Drop() : 0);
     }
 
     private static long EndOwnImport(CommandContext context, ulong order)

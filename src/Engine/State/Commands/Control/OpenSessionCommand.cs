@@ -23,6 +23,6 @@ public static class OpenSessionCommand
     internal static void Apply(CommandContext context, SessionTable sessions)
     {
         sessions.Open(context.Revision, context.Time);
-        context.Reply(ResultStatus.Ok);
+        context.Reply.Write(ResultStatus.Ok);
     }
 }

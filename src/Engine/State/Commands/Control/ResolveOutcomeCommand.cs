@@ -37,16 +37,16 @@ public static class ResolveOutcomeCommand
     {
         if (context.Prepared.FindOutcome(new VoteId(context.Group, session, sequence)) == TransactionOutcome.Prepared)
         {
-            context.Reply(ResultStatus.Conflict);
+            context.Reply.Write(ResultStatus.Conflict);
             return;
         }
 
         var status = sessions.Resolve(session, sequence, context.Revision, out var outcome, out var requestStatus, out var revision);
-        context.Reply(status);
+        context.Reply.Write(status);
         if (status != ResultStatus.Ok)
             return;
-        context.Result.WriteByte((byte)outcome);
-        context.Result.WriteByte((byte)requestStatus);
-        context.Result.WriteUInt64(revision);
+        context.Reply.Buffer.WriteByte((byte)outcome);
+        context.Reply.Buffer.WriteByte((byte)requestStatus);
+        context.Reply.Buffer.WriteUInt64(revision);
     }
 }

@@ -29,6 +29,6 @@ public static class SetFeatureLevelCommand
         if (!reader.TryReadUInt32(out var level) || !reader.AtEnd)
             return false;
         context.GroupLevel.Raise(level);
-        return context.Reply(ResultStatus.Ok);
+        return context.Reply.Write(ResultStatus.Ok);
     }
 }

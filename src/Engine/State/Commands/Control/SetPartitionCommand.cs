@@ -40,19 +40,19 @@ public static class SetPartitionCommand
             && quota.Revision > transfer.Order;
         // Another group serves the partition, and its quota is set there.
         if (!context.Partition.IsServed && !isGivenBack)
-            return context.Reply(ResultStatus.Moved);
+            return context.Reply.Write(ResultStatus.Moved);
 
         var isNew = !context.IsPartitionKnown;
         // The sender may have read the tenant's record before a change. An old record, applied last, would allow a guard for keys
         // that are about to be divided.
         if (!isNew && quota.Revision < context.Partition.Quota.Revision)
-            return context.Reply(ResultStatus.Ok);
+            return context.Reply.Write(ResultStatus.Ok);
 
         // This entry's revision already belongs to the partition, so that watches can start behind it.
         context.PartitionWriter.Write(isNew || isGivenBack ? lastRevision + 1 : 0, quota, isGivenBack ? default : transfer);
         // A watch of a dropped tenant with the same name may resume here. The history must tell it that changes are missing.
         if (isNew)
             context.Records.History.Receive(context.PartitionNumber, context.Revision, [], 0);
-        return context.Reply(ResultStatus.Ok);
+        return context.Reply.Write(ResultStatus.Ok);
     }
 }

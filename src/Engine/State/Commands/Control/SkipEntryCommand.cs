@@ -52,13 +52,13 @@ public static class SkipEntryCommand
     {
         if (!TryRead(body, out var index) || index == 0 || index >= context.Revision)
         {
-            context.Reply(ResultStatus.Malformed);
+            context.Reply.Write(ResultStatus.Malformed);
             return;
         }
 
         if (!state.TryGetHeader(Keyspace.System, Key(stackalloc byte[KeyLength], index), out _))
             throw new SkippedEntryWasAppliedException(state.Group, index);
-        context.Reply(ResultStatus.Ok);
+        context.Reply.Write(ResultStatus.Ok);
     }
 
     internal static void WriteSkipped(IGroupState state, ulong index) =>

@@ -45,8 +45,8 @@ public static class CutCommand
             return false;
         context.Cuts.Add();
         // The revisions of partition 0 are ahead of the log after a restore of the default tenant.
-        context.Reply(ResultStatus.Ok, context.Index);
-        context.Result.WriteInt64(context.Time);
+        context.Reply.Write(ResultStatus.Ok, context.Index);
+        context.Reply.Buffer.WriteInt64(context.Time);
         return true;
     }
 }

@@ -94,7 +94,7 @@ public static class DescribeCutCommand
         if (context.MayWrite || !TryRead(body, out var index, out _))
             return false;
         if (ReadCutCommand.ReplyIfOpen(context, index) && !context.DefersDiskReads)
-            Complete(context.Cuts, body, context.Result);
+            Complete(context.Cuts, body, context.Reply.Buffer);
         return true;
     }
 }

@@ -80,9 +80,9 @@ public readonly record struct ReadCutCommand
     internal static bool ReplyIfOpen(CommandContext context, ulong index)
     {
         var isOpen = context.Cuts.Find(index) is not null;
-        context.Reply(isOpen ? ResultStatus.Ok : ResultStatus.NotFound);
+        context.Reply.Write(isOpen ? ResultStatus.Ok : ResultStatus.NotFound);
         if (!isOpen)
-            context.Result.WriteByte((byte)context.Cuts.ReasonOf(index));
+            context.Reply.Buffer.WriteByte((byte)context.Cuts.ReasonOf(index));
         return isOpen;
     }
 
@@ -108,7 +108,7 @@ public readonly record struct ReadCutCommand
         if (context.MayWrite || !TryRead(body, out var command))
             return false;
         if (ReplyIfOpen(context, command.Index) && !context.DefersDiskReads)
-            Complete(context.Cuts, body, context.Result);
+            Complete(context.Cuts, body, context.Reply.Buffer);
         return true;
     }
 

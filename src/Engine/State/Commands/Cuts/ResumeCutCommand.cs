@@ -40,6 +40,6 @@ public static class ResumeCutCommand
     {
         if (context.PartitionNumber != 0 || !TryRead(body, out var index))
             return false;
-        return context.Reply(context.Cuts.TryResume(index) ? ResultStatus.Ok : ResultStatus.ConditionFailed);
+        return context.Reply.Write(context.Cuts.TryResume(index) ? ResultStatus.Ok : ResultStatus.ConditionFailed);
     }
 }

@@ -68,7 +68,7 @@ public static class SummarizeCutCommand
         if (context.MayWrite || !TryRead(body, out var index, out _, out _))
             return false;
         if (ReadCutCommand.ReplyIfOpen(context, index) && !context.DefersDiskReads)
-            Complete(context.Cuts, body, context.Result);
+            Complete(context.Cuts, body, context.Reply.Buffer);
         return true;
     }
 }

@@ -16,7 +16,7 @@ public readonly record struct UpdateCutCommand(ulong Index, bool StaysOpen, ulon
     internal static CommandDefinition Definition { get; } = new(
         CommandKind.UpdateCut,
         CommandTraits.IgnoresTransactions | CommandTraits.Internal | CommandTraits.NeedsNoSpace | CommandTraits.KeepsData,
-        static (context, body) => context.PartitionNumber == 0 && TryRead(body, out _) && context.Reply(ResultStatus.Ok));
+        static (context, body) => context.PartitionNumber == 0 && TryRead(body, out _) && context.Reply.Write(ResultStatus.Ok));
 
     public void Encode(PooledBuffer into)
     {

@@ -16,6 +16,6 @@ public static class ClearCommand
     {
         if (!body.IsEmpty)
             return false;
-        return context.ReplyNumber(context.PartitionWriter.ClearForClient());
+        return context.Reply.WriteNumber(context.PartitionWriter.ClearForClient());
     }
 }

@@ -19,6 +19,6 @@ public static class CountCommand
     {
         if (!body.IsEmpty)
             return false;
-        return context.ReplyNumber(context.CountKeys());
+        return context.Reply.WriteNumber(context.Keys.Count());
     }
 }

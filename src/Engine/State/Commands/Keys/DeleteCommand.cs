@@ -65,17 +65,17 @@ public readonly ref struct DeleteCommand : ICommand<DeleteCommand>
         // Checks all keys before the first is removed: a refusal must not leave half of the command.
         for (var all = context.Guards.Current.IsEmpty ? default : Keys; all.TryReadBytes(out var key);)
         {
-            if (!context.GuardsAllow(key))
+            if (!context.Keys.GuardsAllow(key))
                 return;
         }
 
         var keys = Keys;
-        while (!context.IsExceeded && keys.TryReadBytes(out var key))
+        while (!context.Meter.IsExceeded && keys.TryReadBytes(out var key))
         {
             // A key above the ceiling cannot exist.
-            if (key.Length <= CommandLimits.KeyCeiling && context.Remove(key))
+            if (key.Length <= CommandLimits.KeyCeiling && context.Keys.Remove(key))
                 removed++;
         }
-        context.ReplyNumber(removed);
+        context.Reply.WriteNumber(removed);
     }
 }

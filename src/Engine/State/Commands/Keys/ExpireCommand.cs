@@ -73,15 +73,15 @@ public readonly ref struct ExpireCommand : IRecordCommand<ExpireCommand>
     {
         var value = context.Scratch;
         value.Clear();
-        if (context.RefusesSize(Key.Length, 0))
+        if (context.Reply.RefusesSize(Key.Length, 0))
             return;
-        if (!context.TryRead(Key, value, out var before) || !HasEffect(context.Time, before.ExpireAt))
+        if (!context.Keys.TryRead(Key, value, out var before) || !HasEffect(context.Time, before.ExpireAt))
         {
-            context.ReplyNumber(0);
+            context.Reply.WriteNumber(0);
             return;
         }
-        context.Write(Key, Expiry, before, value.Span);
-        context.ReplyNumber(1);
+        context.Keys.Write(Key, Expiry, before, value.Span);
+        context.Reply.WriteNumber(1);
     }
 
     private bool HasEffect(long now, long current)

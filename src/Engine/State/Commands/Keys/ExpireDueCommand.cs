@@ -57,18 +57,18 @@ public static class ExpireDueCommand
         var (removed, bytes) = (0L, 0L);
         // Removing a lock costs more, the more claims and leased keys it has. An entry above the ceiling would be undone, and so
         // would the next one. The loop therefore stops at half of the ceiling.
-        while (removed < limit && bytes < MaxKeyBytes && context.HasRoom && expired.RemoveNext())
+        while (removed < limit && bytes < MaxKeyBytes && context.Meter.HasRoom && expired.RemoveNext())
         {
             bytes += expired.Cursor.Key.Length;
             removed++;
         }
 
-        context.ReplyNumber(removed);
+        context.Reply.WriteNumber(removed);
         if (!expired.HasSkipped)
             return true;
-        context.Result.WriteInt64(expired.Cursor.ExpireAt);
-        context.Result.WriteUInt32(expired.Cursor.Space.Partition);
-        context.Result.Write(expired.Cursor.Key.Span);
+        context.Reply.Buffer.WriteInt64(expired.Cursor.ExpireAt);
+        context.Reply.Buffer.WriteUInt32(expired.Cursor.Space.Partition);
+        context.Reply.Buffer.Write(expired.Cursor.Key.Span);
         return true;
     }
 }

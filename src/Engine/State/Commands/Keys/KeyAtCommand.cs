@@ -30,18 +30,18 @@ public static class KeyAtCommand
         if (!reader.TryReadUInt64(out var number) || !reader.AtEnd)
             return false;
         var key = context.KeyScratch;
-        var count = context.CountKeys();
-        for (var skipped = 0; skipped < Math.Min(count, MaxSkipped) && !context.IsExceeded; skipped++)
+        var count = context.Keys.Count();
+        for (var skipped = 0; skipped < Math.Min(count, MaxSkipped) && !context.Meter.IsExceeded; skipped++)
         {
             var position = (long)((number % (ulong)count + (ulong)skipped) % (ulong)count);
             key.Clear();
-            if (!context.TryGetKeyAt(position, key) || !context.TryGetHeader(key.Span, out var header) || header.Kind == ValueKind.Lock)
+            if (!context.Keys.TryGetKeyAt(position, key) || !context.Keys.TryGetHeader(key.Span, out var header) || header.Kind == ValueKind.Lock)
                 continue;
-            context.Reply(ResultStatus.Ok);
-            context.Result.Write(key.Span);
+            context.Reply.Write(ResultStatus.Ok);
+            context.Reply.Buffer.Write(key.Span);
             return true;
         }
 
-        return context.Reply(ResultStatus.NotFound);
+        return context.Reply.Write(ResultStatus.NotFound);
     }
 }

@@ -54,29 +54,29 @@ public readonly ref struct RenameCommand : ICommand<RenameCommand>
     {
         var value = context.Scratch;
         value.Clear();
-        if (context.RefusesSize(Math.Max(From.Length, To.Length), 0))
+        if (context.Reply.RefusesSize(Math.Max(From.Length, To.Length), 0))
             return;
-        if (!context.TryRead(From, value, out var before))
+        if (!context.Keys.TryRead(From, value, out var before))
         {
-            context.Reply(ResultStatus.NotFound);
+            context.Reply.Write(ResultStatus.NotFound);
             return;
         }
-        if (OnlyIfAbsent && context.TryGetHeader(To, out _))
+        if (OnlyIfAbsent && context.Keys.TryGetHeader(To, out _))
         {
-            context.ReplyNumber(0);
+            context.Reply.WriteNumber(0);
             return;
         }
         if (!From.SequenceEqual(To))
         {
             // Checks both keys before the first write: a refusal must not leave half of the rename.
-            if (!Copy && !context.GuardsAllow(From))
+            if (!Copy && !context.Keys.GuardsAllow(From))
                 return;
             if (!Copy)
                 context.Quota.WillRemove(From.Length + (long)value.Length);
-            context.Write(To, Expiry.Keep, before, value.Span);
+            context.Keys.Write(To, Expiry.Keep, before, value.Span);
             if (!Copy)
-                context.Remove(From);
+                context.Keys.Remove(From);
         }
-        context.ReplyNumber(1);
+        context.Reply.WriteNumber(1);
     }
 }

@@ -126,10 +126,10 @@ public readonly ref struct ScanCommand : ICommand<ScanCommand>
 
     void ICommand<ScanCommand>.Apply(CommandContext context)
     {
-        if (context.RefusesSize(Math.Max(Math.Max(From.Length, Prefix.Length), End.Length), 0))
+        if (context.Reply.RefusesSize(Math.Max(Math.Max(From.Length, Prefix.Length), End.Length), 0))
             return;
-        var (result, key) = (context.Result, context.KeyScratch);
-        context.Reply(ResultStatus.Ok);
+        var (result, key) = (context.Reply.Buffer, context.KeyScratch);
+        context.Reply.Write(ResultStatus.Ok);
         var head = result.Length;
         result.WriteByte(0);
         result.WriteUInt32(0);
@@ -145,12 +145,12 @@ public readonly ref struct ScanCommand : ICommand<ScanCommand>
         // Replicas of all versions must write the same result for an entry, so only a query reads the index.
         var fromIndex = NamesOnly && !context.MayWrite;
         var mayEndAtDisk = !fromIndex && MaxCount > SmallPage;
-        var (alreadyRead, maxBytes) = (context.ReadBytes, Math.Min(fromIndex ? MaxBytes & ~NamesOnlyBit : MaxBytes, PageCeiling));
-        while (!context.IsExceeded && context.TryListNextKey(key.Span, exclusive, next, out var listed) && Contains(next.Span))
+        var (alreadyRead, maxBytes) = (context.Meter.ReadBytes, Math.Min(fromIndex ? MaxBytes & ~NamesOnlyBit : MaxBytes, PageCeiling));
+        while (!context.Meter.IsExceeded && context.Keys.TryListNextKey(key.Span, exclusive, next, out var listed) && Contains(next.Span))
         {
             if (count >= Math.Max(MaxCount, 1) || (count > 0 && items.Length >= maxBytes) || visited == MaxVisited
-                || context.ReadBytes - alreadyRead >= MaxVisitedBytes
-                || (count > 0 && mayEndAtDisk && listed.IsLock == Locks && context.IsLeftOnDisk(next.Span)))
+                || context.Meter.ReadBytes - alreadyRead >= MaxVisitedBytes
+                || (count > 0 && mayEndAtDisk && listed.IsLock == Locks && context.Keys.IsLeftOnDisk(next.Span)))
             {
                 more = true;
                 break;
@@ -173,7 +173,7 @@ public readonly ref struct ScanCommand : ICommand<ScanCommand>
 
     private bool TryAddName(CommandContext context, ReadOnlySpan<byte> key, ListedKey listed, PooledBuffer items)
     {
-        if (listed.IsLock != Locks || !context.CountListed(key) || context.IsExpired(listed))
+        if (listed.IsLock != Locks || !context.Keys.CountListed(key) || context.Keys.IsExpired(listed))
             return false;
         AddHead(items, key, default);
         return true;
@@ -183,7 +183,7 @@ public readonly ref struct ScanCommand : ICommand<ScanCommand>
     {
         if (KeysOnly)
         {
-            if (!context.TryGetHeader(key, out var header) || header.Kind == ValueKind.Lock != Locks)
+            if (!context.Keys.TryGetHeader(key, out var header) || header.Kind == ValueKind.Lock != Locks)
                 return false;
             AddHead(items, key, header);
             return true;
@@ -192,7 +192,7 @@ public readonly ref struct ScanCommand : ICommand<ScanCommand>
             return false;
         var value = context.ValueScratch;
         value.Clear();
-        if (!(Locks ? context.TryReadStored(key, value, out var record) : context.TryRead(key, value, out record)))
+        if (!(Locks ? context.Keys.TryReadStored(key, value, out var record) : context.Keys.TryRead(key, value, out record)))
             return false;
         AddHead(items, key, record);
         items.WriteBytes(value.Span);

@@ -19,8 +19,8 @@ public static class UsageCommand
     {
         if (!body.IsEmpty)
             return false;
-        context.ReplyNumber(context.CountKeys());
-        context.Result.WriteInt64(context.CountBytes());
+        context.Reply.WriteNumber(context.Keys.Count());
+        context.Reply.Buffer.WriteInt64(context.Keys.CountBytes());
         return true;
     }
 }

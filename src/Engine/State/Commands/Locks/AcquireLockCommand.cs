@@ -76,18 +76,18 @@ public readonly ref struct AcquireLockCommand : IRecordCommand<AcquireLockComman
 
     void ICommand<AcquireLockCommand>.Apply(CommandContext context)
     {
-        if (context.RefusesSize(Name.Length, 0))
+        if (context.Reply.RefusesSize(Name.Length, 0))
             return;
         // A lock is a key. An owner that must not write the key must not lock it either.
         if (!context.Guards.AllowsLock(Name))
         {
-            context.Refuse(ResultStatus.StaleToken);
+            context.Reply.Refuse(ResultStatus.StaleToken);
             return;
         }
 
         if (context.Locks.Read(Name) is not { } value)
         {
-            context.Reply(ResultStatus.WrongKind);
+            context.Reply.Write(ResultStatus.WrongKind);
             return;
         }
 
@@ -97,8 +97,8 @@ public readonly ref struct AcquireLockCommand : IRecordCommand<AcquireLockComman
         if (FindMismatch(value, held, waits) is { } mismatch)
         {
             context.Locks.Write(Name, value);
-            context.Reply(ResultStatus.ConditionFailed);
-            new LockRefusal(mismatch, value.Permits).Write(context.Result);
+            context.Reply.Write(ResultStatus.ConditionFailed);
+            new LockRefusal(mismatch, value.Permits).Write(context.Reply.Buffer);
             return;
         }
 
@@ -118,8 +118,8 @@ public readonly ref struct AcquireLockCommand : IRecordCommand<AcquireLockComman
                 value.Waiters.RemoveAt(added);
             else if (context.Locks.FindCycle(Name, value, Owner) is { } cycle)
             {
-                context.Reply(ResultStatus.Deadlock);
-                LockCycle.Write(context.Result, cycle);
+                context.Reply.Write(ResultStatus.Deadlock);
+                LockCycle.Write(context.Reply.Buffer, cycle);
                 return;
             }
         }
@@ -172,7 +172,7 @@ public readonly ref struct AcquireLockCommand : IRecordCommand<AcquireLockComman
     private void WriteAndReply(CommandContext context, LockValue value, ReadOnlySpan<byte> owner)
     {
         context.Locks.Write(Name, value);
-        context.Reply(ResultStatus.Ok);
-        LockClaimResult.Write(context.Result, value, owner, context.Locks.Paused);
+        context.Reply.Write(ResultStatus.Ok);
+        LockClaimResult.Write(context.Reply.Buffer, value, owner, context.Locks.Paused);
     }
 }

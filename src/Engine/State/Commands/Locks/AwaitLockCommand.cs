@@ -45,11 +45,11 @@ public readonly ref struct AwaitLockCommand : IRecordCommand<AwaitLockCommand>
 
     void ICommand<AwaitLockCommand>.Apply(CommandContext context)
     {
-        if (context.RefusesSize(Name.Length, 0))
+        if (context.Reply.RefusesSize(Name.Length, 0))
             return;
         // A query grants no lock. The next entry does, which the leader proposes when a claim ends.
         var value = context.Locks.ReadStored(Name, Owner);
-        context.Reply(LockValue.IndexOfOwner(value.Waiters, Owner) >= 0 ? ResultStatus.NotYet : ResultStatus.Ok);
-        LockClaimResult.Write(context.Result, value, Owner, context.Locks.Paused);
+        context.Reply.Write(LockValue.IndexOfOwner(value.Waiters, Owner) >= 0 ? ResultStatus.NotYet : ResultStatus.Ok);
+        LockClaimResult.Write(context.Reply.Buffer, value, Owner, context.Locks.Paused);
     }
 }

@@ -19,8 +19,8 @@ public static class ListGuardsCommand
     {
         if (!body.IsEmpty)
             return false;
-        context.Reply(ResultStatus.Ok);
-        context.Guards.Current.Write(context.Result);
+        context.Reply.Write(ResultStatus.Ok);
+        context.Guards.Current.Write(context.Reply.Buffer);
         return true;
     }
 }

@@ -39,6 +39,6 @@ public static class NoteOutageCommand
                 context.PartitionWriter.ResendExportedLocks(outage, context.Time + AcquireLockCommand.MaxTimeToLive);
         }
 
-        return context.Reply(ResultStatus.Ok);
+        return context.Reply.Write(ResultStatus.Ok);
     }
 }

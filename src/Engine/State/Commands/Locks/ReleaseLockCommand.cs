@@ -89,7 +89,7 @@ public readonly ref struct ReleaseLockCommand : IRecordCommand<ReleaseLockComman
 
     void ICommand<ReleaseLockCommand>.Apply(CommandContext context)
     {
-        if (context.RefusesSize(Name.Length, 0))
+        if (context.Reply.RefusesSize(Name.Length, 0))
             return;
         var value = context.Locks.Read(Name) ?? new LockValue();
         var owner = Token == 0 ? Owner : value.OwnerOf(Token);
@@ -109,7 +109,7 @@ public readonly ref struct ReleaseLockCommand : IRecordCommand<ReleaseLockComman
             value.Waiters.RemoveAt(waits);
         if (held >= 0 || waits >= 0)
             context.Locks.Write(Name, value);
-        context.Reply(held >= 0 || waits >= 0 ? ResultStatus.Ok : ResultStatus.NotFound);
-        LockClaimResult.Write(context.Result, value, owner, context.Locks.Paused);
+        context.Reply.Write(held >= 0 || waits >= 0 ? ResultStatus.Ok : ResultStatus.NotFound);
+        LockClaimResult.Write(context.Reply.Buffer, value, owner, context.Locks.Paused);
     }
 }

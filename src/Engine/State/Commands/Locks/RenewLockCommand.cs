@@ -66,14 +66,14 @@ public readonly ref struct RenewLockCommand : IRecordCommand<RenewLockCommand>
 
     void ICommand<RenewLockCommand>.Apply(CommandContext context)
     {
-        if (context.RefusesSize(Name.Length, 0))
+        if (context.Reply.RefusesSize(Name.Length, 0))
             return;
         var value = context.Locks.Read(Name) ?? new LockValue();
         var owner = Token == 0 ? Owner : value.OwnerOf(Token);
         value.Renew(owner, context.Locks.Now, TimeToLive, context.Level);
         if (!value.IsFree)
             context.Locks.Write(Name, value);
-        context.Reply(ResultStatus.Ok);
-        LockClaimResult.Write(context.Result, value, owner, context.Locks.Paused);
+        context.Reply.Write(ResultStatus.Ok);
+        LockClaimResult.Write(context.Reply.Buffer, value, owner, context.Locks.Paused);
     }
 }

@@ -60,9 +60,9 @@ public static class RenewLocksCommand
                 return false;
         }
 
-        context.Reply(ResultStatus.Ok);
+        context.Reply.Write(ResultStatus.Ok);
         for (var locks = new ByteReader(body); TryRead(ref locks, out var partition, out var timeToLive, out var token, out var owner, out var name);)
-            context.Result.WriteByte((byte)(context.HasRoom && context.TrySelectPartition(partition) && !context.IsHeldByOther(name)
+            context.Reply.Buffer.WriteByte((byte)(context.Meter.HasRoom && context.TrySelectPartition(partition) && !context.Keys.IsHeldByOther(name)
                 ? Renew(context, name, owner, token, timeToLive) : LockRenewal.RenewSeparately));
         return true;
     }

@@ -38,24 +38,24 @@ public static class SetGuardCommand
         if (!reader.TryReadByte(out var flags) || flags > (GuardedFlag | TaggedFlag) || !reader.TryReadBytes(out var prefix)
             || ((flags & GuardedFlag) == 0 && !reader.AtEnd))
             return false;
-        if (context.RefusesSize(Math.Max(prefix.Length, reader.Rest.Length), 0))
+        if (context.Reply.RefusesSize(Math.Max(prefix.Length, reader.Rest.Length), 0))
             return true;
         var isGuarded = (flags & GuardedFlag) != 0;
         if (isGuarded && (flags & TaggedFlag) == 0 && context.Partition.Quota.GuardsNeedTags)
         {
-            context.Reply(ResultStatus.DifferentPartitions);
-            context.Result.WriteByte(2);
+            context.Reply.Write(ResultStatus.DifferentPartitions);
+            context.Reply.Buffer.WriteByte(2);
             return true;
         }
 
         var before = context.Guards.Current;
         var after = before.With(prefix, isGuarded ? reader.Rest.ToArray() : null);
         if (!isGuarded && after.All.Count == before.All.Count)
-            context.Reply(ResultStatus.NotFound);
+            context.Reply.Write(ResultStatus.NotFound);
         else if (!context.Guards.TryWrite(after, context.Revision))
-            context.Reply(ResultStatus.TooLarge);
+            context.Reply.Write(ResultStatus.TooLarge);
         else
-            context.ReplyNumber(1);
+            context.Reply.WriteNumber(1);
         return true;
     }
 }

@@ -39,13 +39,13 @@ public readonly ref struct AppendCommand : IRecordCommand<AppendCommand>
     {
         var value = context.Scratch;
         value.Clear();
-        if (context.RefusesSize(Key.Length, 0))
+        if (context.Reply.RefusesSize(Key.Length, 0))
             return;
-        context.TryRead(Key, value, out var before);
-        if (context.RefusesSize(0, (long)value.Length + Suffix.Length))
+        context.Keys.TryRead(Key, value, out var before);
+        if (context.Reply.RefusesSize(0, (long)value.Length + Suffix.Length))
             return;
         value.Write(Suffix);
-        context.Write(Key, Expiry.Keep, before, value.Span);
-        context.ReplyNumber(value.Length);
+        context.Keys.Write(Key, Expiry.Keep, before, value.Span);
+        context.Reply.WriteNumber(value.Length);
     }
 }

@@ -104,22 +104,22 @@ public readonly ref struct CompareAndSetCommand : IRecordCommand<CompareAndSetCo
 
     void ICommand<CompareAndSetCommand>.Apply(CommandContext context)
     {
-        if (context.RefusesSize(Key.Length, Value.Length))
+        if (context.Reply.RefusesSize(Key.Length, Value.Length))
             return;
         context.Scratch.Clear();
-        var existed = context.TryRead(Key, context.Scratch, out var before);
+        var existed = context.Keys.TryRead(Key, context.Scratch, out var before);
         if (IsAsExpected(existed, before, context.Scratch.Span))
         {
             if (Delete)
-                context.Remove(Key);
+                context.Keys.Remove(Key);
             else
-                context.Write(Key, Expiry, before, Value);
-            context.Reply(ResultStatus.Ok);
+                context.Keys.Write(Key, Expiry, before, Value);
+            context.Reply.Write(ResultStatus.Ok);
             return;
         }
-        context.Reply(ResultStatus.ConditionFailed);
-        context.Result.WriteUInt64(before.Revision);
-        context.Result.Write(context.Scratch.Span);
+        context.Reply.Write(ResultStatus.ConditionFailed);
+        context.Reply.Buffer.WriteUInt64(before.Revision);
+        context.Reply.Buffer.Write(context.Scratch.Span);
     }
 
     private bool IsAsExpected(bool existed, in RecordHeader before, ReadOnlySpan<byte> value) =>

@@ -38,43 +38,15 @@ public readonly ref struct GetCommand : IRecordCommand<GetCommand>
 
     void ICommand<GetCommand>.Apply(CommandContext context)
     {
-        if (context.RefusesSize(Key.Length, 0))
+        if (context.Reply.RefusesSize(Key.Length, 0))
             return;
         if (HeaderOnly)
         {
-            Reply(context, context.TryGetHeader(Key, out var header), header, []);
+            context.Reply.WriteRecord(context.Keys.TryGetHeader(Key, out var header), header, []);
             return;
         }
         context.Scratch.Clear();
-        var found = context.TryRead(Key, context.Scratch, out var record);
-        Reply(context, found, record, context.Scratch.Span);
-    }
-
-    /// <summary>Writes the result for a record that was read without a command context.</summary>
-    internal void WriteResult(PooledBuffer result, bool found, in RecordHeader header, ReadOnlySpan<byte> value)
-    {
-        if (!found || HeaderOnly || header.Kind == ValueKind.Bytes)
-        {
-            Write(result, found, header, HeaderOnly ? default : value);
-            return;
-        }
-
-        result.WriteByte((byte)ResultStatus.WrongKind);
-        result.WriteUInt64(header.Revision);
-    }
-
-    /// <summary>Writes the result of a command that returns a record.</summary>
-    internal static void Reply(CommandContext context, bool found, in RecordHeader header, ReadOnlySpan<byte> value) =>
-        Write(context.Result, found, header, value);
-
-    private static void Write(PooledBuffer result, bool found, in RecordHeader header, ReadOnlySpan<byte> value)
-    {
-        result.WriteByte((byte)(found ? ResultStatus.Ok : ResultStatus.NotFound));
-        result.WriteUInt64(header.Revision);
-        if (!found)
-            return;
-        result.WriteByte((byte)header.Kind);
-        result.WriteInt64(header.ExpireAt);
-        result.Write(value);
+        var found = context.Keys.TryRead(Key, context.Scratch, out var record);
+        context.Reply.WriteRecord(found, record, context.Scratch.Span);
     }
 }

@@ -27,12 +27,12 @@ public readonly ref struct GetDeleteCommand : IRecordCommand<GetDeleteCommand>
 
     void ICommand<GetDeleteCommand>.Apply(CommandContext context)
     {
-        if (context.RefusesSize(Key.Length, 0))
+        if (context.Reply.RefusesSize(Key.Length, 0))
             return;
         context.Scratch.Clear();
-        var found = context.TryRead(Key, context.Scratch, out var record);
+        var found = context.Keys.TryRead(Key, context.Scratch, out var record);
         if (found)
-            context.Remove(Key);
-        GetCommand.Reply(context, found, record, context.Scratch.Span);
+            context.Keys.Remove(Key);
+        context.Reply.WriteRecord(found, record, context.Scratch.Span);
     }
 }

@@ -39,14 +39,14 @@ public readonly ref struct GetExpireCommand : IRecordCommand<GetExpireCommand>
 
     void ICommand<GetExpireCommand>.Apply(CommandContext context)
     {
-        if (context.RefusesSize(Key.Length, 0))
+        if (context.Reply.RefusesSize(Key.Length, 0))
             return;
         context.Scratch.Clear();
-        var found = context.TryRead(Key, context.Scratch, out var record);
+        var found = context.Keys.TryRead(Key, context.Scratch, out var record);
         // Removing an expiry time that the key does not have is no write: the revision stays, and watches report nothing.
         var changes = Expiry.Mode >= ExpiryMode.At || (Expiry.Mode == ExpiryMode.None && record.ExpireAt != 0);
         if (found && changes)
-            context.Write(Key, Expiry, record, context.Scratch.Span);
-        GetCommand.Reply(context, found, record, context.Scratch.Span);
+            context.Keys.Write(Key, Expiry, record, context.Scratch.Span);
+        context.Reply.WriteRecord(found, record, context.Scratch.Span);
     }
 }

@@ -44,25 +44,25 @@ public readonly ref struct IncrementCommand : IRecordCommand<IncrementCommand>
 
     void ICommand<IncrementCommand>.Apply(CommandContext context)
     {
-        if (context.RefusesSize(Key.Length, 0))
+        if (context.Reply.RefusesSize(Key.Length, 0))
             return;
         context.Scratch.Clear();
         var value = 0L;
-        if (context.TryRead(Key, context.Scratch, out var before) && !Numbers.TryParse(context.Scratch.Span, out value))
+        if (context.Keys.TryRead(Key, context.Scratch, out var before) && !Numbers.TryParse(context.Scratch.Span, out value))
         {
-            context.Reply(ResultStatus.NotAnInteger);
+            context.Reply.Write(ResultStatus.NotAnInteger);
             return;
         }
         var sum = unchecked(value + Delta);
         // Overflow: both operands have the same sign, and the sum has the other one.
         if (((value ^ sum) & (Delta ^ sum)) < 0)
         {
-            context.Reply(ResultStatus.Overflow);
+            context.Reply.Write(ResultStatus.Overflow);
             return;
         }
         Span<byte> text = stackalloc byte[Numbers.MaxIntegerLength];
         Utf8Formatter.TryFormat(sum, text, out var written);
-        context.Write(Key, Expiry, before, text[..written]);
-        context.ReplyNumber(sum);
+        context.Keys.Write(Key, Expiry, before, text[..written]);
+        context.Reply.WriteNumber(sum);
     }
 }

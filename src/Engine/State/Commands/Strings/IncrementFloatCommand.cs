@@ -40,15 +40,15 @@ public readonly ref struct IncrementFloatCommand : IRecordCommand<IncrementFloat
 
     void ICommand<IncrementFloatCommand>.Apply(CommandContext context)
     {
-        if (context.RefusesSize(Key.Length, 0))
+        if (context.Reply.RefusesSize(Key.Length, 0))
             return;
         context.Scratch.Clear();
-        var existed = context.TryRead(Key, context.Scratch, out var before);
+        var existed = context.Keys.TryRead(Key, context.Scratch, out var before);
         Span<byte> text = stackalloc byte[Numbers.MaxFloatLength];
         var status = Numbers.Add(existed ? context.Scratch.Span : "0"u8, Delta, text, out var written);
         if (status == ResultStatus.Ok)
-            context.Write(Key, Expiry.Keep, before, text[..written]);
-        context.Reply(status);
-        context.Result.Write(text[..written]);
+            context.Keys.Write(Key, Expiry.Keep, before, text[..written]);
+        context.Reply.Write(status);
+        context.Reply.Buffer.Write(text[..written]);
     }
 }

@@ -96,16 +96,16 @@ public readonly ref struct PutCommand : IRecordCommand<PutCommand>
 
     void ICommand<PutCommand>.Apply(CommandContext context)
     {
-        if (context.RefusesSize(Key.Length, Value.Length))
+        if (context.Reply.RefusesSize(Key.Length, Value.Length))
             return;
         var before = default(Store.RecordHeader);
         var existed = false;
         context.Scratch.Clear();
         // A plain put, which is the most frequent write, reads no record.
         if (ReturnOld)
-            existed = context.TryRead(Key, context.Scratch, out before);
+            existed = context.Keys.TryRead(Key, context.Scratch, out before);
         else if (Condition != PutCondition.None || Expiry.Mode == ExpiryMode.Keep)
-            existed = context.TryGetHeader(Key, out before);
+            existed = context.Keys.TryGetHeader(Key, out before);
 
         var holds = Condition switch
         {
@@ -115,11 +115,11 @@ public readonly ref struct PutCommand : IRecordCommand<PutCommand>
             _ => true,
         };
         if (holds)
-            context.Write(Key, Expiry, before, Value);
-        context.Reply(holds ? ResultStatus.Ok : ResultStatus.ConditionFailed);
+            context.Keys.Write(Key, Expiry, before, Value);
+        context.Reply.Write(holds ? ResultStatus.Ok : ResultStatus.ConditionFailed);
         if (!ReturnOld)
             return;
-        context.Result.WriteByte(existed ? (byte)1 : (byte)0);
-        context.Result.Write(context.Scratch.Span);
+        context.Reply.Buffer.WriteByte(existed ? (byte)1 : (byte)0);
+        context.Reply.Buffer.Write(context.Scratch.Span);
     }
 }

@@ -59,16 +59,16 @@ public readonly ref struct SetRangeCommand : IRecordCommand<SetRangeCommand>
     {
         var value = context.Scratch;
         value.Clear();
-        if (context.RefusesSize(Key.Length, 0))
+        if (context.Reply.RefusesSize(Key.Length, 0))
             return;
-        context.TryRead(Key, value, out var before);
+        context.Keys.TryRead(Key, value, out var before);
         if (Bytes.IsEmpty)
         {
-            context.ReplyNumber(value.Length);
+            context.Reply.WriteNumber(value.Length);
             return;
         }
         // Limits the offset first, so that the sum cannot overflow.
-        if (context.RefusesSize(0, (long)Math.Min(Offset, uint.MaxValue) + Bytes.Length))
+        if (context.Reply.RefusesSize(0, (long)Math.Min(Offset, uint.MaxValue) + Bytes.Length))
             return;
         var (length, offset) = (value.Length, (int)Offset);
         if (offset + Bytes.Length > length)
@@ -77,7 +77,7 @@ public readonly ref struct SetRangeCommand : IRecordCommand<SetRangeCommand>
             value.WritableSpan[length..].Clear();
         }
         Bytes.CopyTo(value.WritableSpan[offset..]);
-        context.Write(Key, Expiry.Keep, before, value.Span);
-        context.ReplyNumber(value.Length);
+        context.Keys.Write(Key, Expiry.Keep, before, value.Span);
+        context.Reply.WriteNumber(value.Length);
     }
 }

@@ -75,7 +75,7 @@ public static class EndTransactionsCommand
                 return false;
         }
 
-        context.Reply(ResultStatus.Ok);
+        context.Reply.Write(ResultStatus.Ok);
         for (var reader = new ByteReader(body); !reader.AtEnd;)
         {
             TryReadNext(ref reader, context.Group, out var vote, out var ending);
@@ -83,7 +83,7 @@ public static class EndTransactionsCommand
                 context.Prepared.Forget(vote);
             else
                 context.Prepared.End(vote, ending == TransactionEnding.Committed);
-            context.Result.WriteByte(context.Prepared.FindOutcome(vote) == TransactionOutcome.Committed ? (byte)1 : (byte)0);
+            context.Reply.Buffer.WriteByte(context.Prepared.FindOutcome(vote) == TransactionOutcome.Committed ? (byte)1 : (byte)0);
         }
 
         return true;

@@ -47,18 +47,18 @@ public static class ListTransactionsCommand
     {
         if (!body.IsEmpty)
             return false;
-        context.ReplyNumber(context.Prepared.CommittedCount);
+        context.Reply.WriteNumber(context.Prepared.CommittedCount);
         var listed = context.Prepared.All.OrderBy(t => t.Since).ThenBy(t => t.Vote.Session).ThenBy(t => t.Vote.Sequence).Take(MaxListed).ToList();
-        context.Result.WriteLength(listed.Count);
+        context.Reply.Buffer.WriteLength(listed.Count);
         using var bytes = new PooledBuffer();
         foreach (var transaction in listed)
         {
             bytes.Clear();
             // The list of held keys can be long, and their hashes help no reader.
             (transaction with { Keys = [], Locks = [] }).Write(bytes);
-            context.Result.WriteUInt32((uint)bytes.Length);
-            transaction.Vote.Write(context.Result);
-            context.Result.Write(bytes.Span);
+            context.Reply.Buffer.WriteUInt32((uint)bytes.Length);
+            transaction.Vote.Write(context.Reply.Buffer);
+            context.Reply.Buffer.Write(bytes.Span);
         }
 
         return true;

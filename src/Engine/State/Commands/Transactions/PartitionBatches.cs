@@ -88,27 +88,27 @@ public readonly ref struct PartitionBatches
     internal bool TryRun(CommandContext context)
     {
         var reader = Batches;
-        context.Reply(ResultStatus.Ok);
+        context.Reply.Write(ResultStatus.Ok);
         for (var i = 0; i < Count; i++)
         {
             TryReadNext(ref reader, out var partition, out var batch);
-            var start = context.Result.Length;
-            context.Result.WriteUInt32(0);
+            var start = context.Reply.Buffer.Length;
+            context.Reply.Buffer.WriteUInt32(0);
             if (context.TrySelectPartition(partition))
                 batch.Apply(context);
             else
-                context.Reply(ResultStatus.Moved);
+                context.Reply.Write(ResultStatus.Moved);
             // The state machine undoes the command and writes the reason.
-            if (context.IsExceeded)
+            if (context.Meter.IsExceeded)
                 return false;
-            var result = context.Result.Span[(start + sizeof(uint))..];
+            var result = context.Reply.Buffer.Span[(start + sizeof(uint))..];
             if (result[0] != (byte)ResultStatus.Ok)
             {
                 Fail(context, i, result.ToArray());
                 return false;
             }
 
-            BinaryPrimitives.WriteUInt32LittleEndian(context.Result.WritableSpan[start..], (uint)result.Length);
+            BinaryPrimitives.WriteUInt32LittleEndian(context.Reply.Buffer.WritableSpan[start..], (uint)result.Length);
         }
 
         return true;
@@ -119,9 +119,9 @@ public readonly ref struct PartitionBatches
         // A query has changed nothing.
         if (context.Records.HasUndo)
             context.Records.RollBack();
-        context.Result.Clear();
-        context.Reply((ResultStatus)result[0]);
-        context.Result.WriteUInt32((uint)number);
-        context.Result.Write(result);
+        context.Reply.Buffer.Clear();
+        context.Reply.Write((ResultStatus)result[0]);
+        context.Reply.Buffer.WriteUInt32((uint)number);
+        context.Reply.Buffer.Write(result);
     }
 }

@@ -90,15 +90,15 @@ public readonly ref struct PrepareTransactionCommand
         var (changes, growth) = context.Staged.End();
         // Must follow the batches: a batch that fails undoes all earlier changes of the entry.
         context.Prepared.ForgetBelow(context.Request.Session, context.AcknowledgedBelow);
-        if (context.IsExceeded)
+        if (context.Meter.IsExceeded)
             return true;
         if (context.Tracker.ConflictingKey is not null || context.Tracker.IsPartitionWide)
         {
-            context.Result.Clear();
+            context.Reply.Buffer.Clear();
             if (context.Tracker.ConflictingKey is { } key)
-                new KeyConflict(key, context.Prepared.FindHolder(key)).Write(context.Result);
+                new KeyConflict(key, context.Prepared.FindHolder(key)).Write(context.Reply.Buffer);
             else
-                context.Reply(ResultStatus.DifferentPartitions);
+                context.Reply.Write(ResultStatus.DifferentPartitions);
             return true;
         }
 

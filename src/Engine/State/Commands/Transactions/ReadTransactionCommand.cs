@@ -57,23 +57,23 @@ public static class ReadTransactionCommand
         var isWhole = batches.TryRun(context);
         context.Tracker.End();
         // The partition may have moved since the first read. The result already tells that.
-        if (context.IsExceeded || (!isWhole && !context.Tracker.HasConflict))
+        if (context.Meter.IsExceeded || (!isWhole && !context.Tracker.HasConflict))
             return true;
         if (context.Tracker.HasConflict || context.Tracker.IsPartitionWide)
         {
-            context.Result.Clear();
-            context.Reply(context.Tracker.HasConflict ? ResultStatus.Conflict : ResultStatus.DifferentPartitions);
+            context.Reply.Buffer.Clear();
+            context.Reply.Write(context.Tracker.HasConflict ? ResultStatus.Conflict : ResultStatus.DifferentPartitions);
         }
         else if (index != 0 && !context.Tracker.HasExpired && !context.Tracker.Keys()
             .Any(key => context.Records.KeyChanges.HasChanged(key.Hash, index)))
         {
-            context.Result.Clear();
-            context.Reply(ResultStatus.Ok);
+            context.Reply.Buffer.Clear();
+            context.Reply.Write(ResultStatus.Ok);
         }
         else
         {
-            BinaryPrimitives.WriteUInt64LittleEndian(context.Result.WritableSpan[1..], context.Index);
-            context.Result.WriteInt64(context.Time);
+            BinaryPrimitives.WriteUInt64LittleEndian(context.Reply.Buffer.WritableSpan[1..], context.Index);
+            context.Reply.Buffer.WriteInt64(context.Time);
         }
 
         return true;

@@ -69,8 +69,8 @@ public static class SettleTransactionCommand
             outcome = TransactionOutcome.Aborted;
         }
 
-        context.Reply(ResultStatus.Ok);
-        context.Result.WriteByte((byte)(outcome ?? TransactionOutcome.Forgotten));
+        context.Reply.Write(ResultStatus.Ok);
+        context.Reply.Buffer.WriteByte((byte)(outcome ?? TransactionOutcome.Forgotten));
         if (outcome is null)
             context.VoteToResolve = vote;
         return true;

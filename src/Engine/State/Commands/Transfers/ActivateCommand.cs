@@ -65,7 +65,8 @@ public static class ActivateCommand
         {
             // A partition that is released without a transfer number was never complete here.
             var isIncomplete = transfer is { Phase: PartitionPhase.Importing } or { Phase: PartitionPhase.Released, Number: 0 };
-            return context.Reply(!context.IsPartitionKnown ? ResultStatus.Moved : isIncomplete ? ResultStatus.ConditionFailed : ResultStatus.Ok);
+            return context.Reply.Write(
+                !context.IsPartitionKnown ? ResultStatus.Moved : isIncomplete ? ResultStatus.ConditionFailed : ResultStatus.Ok);
         }
 
         // Since the release, no owner could renew a lock.
@@ -92,7 +93,7 @@ public static class ActivateCommand
         context.PartitionWriter.ClearChangedKeys();
         context.PartitionWriter.Write(lastRevision, quota, transfer.AtRest);
         context.Guards.TryWrite(guarded, context.Revision);
-        return context.Reply(ResultStatus.Ok);
+        return context.Reply.Write(ResultStatus.Ok);
     }
 
     private static bool TryReadHistory(ReadOnlySpan<byte> history, out ulong since, out ReadOnlySpan<byte> entries)

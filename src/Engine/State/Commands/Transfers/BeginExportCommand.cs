@@ -44,7 +44,7 @@ public static class BeginExportCommand
             return false;
         var partition = context.Partition;
         if (order < partition.Transfer.Order)
-            return context.Reply(ResultStatus.ConditionFailed);
+            return context.Reply.Write(ResultStatus.ConditionFailed);
 
         if (context.IsPartitionKnown && partition.IsServed)
         {
@@ -56,11 +56,11 @@ public static class BeginExportCommand
             context.PartitionWriter.ClearChangedKeys();
         }
         else if (partition.Transfer.Phase != PartitionPhase.Released || group == context.Group)
-            return context.Reply(group == context.Group && !context.IsPartitionKnown ? ResultStatus.NotFound : ResultStatus.Moved);
+            return context.Reply.Write(group == context.Group && !context.IsPartitionKnown ? ResultStatus.NotFound : ResultStatus.Moved);
 
-        context.Reply(ResultStatus.Ok);
-        context.Result.WriteInt64(context.Time);
-        context.Partition.Transfer.Write(context.Result);
+        context.Reply.Write(ResultStatus.Ok);
+        context.Reply.Buffer.WriteInt64(context.Time);
+        context.Partition.Transfer.Write(context.Reply.Buffer);
         return true;
     }
 }

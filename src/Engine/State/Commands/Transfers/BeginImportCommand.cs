@@ -35,7 +35,7 @@ public static class BeginImportCommand
     private static bool TryApply(CommandContext context, ReadOnlySpan<byte> body)
     {
         var reader = new ByteReader(body);
-        if ((context.PartitionNumber == 0 && !context.CanImportOwnPartition)
+        if (!context.PartitionWriter.CanImport
             || !reader.TryReadUInt32(out var from) || !reader.TryReadUInt64(out var number) || !reader.TryReadUInt64(out var order)
             || !reader.TryReadInt64(out var time) || !reader.AtEnd || number == 0)
             return false;
@@ -45,14 +45,14 @@ public static class BeginImportCommand
             // Another group has the keys of a released partition.
             || (context.Level >= 3 && from == Backup && known.Phase == PartitionPhase.Released)
             || (known.Phase == PartitionPhase.Importing && known.Peer == from && known.Number > number)))
-            return context.Reply(ResultStatus.ConditionFailed);
+            return context.Reply.Write(ResultStatus.ConditionFailed);
 
         // A repeated command keeps the parts that are already imported.
         if (known.IsImport(from, number))
         {
             if (context.Level >= 3 && from != Backup)
                 context.PartitionWriter.Write(0, default, known with { TimeShift = context.Time - time });
-            return context.ReplyNumber(context.Time);
+            return context.Reply.WriteNumber(context.Time);
         }
 
         if (context.PartitionNumber == 0)
@@ -60,7 +60,7 @@ public static class BeginImportCommand
         context.PartitionWriter.Clear();
         context.PartitionWriter.Write(0, default,
             new PartitionTransfer(PartitionPhase.Importing, from, number, Order: order, TimeShift: context.Time - time));
-        return context.ReplyNumber(context.Time);
+        return context.Reply.WriteNumber(context.Time);
     }
 
     /// <summary>
@@ -68,5 +68,5 @@ public static class BeginImportCommand
     /// </summary>
     private static bool CanTake(CommandContext context, uint from, ulong order) =>
         (context.PartitionNumber == 0 || (context.Level >= 3 && from == Backup && context.Partition.Quota.Revision < order))
-        && context.Partition.Transfer.Order < order && context.CountKeys() == 0 && !context.Holds.IsAnyHeld(context.PartitionNumber);
+        && context.Partition.Transfer.Order < order && context.Keys.Count() == 0 && !context.Holds.IsAnyHeld(context.PartitionNumber);
 }

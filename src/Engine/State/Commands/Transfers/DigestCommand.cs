@@ -55,26 +55,26 @@ public static class DigestCommand
             || !reader.TryReadByte(out var isBehind) || isBehind > 1 || (isBehind == 1 && !reader.TryReadBytes(out behind)) || !reader.AtEnd)
             return false;
         if (!context.IsPartitionKnown)
-            return context.Reply(ResultStatus.Moved);
+            return context.Reply.Write(ResultStatus.Moved);
 
         var keys = new List<byte[]>();
         var more = context.Transfer.ListKeys(
             context.PartitionNumber, Keyspace.User, behind, isBehind == 1, Math.Min(maxBytes, ExportCommand.PageCeiling), keys);
-        context.Reply(ResultStatus.Ok);
-        context.Result.WriteByte(more ? (byte)1 : (byte)0);
-        context.Result.WriteBytes(keys.Count > 0 ? keys[^1] : behind);
+        context.Reply.Write(ResultStatus.Ok);
+        context.Reply.Buffer.WriteByte(more ? (byte)1 : (byte)0);
+        context.Reply.Buffer.WriteBytes(keys.Count > 0 ? keys[^1] : behind);
         // The import has shifted the expiry times to this group's clock.
         time += context.Partition.Transfer.TimeShift;
         if (!context.DefersDiskReads)
         {
-            context.Transfer.WriteDigest(context.PartitionNumber, keys, time, shortLife, context.Result);
+            context.Transfer.WriteDigest(context.PartitionNumber, keys, time, shortLife, context.Reply.Buffer);
             return true;
         }
 
-        context.Result.WriteInt64(time);
-        context.Result.WriteInt64(shortLife);
+        context.Reply.Buffer.WriteInt64(time);
+        context.Reply.Buffer.WriteInt64(shortLife);
         foreach (var key in keys)
-            context.Result.WriteBytes(key);
+            context.Reply.Buffer.WriteBytes(key);
         return true;
     }
 }

@@ -54,25 +54,25 @@ public static class ExportCommand
             || (isBehind == 1 && !reader.TryReadBytes(out behind)) || !reader.AtEnd)
             return false;
         if (context.Partition.Transfer is not { Phase: PartitionPhase.Exporting } transfer || transfer.Number != number)
-            return context.Reply(ResultStatus.ConditionFailed);
+            return context.Reply.Write(ResultStatus.ConditionFailed);
 
         var keys = new List<byte[]>();
         var keyspace = onlyChanged == 1 ? Keyspace.Changes : Keyspace.User;
         var maxKeys = onlyChanged == 1 && maxBytes > LargePageBytes ? RecordTransfer.MaxKeys : ImportCommand.PartKeys;
         var more = context.Transfer.ListKeys(
             context.PartitionNumber, keyspace, behind, isBehind == 1, Math.Min(maxBytes, PageCeiling), keys, maxKeys);
-        context.Reply(ResultStatus.Ok);
-        context.Result.WriteUInt64(context.Index);
-        context.Result.WriteByte(more ? (byte)1 : (byte)0);
-        context.Result.WriteBytes(keys.Count > 0 ? keys[^1] : behind);
+        context.Reply.Write(ResultStatus.Ok);
+        context.Reply.Buffer.WriteUInt64(context.Index);
+        context.Reply.Buffer.WriteByte(more ? (byte)1 : (byte)0);
+        context.Reply.Buffer.WriteBytes(keys.Count > 0 ? keys[^1] : behind);
         if (!context.DefersDiskReads)
         {
-            context.PartitionWriter.Read(keys, onlyChanged == 1, context.Result);
+            context.PartitionWriter.Read(keys, onlyChanged == 1, context.Reply.Buffer);
             return true;
         }
 
         foreach (var key in keys)
-            context.Result.WriteBytes(key);
+            context.Reply.Buffer.WriteBytes(key);
         return true;
     }
 

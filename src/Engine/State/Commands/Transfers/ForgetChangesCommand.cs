@@ -41,9 +41,9 @@ public static class ForgetChangesCommand
         if (!reader.TryReadUInt64(out var number) || !reader.TryReadUInt64(out var through) || !reader.TryReadBytes(out var last) || !reader.AtEnd)
             return false;
         if (context.Partition.Transfer is not { Phase: PartitionPhase.Exporting } transfer || transfer.Number != number)
-            return context.Reply(ResultStatus.ConditionFailed);
+            return context.Reply.Write(ResultStatus.ConditionFailed);
 
         context.Transfer.ForgetChanges(context.PartitionNumber, last, through);
-        return context.ReplyNumber(context.Time);
+        return context.Reply.WriteNumber(context.Time);
     }
 }

@@ -40,7 +40,7 @@ public static class ImportCommand
             return false;
         var transfer = context.Partition.Transfer;
         if (!transfer.IsImport(from, number) || part > transfer.Parts + 1)
-            return context.Reply(ResultStatus.ConditionFailed);
+            return context.Reply.Write(ResultStatus.ConditionFailed);
 
         if (part == transfer.Parts + 1)
         {
@@ -48,6 +48,6 @@ public static class ImportCommand
             context.PartitionWriter.Write(0, default, transfer with { Parts = part });
         }
 
-        return context.Reply(ResultStatus.Ok);
+        return context.Reply.Write(ResultStatus.Ok);
     }
 }

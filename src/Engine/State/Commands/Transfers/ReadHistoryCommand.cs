@@ -36,14 +36,14 @@ public static class ReadHistoryCommand
         if (context.MayWrite || !reader.TryReadUInt32(out var maxBytes) || !reader.AtEnd)
             return false;
         if (context.Partition.Transfer.Phase != PartitionPhase.Released)
-            return context.Reply(ResultStatus.ConditionFailed);
+            return context.Reply.Write(ResultStatus.ConditionFailed);
 
-        context.Reply(ResultStatus.Ok);
-        context.Result.WriteUInt64(0);
-        var since = context.Result.Length - 8;
+        context.Reply.Write(ResultStatus.Ok);
+        context.Reply.Buffer.WriteUInt64(0);
+        var since = context.Reply.Buffer.Length - 8;
         // Written after the changes, because the result may move to larger memory while they are added.
-        var begin = context.Records.History.ReadNewest(context.Partition, maxBytes, context.Result);
-        BinaryPrimitives.WriteUInt64LittleEndian(context.Result.WritableSpan[since..], begin);
+        var begin = context.Records.History.ReadNewest(context.Partition, maxBytes, context.Reply.Buffer);
+        BinaryPrimitives.WriteUInt64LittleEndian(context.Reply.Buffer.WritableSpan[since..], begin);
         return true;
     }
 }

@@ -40,7 +40,7 @@ public static class ReleaseCommand
             return false;
         var partition = context.Partition;
         if (partition.Transfer.Phase is not (PartitionPhase.Exporting or PartitionPhase.Released) || partition.Transfer.Number != number)
-            return context.Reply(ResultStatus.ConditionFailed);
+            return context.Reply.Write(ResultStatus.ConditionFailed);
 
         // Clients have seen that these keys are gone. The other group has another log time, and must not receive them.
         var expired = 0;
@@ -53,14 +53,14 @@ public static class ReleaseCommand
         var limit = isReleased ? uint.MaxValue : Math.Min(maxBytes, ExportCommand.PageCeiling);
         var more = context.Transfer.ListKeys(context.PartitionNumber, Keyspace.Changes, [], false, limit, keys);
         if (more || expired > MaxExpired || context.Expired.HasSkipped)
-            return context.Reply(ResultStatus.ConditionFailed);
+            return context.Reply.Write(ResultStatus.ConditionFailed);
 
-        context.Reply(ResultStatus.Ok);
-        partition.Quota.Write(context.Result);
+        context.Reply.Write(ResultStatus.Ok);
+        partition.Quota.Write(context.Reply.Buffer);
         context.Scratch.Clear();
         context.Guards.Current.Write(context.Scratch);
-        context.Result.WriteBytes(context.Scratch.Span);
-        context.PartitionWriter.Read(keys, tellsRemoved: true, context.Result);
+        context.Reply.Buffer.WriteBytes(context.Scratch.Span);
+        context.PartitionWriter.Read(keys, tellsRemoved: true, context.Reply.Buffer);
         if (!isReleased)
             context.PartitionWriter.Write(0, partition.Quota, partition.Transfer with { Phase = PartitionPhase.Released });
         return true;

@@ -69,29 +69,29 @@ public static class WatchCommand
         if (context.MayWrite || !reader.TryReadUInt64(out var from) || !reader.TryReadUInt32(out var maxBytes)
             || !reader.TryReadByte(out var isWhole) || isWhole > 1)
             return false;
-        if (context.RefusesSize(reader.Rest.Length, 0))
+        if (context.Reply.RefusesSize(reader.Rest.Length, 0))
             return true;
         var (history, current) = (context.Records.History, context.Revision);
         // A revision above the latest one comes from before the partition was restored.
         if (from != 0 && (history.SinceOf(context.Partition) is var since && from < since || from > current))
         {
             Sometimes.Reached(Sometimes.WatchCompacted);
-            context.Reply(ResultStatus.Compacted);
-            context.Result.WriteUInt64(Math.Min(since, current));
+            context.Reply.Write(ResultStatus.Compacted);
+            context.Reply.Buffer.WriteUInt64(Math.Min(since, current));
             return true;
         }
 
-        var start = context.Result.Length;
-        context.Reply(ResultStatus.Ok);
-        context.Result.WriteUInt64(current);
+        var start = context.Reply.Buffer.Length;
+        context.Reply.Write(ResultStatus.Ok);
+        context.Reply.Buffer.WriteUInt64(current);
         if (from == 0)
             return true;
-        var changesAt = context.Result.Length;
+        var changesAt = context.Reply.Buffer.Length;
         var through = history.Read(context.PartitionNumber, from, current, new ChangeFilter(reader.Rest, isWhole == 1),
-            Math.Min(maxBytes, PageCeiling), context.Result);
-        BinaryPrimitives.WriteUInt64LittleEndian(context.Result.WritableSpan[(changesAt - 8)..], through);
-        if (context.Result.Length == changesAt && through == current)
-            context.Result.WritableSpan[start] = (byte)ResultStatus.NotYet;
+            Math.Min(maxBytes, PageCeiling), context.Reply.Buffer);
+        BinaryPrimitives.WriteUInt64LittleEndian(context.Reply.Buffer.WritableSpan[(changesAt - 8)..], through);
+        if (context.Reply.Buffer.Length == changesAt && through == current)
+            context.Reply.Buffer.WritableSpan[start] = (byte)ResultStatus.NotYet;
         return true;
     }
 }
