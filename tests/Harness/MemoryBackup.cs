@@ -41,13 +41,13 @@ internal sealed class MemoryBackup
 
     /// <summary>Adds a key to the partition where the tenant has it.</summary>
     /// <param name="timeToLive">Milliseconds that the key has left; 0 if it does not expire.</param>
-    public void Put(BackupTenant tenant, string key, string value, long timeToLive = 0, ulong revision = 1)
+    public void Put(BackupTenant tenant, string key, string value, long timeToLive = 0, ulong revision = 1, ValueKind kind = default)
     {
         var index = tenant.ReadRecord() is { } record ? new TenantMap(record).IndexOf(KeyPartitioner.HashOf(Encoding.UTF8.GetBytes(key))) : 0;
         var partition = tenant.Partitions[index];
         if (!_records.TryGetValue(partition.Number, out var records))
             _records[partition.Number] = records = new(StringComparer.Ordinal);
-        records[key] = (value, new RecordHeader(revision, timeToLive == 0 ? 0 : partition.LogTime + timeToLive));
+        records[key] = (value, new RecordHeader(revision, timeToLive == 0 ? 0 : partition.LogTime + timeToLive, kind));
     }
 
     /// <summary>Returns the backup's bytes.</summary>

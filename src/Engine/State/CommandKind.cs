@@ -30,6 +30,9 @@ public enum CommandKind : byte
     [SinceLevel(2)]
     Custom = 19,
 
+    [SinceLevel(3)]
+    PutAny = 20,
+
     // Queries. They change nothing.
     Get = 32,
     Scan = 33,
@@ -54,6 +57,9 @@ public enum CommandKind : byte
 
     [SinceLevel(3)]
     SummarizeCut = 47,
+
+    [SinceLevel(3)]
+    GetAny = 48,
 
     // Commands of nodes and operators
     OpenSession = 64,

@@ -1,6 +1,9 @@
 namespace RaftKv.Engine.Store;
 
-/// <summary>Type of a record's value, stored in the record's header. Persisted in 4 bits: 0 to 15. Numbers never change.</summary>
+/// <summary>
+/// Type of a record's value, stored in the record's header. Persisted in 4 bits: 0 to 15. Numbers never change. Each kind in use has a row
+/// in <c>ValueKindTable</c>.
+/// </summary>
 public enum ValueKind : byte
 {
     /// <summary>Bytes. Some commands treat them as text or as a number.</summary>

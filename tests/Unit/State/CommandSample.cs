@@ -53,6 +53,8 @@ internal sealed record CommandSample(Action<PooledBuffer> Encode)
         [CommandKind.SetRange] = new(into => SetRangeCommand.Encode(into, "text"u8, 100, "part"u8)),
         [CommandKind.Expire] = new(into => ExpireCommand.Encode(into, "text"u8, Expiry.After(1_000))),
         [CommandKind.Rename] = new(into => RenameCommand.Encode(into, "text"u8, "renamed"u8)),
+        [CommandKind.GetAny] = new(into => GetAnyCommand.Encode(into, "text"u8)),
+        [CommandKind.PutAny] = new(into => PutAnyCommand.Encode(into, "text"u8, ValueKind.Bytes, "new"u8)),
         [CommandKind.Clear] = new(ClearCommand.Encode),
         [CommandKind.GetDelete] = new(into => GetDeleteCommand.Encode(into, "text"u8)),
         [CommandKind.GetExpire] = new(into => GetExpireCommand.Encode(into, "text"u8, Expiry.After(1_000))),

@@ -16,9 +16,10 @@ public ref struct ChangedKeys(ReadOnlySpan<byte> bytes)
     /// <summary>The key; empty if all keys were removed.</summary>
     public ReadOnlySpan<byte> Key { get; private set; }
 
-    /// <summary>Revision and expiry time of a new value.</summary>
+    /// <summary>Revision, kind and expiry time of a new value.</summary>
     public RecordHeader Header { get; private set; }
 
+    /// <summary>The new value; empty for kinds whose values watches do not get (<see cref="ValueKindTable"/>).</summary>
     public ReadOnlySpan<byte> Value { get; private set; }
 
     public ReadOnlySpan<byte> Encoded { get; private set; }

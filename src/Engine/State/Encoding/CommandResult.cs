@@ -52,15 +52,15 @@ public readonly ref struct CommandResult
     /// <summary>Bytes of keys and values in an Ok result of Usage. <see cref="Number"/> is the number of keys.</summary>
     public long UsedBytes => BinaryPrimitives.ReadInt64LittleEndian(At(8, 8));
 
-    /// <summary>Kind of the value in an Ok result of Get, GetDelete, GetExpire.</summary>
+    /// <summary>Kind of the value in an Ok result of Get, GetAny, GetDelete, GetExpire.</summary>
     public ValueKind ValueKind => (ValueKind)At(0, 1)[0];
 
     /// <summary>
-    /// Expiry time in an Ok result of Get, GetDelete, GetExpire: milliseconds since the Unix epoch, 0 for never.
+    /// Expiry time in an Ok result of Get, GetAny, GetDelete, GetExpire: milliseconds since the Unix epoch, 0 for never.
     /// </summary>
     public long ExpireAt => BinaryPrimitives.ReadInt64LittleEndian(At(1, 8));
 
-    /// <summary>The value in an Ok result of Get, GetDelete, GetExpire.</summary>
+    /// <summary>The value in an Ok result of Get, GetAny, GetDelete, GetExpire.</summary>
     public ReadOnlySpan<byte> Value => At(9, 0);
 
     /// <summary>True if an old value existed. For a Put that returns it.</summary>

@@ -1,3 +1,5 @@
+using RaftKv.Engine.Store;
+
 namespace RaftKv.Engine.State.Encoding;
 
 /// <summary>Reads the items of a page in order: <c>while (page.MoveNext()) ...</c></summary>
@@ -36,19 +38,21 @@ public ref struct ScanResult
     /// <summary>The current item's expiry, milliseconds since the Unix epoch, 0 for never.</summary>
     public long ExpireAt { get; private set; }
 
+    /// <summary>Kind of the current item's value. Not valid in a scan for names only, or for locks.</summary>
+    public ValueKind Kind { get; private set; }
+
     public bool MoveNext()
     {
         if (_left == 0)
             return false;
         _left--;
-        if (!_rest.TryReadBytes(out var key) || !_rest.TryReadUInt64(out var revision) || !_rest.TryReadInt64(out var expireAt))
+        if (!_rest.TryReadBytes(out var key) || !_rest.TryReadExactly(RecordHeader.Size, out var header))
             throw CommandResult.InvalidResult();
         var value = default(ReadOnlySpan<byte>);
         if (!_keysOnly && !_rest.TryReadBytes(out value))
             throw CommandResult.InvalidResult();
         Key = key;
-        Revision = revision;
-        ExpireAt = expireAt;
+        (Revision, ExpireAt, Kind) = RecordHeader.Read(header);
         Value = value;
         return true;
     }

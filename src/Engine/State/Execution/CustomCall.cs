@@ -49,7 +49,7 @@ public sealed class CustomCall
         buffer.Clear();
         try
         {
-            var isFound = _context.Keys.TryRead(name, buffer, out header);
+            var isFound = _context.Keys.TryRead(name, ValueKind.Bytes, buffer, out header);
             value = buffer.Span;
             return isFound;
         }
@@ -84,7 +84,7 @@ public sealed class CustomCall
             var before = default(RecordHeader);
             if (expiry.Mode == ExpiryMode.Keep)
                 _context.Keys.TryGetHeader(name, out before);
-            _context.Keys.Write(name, expiry, before, value);
+            _context.Keys.Write(name, ValueKind.Bytes, expiry, before, value);
         }
         catch (Exception e) when (IsNoted(e))
         {

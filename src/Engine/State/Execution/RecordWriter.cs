@@ -92,7 +92,7 @@ internal sealed class RecordWriter(StagedState state, PartitionTable partitions,
         // Set after the write: a store that throws has rejected the record and changed nothing.
         HasIrreversibleChange |= _undo is null;
         if (IsVisibleChange(space) && header.Kind != ValueKind.Lock)
-            history.Put(space.Partition, key, header, value);
+            history.Put(space.Partition, key, header, header.Kind.SendsValueToWatches() ? value : []);
     }
 
     /// <summary>Changes the value of a record and keeps its header, the revision included.</summary>

@@ -14,6 +14,7 @@ namespace RaftKv.Engine.State.Execution;
 /// (<c>StateMachineTests</c>).
 /// Invariant: once a command would exceed a ceiling of <see cref="CommandLimits"/>, it reads and writes nothing more, and the state machine
 /// rolls it back. The counts depend on earlier entries only, so all replicas decide the same (<c>CommandCeilingTests</c>).
+/// Invariant: a command gets the bytes of the kind that it names and of no other (<c>ValueKindTests</c>).
 /// </remarks>
 internal sealed class UserKeys(CommandContext context, StagedState state, CommandMeter meter)
 {
@@ -73,7 +74,16 @@ internal sealed class UserKeys(CommandContext context, StagedState state, Comman
     /// Appends the value of a live record to <paramref name="value"/>. Returns false, with an empty header, if there is none. A value of
     /// another kind refuses the command.
     /// </summary>
-    public bool TryRead(ReadOnlySpan<byte> key, PooledBuffer value, out RecordHeader header)
+    public bool TryRead(ReadOnlySpan<byte> key, ValueKind kind, PooledBuffer value, out RecordHeader header) =>
+        TryReadLive(key, kind, value, out header);
+
+    /// <summary>
+    /// Like <see cref="TryRead"/>, for a command that does not interpret the value: it accepts every kind that
+    /// <see cref="ValueKindTable.AllowsKeyCommands"/>. The header has the kind.
+    /// </summary>
+    public bool TryReadAny(ReadOnlySpan<byte> key, PooledBuffer value, out RecordHeader header) => TryReadLive(key, null, value, out header);
+
+    private bool TryReadLive(ReadOnlySpan<byte> key, ValueKind? kind, PooledBuffer value, out RecordHeader header)
     {
         header = default;
         if (!meter.CountAccess())
@@ -84,7 +94,7 @@ internal sealed class UserKeys(CommandContext context, StagedState state, Comman
         // An expired record counts too, because it was read.
         if (meter.CountRead(key.Length + (long)value.Length - length) && found && !IsExpired(header))
         {
-            if (header.Kind == ValueKind.Bytes)
+            if (kind is null ? header.Kind.AllowsKeyCommands(context.Level) : header.Kind == kind)
                 return true;
             context.Reply.Refuse(ResultStatus.WrongKind);
         }
@@ -162,11 +172,13 @@ internal sealed class UserKeys(CommandContext context, StagedState state, Comman
     }
 
     /// <summary>
-    /// Writes a record with this entry's revision, or removes the key if the new expiry has already passed. Exceeding the partition's quota
-    /// refuses the command.
+    /// Writes a record with this entry's revision, or removes the key if the new expiry has already passed. The record replaces one of any
+    /// kind. A lock in its place, a guard or the partition's quota refuses the command.
     /// </summary>
-    public void Write(ReadOnlySpan<byte> key, Expiry expiry, in RecordHeader before, ReadOnlySpan<byte> value)
+    public void Write(ReadOnlySpan<byte> key, ValueKind kind, Expiry expiry, in RecordHeader before, ReadOnlySpan<byte> value)
     {
+        Invariant.That(kind == ValueKind.Bytes || kind.AllowsKeyCommands(context.Level),
+            "a command writes a kind of value that ValueKindTable does not allow at the group's feature level");
         // A lease of another partition, or one that this entry has ended, would never remove the record.
         if (!GuardsAllow(key)
             || (expiry.Mode == ExpiryMode.WithLease && !context.Guards.IsShown(expiry.Time)
@@ -185,7 +197,7 @@ internal sealed class UserKeys(CommandContext context, StagedState state, Comman
             return;
         }
 
-        WriteStored(key, new RecordHeader(context.Revision, expireAt), value);
+        WriteStored(key, new RecordHeader(context.Revision, expireAt, kind), value);
     }
 
     /// <summary>True if a prepared transaction holds the key. False for the transaction that is being prepared.</summary>

@@ -34,6 +34,8 @@ public static class CommandTable
         SetRangeCommand.Definition,
         ExpireCommand.Definition,
         RenameCommand.Definition,
+        GetAnyCommand.Definition,
+        PutAnyCommand.Definition,
         ClearCommand.Definition,
         GetDeleteCommand.Definition,
         GetExpireCommand.Definition,

@@ -86,7 +86,7 @@ internal static class CommandTable
         OnGroup("unlink", -2, FastWrite, AllKeys, "generic", "Deletes keys.", KeyCommands.Del, "RM delete"),
         Exists("exists"),
         Exists("touch"),
-        OnGroup("type", 2, FastRead, OneKey, "generic", "Returns the type of a key: string, lock or none.", KeyCommands.Type, "RO"),
+        OnHeader("type", "Returns the type of a key: string, lock or none.", KeyCommands.Type, "RO"),
         OnGroup("rename", 3, Write, TwoKeys, "generic", "Renames a key.", KeyCommands.Rename, "RW access delete, OW update"),
         OnGroup("renamenx", 3, FastWrite, TwoKeys, "generic",
             "Renames a key if the new name does not exist.", KeyCommands.RenameNx, "RW access delete, OW insert"),
@@ -111,7 +111,8 @@ internal static class CommandTable
         OnNode("swapdb", 3, AlwaysNoScript | CommandFlags.Fast, "server", "Not supported.", DatabaseCommands.SwapDb),
         Container("object", "generic", "Describes the representation of a value.",
         [
-            ObjectSubcommand("encoding", "Returns the encoding that Redis would use: int, embstr or raw.", KeyCommands.ObjectEncoding),
+            ObjectSubcommand("encoding", "Returns the encoding that Redis would use: int, embstr or raw.", KeyCommands.ObjectEncoding,
+                KeyCommands.ReadAny),
             ObjectSubcommand("refcount", "Returns 1.", KeyCommands.ObjectRefCount),
             ObjectSubcommand("idletime", "Returns 0, because the last use is not recorded.", KeyCommands.ObjectIdleTime),
             ObjectSubcommand("freq", "Returns an error, like Redis without an LFU policy.", KeyCommands.ObjectFreq),
@@ -122,10 +123,10 @@ internal static class CommandTable
         OnGroup("pexpire", -3, FastWrite, OneKey, "generic", "Sets the time to live of a key in milliseconds.", KeyCommands.PExpire),
         OnGroup("expireat", -3, FastWrite, OneKey, "generic", "Sets the expiry of a key in Unix seconds.", KeyCommands.ExpireAt),
         OnGroup("pexpireat", -3, FastWrite, OneKey, "generic", "Sets the expiry of a key in Unix milliseconds.", KeyCommands.PExpireAt),
-        OnGroup("ttl", 2, FastRead, OneKey, "generic", "Returns the time to live in seconds.", KeyCommands.Ttl),
-        OnGroup("pttl", 2, FastRead, OneKey, "generic", "Returns the time to live in milliseconds.", KeyCommands.PTtl),
-        OnGroup("expiretime", 2, FastRead, OneKey, "generic", "Returns the expiry in Unix seconds.", KeyCommands.ExpireTime),
-        OnGroup("pexpiretime", 2, FastRead, OneKey, "generic", "Returns the expiry in Unix milliseconds.", KeyCommands.PExpireTime),
+        OnHeader("ttl", "Returns the time to live in seconds.", KeyCommands.Ttl),
+        OnHeader("pttl", "Returns the time to live in milliseconds.", KeyCommands.PTtl),
+        OnHeader("expiretime", "Returns the expiry in Unix seconds.", KeyCommands.ExpireTime),
+        OnHeader("pexpiretime", "Returns the expiry in Unix milliseconds.", KeyCommands.PExpireTime),
         OnGroup("persist", 2, FastWrite, OneKey, "generic", "Removes the expiry of a key.", KeyCommands.Persist),
 
         // Locks.
@@ -326,9 +327,10 @@ internal static class CommandTable
         string name, int arity, CommandFlags flags, KeyPositions keys, string group, string summary, CommandEncoder encode, string? keyUse = null) =>
         new(name, arity, flags, keys, group, summary) { Encode = encode, KeyUse = keyUse };
 
-    /// <summary>A command that reads one record. All of these have the same encoding.</summary>
+    /// <summary>A command that reads one record: a plain value, unless <paramref name="read"/> encodes another read.</summary>
     private static RespCommand OnGroup(
-        string name, int arity, CommandFlags flags, KeyPositions keys, string group, string summary, ReadPreparer prepare, string? keyUse = null) =>
+        string name, int arity, CommandFlags flags, KeyPositions keys, string group, string summary, ReadPreparer prepare, string? keyUse = null,
+        ReadEncoder? read = null) =>
         new(name, arity, flags, keys, group, summary)
         {
             KeyUse = keyUse,
@@ -336,11 +338,19 @@ internal static class CommandTable
             Encode = (session, arguments, sink) =>
             {
                 var plan = prepare(arguments);
-                if (plan.Error is null)
+                if (plan.Error is not null)
+                    return plan;
+                if (read is null)
                     GetCommand.Encode(sink.BeginCommand(), arguments[keys.First]);
+                else
+                    read(session, sink, arguments[keys.First]);
                 return plan;
             },
         };
+
+    /// <summary>A command that reads the header of a key of any kind.</summary>
+    private static RespCommand OnHeader(string name, string summary, ReadPreparer prepare, string? keyUse = null) =>
+        OnGroup(name, 2, FastRead, OneKey, "generic", summary, prepare, keyUse, KeyCommands.ReadHeader);
 
     private static RespCommand OnNode(string name, int arity, CommandFlags flags, string group, string summary, LocalHandler handler) =>
         new(name, arity, flags, NoKeys, group, summary) { Handle = handler };
@@ -372,6 +382,8 @@ internal static class CommandTable
     private static RespCommand Subcommand(string name, int arity, CommandFlags flags, string usage, string summary, LocalHandler handler) =>
         OnNode(name, arity, flags, "", summary, handler) with { Usage = usage };
 
-    private static RespCommand ObjectSubcommand(string name, string summary, ReadPreparer prepare) =>
-        OnGroup($"object|{name}", 3, Read, new(2, 2, 1), "", summary, prepare, "RO") with { Usage = "<key>" };
+    private static RespCommand ObjectSubcommand(string name, string summary, ReadPreparer prepare, ReadEncoder? read = null) =>
+        OnGroup($"object|{name}", 3, Read, new(2, 2, 1), "", summary, prepare, "RO", read ?? KeyCommands.ReadHeader) with { Usage = "<key>" };
+
+    private delegate void ReadEncoder(RespSession session, CommandSink sink, ReadOnlySpan<byte> key);
 }

@@ -2,6 +2,7 @@ using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.Store;
 using RaftKv.Server.Resp.Execution;
 using RaftKv.Server.Resp.Protocol;
 
@@ -43,13 +44,15 @@ internal static class KeyCommands
     private static readonly RecordFormat OneIfFound =
         static (RespSession s, in ReplyPlan _, RecordView record) => s.Writer.Integer(record.Found ? 1 : 0);
 
-    private static readonly RecordFormat TypeName =
-        static (RespSession s, in ReplyPlan _, RecordView record) => s.Writer.Simple(record.Found ? "string"u8 : "none"u8);
+    private static readonly RecordFormat TypeName = static (RespSession s, in ReplyPlan _, RecordView record) =>
+        s.Writer.Simple(record.Found ? ValueKindTable.NameOf(record.Kind) : "none"u8);
 
     private static readonly RecordFormat Encoding = static (RespSession s, in ReplyPlan plan, RecordView record) =>
     {
         if (!record.Found)
             s.Writer.Null();
+        else if (record.Kind != ValueKind.Bytes)
+            s.Writer.Bulk("raw"u8);
         else
             s.Writer.Bulk(RespNumbers.TryParse(record.Value, out _) ? "int"u8 : record.Value.Length <= 44 ? "embstr"u8 : "raw"u8);
     };
@@ -86,6 +89,19 @@ internal static class KeyCommands
         s.Writer.Integer(plan.FirstNumber == 1 ? time : time / 1000 + (time % 1000 >= 500 ? 1 : 0));
     };
 
+    /// <summary>Encodes a read of revision, kind and expiry of a key.</summary>
+    public static void ReadHeader(RespSession session, CommandSink sink, ReadOnlySpan<byte> key) =>
+        GetCommand.Encode(sink.BeginCommand(), key, headerOnly: true);
+
+    /// <summary>Encodes a read of a value of any kind. A cluster that lacks the command has only plain values and locks.</summary>
+    public static void ReadAny(RespSession session, CommandSink sink, ReadOnlySpan<byte> key)
+    {
+        if (session.Server.Executor.FeatureLevel >= FeatureLevel.Of(CommandKind.GetAny))
+            GetAnyCommand.Encode(sink.BeginCommand(), key);
+        else
+            GetCommand.Encode(sink.BeginCommand(), key);
+    }
+
     public static ReplyPlan Del(RespSession session, RespArguments a, CommandSink sink)
     {
         if (!sink.IsOnePartition)
@@ -113,23 +129,23 @@ internal static class KeyCommands
 
     public static ReplyPlan ExistsOne(RespArguments a) => new() { Write = Replies.Record, Record = OneIfFound };
 
-    public static ReplyPlan Type(RespArguments a) => new() { Write = Replies.RecordOrLock, Record = TypeName };
+    public static ReplyPlan Type(RespArguments a) => new() { Write = Replies.Record, Record = TypeName };
 
-    public static ReplyPlan Ttl(RespArguments a) => new() { Write = Replies.Record, Record = TimeLeft, FirstNumber = 1000 };
+    public static ReplyPlan Ttl(RespArguments a) => new() { Write = Replies.Header, Record = TimeLeft, FirstNumber = 1000 };
 
-    public static ReplyPlan PTtl(RespArguments a) => new() { Write = Replies.Record, Record = TimeLeft, FirstNumber = 1 };
+    public static ReplyPlan PTtl(RespArguments a) => new() { Write = Replies.Header, Record = TimeLeft, FirstNumber = 1 };
 
-    public static ReplyPlan ExpireTime(RespArguments a) => new() { Write = Replies.Record, Record = TimeLeft, FirstNumber = 1000, SecondNumber = 1 };
+    public static ReplyPlan ExpireTime(RespArguments a) => new() { Write = Replies.Header, Record = TimeLeft, FirstNumber = 1000, SecondNumber = 1 };
 
-    public static ReplyPlan PExpireTime(RespArguments a) => new() { Write = Replies.Record, Record = TimeLeft, FirstNumber = 1, SecondNumber = 1 };
+    public static ReplyPlan PExpireTime(RespArguments a) => new() { Write = Replies.Header, Record = TimeLeft, FirstNumber = 1, SecondNumber = 1 };
 
     public static ReplyPlan ObjectEncoding(RespArguments a) => new() { Write = Replies.Record, Record = Encoding };
 
-    public static ReplyPlan ObjectRefCount(RespArguments a) => new() { Write = Replies.Record, Record = NumberIfFound, FirstNumber = 1 };
+    public static ReplyPlan ObjectRefCount(RespArguments a) => new() { Write = Replies.Header, Record = NumberIfFound, FirstNumber = 1 };
 
-    public static ReplyPlan ObjectIdleTime(RespArguments a) => new() { Write = Replies.Record, Record = NumberIfFound, FirstNumber = 0 };
+    public static ReplyPlan ObjectIdleTime(RespArguments a) => new() { Write = Replies.Header, Record = NumberIfFound, FirstNumber = 0 };
 
-    public static ReplyPlan ObjectFreq(RespArguments a) => new() { Write = Replies.Record, Record = Frequency };
+    public static ReplyPlan ObjectFreq(RespArguments a) => new() { Write = Replies.Header, Record = Frequency };
 
     public static ReplyPlan Rename(RespSession session, RespArguments a, CommandSink sink)
     {

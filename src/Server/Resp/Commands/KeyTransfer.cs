@@ -19,6 +19,7 @@ internal sealed class KeyTransfer(RespSession session, byte[] from, int database
     /// <summary>Index of the condition that the target does not exist.</summary>
     private const int TargetCondition = 1;
 
+    private readonly RespSession _client = session;
     private readonly IKeyRouter _source = session.Keys;
     private readonly IKeyRouter _target = session.KeysOf(database);
     private int _transferred;
@@ -47,7 +48,7 @@ internal sealed class KeyTransfer(RespSession session, byte[] from, int database
     /// </summary>
     public static bool IsNeeded(CommandSink sink) => !sink.IsOnePartition && !sink.IsExec;
 
-    protected override void EncodeReads(CommandSink sink) => GetCommand.Encode(sink.BeginCommand(), from);
+    protected override void EncodeReads(CommandSink sink) => KeyCommands.ReadAny(_client, sink, from);
 
     protected override string? EncodeWrites(RespSession session, ref ResultCursor values, CommandSink sink)
     {
@@ -65,7 +66,11 @@ internal sealed class KeyTransfer(RespSession session, byte[] from, int database
         // Each group has its own log time, so the expiry becomes a date.
         sink.HasDates = source.ExpireAt != 0;
         var expiry = source.ExpireAt == 0 ? Expiry.None : Expiry.At(session.Server.Executor.TimeOf(values.Group).ToWall(source.ExpireAt));
-        PutCommand.Encode(sink.BeginCommand(), to, source.Value, expiry: expiry);
+        // Groups of every feature level know Put.
+        if (source.ValueKind == ValueKind.Bytes)
+            PutCommand.Encode(sink.BeginCommand(), to, source.Value, expiry: expiry);
+        else
+            PutAnyCommand.Encode(sink.BeginCommand(), to, source.ValueKind, source.Value, expiry);
         if (DeletesSource)
             DeleteCommand.Encode(sink.BeginCommand(), from);
         _transferred = 1;

@@ -4,6 +4,8 @@ using RaftKv.Consensus.Groups;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Keys;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.Store;
 using RaftKv.Server.Resp.Execution;
 using RaftKv.Server.Resp.Protocol;
 
@@ -38,7 +40,7 @@ internal static class ScanCommands
 
     private const string UnknownCursor = "ERR the cursor is unknown to this node; begin again with cursor 0";
 
-    private sealed record ScanState(ulong Cursor, ScanPlace? From, GlobPattern? Pattern, bool NoType);
+    private sealed record ScanState(ulong Cursor, ScanPlace? From, GlobPattern? Pattern, bool HasType, ValueKind? Kind);
 
     private static readonly ReplyFormat KeysReply = static (RespSession s, RespOperation operation, in ReplyPlan plan, ref ResultCursor results) =>
     {
@@ -133,7 +135,7 @@ internal static class ScanCommands
         var count = 0;
         while (page.MoveNext())
         {
-            if (state.NoType || (state.Pattern is not null && !state.Pattern.Matches(page.Key)))
+            if ((state.HasType && page.Kind != state.Kind) || (state.Pattern is not null && !state.Pattern.Matches(page.Key)))
                 continue;
             collector.Bulk(page.Key);
             count++;
@@ -203,7 +205,7 @@ internal static class ScanCommands
         if (!TryParseCursor(a[1], out var cursor))
             return ReplyPlan.Fail("ERR invalid cursor");
         GlobPattern? pattern = null;
-        var (count, noType) = (10L, false);
+        var (count, hasType, kind) = (10L, false, default(ValueKind?));
         for (var i = 2; i < a.Count; i += 2)
         {
             if (i + 1 >= a.Count)
@@ -222,7 +224,7 @@ internal static class ScanCommands
                 pattern = new GlobPattern(a[i + 1]);
             }
             else if (a.Is(i, "TYPE"u8))
-                noType = !a.Is(i + 1, "STRING"u8);
+                (hasType, kind) = (true, ValueKindTable.Find(a[i + 1]));
             else
                 return ReplyPlan.Fail(Replies.Syntax);
         }
@@ -230,14 +232,15 @@ internal static class ScanCommands
         if (place is null && cursor != 0)
             return ReplyPlan.Fail(UnknownCursor);
         var from = place?.Key ?? [];
+        // The index in memory has no kinds, so a scan for a kind reads the headers.
         ScanCommand.Encode(sink.BeginCommand(), pattern is null ? [] : pattern.LiteralPrefix, from, from.Length > 0, [],
-            (uint)Math.Min(count, PageCount), PageBytes, namesOnly: true);
+            (uint)Math.Min(count, PageCount), PageBytes, keysOnly: true, namesOnly: kind is null);
         return new()
         {
             Write = ScanReply,
             ResultCount = 1,
             PartitionIndex = place is null ? 0 : IndexOf(session.Keys, place.Partition) ?? place.Index,
-            State = new ScanState(cursor, place, pattern, noType),
+            State = new ScanState(cursor, place, pattern, hasType, kind),
         };
     }
 

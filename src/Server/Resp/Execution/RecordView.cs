@@ -5,7 +5,7 @@ using RaftKv.Engine.Store;
 namespace RaftKv.Server.Resp.Execution;
 
 /// <summary>A record as reply formats see it, read from this node's memory or from a result.</summary>
-internal readonly ref struct RecordView(bool found, uint group, long expireAt, ReadOnlySpan<byte> value)
+internal readonly ref struct RecordView(bool found, uint group, long expireAt, ReadOnlySpan<byte> value, ValueKind kind = ValueKind.Bytes)
 {
     public bool Found { get; } = found;
 
@@ -17,6 +17,8 @@ internal readonly ref struct RecordView(bool found, uint group, long expireAt, R
 
     public ReadOnlySpan<byte> Value { get; } = value;
 
+    public ValueKind Kind { get; } = kind;
+
     public static RecordView Of(uint group, CommandResult result) =>
-        result.Status == ResultStatus.Ok ? new RecordView(true, group, result.ExpireAt, result.Value) : default;
+        result.Status == ResultStatus.Ok ? new RecordView(true, group, result.ExpireAt, result.Value, result.ValueKind) : default;
 }

@@ -19,6 +19,7 @@ internal static class Replies
     public const string Syntax = "ERR syntax error";
     public const string SameObjects = "ERR source and destination objects are the same";
     public const string NoSuchKey = "ERR no such key";
+    public const string WrongType = "WRONGTYPE Operation against a key holding the wrong kind of value";
     public const string NotTogether =
         "CROSSSLOT Inside MULTI a key cannot be renamed or copied to another partition of the tenant; give both keys the same {tag}. "
         + "Nothing was changed";
@@ -146,7 +147,7 @@ internal static class Replies
         return true;
     };
 
-    /// <summary>Values of several records. As in Redis, records that hold no value, such as locks, are null.</summary>
+    /// <summary>Values of several records. As in Redis, values of other kinds, such as locks, are null.</summary>
     public static readonly ReplyFormat Values = static (RespSession s, RespOperation _, in ReplyPlan plan, ref ResultCursor results) =>
     {
         s.Writer.Array(plan.ResultCount);
@@ -180,14 +181,15 @@ internal static class Replies
         return true;
     };
 
-    /// <summary>Like <see cref="Record"/>, but a lock is reported as "lock".</summary>
-    public static readonly ReplyFormat RecordOrLock = static (RespSession s, RespOperation o, in ReplyPlan plan, ref ResultCursor results) =>
+    /// <summary>Like <see cref="Record"/>, for a read of the header. Such a read finds every kind, so locks are refused here.</summary>
+    public static readonly ReplyFormat Header = static (RespSession s, RespOperation o, in ReplyPlan plan, ref ResultCursor results) =>
     {
         var ahead = results;
-        if (ahead.Next().Status != ResultStatus.WrongKind)
+        var result = ahead.Next();
+        if (result.Status != ResultStatus.Ok || result.ValueKind.AllowsKeyCommands(FeatureLevel.Current))
             return Record(s, o, plan, ref results);
         results = ahead;
-        s.Writer.Simple("lock"u8);
+        s.Writer.Error(WrongType);
         return true;
     };
 
@@ -231,7 +233,7 @@ internal static class Replies
         ResultStatus.Forgotten => "UNKNOWN the request is too old to know whether it was applied; this attempt was not applied",
         ResultStatus.Cancelled => "ERR the request was cancelled and will never be applied",
         ResultStatus.LimitExceeded => "ERR " + CommandLimits.Describe(result.Ceiling),
-        ResultStatus.WrongKind => "WRONGTYPE Operation against a key holding the wrong kind of value",
+        ResultStatus.WrongKind => WrongType,
         ResultStatus.Moved => "TRYAGAIN the keys are being moved, or their tenant was dropped; nothing was changed",
         ResultStatus.DifferentPartitions => result.Body is [2] ? ApartFromLock : result.Body.IsEmpty ? NotTogether : ApartFromLease,
         ResultStatus.QuotaExceeded => $"{QuotaCode} {PartitionQuota.Describe(result.Quota, result.QuotaLimit)} Nothing was changed.",

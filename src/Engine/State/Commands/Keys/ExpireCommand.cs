@@ -75,12 +75,12 @@ public readonly ref struct ExpireCommand : IRecordCommand<ExpireCommand>
         value.Clear();
         if (context.Reply.RefusesSize(Key.Length, 0))
             return;
-        if (!context.Keys.TryRead(Key, value, out var before) || !HasEffect(context.Time, before.ExpireAt))
+        if (!context.Keys.TryReadAny(Key, value, out var before) || !HasEffect(context.Time, before.ExpireAt))
         {
             context.Reply.WriteNumber(0);
             return;
         }
-        context.Keys.Write(Key, Expiry, before, value.Span);
+        context.Keys.Write(Key, before.Kind, Expiry, before, value.Span);
         context.Reply.WriteNumber(1);
     }
 

@@ -5,7 +5,7 @@ using RaftKv.Engine.State.Execution;
 namespace RaftKv.Engine.State.Commands.Keys;
 
 /// <summary>
-/// Renames or copies a key with its expiry time.
+/// Renames or copies a key with its kind and its expiry time.
 /// Result: Ok and 1; Ok and 0 if the target exists and must not; NotFound if the source is absent. Renaming or copying a key to
 /// itself changes nothing.
 /// Body: flags (1; bit 0: only if the target is absent, bit 1: copy), source (length, bytes), target (the rest).
@@ -56,7 +56,7 @@ public readonly ref struct RenameCommand : ICommand<RenameCommand>
         value.Clear();
         if (context.Reply.RefusesSize(Math.Max(From.Length, To.Length), 0))
             return;
-        if (!context.Keys.TryRead(From, value, out var before))
+        if (!context.Keys.TryReadAny(From, value, out var before))
         {
             context.Reply.Write(ResultStatus.NotFound);
             return;
@@ -73,7 +73,7 @@ public readonly ref struct RenameCommand : ICommand<RenameCommand>
                 return;
             if (!Copy)
                 context.Quota.WillRemove(From.Length + (long)value.Length);
-            context.Keys.Write(To, Expiry.Keep, before, value.Span);
+            context.Keys.Write(To, before.Kind, Expiry.Keep, before, value.Span);
             if (!Copy)
                 context.Keys.Remove(From);
         }

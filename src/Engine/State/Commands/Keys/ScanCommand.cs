@@ -7,9 +7,10 @@ using RaftKv.Engine.Store;
 namespace RaftKv.Engine.State.Commands.Keys;
 
 /// <summary>
-/// Lists the live keys with a prefix and in a range, in ordinal byte order, one page at a time.
+/// Lists the live keys with a prefix and in a range, in ordinal byte order, one page at a time. A scan with values
+/// skips the keys that have no plain value.
 /// Result: Ok, the applied index, then flags (1; bit 0: there may be more, bit 1: keys only), number of items (4), cursor
-/// (length, bytes: exclusive start of the next page), and the items: key (length, bytes), revision (8), expiry time (8), value
+/// (length, bytes: exclusive start of the next page), and the items: key (length, bytes), header (16), value
 /// (length, bytes; not if keys only). A page ends after MaxCount items (at least one), when its items exceed MaxBytes (not before
 /// the first), or after <see cref="MaxVisited"/> keys or <see cref="MaxVisitedBytes"/> bytes are read. An empty page is therefore
 /// not always the last. The page of a query also ends early if the disk is slow, unless MaxCount is at most <see cref="SmallPage"/>.
@@ -18,7 +19,7 @@ namespace RaftKv.Engine.State.Commands.Keys;
 /// one).
 /// </summary>
 /// <remarks>
-/// A query for names only reads the index in memory; the revision and expiry time of its items are 0. A log entry and a node of
+/// A query for names only reads the index in memory; the headers of its items are 0. A log entry and a node of
 /// feature level 0 ignore the bit, which is above <see cref="PageCeiling"/>, and read the records.
 /// </remarks>
 public readonly ref struct ScanCommand : ICommand<ScanCommand>
@@ -67,7 +68,7 @@ public readonly ref struct ScanCommand : ICommand<ScanCommand>
 
     public bool KeysOnly { get; private init; }
 
-    /// <summary>True if the items need neither revisions nor expiry times.</summary>
+    /// <summary>True if the items need no headers.</summary>
     public bool NamesOnly { get; private init; }
 
     /// <summary>True to list only locks, with their <see cref="State.Locks.LockValue"/>; false to list only other keys.</summary>
@@ -175,7 +176,7 @@ public readonly ref struct ScanCommand : ICommand<ScanCommand>
     {
         if (listed.IsLock != Locks || !context.Keys.CountListed(key) || context.Keys.IsExpired(listed))
             return false;
-        AddHead(items, key, default);
+        AddHead(context, items, key, default);
         return true;
     }
 
@@ -185,24 +186,28 @@ public readonly ref struct ScanCommand : ICommand<ScanCommand>
         {
             if (!context.Keys.TryGetHeader(key, out var header) || header.Kind == ValueKind.Lock != Locks)
                 return false;
-            AddHead(items, key, header);
+            AddHead(context, items, key, header);
             return true;
         }
         if (context.Locks.IsLock(key) != Locks)
             return false;
         var value = context.ValueScratch;
         value.Clear();
-        if (!(Locks ? context.Keys.TryReadStored(key, value, out var record) : context.Keys.TryRead(key, value, out record)))
+        if (!(Locks ? context.Keys.TryReadStored(key, value, out var record)
+            : context.Keys.TryReadAny(key, value, out record) && record.Kind == ValueKind.Bytes))
             return false;
-        AddHead(items, key, record);
+        AddHead(context, items, key, record);
         items.WriteBytes(value.Span);
         return true;
     }
 
-    private static void AddHead(PooledBuffer items, ReadOnlySpan<byte> key, in RecordHeader header)
+    private static void AddHead(CommandContext context, PooledBuffer items, ReadOnlySpan<byte> key, RecordHeader header)
     {
         items.WriteBytes(key);
-        items.WriteUInt64(header.Revision);
-        items.WriteInt64(header.ExpireAt);
+        // Earlier versions write and read no kind here, so locks and the kinds of later levels have none.
+        if (!header.Kind.AllowsKeyCommands(context.Level))
+            header = header with { Kind = default };
+        header.Write(items.GetSpan(RecordHeader.Size));
+        items.Advance(RecordHeader.Size);
     }
 }

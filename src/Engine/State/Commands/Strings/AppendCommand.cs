@@ -1,6 +1,7 @@
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
+using RaftKv.Engine.Store;
 
 namespace RaftKv.Engine.State.Commands.Strings;
 
@@ -41,11 +42,11 @@ public readonly ref struct AppendCommand : IRecordCommand<AppendCommand>
         value.Clear();
         if (context.Reply.RefusesSize(Key.Length, 0))
             return;
-        context.Keys.TryRead(Key, value, out var before);
+        context.Keys.TryRead(Key, ValueKind.Bytes, value, out var before);
         if (context.Reply.RefusesSize(0, (long)value.Length + Suffix.Length))
             return;
         value.Write(Suffix);
-        context.Keys.Write(Key, Expiry.Keep, before, value.Span);
+        context.Keys.Write(Key, ValueKind.Bytes, Expiry.Keep, before, value.Span);
         context.Reply.WriteNumber(value.Length);
     }
 }

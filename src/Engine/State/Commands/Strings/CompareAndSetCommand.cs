@@ -107,13 +107,13 @@ public readonly ref struct CompareAndSetCommand : IRecordCommand<CompareAndSetCo
         if (context.Reply.RefusesSize(Key.Length, Value.Length))
             return;
         context.Scratch.Clear();
-        var existed = context.Keys.TryRead(Key, context.Scratch, out var before);
+        var existed = context.Keys.TryRead(Key, ValueKind.Bytes, context.Scratch, out var before);
         if (IsAsExpected(existed, before, context.Scratch.Span))
         {
             if (Delete)
                 context.Keys.Remove(Key);
             else
-                context.Keys.Write(Key, Expiry, before, Value);
+                context.Keys.Write(Key, ValueKind.Bytes, Expiry, before, Value);
             context.Reply.Write(ResultStatus.Ok);
             return;
         }

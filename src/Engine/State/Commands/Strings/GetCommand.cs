@@ -6,7 +6,7 @@ using RaftKv.Engine.Store;
 namespace RaftKv.Engine.State.Commands.Strings;
 
 /// <summary>
-/// Reads a record.
+/// Reads a plain value, or the header of a record of any kind.
 /// Result: Ok, the record's revision, the kind of its value (1 byte), its expiry time (8 bytes, 0: never) and its value (the
 /// rest; empty if only the header is read). NotFound with revision 0 if there is none.
 /// Body: header-only flag (1), key (the rest).
@@ -18,7 +18,7 @@ public readonly ref struct GetCommand : IRecordCommand<GetCommand>
 
     public ReadOnlySpan<byte> Key { get; private init; }
 
-    /// <summary>True if the result has no value, only revision and expiry time.</summary>
+    /// <summary>True if the result has no value, only revision, kind and expiry time.</summary>
     public bool HeaderOnly { get; private init; }
 
     public static void Encode(PooledBuffer into, ReadOnlySpan<byte> key, bool headerOnly = false)
@@ -46,7 +46,7 @@ public readonly ref struct GetCommand : IRecordCommand<GetCommand>
             return;
         }
         context.Scratch.Clear();
-        var found = context.Keys.TryRead(Key, context.Scratch, out var record);
+        var found = context.Keys.TryRead(Key, ValueKind.Bytes, context.Scratch, out var record);
         context.Reply.WriteRecord(found, record, context.Scratch.Span);
     }
 }

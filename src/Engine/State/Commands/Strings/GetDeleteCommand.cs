@@ -1,6 +1,7 @@
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
+using RaftKv.Engine.Store;
 
 namespace RaftKv.Engine.State.Commands.Strings;
 
@@ -30,7 +31,7 @@ public readonly ref struct GetDeleteCommand : IRecordCommand<GetDeleteCommand>
         if (context.Reply.RefusesSize(Key.Length, 0))
             return;
         context.Scratch.Clear();
-        var found = context.Keys.TryRead(Key, context.Scratch, out var record);
+        var found = context.Keys.TryRead(Key, ValueKind.Bytes, context.Scratch, out var record);
         if (found)
             context.Keys.Remove(Key);
         context.Reply.WriteRecord(found, record, context.Scratch.Span);

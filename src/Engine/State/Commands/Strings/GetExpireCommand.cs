@@ -1,6 +1,7 @@
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
+using RaftKv.Engine.Store;
 
 namespace RaftKv.Engine.State.Commands.Strings;
 
@@ -42,11 +43,11 @@ public readonly ref struct GetExpireCommand : IRecordCommand<GetExpireCommand>
         if (context.Reply.RefusesSize(Key.Length, 0))
             return;
         context.Scratch.Clear();
-        var found = context.Keys.TryRead(Key, context.Scratch, out var record);
+        var found = context.Keys.TryRead(Key, ValueKind.Bytes, context.Scratch, out var record);
         // Removing an expiry time that the key does not have is no write: the revision stays, and watches report nothing.
         var changes = Expiry.Mode >= ExpiryMode.At || (Expiry.Mode == ExpiryMode.None && record.ExpireAt != 0);
         if (found && changes)
-            context.Keys.Write(Key, Expiry, record, context.Scratch.Span);
+            context.Keys.Write(Key, ValueKind.Bytes, Expiry, record, context.Scratch.Span);
         context.Reply.WriteRecord(found, record, context.Scratch.Span);
     }
 }

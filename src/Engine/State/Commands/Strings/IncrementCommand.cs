@@ -2,6 +2,7 @@ using System.Buffers.Text;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
+using RaftKv.Engine.Store;
 
 namespace RaftKv.Engine.State.Commands.Strings;
 
@@ -48,7 +49,7 @@ public readonly ref struct IncrementCommand : IRecordCommand<IncrementCommand>
             return;
         context.Scratch.Clear();
         var value = 0L;
-        if (context.Keys.TryRead(Key, context.Scratch, out var before) && !Numbers.TryParse(context.Scratch.Span, out value))
+        if (context.Keys.TryRead(Key, ValueKind.Bytes, context.Scratch, out var before) && !Numbers.TryParse(context.Scratch.Span, out value))
         {
             context.Reply.Write(ResultStatus.NotAnInteger);
             return;
@@ -62,7 +63,7 @@ public readonly ref struct IncrementCommand : IRecordCommand<IncrementCommand>
         }
         Span<byte> text = stackalloc byte[Numbers.MaxIntegerLength];
         Utf8Formatter.TryFormat(sum, text, out var written);
-        context.Keys.Write(Key, Expiry, before, text[..written]);
+        context.Keys.Write(Key, ValueKind.Bytes, Expiry, before, text[..written]);
         context.Reply.WriteNumber(sum);
     }
 }

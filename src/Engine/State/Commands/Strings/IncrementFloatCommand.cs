@@ -1,6 +1,7 @@
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
+using RaftKv.Engine.Store;
 
 namespace RaftKv.Engine.State.Commands.Strings;
 
@@ -43,11 +44,11 @@ public readonly ref struct IncrementFloatCommand : IRecordCommand<IncrementFloat
         if (context.Reply.RefusesSize(Key.Length, 0))
             return;
         context.Scratch.Clear();
-        var existed = context.Keys.TryRead(Key, context.Scratch, out var before);
+        var existed = context.Keys.TryRead(Key, ValueKind.Bytes, context.Scratch, out var before);
         Span<byte> text = stackalloc byte[Numbers.MaxFloatLength];
         var status = Numbers.Add(existed ? context.Scratch.Span : "0"u8, Delta, text, out var written);
         if (status == ResultStatus.Ok)
-            context.Keys.Write(Key, Expiry.Keep, before, text[..written]);
+            context.Keys.Write(Key, ValueKind.Bytes, Expiry.Keep, before, text[..written]);
         context.Reply.Write(status);
         context.Reply.Buffer.Write(text[..written]);
     }

@@ -1,6 +1,7 @@
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
+using RaftKv.Engine.Store;
 
 namespace RaftKv.Engine.State.Commands.Strings;
 
@@ -98,12 +99,12 @@ public readonly ref struct PutCommand : IRecordCommand<PutCommand>
     {
         if (context.Reply.RefusesSize(Key.Length, Value.Length))
             return;
-        var before = default(Store.RecordHeader);
+        var before = default(RecordHeader);
         var existed = false;
         context.Scratch.Clear();
         // A plain put, which is the most frequent write, reads no record.
         if (ReturnOld)
-            existed = context.Keys.TryRead(Key, context.Scratch, out before);
+            existed = context.Keys.TryRead(Key, ValueKind.Bytes, context.Scratch, out before);
         else if (Condition != PutCondition.None || Expiry.Mode == ExpiryMode.Keep)
             existed = context.Keys.TryGetHeader(Key, out before);
 
@@ -115,7 +116,7 @@ public readonly ref struct PutCommand : IRecordCommand<PutCommand>
             _ => true,
         };
         if (holds)
-            context.Keys.Write(Key, Expiry, before, Value);
+            context.Keys.Write(Key, ValueKind.Bytes, Expiry, before, Value);
         context.Reply.Write(holds ? ResultStatus.Ok : ResultStatus.ConditionFailed);
         if (!ReturnOld)
             return;

@@ -1,6 +1,7 @@
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
+using RaftKv.Engine.Store;
 
 namespace RaftKv.Engine.State.Commands.Strings;
 
@@ -61,7 +62,7 @@ public readonly ref struct SetRangeCommand : IRecordCommand<SetRangeCommand>
         value.Clear();
         if (context.Reply.RefusesSize(Key.Length, 0))
             return;
-        context.Keys.TryRead(Key, value, out var before);
+        context.Keys.TryRead(Key, ValueKind.Bytes, value, out var before);
         if (Bytes.IsEmpty)
         {
             context.Reply.WriteNumber(value.Length);
@@ -77,7 +78,7 @@ public readonly ref struct SetRangeCommand : IRecordCommand<SetRangeCommand>
             value.WritableSpan[length..].Clear();
         }
         Bytes.CopyTo(value.WritableSpan[offset..]);
-        context.Keys.Write(Key, Expiry.Keep, before, value.Span);
+        context.Keys.Write(Key, ValueKind.Bytes, Expiry.Keep, before, value.Span);
         context.Reply.WriteNumber(value.Length);
     }
 }

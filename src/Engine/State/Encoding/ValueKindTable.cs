@@ -1,0 +1,42 @@
+using System.Text;
+using RaftKv.Engine.Store;
+
+namespace RaftKv.Engine.State.Encoding;
+
+/// <summary>The definitions of all kinds of values. Code for any key asks this table instead of naming kinds.</summary>
+/// <remarks>
+/// Invariant: a group below the level of a kind treats it like a kind without a row, as the versions do that lack the row. A restore can
+/// bring such records (<c>ValueKindTests</c>).
+/// </remarks>
+public static class ValueKindTable
+{
+    private static readonly ValueKindDefinition[] Definitions =
+    [
+        new(ValueKind.Bytes, "string", FeatureLevel.First) { SendsValueToWatches = true },
+        new(ValueKind.Lock, "lock", FeatureLevel.First) { AllowsKeyCommands = false },
+    ];
+
+    private static readonly ValueKindDefinition?[] ByKind =
+        [.. Enumerable.Range(0, byte.MaxValue + 1).Select(number => Definitions.SingleOrDefault(d => (int)d.Kind == number))];
+
+    /// <summary>Returns the name that the Redis command TYPE gives the kind.</summary>
+    public static ReadOnlySpan<byte> NameOf(ValueKind kind) => ByKind[(byte)kind] is { } definition ? definition.AsciiName : "unknown"u8;
+
+    /// <summary>Returns the kind with a name, ignoring case; null if there is none.</summary>
+    public static ValueKind? Find(ReadOnlySpan<byte> name)
+    {
+        foreach (var definition in ByKind)
+        {
+            if (definition is not null && Ascii.EqualsIgnoreCase(name, definition.AsciiName))
+                return definition.Kind;
+        }
+
+        return null;
+    }
+
+    /// <summary>True if commands for any key may expire, rename, copy and move such a value in a group of this feature level.</summary>
+    public static bool AllowsKeyCommands(this ValueKind kind, int level) => ByKind[(byte)kind] is { AllowsKeyCommands: true } d && d.Level <= level;
+
+    /// <inheritdoc cref="ValueKindDefinition.SendsValueToWatches"/>
+    internal static bool SendsValueToWatches(this ValueKind kind) => ByKind[(byte)kind] is { SendsValueToWatches: true };
+}
