@@ -19,6 +19,9 @@ public static class ValueKindTable
     private static readonly ValueKindDefinition?[] ByKind =
         [.. Enumerable.Range(0, byte.MaxValue + 1).Select(number => Definitions.SingleOrDefault(d => (int)d.Kind == number))];
 
+    /// <summary>True if a scan of keys can list other values than strings. It lists no locks.</summary>
+    public static bool HasCollections => Array.Exists(ByKind, d => d is { Kind: not (ValueKind.Bytes or ValueKind.Lock) });
+
     /// <summary>Returns the name that the Redis command TYPE gives the kind.</summary>
     public static ReadOnlySpan<byte> NameOf(ValueKind kind) => ByKind[(byte)kind] is { } definition ? definition.AsciiName : "unknown"u8;
 

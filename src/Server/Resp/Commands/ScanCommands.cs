@@ -232,9 +232,9 @@ internal static class ScanCommands
         if (place is null && cursor != 0)
             return ReplyPlan.Fail(UnknownCursor);
         var from = place?.Key ?? [];
-        // The index in memory has no kinds, so a scan for a kind reads the headers.
+        // The index in memory has no kinds, so a scan that must tell them apart reads the headers.
         ScanCommand.Encode(sink.BeginCommand(), pattern is null ? [] : pattern.LiteralPrefix, from, from.Length > 0, [],
-            (uint)Math.Min(count, PageCount), PageBytes, keysOnly: true, namesOnly: kind is null);
+            (uint)Math.Min(count, PageCount), PageBytes, keysOnly: true, namesOnly: kind is null || !ValueKindTable.HasCollections);
         return new()
         {
             Write = ScanReply,
