@@ -131,7 +131,7 @@ public class CommandDefinitionTests
     [Fact]
     public void A_new_kind_needs_a_feature_level_that_is_not_released()
     {
-        const int ReleasedLevel = 1, ReleasedKinds = 50;
+        const int ReleasedLevel = 2, ReleasedKinds = 57;
         var released = Enum.GetValues<CommandKind>().Where(kind => FeatureLevel.Of(kind) <= ReleasedLevel);
         Assert.True(released.Count() == ReleasedKinds, $"give the new kind the attribute [SinceLevel({ReleasedLevel + 1})]");
     }
@@ -180,8 +180,8 @@ public class CommandDefinitionTests
             {
                 using var value = new PooledBuffer();
                 group.State.Read(space, key.Span, value, out var header);
-                if (header.Kind == ValueKind.Bytes)
-                    records.Add($"{partition} {Encoding.UTF8.GetString(key.Span)} {Convert.ToHexString(value.Span)} {header.ExpireAt}");
+                if (header.Kind != ValueKind.Lock)
+                    records.Add($"{partition} {Encoding.UTF8.GetString(key.Span)} {header.Kind} {Convert.ToHexString(value.Span)} {header.ExpireAt}");
             }
         }
 
