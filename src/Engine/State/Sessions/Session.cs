@@ -17,7 +17,6 @@ namespace RaftKv.Engine.State.Sessions;
 internal sealed class Session(ulong number)
 {
     private const int SmallestRing = 16;
-    private const int HeadSize = 40;
 
     private SessionOutcome[] _ring = new SessionOutcome[SmallestRing];
     private Dictionary<ulong, Retained>? _retained;
@@ -168,14 +167,13 @@ internal sealed class Session(ulong number)
     /// <summary>Decodes the format of <see cref="WriteHead"/>.</summary>
     public static Session ReadHead(ulong number, ReadOnlySpan<byte> bytes)
     {
-        Invariant.That(bytes.Length == HeadSize, $"session {number}: its saved head is {bytes.Length} bytes long, not {HeadSize}");
+        var reader = new ByteReader(bytes);
+        var whole = reader.TryReadInt64(out var lastTime) & reader.TryReadUInt64(out var lastIndex) & reader.TryReadUInt64(out var floor)
+            & reader.TryReadUInt64(out var highest) & reader.TryReadUInt64(out var droppedBelow);
+        Invariant.That(whole && reader.AtEnd, $"session {number}: its saved head of {bytes.Length} bytes is damaged");
         var session = new Session(number)
         {
-            LastTime = BinaryPrimitives.ReadInt64LittleEndian(bytes),
-            LastIndex = BinaryPrimitives.ReadUInt64LittleEndian(bytes[8..]),
-            Floor = BinaryPrimitives.ReadUInt64LittleEndian(bytes[16..]),
-            Highest = BinaryPrimitives.ReadUInt64LittleEndian(bytes[24..]),
-            DroppedBelow = BinaryPrimitives.ReadUInt64LittleEndian(bytes[32..]),
+            LastTime = lastTime, LastIndex = lastIndex, Floor = floor, Highest = highest, DroppedBelow = droppedBelow,
         };
         session.EnsureRing(session.Highest - session.Floor);
         return session;
