@@ -148,7 +148,11 @@ public interface IGroupState
     IFrozenState Freeze();
 
     /// <summary>Opens a snapshot of the current state. Other threads can read it while entries are applied.</summary>
-    ISnapshotReader OpenSnapshot();
+    /// <param name="level">
+    /// Feature level that the receiver supports; it selects the format version. Defaults to the newest version, for a copy within this
+    /// program.
+    /// </param>
+    ISnapshotReader OpenSnapshot(int level = int.MaxValue);
 
     /// <summary>
     /// Starts the installation of a snapshot that will replace the group's state at <see cref="ISnapshotWriter.Complete"/>.

@@ -2,7 +2,9 @@ using RaftKv.Engine.Buffers;
 
 namespace RaftKv.Engine.Store;
 
-/// <summary>Reads a snapshot from the beginning to the end. Any thread, one call at a time. Equal states give equal bytes.</summary>
+/// <summary>
+/// Reads a snapshot from the beginning to the end. Any thread, one call at a time. Equal states give equal bytes at the same feature level.
+/// </summary>
 public interface ISnapshotReader : IDisposable
 {
     /// <summary>Position of the state in the snapshot.</summary>

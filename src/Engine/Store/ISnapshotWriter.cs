@@ -6,7 +6,7 @@ namespace RaftKv.Engine.Store;
 public interface ISnapshotWriter : IDisposable
 {
     /// <summary>Adds the next part, as the reader returned it.</summary>
-    /// <exception cref="InvalidDataException">The bytes are not a snapshot.</exception>
+    /// <exception cref="InvalidDataException">The bytes are not a snapshot, or have a later format version.</exception>
     void Write(ReadOnlySpan<byte> chunk);
 
     /// <summary>Replaces the group's state atomically. The new state is durable after the next checkpoint.</summary>

@@ -161,12 +161,12 @@ internal sealed class MemoryGroupState(uint group) : IGroupState
         new MemoryFrozenState<Record>(_applied, _spaces.Values.Where(s => s.Sorted.Count > 0).ToDictionary(s => s.Space, s => s.Sorted.ToArray()),
             static record => (record.Header, record.Value));
 
-    public ISnapshotReader OpenSnapshot()
+    public ISnapshotReader OpenSnapshot(int level = int.MaxValue)
     {
         var records = new List<(Space, byte[], Record)>();
         foreach (var (space, sorted) in _spaces.Values)
             records.AddRange(sorted.Select(record => (space, record.Key, record.Value)));
-        return new Reader(records, _applied);
+        return new Reader(records, _applied, level);
     }
 
     public ISnapshotWriter BeginInstall() => new Writer(this);
@@ -237,7 +237,8 @@ internal sealed class MemoryGroupState(uint group) : IGroupState
         }
     }
 
-    private sealed class Reader(List<(Space Space, byte[] Key, Record Record)> records, AppliedPosition position) : SnapshotEncoder(position)
+    private sealed class Reader(List<(Space Space, byte[] Key, Record Record)> records, AppliedPosition position, int level)
+        : SnapshotEncoder(position, SnapshotVersions.Known.VersionAt(level))
     {
         private int _next;
 
@@ -255,7 +256,7 @@ internal sealed class MemoryGroupState(uint group) : IGroupState
         }
     }
 
-    private sealed class Writer(MemoryGroupState target) : SnapshotDecoder
+    private sealed class Writer(MemoryGroupState target) : SnapshotDecoder(SnapshotVersions.Known)
     {
         private readonly SortedDictionary<ulong, Records> _received = [];
         private readonly SortedSet<Expiry> _expiries = [];

@@ -33,6 +33,9 @@ public class InterposedState(IGroupState state) : IGroupState
     /// <summary>Number of open snapshots.</summary>
     public int Snapshots { get; private set; }
 
+    /// <summary>Feature level for which the last snapshot was opened.</summary>
+    public int? SnapshotLevel { get; private set; }
+
     /// <summary>
     /// Called for each access to a user record, with the space, the key and true for a change. The key is null if the
     /// call concerns all keys of the space.
@@ -178,10 +181,11 @@ public class InterposedState(IGroupState state) : IGroupState
 
     public IFrozenState Freeze() => state.Freeze();
 
-    public ISnapshotReader OpenSnapshot()
+    public ISnapshotReader OpenSnapshot(int level = int.MaxValue)
     {
         Snapshots++;
-        return new Snapshot(this, state.OpenSnapshot());
+        SnapshotLevel = level;
+        return new Snapshot(this, state.OpenSnapshot(level));
     }
 
     public ISnapshotWriter BeginInstall()

@@ -1,6 +1,7 @@
 using RaftKv.Consensus.Groups.Peers;
 using RaftKv.Consensus.Raft;
 using RaftKv.Consensus.Raft.Messages;
+using RaftKv.Engine.State;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Groups;
@@ -48,6 +49,19 @@ public sealed class SnapshotSenderTests
         for (var i = 0; i < 1_100; i++)
             Acknowledge(node);
         Assert.Equal(1, TakeChunks(node));
+    }
+
+    /// <summary>During a rolling upgrade, the leader's program knows later versions than the follower's.</summary>
+    [Theory]
+    [InlineData(FeatureLevel.First)]
+    [InlineData(FeatureLevel.Current - 1)]
+    [InlineData(FeatureLevel.Current)]
+    public void A_snapshot_is_written_for_the_feature_level_of_its_group(int level)
+    {
+        using var node = new ShardFixture(members: 3, retainedLogBytes: 0) { FeatureLevel = level };
+        Lead(node);
+        BeginSnapshot(node);
+        Assert.Equal(level, node.Store.State!.SnapshotLevel);
     }
 
     /// <summary>The third node needs entries that the log no longer has.</summary>

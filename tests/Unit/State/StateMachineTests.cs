@@ -191,7 +191,7 @@ public sealed class StateMachineTests : IDisposable
 
         public IFrozenState Freeze() => throw new NotSupportedException();
 
-        public ISnapshotReader OpenSnapshot() => throw new NotSupportedException();
+        public ISnapshotReader OpenSnapshot(int level = int.MaxValue) => throw new NotSupportedException();
 
         public ISnapshotWriter BeginInstall() => throw new NotSupportedException();
     }

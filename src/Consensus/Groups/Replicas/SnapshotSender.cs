@@ -18,6 +18,7 @@ namespace RaftKv.Consensus.Groups.Replicas;
 /// The first chunk waits until <see cref="StateComparer"/> has shown that the state is correct.
 /// Invariant: a chunk carries the term in which the transfer began, and leaves only while this node leads in that term,
 /// because a chunk tells its receiver who the leader is (LeadershipTests).
+/// Invariant: a snapshot has the format version of the group's feature level, which every member supports (SnapshotSenderTests).
 /// </remarks>
 internal sealed class SnapshotSender(Replica replica, ShardContext context)
 {
@@ -177,7 +178,7 @@ internal sealed class SnapshotSender(Replica replica, ShardContext context)
         _peer = peer;
         _term = replica.Core.Term;
         replica.Machine.Save();
-        _reader = replica.Machine.State.OpenSnapshot();
+        _reader = replica.Machine.State.OpenSnapshot(replica.Machine.Level);
         _configuration = GroupConfigurationRecord.Read(replica.Machine.State, replica.FirstConfiguration);
         _snapshotId = (replica.Node << 48) ^ (_term << 20) ^ ++_lastId;
         _readOffset = 0;

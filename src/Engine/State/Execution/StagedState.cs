@@ -143,7 +143,7 @@ internal sealed class StagedState(IGroupState state) : IGroupState
 
     public IFrozenState Freeze() => state.Freeze();
 
-    public ISnapshotReader OpenSnapshot() => state.OpenSnapshot();
+    public ISnapshotReader OpenSnapshot(int level = int.MaxValue) => state.OpenSnapshot(level);
 
     public ISnapshotWriter BeginInstall() => state.BeginInstall();
 

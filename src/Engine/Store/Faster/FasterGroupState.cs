@@ -264,7 +264,7 @@ internal sealed class FasterGroupState : IGroupState, IDisposable
 
     public IFrozenState Freeze() => _store.Freeze(Applied, Spaces);
 
-    public ISnapshotReader OpenSnapshot() => _store.OpenSnapshot(Applied, Spaces);
+    public ISnapshotReader OpenSnapshot(int level = int.MaxValue) => _store.OpenSnapshot(Applied, level, Spaces);
 
     public ISnapshotWriter BeginInstall() => new FasterSnapshotWriter(_store, this);
 

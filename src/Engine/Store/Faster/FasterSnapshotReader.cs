@@ -10,8 +10,8 @@ namespace RaftKv.Engine.Store.Faster;
 /// compaction does not truncate the log while an older snapshot is open.
 /// </summary>
 internal sealed class FasterSnapshotReader(
-    AppliedPosition position, FasterStateStore store, long ticket, IReadOnlyList<(Space Name, KeyIndex.Cursor Keys)> spaces)
-    : SnapshotEncoder(position)
+    AppliedPosition position, int level, FasterStateStore store, long ticket, IReadOnlyList<(Space Name, KeyIndex.Cursor Keys)> spaces)
+    : SnapshotEncoder(position, SnapshotVersions.Known.VersionAt(level))
 {
     private int _space;
     private bool _disposed;

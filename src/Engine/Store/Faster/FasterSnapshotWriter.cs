@@ -8,7 +8,7 @@ namespace RaftKv.Engine.Store.Faster;
 /// <see cref="FasterGroupState.Install"/>. After a crash before the next checkpoint, the manifest does not name them,
 /// so their records are garbage.
 /// </summary>
-internal sealed class FasterSnapshotWriter(FasterStateStore store, FasterGroupState target) : SnapshotDecoder
+internal sealed class FasterSnapshotWriter(FasterStateStore store, FasterGroupState target) : SnapshotDecoder(SnapshotVersions.Known)
 {
     // Records are ordered by space, so the last space is the current one.
     private readonly List<StoreSpace> _spaces = [];

@@ -424,14 +424,14 @@ public sealed class FasterStateStore : IStateStore
     }
 
     /// <summary>Opens a snapshot of the current state of some spaces.</summary>
-    internal FasterSnapshotReader OpenSnapshot(AppliedPosition position, IEnumerable<StoreSpace> spaces)
+    internal FasterSnapshotReader OpenSnapshot(AppliedPosition position, int level, IEnumerable<StoreSpace> spaces)
     {
         ThrowIfFailed();
 
         // From now on, no record below the tail is overwritten in place.
         // This starts a flush but does not wait for it.
         _kv.Log.ShiftReadOnlyAddress(_kv.Log.TailAddress, wait: false);
-        return new FasterSnapshotReader(position, this, _tickets.Open(), spaces.Select(space => (space.Name, space.Keys.Freeze())).ToList());
+        return new FasterSnapshotReader(position, level, this, _tickets.Open(), spaces.Select(space => (space.Name, space.Keys.Freeze())).ToList());
     }
 
     /// <summary>Returns the current state of some spaces, which never changes.</summary>

@@ -9,11 +9,13 @@ namespace RaftKv.Engine.Store.Snapshots;
 /// Invariant: records are used only after the checksum of their frame was verified, and the state is replaced only
 /// after the last frame (StoreFuzzTests).
 /// </remarks>
-internal abstract class SnapshotDecoder : ISnapshotWriter
+/// <param name="versions">The format versions to accept.</param>
+internal abstract class SnapshotDecoder(SnapshotVersions versions) : ISnapshotWriter
 {
     private readonly PooledBuffer _lastKey = new();
     private Space _lastSpace;
     private AppliedPosition _position;
+    private int _version;
     private uint _ordinal;
     private long _records;
     private bool _ended;
@@ -63,10 +65,13 @@ internal abstract class SnapshotDecoder : ISnapshotWriter
     private void WriteFrame(ReadOnlySpan<byte> body)
     {
         Check(BinaryPrimitives.ReadUInt32LittleEndian(body) == _ordinal++, "a frame is missing or repeated");
-        if ((body[4] >> SnapshotFormat.VersionShift) + 1 is var version && version != SnapshotFormat.Version)
-            throw new InvalidDataException($"the snapshot has format version {version}, and this program reads version {SnapshotFormat.Version}");
-        Check(body[4] is 0 or SnapshotFormat.LastFlag, "a frame has unknown flags");
-        var last = body[4] == SnapshotFormat.LastFlag;
+        var version = (body[4] >> SnapshotFormat.VersionShift) + 1;
+        versions.Check(version);
+        Check(_version == 0 || version == _version, "its frames have different versions");
+        _version = version;
+        var flags = body[4] & ((1 << SnapshotFormat.VersionShift) - 1);
+        Check(flags is 0 or SnapshotFormat.LastFlag, "a frame has unknown flags");
+        var last = flags == SnapshotFormat.LastFlag;
         var records = body[SnapshotFormat.BodyHeader..];
         Check(!last || records.Length >= SnapshotFormat.TrailerSize, "the trailer is cut");
         var trailer = last ? records[^SnapshotFormat.TrailerSize..] : default;

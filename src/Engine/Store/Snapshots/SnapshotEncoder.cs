@@ -5,7 +5,8 @@ using RaftKv.Engine.Io;
 namespace RaftKv.Engine.Store.Snapshots;
 
 /// <summary>Encodes the records of a subclass in the frames of <see cref="SnapshotFormat"/>.</summary>
-internal abstract class SnapshotEncoder(AppliedPosition position) : ISnapshotReader
+/// <param name="version">Format version to write: <see cref="SnapshotVersions.VersionAt"/>.</param>
+internal abstract class SnapshotEncoder(AppliedPosition position, int version) : ISnapshotReader
 {
     private uint _ordinal;
     private long _records;
@@ -71,7 +72,7 @@ internal abstract class SnapshotEncoder(AppliedPosition position) : ISnapshotRea
     {
         var body = frame[SnapshotFormat.FrameHeader..];
         BinaryPrimitives.WriteUInt32LittleEndian(body, _ordinal++);
-        body[4] = last ? SnapshotFormat.LastFlag : (byte)0;
+        body[4] = (byte)(((version - 1) << SnapshotFormat.VersionShift) | (last ? SnapshotFormat.LastFlag : 0));
         BinaryPrimitives.WriteInt32LittleEndian(frame, body.Length);
         BinaryPrimitives.WriteUInt32LittleEndian(frame[4..], Crc32C.Compute(body));
     }

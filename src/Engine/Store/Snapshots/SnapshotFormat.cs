@@ -5,7 +5,8 @@ namespace RaftKv.Engine.Store.Snapshots;
 /// little-endian. Length and checksum cover the bytes behind the checksum.
 /// A record is <c>partition (4) keyspace (1) key length (4) value length (4) header (16) key value</c>.
 /// The last frame has flag 1 and ends with <c>record count (8) index (8) term (8) time (8)</c>. The upper four bits
-/// of the flags are the format version minus one.
+/// of the flags are the format version minus one (<see cref="SnapshotVersions"/>). The bytes up to the flags are the same in every
+/// version, so that a program can name a version that it does not read.
 /// </summary>
 /// <remarks>
 /// Invariant: records are in strictly ascending order of partition, keyspace and key, and ordinals count from 0. So
@@ -18,9 +19,6 @@ internal static class SnapshotFormat
     public const int RecordHeaderSize = 29;
     public const int TrailerSize = 32;
     public const byte LastFlag = 1;
-
-    /// <summary>Format version that this program reads and writes.</summary>
-    public const int Version = 1;
 
     /// <summary>Position of the version in the flags.</summary>
     public const int VersionShift = 4;

@@ -155,11 +155,11 @@ internal sealed class ObservedGroup : IGroupState
         _state.Write(Keyspace.User, KeyOfChange, new RecordHeader(1, 0), "x"u8);
     }
 
-    public ISnapshotReader OpenSnapshot()
+    public ISnapshotReader OpenSnapshot(int level = int.MaxValue)
     {
         if (!IsWrong)
             _chains.OnSnapshot(_node, Group, Applied, HashOfUsers(), "taken");
-        return _state.OpenSnapshot();
+        return _state.OpenSnapshot(level);
     }
 
     public ISnapshotWriter BeginInstall() => new Installation(this, _state.BeginInstall());
