@@ -16,10 +16,16 @@ public sealed class HeldUpExecutor(IOperationExecutor inner) : IOperationExecuto
 
     public int FeatureLevel => inner.FeatureLevel;
 
-    public ITransactionRunner Transactions => field ??= new NodeTransactions(this);
+    private NodeTransactions Transactions => field ??= new NodeTransactions(this);
 
     public void Submit(Operation operation)
     {
+        if (operation.IsTransaction)
+        {
+            Transactions.Run(operation);
+            return;
+        }
+
         if (Before?.Invoke(operation) is not { } before)
         {
             inner.Submit(operation);

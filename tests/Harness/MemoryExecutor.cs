@@ -64,7 +64,7 @@ public sealed class MemoryExecutor : IOperationExecutor, IDisposable
     /// <summary>Milliseconds by which wall clocks are ahead of the log time.</summary>
     public long WallLead { get; set; }
 
-    public ITransactionRunner Transactions => field ??= new NodeTransactions(this);
+    private NodeTransactions Transactions => field ??= new NodeTransactions(this);
 
     /// <summary>Feature level of the group. It can only be raised.</summary>
     public int FeatureLevel
@@ -89,6 +89,12 @@ public sealed class MemoryExecutor : IOperationExecutor, IDisposable
 
     public void Submit(Operation operation)
     {
+        if (operation.IsTransaction)
+        {
+            Transactions.Run(operation);
+            return;
+        }
+
         // With immediate execution, a pause would let no other operation run first. An operation that only waits performs a stale read
         // without effect.
         if (operation.NotBefore > Now && (_thread is not null || _manual || operation.Kind != OperationKind.StaleRead))

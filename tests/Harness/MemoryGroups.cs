@@ -41,7 +41,7 @@ public sealed class MemoryGroups : IOperationExecutor
     /// <summary>True if an operation waits.</summary>
     public bool Any => _waiting.Count > 0;
 
-    public ITransactionRunner Transactions => field ??= new NodeTransactions(this);
+    private NodeTransactions Transactions => field ??= new NodeTransactions(this);
 
     public bool IsLeaderReachable(uint group) => FaultsPerMille == 0;
 
@@ -49,6 +49,12 @@ public sealed class MemoryGroups : IOperationExecutor
 
     public void Submit(Operation operation)
     {
+        if (operation.IsTransaction)
+        {
+            Transactions.Run(operation);
+            return;
+        }
+
         operation.Begin(this);
         _waiting.Add(operation);
     }

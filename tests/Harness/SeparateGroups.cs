@@ -23,7 +23,7 @@ public sealed class SeparateGroups(int groups) : IOperationExecutor, IDisposable
 
     public int FeatureLevel => _groups[0].FeatureLevel;
 
-    public ITransactionRunner Transactions => field ??= new NodeTransactions(this);
+    private NodeTransactions Transactions => field ??= new NodeTransactions(this);
 
     /// <summary>Returns a group.</summary>
     public MemoryExecutor this[uint group] => _groups[group];
@@ -34,6 +34,12 @@ public sealed class SeparateGroups(int groups) : IOperationExecutor, IDisposable
 
     public void Submit(Operation operation)
     {
+        if (operation.IsTransaction)
+        {
+            Transactions.Run(operation);
+            return;
+        }
+
         if (StopsAfter is { } left)
         {
             if (left == 0)

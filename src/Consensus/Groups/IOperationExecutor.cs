@@ -6,20 +6,10 @@ namespace RaftKv.Consensus.Groups;
 /// <summary>Entry point of a node for encoded commands: the embedding API and the Redis host use it. Thread-safe.</summary>
 public interface IOperationExecutor
 {
-    /// <summary>Submits an operation, and completes it once.</summary>
-    void Submit(Operation operation);
-
     /// <summary>
-    /// Submits an operation, or runs it as a transaction if its keys may be in several partitions. Completes it once.
+    /// Submits an operation to its group, or runs it as a transaction (<see cref="Operation.IsTransaction"/>). Completes it once.
     /// </summary>
-    void SubmitAny(Operation operation)
-    {
-        ArgumentNullException.ThrowIfNull(operation);
-        if (operation.IsTransaction)
-            Transactions.Run(operation);
-        else
-            Submit(operation);
-    }
+    void Submit(Operation operation);
 
     /// <summary>
     /// Reads a user key on the calling thread, linearizably and without waiting for a disk. False if this node does not
@@ -43,7 +33,4 @@ public interface IOperationExecutor
 
     /// <summary>True if the application has disposed the node. False for a node that has only stopped.</summary>
     bool IsDisposed => false;
-
-    /// <summary>Runs batches whose keys are in several partitions. Always the same object.</summary>
-    ITransactionRunner Transactions { get; }
 }

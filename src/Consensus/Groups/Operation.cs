@@ -267,9 +267,7 @@ public abstract class Operation
         return true;
     }
 
-    /// <summary>
-    /// Addresses a batch whose keys may be in several partitions, for <see cref="IOperationExecutor.SubmitAny"/>.
-    /// </summary>
+    /// <summary>Addresses a batch whose keys may be in several partitions. The node runs it as a transaction.</summary>
     public void AddressTransaction(IKeyRouter keys)
     {
         (RouteVersion, Route) = (keys.Version, PartitionRoute.Unknown);

@@ -38,8 +38,7 @@ internal sealed class StartingExecutor(string awaited = "the node had started", 
     /// <inheritdoc/>
     public bool IsDisposed => owner?.IsDisposed ?? _isDisposed;
 
-    /// <inheritdoc/>
-    public ITransactionRunner Transactions => field ??= new NodeTransactions(this);
+    private NodeTransactions Transactions => field ??= new NodeTransactions(this);
 
     /// <inheritdoc/>
     public bool IsLeaderReachable(uint group) => Volatile.Read(ref _node)?.IsLeaderReachable(group) ?? false;
@@ -50,6 +49,12 @@ internal sealed class StartingExecutor(string awaited = "the node had started", 
     /// <inheritdoc/>
     public void Submit(Operation operation)
     {
+        if (operation.IsTransaction)
+        {
+            Transactions.Run(operation);
+            return;
+        }
+
         if (_isForwarding)
         {
             _node!.Submit(operation);

@@ -161,7 +161,7 @@ internal sealed class PendingOperation<T> : Operation, IValueTaskSource<T>, IThr
         Volatile.Write(ref _unawaited, Unread | (ushort)token);
         Volatile.Write(ref _unread, Unread | (ushort)token);
         _registration = cancellationToken.UnsafeRegister(static operation => ((PendingOperation<T>)operation!).Abandon(), this);
-        executor.SubmitAny(this);
+        executor.Submit(this);
         return new ValueTask<T>(this, token);
     }
 

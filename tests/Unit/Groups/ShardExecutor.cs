@@ -13,10 +13,16 @@ internal sealed class ShardExecutor(ShardFixture node) : IOperationExecutor
 
     public long Now => node.Now;
 
-    public ITransactionRunner Transactions => field ??= new NodeTransactions(this);
+    private NodeTransactions Transactions => field ??= new NodeTransactions(this);
 
     public void Submit(Operation operation)
     {
+        if (operation.IsTransaction)
+        {
+            Transactions.Run(operation);
+            return;
+        }
+
         // Timers are reads of the meta group, which the shard does not have.
         if (operation.Group == NodeConfiguration.MetaGroup)
             operation.Route = new PartitionRoute(1, 0);

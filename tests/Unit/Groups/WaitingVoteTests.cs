@@ -146,7 +146,7 @@ public sealed class WaitingVoteTests : IDisposable
         var transaction = new ShardFixture.TestOperation { Shard = _node.Shard, Kind = OperationKind.Write, Deadline = _node.Now + 5_000_000_000 };
         EncodeBatch(transaction.Command, first, second);
         transaction.AddressTransaction([new FixedRoute(new PartitionRoute(2, 0)), new FixedRoute(new PartitionRoute(3, 0))]);
-        _executor.Transactions.Run(transaction);
+        _executor.Submit(transaction);
         return transaction;
     }
 

@@ -40,7 +40,7 @@ internal sealed class FakeExecutor : IOperationExecutor, IDisposable
 
     public long WallLead { get; set; }
 
-    public ITransactionRunner Transactions => field ??= new NodeTransactions(this);
+    private NodeTransactions Transactions => field ??= new NodeTransactions(this);
 
     public bool IsLeaderReachable(uint group) => true;
 
@@ -48,6 +48,12 @@ internal sealed class FakeExecutor : IOperationExecutor, IDisposable
 
     public void Submit(Operation operation)
     {
+        if (operation.IsTransaction)
+        {
+            Transactions.Run(operation);
+            return;
+        }
+
         lock (_gate)
         {
             Submitted++;

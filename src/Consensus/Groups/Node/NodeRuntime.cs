@@ -37,6 +37,7 @@ public sealed partial class NodeRuntime : IOperationExecutor, ITransportHandler,
     private readonly ILogger _logger;
     private readonly Shard[] _shards;
     private readonly ReplicaSet _replicas;
+    private readonly NodeTransactions _transactions;
     private readonly WallClocks _wallClocks;
     private readonly ClockKeeper _clockKeeper;
     private readonly TaskCompletionSource<string> _failure = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -84,7 +85,7 @@ public sealed partial class NodeRuntime : IOperationExecutor, ITransportHandler,
         _instruments = instruments;
         _logger = loggers.CreateLogger<NodeRuntime>();
         _unknown = new UnknownItems(_logger);
-        Transactions = new NodeTransactions(this);
+        _transactions = new NodeTransactions(this);
         Versions = versions;
         _transport = transport(this);
         // A frame must have room for several entries, and for a snapshot chunk, which may exceed its size by one record.
@@ -246,15 +247,16 @@ public sealed partial class NodeRuntime : IOperationExecutor, ITransportHandler,
     public void Submit(Operation operation)
     {
         // Checked on the caller's thread: an exception must not reach the shard's.
-        if (operation.Command.Length < CommandEnvelope.Size)
+        if (operation.Command.Length < CommandEnvelope.Size && operation is not ReplicaChange)
             throw new ArgumentException(
                 $"The operation's command is {operation.Command.Length} bytes long; an encoded command has at least {CommandEnvelope.Size}.",
                     nameof(operation));
-        Dispatch(operation);
-    }
+        if (operation.IsTransaction)
+        {
+            _transactions.Run(operation);
+            return;
+        }
 
-    private void Dispatch(Operation operation)
-    {
         operation.Begin(this);
         if (operation.Route == PartitionRoute.Unknown)
             operation.CompleteAsMoved();
@@ -265,8 +267,6 @@ public sealed partial class NodeRuntime : IOperationExecutor, ITransportHandler,
         else
             entry.Shard.Inbox.Post(operation);
     }
-
-    public ITransactionRunner Transactions { get; }
 
     public bool TryReadLocal(PartitionRoute route, ReadOnlySpan<byte> key, PooledBuffer value, out bool found, out RecordHeader header)
     {
@@ -377,7 +377,7 @@ public sealed partial class NodeRuntime : IOperationExecutor, ITransportHandler,
     public Task<ReplicaChangeResult> ChangeReplicasAsync(uint group, params IReadOnlyList<(ConfigurationStep Step, ulong Node)> steps)
     {
         var ended = new TaskCompletionSource<ReplicaChangeResult>(TaskCreationOptions.RunContinuationsAsynchronously);
-        Dispatch(new ReplicaChange(group, steps, ended.SetResult));
+        Submit(new ReplicaChange(group, steps, ended.SetResult));
         return ended.Task;
     }
 

@@ -241,7 +241,8 @@ internal sealed class Replica : IReplicaAccess
         _context.Replicas.Scheduled.Add(this);
     }
 
-    public void DispatchRequest(Operation operation)
+    /// <summary>Adds a request to the writes or the reads of this replica.</summary>
+    public void EnqueueRequest(Operation operation)
     {
         if (Halt is { } halt && !AwaitsState && operation.Kind is OperationKind.Read or OperationKind.StaleRead)
         {

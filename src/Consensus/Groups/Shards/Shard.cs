@@ -289,7 +289,7 @@ internal sealed partial class Shard : IWalCompletion
 
         Queue.BeginRound(Context.Host.Weights);
         while (Queue.TryDequeue(out var operation))
-            Dispatch(operation);
+            PassToGroup(operation);
     }
 
     private void ReceiveEvents()
@@ -343,15 +343,15 @@ internal sealed partial class Shard : IWalCompletion
     private void Admit(Operation operation)
     {
         if (Queue.TryAdmit(operation))
-            Dispatch(operation);
+            PassToGroup(operation);
     }
 
     /// <summary>Passes a request to the replica of its group, or to the remote group if this node has no replica.</summary>
-    private void Dispatch(Operation operation)
+    private void PassToGroup(Operation operation)
     {
         if (Replicas.Find(operation.Group) is { } replica)
         {
-            replica.DispatchRequest(operation);
+            replica.EnqueueRequest(operation);
             replica.Schedule();
         }
         else if (Remotes.Find(operation.Group) is { } remote)

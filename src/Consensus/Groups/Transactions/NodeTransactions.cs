@@ -5,7 +5,7 @@ namespace RaftKv.Consensus.Groups.Transactions;
 /// the node. Thread-safe.
 /// </summary>
 /// <param name="executor">The node's entry point for operations.</param>
-public sealed class NodeTransactions(IOperationExecutor executor) : ITransactionRunner
+public sealed class NodeTransactions(IOperationExecutor executor)
 {
     /// <summary>Reserves the ids of votes.</summary>
     internal TransactionSessions Sessions { get; } = new(executor);
@@ -13,5 +13,6 @@ public sealed class NodeTransactions(IOperationExecutor executor) : ITransaction
     /// <summary>Sends the outcomes of transactions to their groups.</summary>
     internal TransactionEndings Endings { get; } = new(executor);
 
+    /// <summary>Runs a batch that was addressed by <see cref="Operation.AddressTransaction(IKeyRouter)"/>, and completes it once.</summary>
     public void Run(Operation batch) => new TransactionCoordinator(executor, this, batch).Start();
 }

@@ -141,7 +141,7 @@ internal sealed class PendingOperations(IOperationExecutor executor, long timeou
                 operation.Deadline = deadline + operation.Plan.ExtraTimeout;
                 operation.WakesConnection = _prepared == 1;
                 operation.Stage = OperationStage.InFlight;
-                executor.SubmitAny(operation);
+                executor.Submit(operation);
                 _prepared--;
             }
         }

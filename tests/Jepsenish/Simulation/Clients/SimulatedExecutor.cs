@@ -23,8 +23,6 @@ internal sealed class SimulatedExecutor(Process process) : ICallerTime
 
     public TimeProvider Clock { get; } = new ProcessTimers(process);
 
-    public ITransactionRunner Transactions => Node.Transactions;
-
     /// <summary>Runs an action of the process until it ends. Returns false if the process has ended before.</summary>
     public async Task<bool> RunAsync(Func<Task> action)
     {
@@ -45,12 +43,6 @@ internal sealed class SimulatedExecutor(Process process) : ICallerTime
     {
         CheckThread();
         Node.Submit(operation);
-    }
-
-    public void SubmitAny(Operation operation)
-    {
-        CheckThread();
-        Node.SubmitAny(operation);
     }
 
     public void Continue(IThreadPoolWorkItem caller) => process.After(Microsecond, caller.Execute);

@@ -85,7 +85,7 @@ public sealed class ReadOnlyTransactionProperties
 
             Kind = OperationKind.Write;
             AddressTransaction(FirstCharacterRouter.Instance);
-            ((IOperationExecutor)groups).SubmitAny(this);
+            groups.Submit(this);
         }
 
         public bool HasEnded { get; private set; }

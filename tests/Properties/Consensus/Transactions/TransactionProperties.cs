@@ -130,7 +130,7 @@ public sealed class TransactionProperties
 
             (Kind, Deadline) = (OperationKind.Write, groups.Now + (random.Between(5, 200) * 1_000_000L));
             AddressTransaction(FirstCharacterRouter.Instance);
-            ((IOperationExecutor)groups).SubmitAny(this);
+            groups.Submit(this);
         }
 
         protected internal override void OnCompleted()

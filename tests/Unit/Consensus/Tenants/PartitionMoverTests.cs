@@ -463,8 +463,6 @@ public sealed class PartitionMoverTests : IDisposable
 
         public long Now { get; private set; } = 1;
 
-        public ITransactionRunner Transactions => groups.Transactions;
-
         public bool IsLeaderReachable(uint group) => true;
 
         public GroupTime TimeOf(uint group) => groups.TimeOf(group);
@@ -508,8 +506,6 @@ public sealed class PartitionMoverTests : IDisposable
         public Action? BeforeImport { get; set; }
 
         public long Now { get; private set; }
-
-        public ITransactionRunner Transactions => groups.Transactions;
 
         public bool IsLeaderReachable(uint group) => !IsWithoutLeader;
 

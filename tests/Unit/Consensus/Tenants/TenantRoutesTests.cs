@@ -110,8 +110,6 @@ public sealed class TenantRoutesTests
 
         public bool HasLeader { get; init; } = true;
 
-        public ITransactionRunner Transactions => inner.Transactions;
-
         public void Submit(Operation operation)
         {
             OnSubmit?.Invoke();

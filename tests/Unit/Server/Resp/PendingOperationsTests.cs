@@ -71,8 +71,6 @@ public class PendingOperationsTests
     {
         public long Now => shards.Now;
 
-        public ITransactionRunner Transactions => shards.Transactions;
-
         public bool IsLeaderReachable(uint group) => true;
 
         public GroupTime TimeOf(uint group) => shards.TimeOf(group);

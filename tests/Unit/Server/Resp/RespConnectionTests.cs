@@ -1,6 +1,5 @@
 using System.Text;
 using RaftKv.Consensus.Groups;
-using RaftKv.Consensus.Groups.Transactions;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Store;
 using RaftKv.Server.Resp.Connections;
@@ -570,8 +569,6 @@ public sealed class RespConnectionTests
         private readonly byte[] _value = new byte[256];
 
         public long Now => 0;
-
-        public ITransactionRunner Transactions => field ??= new NodeTransactions(this);
 
         public bool IsLeaderReachable(uint group) => true;
 
