@@ -78,12 +78,14 @@ internal static partial class LayerRules
         ("src/Consensus/Groups/Status", [$"{Engine}*", $"{Consensus}.Raft*", Groups, $"{Groups}.Clock"]),
         ("src/Consensus/Groups/Turns", [$"{Engine}*", Groups, $"{Groups}.Clock", $"{Groups}.Peers", $"{Groups}.Status"]),
         ("src/Consensus/Groups/Transactions", [$"{Engine}*", $"{Consensus}.Raft*", Groups, $"{Groups}.Clock"]),
+        ("src/Consensus/Groups/Proposing", [
+            $"{Engine}*", $"{Consensus}.Raft*", Groups, $"{Groups}.Clock", $"{Groups}.Status", $"{Groups}.Turns", $"{Groups}.Transactions"]),
         ("src/Consensus/Groups/Requests", [
             $"{Engine}*", $"{Consensus}.Raft*", Groups, $"{Groups}.Clock", $"{Groups}.Peers", $"{Groups}.Status", $"{Groups}.Turns",
-            $"{Groups}.Transactions"]),
+            $"{Groups}.Transactions", $"{Groups}.Proposing"]),
         ("src/Consensus/Groups/Replicas", [
             $"{Engine}*", $"{Consensus}.Raft*", Groups, $"{Groups}.Clock", $"{Groups}.Peers", $"{Groups}.Status", $"{Groups}.Turns",
-            $"{Groups}.Transactions", $"{Groups}.Requests"]),
+            $"{Groups}.Transactions", $"{Groups}.Proposing", $"{Groups}.Requests"]),
         ("src/Consensus/Groups/Shards", [
             $"{Engine}*", $"{Consensus}.Raft*", $"{Consensus}.Transport", Groups, $"{Groups}.Clock", $"{Groups}.Peers", $"{Groups}.Status",
             $"{Groups}.Turns", $"{Groups}.Requests", $"{Groups}.Replicas"]),

@@ -1,4 +1,4 @@
-using RaftKv.Consensus.Groups.Requests;
+using RaftKv.Consensus.Groups.Proposing;
 using RaftKv.Consensus.Raft;
 using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
@@ -55,7 +55,7 @@ internal sealed class ExpiryProposer(Replica replica) : IProposer
             _resumeAfter = [];
         using var command = new PooledBuffer();
         ExpireDueCommand.Encode(command, KeysPerEntry, _resumeAfter);
-        _isUnderWay = replica.TryPropose(command.Span, this, default);
+        _isUnderWay = replica.Proposals.TryPropose(command.Span, this, default);
         if (!_isUnderWay)
             _notBefore = now + RetryAfter;
     }

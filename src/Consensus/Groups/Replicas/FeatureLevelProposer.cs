@@ -1,5 +1,5 @@
+using RaftKv.Consensus.Groups.Proposing;
 using RaftKv.Consensus.Groups.Turns;
-using RaftKv.Consensus.Groups.Requests;
 using RaftKv.Consensus.Raft;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Commands.Control;
@@ -30,7 +30,7 @@ internal sealed class FeatureLevelProposer(Replica replica, IShardHost host) : I
             return;
         using var command = new PooledBuffer();
         SetFeatureLevelCommand.Encode(command, host.FeatureLevel);
-        _isUnderWay = replica.TryPropose(command.Span, this, default);
+        _isUnderWay = replica.Proposals.TryPropose(command.Span, this, default);
         _notBefore = now + RetryAfter;
     }
 

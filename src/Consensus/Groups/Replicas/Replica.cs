@@ -1,6 +1,6 @@
-using System.Diagnostics;
 using RaftKv.Consensus.Groups.Clock;
 using RaftKv.Consensus.Groups.Peers;
+using RaftKv.Consensus.Groups.Proposing;
 using RaftKv.Consensus.Groups.Requests;
 using RaftKv.Consensus.Groups.Status;
 using RaftKv.Consensus.Groups.Transactions;
@@ -8,7 +8,6 @@ using RaftKv.Consensus.Groups.Turns;
 using RaftKv.Consensus.Raft;
 using RaftKv.Consensus.Raft.Messages;
 using RaftKv.Engine.State.Commands.Control;
-using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Machine;
 using RaftKv.Engine.Store;
 
@@ -33,7 +32,6 @@ internal sealed class Replica : IReplicaAccess
     private readonly SnapshotSender _snapshotSender;
     private readonly SnapshotReceiver _snapshotReceiver;
     private readonly ExpiryProposer _expiryProposer;
-    private readonly ProposalSpans _spans;
     private readonly FeatureLevelProposer _levelProposer;
     private readonly StateComparer _stateComparer;
     private readonly ReplicaChanges _replicaChanges;
@@ -61,7 +59,8 @@ internal sealed class Replica : IReplicaAccess
         View = new GroupView(group, machine);
         Origins = new RequestOrigins(context.Configuration.Self, View);
         Time = new ReplicaTime(group, core, context);
-        Gate = new TransactionGate(group, machine, core, context.Time);
+        _leaderlessTime = new LeaderlessTime(core, machine, Time, context.Time);
+        Proposals = new Proposals(core, machine, Time, _leaderlessTime, context.Health, context);
         Writes = new ClientWrites(this);
         Reads = new ClientReads(this, context, new DiskReads(machine, context));
         PeerRequests = new PeerRequests(this, context);
@@ -69,12 +68,9 @@ internal sealed class Replica : IReplicaAccess
         _snapshotSender = new SnapshotSender(this, context);
         _snapshotReceiver = new SnapshotReceiver(this, context);
         _expiryProposer = new ExpiryProposer(this);
-        _spans = new ProposalSpans(group, Node, number => context.Members.NameOf(number));
-        Proposals = new Proposals(_spans);
         _levelProposer = new FeatureLevelProposer(this, context.Host);
         _stateComparer = new StateComparer(this);
         _replicaChanges = new ReplicaChanges(this, context);
-        _leaderlessTime = new LeaderlessTime(this, context.Time);
         _leaderSearch = new LeaderSearch(this, context);
         Transactions = new TransactionKeeper(this, context);
         Cuts = new CutKeeper(this, context);
@@ -102,7 +98,7 @@ internal sealed class Replica : IReplicaAccess
 
     public ReplicaTime Time { get; }
 
-    /// <summary>Proposals of this leader that are not applied yet.</summary>
+    /// <summary>Proposes commands while this node leads.</summary>
     public Proposals Proposals { get; }
 
     public ClientWrites Writes { get; private set; }
@@ -190,7 +186,7 @@ internal sealed class Replica : IReplicaAccess
     public bool IsConnected(ulong peer) => _context.IsConnected(peer);
 
     /// <summary>Delays commands that conflict with a transaction.</summary>
-    public TransactionGate Gate { get; }
+    public TransactionGate Gate => Proposals.Gate;
 
     bool IReplicaAccess.IsHalted => Halt is not null;
 
@@ -217,20 +213,8 @@ internal sealed class Replica : IReplicaAccess
     /// <summary>The store lacks the state before the first entry of the log.</summary>
     public void OnStateLost() => _applier.OnStateLost();
 
-    /// <summary>Returns the reason why a command is not proposed at the moment, or null.</summary>
-    public string? RefusalOfProposal(ReadOnlySpan<byte> command) =>
-        IsSkip(command) ? null : Halt?.Reason ?? _context.Health.RefusalOfProposal(Group, command) ?? RefusalByLevel(command);
-
     /// <summary>True if a command waits for space in the store.</summary>
     public bool MustWaitForSpace(ReadOnlySpan<byte> command) => !IsSkip(command) && _context.Health.MustWait(Group, command);
-
-    /// <summary>
-    /// True if a command skips an entry at which this leader has not halted. It is refused, because replicas that have
-    /// applied the entry could not skip it.
-    /// </summary>
-    public bool IsRefusedSkip(ReadOnlySpan<byte> command) =>
-        Core.Role == RaftRole.Leader && SkipEntryCommand.TryReadCommand(command, out var index)
-        && !(Halt is { CanBeSkipped: true } halt && halt.Index == index);
 
     /// <summary>Makes the shard process this replica in the current turn.</summary>
     public void Schedule()
@@ -280,19 +264,6 @@ internal sealed class Replica : IReplicaAccess
             Writes.OnAnswer(request, answer, result);
         if (answer == ForwardAnswer.Declined && LeaderHint.TryRead(result, out var hint))
             _leaderSearch.OnHint(peer, hint);
-    }
-
-    /// <summary>Proposes a command. Returns false if the core does not accept it now; the proposer is not called then.</summary>
-    public bool TryPropose(ReadOnlySpan<byte> command, IProposer proposer, in ProposalTag tag, in ActivityContext trace = default)
-    {
-        DropProposalsOfOtherTerms();
-        if (!Time.EnsureLeaderTime() || !_leaderlessTime.TryReport(_context.Now))
-            return false;
-        if (Core.Propose(command, Time.Now, _context.Now, out var index) != ProposeStatus.Accepted)
-            return false;
-        Proposals.Add(new Proposal(index, Core.Term, proposer, tag, _context.Now), trace);
-        Gate.OnProposed(command, index);
-        return true;
     }
 
     public void OnMessage(Message message)
@@ -352,7 +323,7 @@ internal sealed class Replica : IReplicaAccess
             Time.FollowWallClocks();
             if (Halt is null)
             {
-                _leaderlessTime.TryReport(now);
+                _leaderlessTime.TryReport(now, isHalted: false);
                 _expiryProposer.ProposeIfDue(now);
                 _levelProposer.ProposeIfDue(now);
                 _stateComparer.ProposeIfDue(now);
@@ -390,7 +361,7 @@ internal sealed class Replica : IReplicaAccess
     /// </remarks>
     public void Process(RaftEffects effects)
     {
-        _spans.Update(Core);
+        Proposals.UpdateSpans();
         _leaderSearch.Update();
         Writes.SendWaiting();
         Reads.ServeOrRequestReadIndex(_context.Now);
@@ -407,7 +378,7 @@ internal sealed class Replica : IReplicaAccess
             foreach (var message in effects.Messages)
                 Outbox.Add(Group, message);
             Persist(effects);
-            _spans.Update(Core);
+            Proposals.UpdateSpans();
             _applier.Apply(effects);
             _context.Watch.Enter(TurnStep.ProcessingGroup, Group);
             foreach (var chunk in effects.SnapshotChunks)
@@ -480,6 +451,7 @@ internal sealed class Replica : IReplicaAccess
     /// <summary>The replica has halted at an entry, or continues.</summary>
     public void OnHaltChanged()
     {
+        Proposals.Halt = Halt;
         Core.Owner.StateRequest = Halt?.StateRequest ?? StateRequest.None;
         if (Core.Owner.StateRequest != StateRequest.None)
             _snapshotSender.Stop();
@@ -571,15 +543,6 @@ internal sealed class Replica : IReplicaAccess
         View.Lags = [.. followers.Select(f => (f.Node, Math.Max(0, (long)Core.CommitIndex - (long)f.Status.MatchIndex)))];
     }
 
-    /// <summary>
-    /// Returns the reason if a command needs a higher feature level than the group has. The command waits until the
-    /// leader has raised the level.
-    /// </summary>
-    private string? RefusalByLevel(ReadOnlySpan<byte> command) =>
-        CommandEnvelope.Level(command) <= Machine.Level ? null
-        : $"group {Group} has feature level {Machine.Level}, and the command needs level {CommandEnvelope.Level(command)}: "
-            + "the cluster is still being upgraded";
-
     private static bool IsSkip(ReadOnlySpan<byte> command) => SkipEntryCommand.TryReadCommand(command, out _);
 
     private void UpdateApplyPaused() => Core.Owner.IsApplyPaused = IsWaitingForRoom || Halt is not null;
@@ -607,7 +570,7 @@ internal sealed class Replica : IReplicaAccess
 
     private void OnLeadershipChanged()
     {
-        DropProposalsOfOtherTerms();
+        Proposals.LoseIfTermEnded();
         PeerRequests.UpdateTerm();
         Transactions.OnLeadershipChanged();
         Time.EnsureLeaderTime();
@@ -628,11 +591,5 @@ internal sealed class Replica : IReplicaAccess
         _snapshotSender.OnLeadershipChanged();
         if (Halt?.OnLeaderChanged(Core.Role == RaftRole.Leader) == true)
             OnHaltChanged();
-    }
-
-    private void DropProposalsOfOtherTerms()
-    {
-        if (Proposals.Count > 0 && (Core.Role != RaftRole.Leader || Proposals.Term != Core.Term))
-            Proposals.LoseAll();
     }
 }

@@ -1,4 +1,4 @@
-using RaftKv.Consensus.Groups.Requests;
+using RaftKv.Consensus.Groups.Proposing;
 using RaftKv.Consensus.Raft;
 using RaftKv.Consensus.Raft.Messages;
 using RaftKv.Engine;
@@ -82,7 +82,7 @@ internal sealed class StateComparer(Replica replica) : IProposer
             return;
         using var command = new PooledBuffer();
         CompareStatesCommand.Encode(command, agreed ?? default);
-        _isUnderWay = replica.TryPropose(command.Span, this, default);
+        _isUnderWay = replica.Proposals.TryPropose(command.Span, this, default);
         _proposedAt = now;
     }
 

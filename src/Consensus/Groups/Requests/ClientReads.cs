@@ -71,7 +71,7 @@ internal sealed class ClientReads
     public ClientReads(IReplicaAccess replica, ShardContext context, DiskReads disk)
     {
         (_replica, _context, _disk) = (replica, context, disk);
-        (_core, _machine, _view, _gate) = (replica.Core, replica.Machine, replica.View, replica.Gate!);
+        (_core, _machine, _view, _gate) = (replica.Core, replica.Machine, replica.View, replica.Proposals!.Gate);
         _forwarded = new ForwardedReads(replica);
         _parked = new ParkedReads(replica.Machine);
         _fetches = new RecordFetches(replica.Machine, context, OnFetched);

@@ -41,7 +41,10 @@ internal sealed partial class ClientWrites
             SentTo = 0;
             owner._outstanding.AddLast(ListNode);
             owner._waitingCount++;
-            owner.TrySend(this, target);
+            if (target == owner._group.Node)
+                owner.Propose(this);
+            else
+                owner.Forward(this, target);
         }
 
         /// <summary>

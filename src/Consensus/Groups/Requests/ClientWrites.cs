@@ -1,4 +1,5 @@
 using RaftKv.Consensus.Groups.Peers;
+using RaftKv.Consensus.Groups.Proposing;
 using RaftKv.Consensus.Groups.Transactions;
 using RaftKv.Engine;
 using RaftKv.Engine.State;
@@ -157,7 +158,7 @@ internal sealed partial class ClientWrites : IProposer
         for (var entry = _firstWaiting; entry is not null && _waitingCount > 0;)
         {
             var (operation, next) = (entry.Value, entry.Next);
-            if (!operation.IsHeld && operation.SentTo == 0 && !TrySendNext(operation, target))
+            if (!operation.IsHeld && operation.SentTo == 0 && !Send(operation, target))
                 return;
             // If the write was completed, Remove has moved _firstWaiting already.
             if (entry == _firstWaiting && (operation.IsHeld || operation.SentTo != 0))
@@ -289,7 +290,7 @@ internal sealed partial class ClientWrites : IProposer
     /// Sends a write to the leader, completes it, or leaves it waiting. Returns false if the writes behind it have to
     /// wait as well.
     /// </summary>
-    private bool TrySendNext(Operation operation, ulong target)
+    private bool Send(Operation operation, ulong target)
     {
         // A write that needs space waits, and the writes behind it as well, to keep the order. After the grace period
         // it is refused, unless it may have been sent before.
@@ -306,12 +307,8 @@ internal sealed partial class ClientWrites : IProposer
         }
 
         // A write past its deadline is not sent: its outcome would become unknown.
-        return operation.Deadline <= _group.Now || TrySend(operation, target);
-    }
-
-    /// <summary>Returns false if the writes behind this one have to wait as well.</summary>
-    private bool TrySend(Operation operation, ulong target)
-    {
+        if (operation.Deadline <= _group.Now)
+            return true;
         // The log time may have been unknown at the submission, for example before the first election (ClockTests).
         if (operation is { HasDates: true, Attempts: 0 })
         {
@@ -325,52 +322,66 @@ internal sealed partial class ClientWrites : IProposer
             DropIdentity(operation);
         if (operation.Sequence == 0 && NeedsIdentity(operation) && !TryAssignIdentity(operation, target))
             return true; // the write waits for its session; internal commands behind it can be sent
-        if (target == _group.Node)
+        return target == _group.Node ? Propose(operation) : Forward(operation, target);
+    }
+
+    /// <summary>Proposes a write on this node. Returns false if the writes behind it have to wait as well.</summary>
+    private bool Propose(Operation operation)
+    {
+        // This node has lost its replica, and knows no later leader yet.
+        if (_group.Proposals is not { } proposals)
+            return false;
+        var command = operation.Command.Span;
+        if (proposals.IsRefusedSkip(command))
         {
-            if (_group.IsRefusedSkip(operation.Command.Span))
-            {
+            Remove(operation);
+            SkipEntryCommand.WriteRefusal(operation.Result);
+            operation.Complete(OperationStatus.Completed, null);
+            return true;
+        }
+
+        // The write waits until its deadline for the disk or for another leader.
+        if (proposals.RefusalOf(command) is not null)
+            return true;
+        switch (proposals.Gate.Check(command, operation.WaitsSince))
+        {
+            case GateDecision.Wait:
+                SetHeld(operation, true);
+                return true;
+            // Refused only if no earlier copy can be in a log.
+            case GateDecision.Refuse when operation.Attempts == 0:
                 Remove(operation);
-                SkipEntryCommand.WriteRefusal(operation.Result);
+                proposals.Gate.Refuse(command, operation.Result);
                 operation.Complete(OperationStatus.Completed, null);
                 return true;
-            }
-
-            // The write waits until its deadline for the disk or for another leader.
-            if (_group.RefusalOfProposal(operation.Command.Span) is not null)
-                return true;
-            switch (_group.Gate?.Check(operation.Command.Span, operation.WaitsSince))
-            {
-                case GateDecision.Wait:
-                    SetHeld(operation, true);
-                    return true;
-                // Refused only if no earlier copy can be in a log.
-                case GateDecision.Refuse when operation.Attempts == 0:
-                    Remove(operation);
-                    _group.Gate!.Refuse(operation.Command.Span, operation.Result);
-                    operation.Complete(OperationStatus.Completed, null);
-                    return true;
-            }
-
-            if (!_group.TryPropose(operation.Command.Span, this, new ProposalTag(operation, (uint)operation.Generation, 0), operation.Trace))
-                return false;
-        }
-        else
-        {
-            // Forwarded writes have to fit into the window and the queue to the leader. The rest waits here.
-            if (!_forwarded.HasRoomFor(operation, target, _group))
-                return false;
-            // The transaction may have waited in other groups, and the leader must not vote after its deadline.
-            if (CommandEnvelope.Kind(operation.Command.Span) == CommandKind.PrepareTransaction)
-                PrepareTransactionCommand.SetTimeout(operation.Command.WritableSpan, operation.Deadline - _group.Now);
-            // Internal commands behind this write are still sent, because it may wait for them.
-            if (!_forwarded.TrySend(operation, target, _group))
-                return true;
         }
 
+        if (!proposals.TryPropose(command, this, new ProposalTag(operation, (uint)operation.Generation, 0), operation.Trace))
+            return false;
+        MarkSent(operation, _group.Node);
+        return true;
+    }
+
+    /// <summary>Forwards a write to another node. Returns false if the writes behind it have to wait as well.</summary>
+    private bool Forward(Operation operation, ulong target)
+    {
+        // Forwarded writes have to fit into the window and the queue to the leader. The rest waits here.
+        if (!_forwarded.HasRoomFor(operation, target, _group))
+            return false;
+        // The transaction may have waited in other groups, and the leader must not vote after its deadline.
+        if (CommandEnvelope.Kind(operation.Command.Span) == CommandKind.PrepareTransaction)
+            PrepareTransactionCommand.SetTimeout(operation.Command.WritableSpan, operation.Deadline - _group.Now);
+        // If this write stays here, internal commands behind it are still sent, because it may wait for them.
+        if (_forwarded.TrySend(operation, target, _group))
+            MarkSent(operation, target);
+        return true;
+    }
+
+    private void MarkSent(Operation operation, ulong target)
+    {
         operation.SentTo = target;
         operation.Attempts++;
         _waitingCount--;
-        return true;
     }
 
     private bool TryAssignIdentity(Operation operation, ulong target)
@@ -459,7 +470,7 @@ internal sealed partial class ClientWrites : IProposer
         if (operation.IsHeld)
         {
             SetHeld(operation, false);
-            _group.Gate?.OnWaitAbandoned();
+            _group.Proposals?.Gate.OnWaitAbandoned();
         }
 
         if (operation.SentTo == 0)

@@ -1,7 +1,6 @@
-using System.Diagnostics;
 using RaftKv.Consensus.Groups.Peers;
+using RaftKv.Consensus.Groups.Proposing;
 using RaftKv.Consensus.Groups.Status;
-using RaftKv.Consensus.Groups.Transactions;
 
 namespace RaftKv.Consensus.Groups.Requests;
 
@@ -38,6 +37,9 @@ internal interface IGroupAccess
 
     ClientWrites Writes { get; }
 
+    /// <summary>Proposes commands while this node leads; null without a replica.</summary>
+    Proposals? Proposals => null;
+
     /// <inheritdoc cref="DiskHealth.RefusalOfProposals"/>
     string? RefusalOfProposals => null;
 
@@ -53,19 +55,6 @@ internal interface IGroupAccess
     /// <summary>Returns the reason why this node refuses a command at the moment, or null.</summary>
     string? RefusalOf(ReadOnlySpan<byte> command) => null;
 
-    /// <summary>Returns the reason why this leader does not propose a command at the moment, or null.</summary>
-    string? RefusalOfProposal(ReadOnlySpan<byte> command) => null;
-
     /// <summary>True if a command waits for space in this node's store.</summary>
     bool MustWaitForSpace(ReadOnlySpan<byte> command) => false;
-
-    /// <summary>True if a command skips an entry at which this leader has not halted.</summary>
-    bool IsRefusedSkip(ReadOnlySpan<byte> command) => false;
-
-    /// <summary>Delays commands that conflict with a transaction; null without a replica.</summary>
-    TransactionGate? Gate => null;
-
-    /// <summary>Proposes a command if this node leads. Returns false if it was not accepted.</summary>
-    /// <param name="trace">The span of the request; default if it is not traced.</param>
-    bool TryPropose(ReadOnlySpan<byte> command, IProposer proposer, in ProposalTag tag, in ActivityContext trace = default) => false;
 }

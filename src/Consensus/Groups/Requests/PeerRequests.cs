@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using RaftKv.Consensus.Groups.Clock;
 using RaftKv.Consensus.Groups.Peers;
+using RaftKv.Consensus.Groups.Proposing;
 using RaftKv.Consensus.Groups.Transactions;
 using RaftKv.Consensus.Groups.Turns;
 using RaftKv.Consensus.Raft;
@@ -54,7 +55,8 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
 
     private readonly RaftCore _core = replica.Core;
     private readonly StateMachine _machine = replica.Machine;
-    private readonly TransactionGate _gate = replica.Gate!;
+    private readonly Proposals _proposals = replica.Proposals!;
+    private readonly TransactionGate _gate = replica.Proposals!.Gate;
     private readonly RequestOrigins _origins = replica.Origins;
     private readonly Dictionary<ulong, ulong> _lastNumbers = [];
 
@@ -134,7 +136,7 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
             Relay(peer, request, command, trace);
         else if (command.Length >= CommandEnvelope.Size && IsRead(command))
             ServeRead(peer, request, command);
-        else if (replica.IsRefusedSkip(command))
+        else if (_proposals.IsRefusedSkip(command))
             RefuseSkip(peer, request);
         else if (!CanPropose(peer, request, command))
             DeclineWrite(peer, request, command);
@@ -301,7 +303,7 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
         }
 
         var admission = _gate.Check(command, since);
-        if (admission == GateDecision.Propose && replica.TryPropose(command, this, new ProposalTag(flow, request, peer, cost), trace))
+        if (admission == GateDecision.Propose && _proposals.TryPropose(command, this, new ProposalTag(flow, request, peer, cost), trace))
             return;
         flow.End(cost);
         // A new leader may propose within milliseconds, and a declined write would take longer to come back.
@@ -326,7 +328,7 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
 
     private bool CanPropose(ulong peer, ulong request, ReadOnlySpan<byte> command) =>
         _core.Role == RaftRole.Leader && command.Length >= CommandEnvelope.Size && command.Length <= context.Outbox.LargestCommand
-        && !replica.MustWaitForSpace(command) && replica.RefusalOfProposal(command) is null
+        && !replica.MustWaitForSpace(command) && _proposals.RefusalOf(command) is null
         && IsInOrder(peer, request, command);
 
     /// <summary>False if the peer sends the write again, or an earlier one that has to come before it.</summary>

@@ -3,7 +3,7 @@ using RaftKv.Consensus.Groups.Clock;
 using RaftKv.Consensus.Raft;
 using RaftKv.Consensus.Raft.Messages;
 
-namespace RaftKv.Consensus.Groups.Replicas;
+namespace RaftKv.Consensus.Groups.Proposing;
 
 /// <summary>
 /// Connects a replica's <see cref="LogClock"/> with its Raft core. The clock learns the log time from Raft messages and

@@ -1,7 +1,7 @@
 using System.Diagnostics;
 using RaftKv.Consensus.Raft;
 
-namespace RaftKv.Consensus.Groups.Replicas;
+namespace RaftKv.Consensus.Groups.Proposing;
 
 /// <summary>
 /// Spans of the leader for proposals whose requests are traced, below the spans of the requests. Their events show how the group

@@ -1,7 +1,7 @@
-namespace RaftKv.Consensus.Groups.Requests;
+namespace RaftKv.Consensus.Groups.Proposing;
 
 /// <summary>
-/// A component that proposes entries through <see cref="IGroupAccess.TryPropose"/> and learns their results: callers'
+/// A component that proposes entries through <see cref="Proposals.TryPropose"/> and learns their results: callers'
 /// writes, forwarded writes, the removal of expired keys. Called once for each proposal, on the shard's thread.
 /// </summary>
 internal interface IProposer

@@ -3,8 +3,9 @@ using RaftKv.Consensus.Raft;
 using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Commands.Locks;
+using RaftKv.Engine.State.Machine;
 
-namespace RaftKv.Consensus.Groups.Replicas;
+namespace RaftKv.Consensus.Groups.Proposing;
 
 /// <summary>
 /// Measures how long a group had no leader. A new leader reports that time by an entry. The lease clock of locks does
@@ -21,7 +22,7 @@ namespace RaftKv.Consensus.Groups.Replicas;
 /// Invariant: a new leader proposes nothing before it has applied the entries of earlier terms: they may hold locks and
 /// prepared transactions (LockOutageTests).
 /// </remarks>
-internal sealed class LeaderlessTime(Replica replica, ShardTime shardTime)
+internal sealed class LeaderlessTime(RaftCore core, StateMachine machine, ReplicaTime logTime, ShardTime shardTime)
 {
     // Last time at which a leader is known to have led. In log time, not in the time of arrival: a heartbeat may have
     // waited here while this process stood still.
@@ -40,10 +41,10 @@ internal sealed class LeaderlessTime(Replica replica, ShardTime shardTime)
     /// <summary>Records, while this node leads, that it led when it sent the last heartbeat that a quorum has answered.</summary>
     public void Tick()
     {
-        var answered = replica.Core.QuorumContactAt;
-        LeaderSeenAt = Math.Max(LeaderSeenAt, Math.Max(answered, replica.Core.LeaderHeardAt));
+        var answered = core.QuorumContactAt;
+        LeaderSeenAt = Math.Max(LeaderSeenAt, Math.Max(answered, core.LeaderHeardAt));
         if (answered != long.MinValue)
-            RecordLed(replica.Core.Term, LogTimeAt(answered));
+            RecordLed(core.Term, LogTimeAt(answered));
     }
 
     /// <summary>
@@ -51,16 +52,16 @@ internal sealed class LeaderlessTime(Replica replica, ShardTime shardTime)
     /// </summary>
     public void BeforeWake()
     {
-        if (!replica.Core.IsQuiescent)
+        if (!core.IsQuiescent)
         {
-            LeaderSeenAt = Math.Max(LeaderSeenAt, replica.Core.LeaderHeardAt);
+            LeaderSeenAt = Math.Max(LeaderSeenAt, core.LeaderHeardAt);
             return;
         }
 
         var standstill = shardTime.HasJustWoken ? shardTime.StandstillTime - _standstillAtSign : 0;
         var ledUntil = standstill == 0 ? shardTime.Now : shardTime.AwakeSince - standstill;
         LeaderSeenAt = Math.Max(LeaderSeenAt, ledUntil);
-        RecordLed(replica.Core.Term, LogTimeAt(ledUntil));
+        RecordLed(core.Term, LogTimeAt(ledUntil));
     }
 
     /// <summary>Records that the leader of a term was leading at a log time.</summary>
@@ -68,36 +69,35 @@ internal sealed class LeaderlessTime(Replica replica, ShardTime shardTime)
     {
         if (time >= LogTimeAt(shardTime.AwakeSince))
             _standstillAtSign = shardTime.StandstillTime;
-        if (replica.Machine.LeaseClock is { } clock && clock.Term == term)
+        if (machine.LeaseClock is { } clock && clock.Term == term)
             _ledUntil = Math.Max(_ledUntil, time);
     }
 
     /// <summary>Proposes the report if one is due. Returns false if the core does not accept it now.</summary>
-    public bool TryReport(long now)
+    public bool TryReport(long now, bool isHalted)
     {
-        var core = replica.Core;
         if (_reportedInTerm == core.Term && _reportedStandstill == shardTime.StandstillTime)
             return true;
         // An entry of an earlier term may create a lock. A halted group must still accept an operator's command.
-        if (replica.Halt is null && core.AppliedIndex < core.LastIndex && core.TermOf(core.AppliedIndex + 1) < core.Term)
+        if (!isHalted && core.AppliedIndex < core.LastIndex && core.TermOf(core.AppliedIndex + 1) < core.Term)
             return false;
         var time = _reportedInTerm == core.Term ? (shardTime.StandstillTime - _reportedStandstill) / 1_000_000 : TimeWithoutLeader();
-        if (replica.Machine.LeaseClock is not null && !Propose(time, now))
+        if (machine.LeaseClock is not null && !Propose(time, now))
             return false;
         (_reportedInTerm, _reportedStandstill) = (core.Term, shardTime.StandstillTime);
         return true;
     }
 
     // After a restart of this node only the time of the last entry is known.
-    private long TimeWithoutLeader() => Math.Max(0, replica.Time.Now - Math.Max(_ledUntil, replica.Machine.LedUntil));
+    private long TimeWithoutLeader() => Math.Max(0, logTime.Now - Math.Max(_ledUntil, machine.LedUntil));
 
-    private long LogTimeAt(long monotonic) => replica.Time.Now - ((shardTime.Now - monotonic) / 1_000_000);
+    private long LogTimeAt(long monotonic) => logTime.Now - ((shardTime.Now - monotonic) / 1_000_000);
 
     private bool Propose(long time, long now)
     {
         using var command = new PooledBuffer();
         NoteOutageCommand.Encode(command, time);
-        if (replica.Core.Propose(command.Span, replica.Time.Now, now, out _) != ProposeStatus.Accepted)
+        if (core.Propose(command.Span, logTime.Now, now, out _) != ProposeStatus.Accepted)
             return false;
         Sometimes.Reached(Sometimes.LeaseClockStood);
         return true;
