@@ -20,7 +20,7 @@ internal sealed record CommandsRecord(IReadOnlyList<MemberCommands> Members) : C
     /// <summary>Returns the commands that a member has announced.</summary>
     public IReadOnlyList<string> Of(ulong member) => Members.FirstOrDefault(m => m.Number == member)?.Names ?? [];
 
-    /// <summary>Returns a hash of sorted names; 0 for none. A join request is too short for the names themselves.</summary>
+    /// <summary>Returns the CRC-32C of sorted names, separated by spaces; 0 for none. A join request is too short for the names.</summary>
     public static uint HashOf(IEnumerable<string> names) =>
         string.Join(' ', names) is { Length: > 0 } text ? Crc32C.Append(0, Encoding.UTF8.GetBytes(text)) : 0;
 
