@@ -91,7 +91,7 @@ internal static class MutantsCommand
         }
 
         if (only is null)
-            return [.. all.Where(m => suite == "all" || m.Patch is null
+            return [.. all.Where(m => suite == "all"
                 || (suite == PatchSuite.Tests ? m.Patch is { Suite.IsTests: true } : Suites.Single(s => s.Name == suite).Tries(m)))];
         var selected = new List<Mutant>();
         foreach (var part in only.Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries))

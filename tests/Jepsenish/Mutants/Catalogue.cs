@@ -3,13 +3,7 @@ namespace RaftKv.Tests.Jepsenish.Mutants;
 /// <summary>All mutants. Each is a patch, so the sources do not contain it. <c>PatchTests</c> checks that the patches fit.</summary>
 internal static class Catalogue
 {
-    /// <summary>Mutants of planned features.</summary>
-    public static IReadOnlyList<Mutant> Planned { get; } =
-    [
-    ];
-
     /// <summary>All mutants by number.</summary>
     /// <exception cref="InvalidDataException">A patch has the wrong format.</exception>
-    public static IReadOnlyList<Mutant> All =>
-        [.. Planned.Concat(PatchFile.ReadAll(PatchFile.Folder).Select(p => new Mutant(p))).OrderBy(m => m.Number)];
+    public static IReadOnlyList<Mutant> All => [.. PatchFile.ReadAll(PatchFile.Folder).Select(p => new Mutant(p))];
 }

@@ -11,7 +11,7 @@ internal sealed record Mutant(int Number, string What)
     public Mutant(Patch patch)
         : this(patch.Number, patch.Mistake) => Patch = patch;
 
-    /// <summary>The patch; null for a planned feature and for the unchanged program.</summary>
+    /// <summary>The patch; null for the unchanged program.</summary>
     public Patch? Patch { get; }
 
     /// <summary>Projects to build, by folder below <c>src</c>.</summary>

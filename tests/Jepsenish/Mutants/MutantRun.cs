@@ -61,8 +61,6 @@ internal sealed class MutantRun(MutantRunOptions options, Action<string> onProgr
 
     private async Task<Outcome> JudgeAsync(Mutant mutant, Workshop workshop, Workshop.Build unchanged, CancellationToken cancellation)
     {
-        if (mutant != Unchanged && mutant.Patch is null)
-            return new Outcome(mutant.Number, mutant.What, Fate.NotBuilt, "", null, null, 0);
         Workshop.Build build;
         try
         {

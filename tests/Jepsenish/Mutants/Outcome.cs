@@ -18,9 +18,6 @@ internal enum Fate
 
     /// <summary>The build or the program failed for another reason.</summary>
     Broken,
-
-    /// <summary>The feature does not exist yet.</summary>
-    NotBuilt,
 }
 
 /// <summary>A mutant and its result.</summary>
@@ -34,7 +31,7 @@ internal enum Fate
 internal sealed record Outcome(int Number, string What, Fate Fate, string By, ulong? Seed, ulong? Seeds, double Seconds)
 {
     /// <summary>True if the result is the expected one.</summary>
-    public bool IsGood => Number == 0 ? Fate is Fate.Survived or Fate.OutOfTime : Fate is Fate.Killed or Fate.NotBuilt;
+    public bool IsGood => Number == 0 ? Fate is Fate.Survived or Fate.OutOfTime : Fate is Fate.Killed;
 
     /// <summary>Formats the outcome as one line.</summary>
     public override string ToString() =>

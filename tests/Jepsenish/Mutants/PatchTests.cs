@@ -26,7 +26,8 @@ public class PatchTests
     [Fact]
     public void Every_patch_of_the_catalogue_fits_the_sources()
     {
-        foreach (var mutant in Catalogue.All.Where(m => m.Patch is not null))
+        Assert.NotEmpty(Catalogue.All);
+        foreach (var mutant in Catalogue.All)
         {
             foreach (var file in mutant.Patch!.Files)
             {
