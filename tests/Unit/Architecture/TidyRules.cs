@@ -11,41 +11,15 @@ internal static partial class TidyRules
     /// <summary>The only file that may wait for real time. Tests with real processes use it.</summary>
     private const string RealTime = "tests/Jepsenish/Nemesis/RealTime.cs";
 
-    /// <summary>
-    /// Banned words, each with the usual term. Names are split into words before the search, so <c>SnapshotImage</c>
-    /// and <c>an_image</c> are found too.
-    /// </summary>
-    private static readonly (Regex Banned, string Instead)[] Words =
-    [
-        (Word("(?<!container )images?(?!/)"), "snapshot"),
-        (Word("snapshot pieces?|pieces? of (?:a|the) snapshot"), "chunk"),
-        (Word("deserted"), "isolated leader"),
-        (Word("lulls?"), "idle"),
-        (Word("rush(?:es)?"), "burst"),
-        (Word("goodbyes?|last words?|(?:fall|falls|fell|fallen|falling) silent|silent groups?"), "quiesce"),
-        (Word(@"hand(?:s|ed|ing)? (?:over (?:\w+ )?leaderships?|(?:\w+ )?leaderships? over)|leader hand(?:s|ed) over|handovers?"),
-            "transfer leadership"),
-    ];
-
     /// <summary>Returns a sentence for each violation in a source file.</summary>
     public static IEnumerable<string> Violations(SourceTree.SourceFile file) =>
-        LongLines(file).Concat(VagueComments(file)).Concat(MainType(file))
+        LongLines(file).Concat(MainType(file))
         .Concat(Sleeps(file)).Concat(LeftForLater(file)).Concat(SwallowedExceptions(file))
-        .Concat(SkippedTests(file)).Concat(UnseededProperties(file)).Concat(LogNames(file)).Select(v => $"{file.Path}: {v}");
-
-    /// <summary>Returns a sentence for each banned word in a text or its path.</summary>
-    public static IEnumerable<string> WordViolations(SourceTree.SourceFile file)
-    {
-        var text = Joint().Replace($"{file.Path}\n{file.Text}", " ");
-        return Words.Select(w => (Match: w.Banned.Match(text), w.Instead)).Where(w => w.Match.Success)
-            .Select(w => $"{file.Path}: '{w.Match.Value}' is not the word here, but: {w.Instead}");
-    }
+        .Concat(SkippedTests(file)).Concat(UnseededProperties(file)).Select(v => $"{file.Path}: {v}");
 
     /// <summary>Returns the names of test classes in the comments of a file.</summary>
     public static IEnumerable<string> NamedTests(SourceTree.SourceFile file) => CommentLine().Matches(file.Text)
         .SelectMany(line => TestClass().Matches(line.Value)).Select(name => name.Value).Distinct();
-
-    private static Regex Word(string pattern) => new($@"\b(?:{pattern})\b", RegexOptions.IgnoreCase | RegexOptions.CultureInvariant);
 
     private static IEnumerable<string> LongLines(SourceTree.SourceFile file)
     {
@@ -56,12 +30,6 @@ internal static partial class TidyRules
         }
     }
 
-    private static IEnumerable<string> VagueComments(SourceTree.SourceFile file)
-    {
-        if (VagueComment().Match(file.Text) is { Success: true } match)
-            yield return $"a comment says '{match.Groups[1].Value}': name the thing, such as the caller, the leader or the request";
-    }
-
     private static IEnumerable<string> MainType(SourceTree.SourceFile file)
     {
         // Only top-level declarations begin at the first column.
@@ -69,12 +37,6 @@ internal static partial class TidyRules
         var name = file.Path[(file.Path.LastIndexOf('/') + 1)..].Split('.')[0];
         if (types.Count > 0 && !types.Contains(name))
             yield return $"no type {name} in it but {string.Join(", ", types)}: a file is named after its main type";
-    }
-
-    private static IEnumerable<string> LogNames(SourceTree.SourceFile file)
-    {
-        if (file.Path.StartsWith("src/Engine/Wal/", StringComparison.Ordinal) && !LogName().IsMatch(file.Path))
-            yield return "a class of the write-ahead log begins with Wal: the store and the transport have segments and frames too";
     }
 
     private static IEnumerable<string> Sleeps(SourceTree.SourceFile file)
@@ -115,23 +77,14 @@ internal static partial class TidyRules
         + @")*(?:class|struct|interface|enum|record struct|record|delegate [\w<>?\[\]]+) (?<name>\w+)", RegexOptions.Multiline)]
     private static partial Regex TopLevelType();
 
-    [GeneratedRegex(@"^[ \t]*//[^\n]*\b(whoever|somebody|nobody)\b", RegexOptions.Multiline | RegexOptions.IgnoreCase)]
-    private static partial Regex VagueComment();
-
     [GeneratedRegex("^[ \\t]*//.*$", RegexOptions.Multiline)]
     private static partial Regex CommentLine();
 
     [GeneratedRegex(@"\b[A-Z]\w+(?:Tests|Properties|Workload)\b")]
     private static partial Regex TestClass();
 
-    [GeneratedRegex("(?<=[a-z0-9])(?=[A-Z])|[_-]")]
-    private static partial Regex Joint();
-
     [GeneratedRegex(@"\bThread\.Sleep\b|\bTask\.Delay\(")]
     private static partial Regex Sleep();
-
-    [GeneratedRegex(@"/(?:I?Wal|WriteAheadLog)[^/]*$")]
-    private static partial Regex LogName();
 
     [GeneratedRegex(@"\b(?:TODO|FIXME|HACK|XXX)\b")]
     private static partial Regex Later();

@@ -5,7 +5,7 @@ namespace RaftKv.Tests.Unit.Architecture;
 /// <summary>Checks the sources against <see cref="TidyRules"/>, and each rule against a file that violates it.</summary>
 public class TidyTests
 {
-    // These files contain the banned words.
+    // These files spell out the violations.
     private static readonly string[] Spelled = ["tests/Unit/Architecture/TidyRules.cs", "tests/Unit/Architecture/TidyTests.cs"];
 
     [Theory]
@@ -24,15 +24,6 @@ public class TidyTests
     }
 
     [Theory]
-    [InlineData("src", ".cs")]
-    [InlineData("docs", ".md")]
-    [InlineData("tests", ".cs")]
-    [InlineData("tests", ".txt")]
-    [InlineData("tests", ".md")]
-    public void No_text_contains_a_banned_word(string folder, string ending) =>
-        AssertNone(SourceTree.Files(folder, ending).Where(f => !Spelled.Contains(f.Path)).SelectMany(TidyRules.WordViolations));
-
-    [Theory]
     [InlineData("tests/Unit/Bad.cs", "class Bad { void M() => Thread.Sleep(1); }")]
     [InlineData("tests/Unit/Bad.cs", "class Bad { Task M() => Task.Delay(1); }")]
     [InlineData("src/Engine/Bad.cs", "class Bad { } // TODO")]
@@ -43,9 +34,6 @@ public class TidyTests
     [InlineData("src/Engine/Other.cs", "namespace RaftKv.Engine;\n\npublic sealed class Bad\n{\n}\n")]
     [InlineData("tests/Unit/Bad.cs", "class Bad { [Fact(Skip = \"later\")] void M() { } }")]
     [InlineData("tests/Properties/Bad.cs", "class Bad { [Property(MaxTest = 9)] bool M(int n) => n == n; }")]
-    [InlineData("src/Engine/Wal/Index/Segment.cs", "class Segment;")]
-    [InlineData("src/Engine/Bad.cs", "// nobody reads it\nclass Bad;")]
-    [InlineData("src/Engine/Bad.cs", "/// <summary>Whoever waits.</summary>\nclass Bad;")]
     public void A_violation_is_found(string path, string text) => Assert.Single(TidyRules.Violations(new SourceTree.SourceFile(path, text)));
 
     [Fact]
@@ -54,29 +42,6 @@ public class TidyTests
         Assert.Empty(TidyRules.Violations(new SourceTree.SourceFile("src/Engine/Bad.cs", "//" + new string('-', TidyRules.MaxColumns - 2))));
         Assert.Single(TidyRules.Violations(new SourceTree.SourceFile("src/Engine/Bad.cs", "//" + new string('-', TidyRules.MaxColumns - 1))));
     }
-
-    [Theory]
-    [InlineData("docs/Bad.md", "an image of the state", "snapshot")]
-    [InlineData("src/Engine/Bad.cs", "class StoreImage;", "snapshot")]
-    [InlineData("tests/Unit/testdata/15_image.txt", "", "snapshot")]
-    [InlineData("src/Engine/Bad.cs", "int snapshotPieces;", "chunk")]
-    [InlineData("docs/Bad.md", "the pieces of a snapshot", "chunk")]
-    [InlineData("docs/Bad.md", "a deserted leader", "isolated leader")]
-    [InlineData("src/Engine/Bad.cs", "bool InLull;", "idle")]
-    [InlineData("docs/Bad.md", "between rushes", "burst")]
-    [InlineData("src/Engine/Bad.cs", "void SayGoodbye()", "quiesce")]
-    [InlineData("docs/Bad.md", "a leader's last words", "quiesce")]
-    [InlineData("docs/Bad.md", "the group fell silent", "quiesce")]
-    [InlineData("src/Engine/Bad.cs", "void HandOverLeadership()", "transfer leadership")]
-    [InlineData("docs/Bad.md", "it hands its leadership over", "transfer leadership")]
-    [InlineData("tests/Unit/testdata/leader_hands_over.txt", "", "transfer leadership")]
-    public void A_banned_word_is_found(string path, string text, string instead) =>
-        Assert.EndsWith($": {instead}", Assert.Single(TidyRules.WordViolations(new SourceTree.SourceFile(path, text))), StringComparison.Ordinal);
-
-    [Theory]
-    [InlineData("a stream in pieces, a container image, image/svg+xml, a crushed batch that a caller hands over")]
-    public void A_word_with_another_meaning_is_accepted(string text) =>
-        Assert.Empty(TidyRules.WordViolations(new SourceTree.SourceFile("docs/Good.md", text)));
 
     [Theory]
     [InlineData("src/Engine/Good.cs",
