@@ -13,10 +13,10 @@ internal static class Commands
     /// <summary>Runs a command and returns its exit code.</summary>
     public static Task<int> RunAsync(string[] arguments)
     {
-        var root = new RootCommand("Judges histories, and runs nodes under faults: simulated ones, and real ones.")
+        var root = new RootCommand("Runs nodes under faults: simulated ones, and real ones.")
         {
-            CheckCommand.Create(), SimCommand.Create(), RealCommand.Create(), MutantsCommand.Mutants(), MutantsCommand.Core(), MutantsCommand.Store(),
-                ReleaseCommand.Create(), RefuseCommand.Create(),
+            SimCommand.Create(), RealCommand.Create(), MutantsCommand.Mutants(), MutantsCommand.Core(), MutantsCommand.Store(),
+            ReleaseCommand.Create(), RefuseCommand.Create(),
         };
         var parsed = root.Parse(arguments);
         if (parsed.Errors.Count == 0)

@@ -229,7 +229,7 @@ internal sealed class RealRun
             _problems.Add($"transactions hold keys {RecoveryTime.TotalSeconds} s after everything was healed");
         await WriteThroughAllAsync(cluster, say);
         say("checking");
-        _verdict = HistoryFile.Check(History.From(_recorder.Events));
+        _verdict = History.From(_recorder.Events).Check();
     }
 
     /// <summary>Compares the databases of the clients' tenant, and then a restored copy of both, with the acknowledged writes.</summary>

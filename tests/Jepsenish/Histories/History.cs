@@ -62,6 +62,16 @@ public sealed class History
         return history;
     }
 
+    /// <summary>Checks the history as strings if it contains appends, otherwise as registers.</summary>
+    /// <exception cref="InvalidDataException">The history contains both appends and compare-and-sets.</exception>
+    public Verdict Check(SearchLimits? limits = null, Action<string, KeyVerdict>? onKey = null)
+    {
+        var appends = Counts.Keys.Any(c => c.Function == Function.Append);
+        if (appends && Counts.Keys.Any(c => c.Function == Function.CompareAndSet))
+            throw new InvalidDataException("the history has both append and cas: check them apart");
+        return LinearizabilityChecker.Check(Operations, o => appends ? new AppendModel(o) : new RegisterModel(o), limits, onKey);
+    }
+
     private void Add(HistoryEvent item)
     {
         var position = _position++;

@@ -83,7 +83,7 @@ public class WorkloadTests
         var recorder = new Recorder();
         var workload = new RegisterWorkload(recorder, seed: 1, registers: 2);
         await RunAsync(server, workload.Operations);
-        return HistoryFile.Check(History.From(recorder.Events), SearchLimits.Deterministic()).Result;
+        return History.From(recorder.Events).Check(SearchLimits.Deterministic()).Result;
     }
 
     private static async Task<IReadOnlyList<string>> RunLedgerAsync(Betrayal betrayal)

@@ -10,7 +10,7 @@ namespace RaftKv.Tests.Unit.Architecture;
 /// <summary>Compares pages of the manual with the product. Each violation is one line that begins with page and line.</summary>
 internal static partial class ManualRules
 {
-    private static readonly string[] Folders = ["src", "tests", "bench", "samples", "docs", "deploy", ".ci"];
+    private static readonly string[] Folders = ["src", "tests", "tools", "bench", "samples", "docs", "deploy", ".ci"];
 
     /// <summary>Options of redis-cli that are followed by a value.</summary>
     private static readonly string[] RedisOptions = ["-h", "-p", "-a", "-n", "-r", "-i", "--user", "--pass", "--cacert"];
@@ -18,7 +18,7 @@ internal static partial class ManualRules
     /// <summary>All code, except for the tests of these rules: these contain names that do not exist.</summary>
     private static readonly Lazy<IReadOnlyList<SourceTree.SourceFile>> Sources = new(() =>
     [
-        .. new[] { "src", "tests", "bench", "samples" }.SelectMany(SourceTree.Files)
+        .. new[] { "src", "tests", "tools", "bench", "samples" }.SelectMany(SourceTree.Files)
             .Where(f => !f.Path.EndsWith($"/{nameof(ManualTests)}.cs", StringComparison.Ordinal)),
     ]);
 

@@ -12,6 +12,7 @@ public class TidyTests
     [InlineData("src")]
     [InlineData("tests")]
     [InlineData("bench")]
+    [InlineData("tools")]
     public void The_code_follows_the_rules_of_style(string folder) =>
         AssertNone(SourceTree.Files(folder).Where(f => !Spelled.Contains(f.Path)).SelectMany(TidyRules.Violations));
 

@@ -4,19 +4,29 @@ using System.Globalization;
 using RaftKv.Tests.Jepsenish.Checkers;
 using RaftKv.Tests.Jepsenish.Checkers.Transactions;
 using RaftKv.Tests.Jepsenish.Histories;
+using RaftKv.Tools.HistoryCheck.Formats;
 using Spectre.Console;
 
-namespace RaftKv.Tests.Jepsenish;
+namespace RaftKv.Tools.HistoryCheck;
 
 /// <summary>
-/// Command <c>check</c>: checks a history in a file. It can also generate a correct history first, to measure the checkers or to edit it.
+/// The command line: checks a history in a file. It can also generate a correct history first, to measure the checkers or to edit it.
 /// </summary>
 internal static class CheckCommand
 {
     private const int Good = 0, Bad = 1, Unknown = 2;
 
-    /// <summary>The command.</summary>
-    public static Command Create()
+    /// <summary>Runs the command and returns its exit code.</summary>
+    public static int Run(params string[] arguments)
+    {
+        var parsed = Create().Parse(arguments);
+        if (parsed.Errors.Count == 0)
+            return parsed.Invoke();
+        Console.Error.WriteLine(string.Join(' ', parsed.Errors.Select(e => e.Message)));
+        return Unknown;
+    }
+
+    private static RootCommand Create()
     {
         var file = new Argument<string>("file")
         {
@@ -52,10 +62,10 @@ internal static class CheckCommand
             DefaultValueFactory = _ => 100_000
         };
         var seed = new Option<int>("--seed") { Description = "Decides the history that is generated.", DefaultValueFactory = _ => 1 };
-        var command = new Command("check",
+        var command = new RootCommand(
             "Decides whether a history is linearizable, or strictly serializable: exit code 0 if it is, 1 if not, 2 if undecided or not readable.")
             { file, seconds, model, generate, count, seed };
-        command.SetAction(parsed => Run(parsed.GetRequiredValue(file), () =>
+        command.SetAction(parsed => RefuseUnreadable(parsed.GetRequiredValue(file), () =>
         {
             var path = parsed.GetRequiredValue(file);
             if (parsed.GetValue(generate) is { } kind)
@@ -68,7 +78,7 @@ internal static class CheckCommand
         return command;
     }
 
-    private static int Run(string file, Func<int> check)
+    private static int RefuseUnreadable(string file, Func<int> check)
     {
         try
         {
@@ -103,7 +113,7 @@ internal static class CheckCommand
         var history = HistoryFile.Read(file);
         var started = Stopwatch.GetTimestamp();
         var limits = SearchLimits.Default with { MaxTime = TimeSpan.FromSeconds(seconds) };
-        var verdict = Progress(history, onKey => HistoryFile.Check(history, limits, onKey));
+        var verdict = Progress(history, onKey => history.Check(limits, onKey));
         var violated = verdict.Keys.Where(k => k.Value.Result == Linearizability.Violated).ToList();
         foreach (var (key, bad) in violated)
             Console.Write(Explanation.Of(key, bad.Violation!));

@@ -1,4 +1,6 @@
-namespace RaftKv.Tests.Jepsenish.Checkers.Transactions;
+using RaftKv.Tests.Jepsenish.Checkers.Transactions;
+
+namespace RaftKv.Tools.HistoryCheck.Registers;
 
 /// <summary>A transaction's read of a value that another transaction has written.</summary>
 internal readonly record struct RegisterRead(int Reader, int Writer, string Key, string? Value);

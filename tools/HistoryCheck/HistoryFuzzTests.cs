@@ -1,8 +1,9 @@
 using System.Text;
 using RaftKv.Tests.Harness.Fuzz;
+using RaftKv.Tools.HistoryCheck.Formats;
 using Xunit;
 
-namespace RaftKv.Tests.Jepsenish.Histories;
+namespace RaftKv.Tools.HistoryCheck;
 
 /// <summary>Any input file is either judged or refused with one sentence.</summary>
 public class HistoryFuzzTests
@@ -46,7 +47,7 @@ public class HistoryFuzzTests
                     Read = bytes =>
                     {
                         File.WriteAllBytes(path, bytes);
-                        return HistoryFile.Check(HistoryFile.Read(path)).Keys.Count > 0;
+                        return HistoryFile.Read(path).Check().Keys.Count > 0;
                     },
                     Refusals = [typeof(InvalidDataException)],
                     FixedBytes = 16 << 20,

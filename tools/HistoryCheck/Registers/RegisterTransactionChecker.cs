@@ -1,7 +1,8 @@
 using System.Globalization;
 using System.Text;
+using RaftKv.Tests.Jepsenish.Checkers.Transactions;
 
-namespace RaftKv.Tests.Jepsenish.Checkers.Transactions;
+namespace RaftKv.Tools.HistoryCheck.Registers;
 
 /// <summary>
 /// Checks transactions on registers with unique values (Biswas and Enea, "On the Complexity of Checking Transactional Consistency", OOPSLA

@@ -1,8 +1,9 @@
 using System.Globalization;
+using RaftKv.Tests.Jepsenish.Checkers.Transactions;
 using Xunit;
 using Xunit.Abstractions;
 
-namespace RaftKv.Tests.Jepsenish.Checkers.Transactions;
+namespace RaftKv.Tools.HistoryCheck.Registers;
 
 /// <summary>Compares the register checker with the definition and with small written histories.</summary>
 public class RegisterTransactionCheckerTests(ITestOutputHelper output)

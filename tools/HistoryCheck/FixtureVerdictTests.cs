@@ -1,9 +1,10 @@
 using RaftKv.Tests.Jepsenish.Checkers;
 using RaftKv.Tests.Jepsenish.Checkers.Transactions;
+using RaftKv.Tools.HistoryCheck.Formats;
 using Xunit;
 using Xunit.Abstractions;
 
-namespace RaftKv.Tests.Jepsenish.Histories;
+namespace RaftKv.Tools.HistoryCheck;
 
 /// <summary>The checkers agree with the known verdicts on recorded histories of other projects.</summary>
 public class FixtureVerdictTests(ITestOutputHelper output)
@@ -19,7 +20,7 @@ public class FixtureVerdictTests(ITestOutputHelper output)
         {
             var file = Path.Combine(folder, "test_data", row[0]);
             var expected = bool.Parse(row[1]) ? Linearizability.Linearizable : Linearizability.Violated;
-            var verdict = HistoryFile.Check(HistoryFile.Read(file));
+            var verdict = HistoryFile.Read(file).Check();
             if (verdict.Result != expected)
                 wrong.Add($"{row[0]}: {verdict.Result}, expected {expected}");
             foreach (var key in verdict.Keys.Where(k => k.Value.Violation is not null))

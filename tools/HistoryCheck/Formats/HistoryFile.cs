@@ -1,7 +1,7 @@
 using System.Globalization;
-using RaftKv.Tests.Jepsenish.Checkers;
+using RaftKv.Tests.Jepsenish.Histories;
 
-namespace RaftKv.Tests.Jepsenish.Histories;
+namespace RaftKv.Tools.HistoryCheck.Formats;
 
 /// <summary>
 /// Reads history files in JSON, as EDN maps, or in Jepsen's log format for registers. The first record determines the format.
@@ -16,7 +16,7 @@ public static class HistoryFile
         return History.From(
             records is [var first, ..] && EdnHistory.Recognizes(first.Text) ? EdnHistory.Read(records)
             : records.Take(100).Any(r => JepsenLog.Recognizes(r.Text)) ? JepsenLog.Read(records)
-            : JsonHistory.Read(records));
+            : JsonHistoryReader.Read(records));
     }
 
     /// <summary>Parses the number of a process.</summary>
@@ -25,14 +25,4 @@ public static class HistoryFile
         long.TryParse(digits, NumberStyles.None, CultureInfo.InvariantCulture, out var process)
         ? process
         : throw new InvalidDataException($"line {line}: the process {digits} is no number from 0 to {long.MaxValue}");
-
-    /// <summary>Checks a history as strings if it contains appends, otherwise as registers.</summary>
-    /// <exception cref="InvalidDataException">The history contains both appends and compare-and-sets.</exception>
-    public static Verdict Check(History history, SearchLimits? limits = null, Action<string, KeyVerdict>? onKey = null)
-    {
-        var appends = history.Counts.Keys.Any(c => c.Function == Function.Append);
-        if (appends && history.Counts.Keys.Any(c => c.Function == Function.CompareAndSet))
-            throw new InvalidDataException("the history has both append and cas: check them apart");
-        return LinearizabilityChecker.Check(history.Operations, o => appends ? new AppendModel(o) : new RegisterModel(o), limits, onKey);
-    }
 }

@@ -1,4 +1,4 @@
-namespace RaftKv.Tests.Jepsenish.Histories;
+namespace RaftKv.Tools.HistoryCheck;
 
 /// <summary>Histories of other projects with known verdicts. They are in a folder beside the repository and not part of it.</summary>
 internal static class Fixtures

@@ -1,7 +1,9 @@
 using RaftKv.Tests.Jepsenish.Checkers;
 using RaftKv.Tests.Jepsenish.Checkers.Transactions;
+using RaftKv.Tests.Jepsenish.Histories;
+using RaftKv.Tools.HistoryCheck.Formats;
 
-namespace RaftKv.Tests.Jepsenish.Histories;
+namespace RaftKv.Tools.HistoryCheck;
 
 /// <summary>Generates correct histories from a seed, as lines of a file.</summary>
 internal static class Generator

@@ -1,7 +1,9 @@
 using RaftKv.Tests.Jepsenish.Checkers;
+using RaftKv.Tests.Jepsenish.Histories;
+using RaftKv.Tools.HistoryCheck.Formats;
 using Xunit;
 
-namespace RaftKv.Tests.Jepsenish.Histories;
+namespace RaftKv.Tools.HistoryCheck;
 
 /// <summary>Parsing of histories, and the messages for invalid lines.</summary>
 public class HistoryTests
@@ -35,7 +37,7 @@ public class HistoryTests
     {
         var file = Path.GetTempFileName();
         await File.WriteAllTextAsync(file, history);
-        Assert.Equal(code, await Commands.RunAsync(["check", file]));
+        Assert.Equal(code, CheckCommand.Run(file));
         File.Delete(file);
     }
 
@@ -81,24 +83,24 @@ public class HistoryTests
             $$"""{"process":0,"type":"invoke","f":"read","key":"{{key}}"}""",
             $$"""{"process":0,"type":"ok","f":"read","key":"{{key}}","value":{{(key == "b" ? 1 : 2)}}}""",
         });
-        var verdict = HistoryFile.Check(History.From(JsonHistory.Read(HistoryText.Number(lines))));
+        var verdict = History.From(JsonHistoryReader.Read(HistoryText.Number(lines))).Check();
         Assert.Equal(["a", "c", "d"],
             verdict.Keys.Where(k => k.Value is { Result: Linearizability.Violated, Violation: not null }).Select(k => k.Key));
         Assert.Equal(Linearizability.Linearizable, verdict.Keys["b"].Result);
     }
 
     [Fact]
-    public async Task A_file_that_is_not_there_and_a_command_that_is_none_are_unusable()
+    public void A_missing_file_and_wrong_arguments_are_unusable()
     {
-        Assert.Equal(2, await Commands.RunAsync(["check", "/nonexistent"]));
-        Assert.Equal(2, await Commands.RunAsync(["check"]));
-        Assert.Equal(2, await Commands.RunAsync(["real", "--minutes", "x"]));
+        Assert.Equal(2, CheckCommand.Run("/nonexistent"));
+        Assert.Equal(2, CheckCommand.Run());
+        Assert.Equal(2, CheckCommand.Run("history.jsonl", "--seconds", "x"));
     }
 
     [Fact]
     public void A_bad_line_is_named()
     {
-        var error = Assert.Throws<InvalidDataException>(() => JsonHistory.Read(HistoryText.Number([.. Wrote.TrimEnd().Split('\n'), "{"])));
+        var error = Assert.Throws<InvalidDataException>(() => JsonHistoryReader.Read(HistoryText.Number([.. Wrote.TrimEnd().Split('\n'), "{"])));
         Assert.StartsWith("line 3: not JSON", error.Message, StringComparison.Ordinal);
     }
 
@@ -113,7 +115,7 @@ public class HistoryTests
             new(EventType.Ok, 4, Function.Read, "k\"ey", JsonHistory.Value("ü\n"), null, 20),
             new(EventType.Info, 5, Function.Append, "x", JsonHistory.Value(""), null, 21),
         ];
-        var read = JsonHistory.Read(HistoryText.Number(events.Select(JsonHistory.Write)));
+        var read = JsonHistoryReader.Read(HistoryText.Number(events.Select(JsonHistory.Write)));
         Assert.Equal(events, read.Select(e => e with { HasValue = false, Line = 0 }));
     }
 

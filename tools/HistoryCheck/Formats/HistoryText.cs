@@ -1,4 +1,4 @@
-namespace RaftKv.Tests.Jepsenish.Histories;
+namespace RaftKv.Tools.HistoryCheck.Formats;
 
 /// <summary>One record of a history and its first line number.</summary>
 public readonly record struct HistoryLine(string Text, int Number);

@@ -1,4 +1,4 @@
-namespace RaftKv.Tests.Jepsenish.Checkers.Transactions;
+namespace RaftKv.Tools.HistoryCheck.Registers;
 
 /// <summary>
 /// A transitively closed precedence relation, stored as a bit matrix together with the added edges, which explain it.

@@ -2,8 +2,10 @@ using System.Globalization;
 using System.Text.Json;
 using System.Text.RegularExpressions;
 using RaftKv.Tests.Jepsenish.Checkers.Transactions;
+using RaftKv.Tests.Jepsenish.Histories;
+using RaftKv.Tools.HistoryCheck.Registers;
 
-namespace RaftKv.Tests.Jepsenish.Histories;
+namespace RaftKv.Tools.HistoryCheck.Formats;
 
 /// <summary>
 /// Reads histories of transactions in three formats. JSON lines:

@@ -1,7 +1,8 @@
 using System.Globalization;
 using RaftKv.Tests.Jepsenish.Checkers;
+using RaftKv.Tests.Jepsenish.Histories;
 
-namespace RaftKv.Tests.Jepsenish.Histories;
+namespace RaftKv.Tools.HistoryCheck.Formats;
 
 /// <summary>
 /// Histories as EDN maps, such as <c>{:process 0, :type :invoke, :f :append, :key "0", :value "x 0 0 y"}</c>, with the functions read

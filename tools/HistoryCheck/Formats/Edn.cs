@@ -1,6 +1,6 @@
 using System.Globalization;
 
-namespace RaftKv.Tests.Jepsenish.Histories;
+namespace RaftKv.Tools.HistoryCheck.Formats;
 
 /// <summary>
 /// Reads the subset of EDN that histories use: nil, booleans, integers, strings, keywords (as text with the colon), symbols (as text),

@@ -1,7 +1,8 @@
 using System.Text.RegularExpressions;
 using RaftKv.Tests.Jepsenish.Checkers;
+using RaftKv.Tests.Jepsenish.Histories;
 
-namespace RaftKv.Tests.Jepsenish.Histories;
+namespace RaftKv.Tools.HistoryCheck.Formats;
 
 /// <summary>Jepsen's log format for one register: <c>INFO  jepsen.util - 3	:ok	:cas	[1 4]</c>. Other log lines are ignored.</summary>
 public static partial class JepsenLog

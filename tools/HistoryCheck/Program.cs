@@ -1,0 +1,3 @@
+using RaftKv.Tools.HistoryCheck;
+
+return CheckCommand.Run(args);
