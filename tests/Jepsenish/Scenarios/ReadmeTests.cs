@@ -34,6 +34,8 @@ public sealed partial class ReadmeTests(ITestOutputHelper output) : IDisposable
     {
         var repository = DataDrivenFile.FindInRepository("");
         CopySources(repository, Sources);
+        // The build of these tests has analyzed the same sources.
+        await File.WriteAllTextAsync(Path.Combine(_directory, "Directory.Build.rsp"), "-p:RunAnalyzers=false");
         var page = await File.ReadAllTextAsync(Path.Combine(repository, "README.md"));
         var ports = UsualPort().Matches(page).Select(m => m.Value).Distinct().ToDictionary(p => p, _ => $"{FreePorts.Take()}");
         page = UsualPort().Replace(page, m => ports[m.Value]);

@@ -1,5 +1,5 @@
-using System.Diagnostics;
 using RaftKv.Tests.Harness.DataDriven;
+using RaftKv.Tests.Jepsenish.Mutants;
 
 namespace RaftKv.Tests.Jepsenish.Upgrades;
 
@@ -25,7 +25,7 @@ internal static class ReleasedHost
         if (!File.Exists(Path.Combine(host, "raftkv")))
         {
             // In a work tree, .git is a file.
-            if (!Path.Exists(Path.Combine(root, ".git")) || (await RunAsync("git", root, "cat-file", "-e", $"{commit}^{{commit}}")).Code != 0)
+            if (!Path.Exists(Path.Combine(root, ".git")) || (await RunAsync("git", root, "cat-file", "-e", $"{commit}^{{commit}}")).ExitCode != 0)
                 return null;
             await BuildAsync(root, commit, host);
         }
@@ -43,8 +43,7 @@ internal static class ReleasedHost
             await RequireAsync("git", root, "archive", "--output", Path.Combine(source, "source.tar"), commit, "src", "Directory.Build.props",
                 "Directory.Packages.props", "global.json", ".editorconfig");
             await RequireAsync("tar", source, "xf", "source.tar");
-            await RequireAsync("dotnet", source, "build", "src/Server", "-c", "Release", "-nodeReuse:false", "-p:RunAnalyzers=false",
-                "-p:EnforceCodeStyleInBuild=false", "-p:NuGetAudit=false", "-p:UseSharedCompilation=false");
+            await RequireAsync("dotnet", source, "build", "src/Server", "-c", "Release", "-p:RunAnalyzers=false", "-p:NuGetAudit=false");
             if (!Directory.Exists(host))
                 Directory.Move(Path.Combine(source, "artifacts", "bin", "RaftKv.Server", "release"), host);
         }
@@ -56,34 +55,12 @@ internal static class ReleasedHost
 
     private static async Task RequireAsync(string program, string directory, params string[] arguments)
     {
-        var (code, output) = await RunAsync(program, directory, arguments);
-        if (code != 0)
-            throw new InvalidOperationException($"{program} {string.Join(' ', arguments)} ended with code {code}:\n{output}");
+        var result = await RunAsync(program, directory, arguments);
+        var end = result.ExitCode is { } code ? $"ended with code {code}" : $"did not end within {BuildTime.TotalMinutes} minutes";
+        if (result.ExitCode != 0)
+            throw new InvalidOperationException($"{program} {string.Join(' ', arguments)} {end}:\n{result.Tail}");
     }
 
-    private static async Task<(int Code, string Output)> RunAsync(string program, string directory, params string[] arguments)
-    {
-        var start = new ProcessStartInfo(program, arguments)
-        {
-            WorkingDirectory = directory, RedirectStandardOutput = true,
-            RedirectStandardError = true
-        };
-        // Removes the settings of the test run's own build.
-        foreach (var name in start.Environment.Keys.Where(k => k.StartsWith("MSBUILD", StringComparison.OrdinalIgnoreCase)
-            || k.StartsWith("VSTEST", StringComparison.Ordinal)).ToList())
-            start.Environment.Remove(name);
-        using var process = Process.Start(start)!;
-        using var limit = new CancellationTokenSource(BuildTime);
-        try
-        {
-            var (output, error) = (process.StandardOutput.ReadToEndAsync(limit.Token), process.StandardError.ReadToEndAsync(limit.Token));
-            await process.WaitForExitAsync(limit.Token);
-            return (process.ExitCode, await output + await error);
-        }
-        catch (OperationCanceledException)
-        {
-            process.Kill(entireProcessTree: true);
-            throw new InvalidOperationException($"{program} {string.Join(' ', arguments)} did not end within {BuildTime.TotalMinutes} minutes");
-        }
-    }
+    private static Task<ChildProcess.Result> RunAsync(string program, string directory, params string[] arguments) =>
+        ChildProcess.RunAsync(program, directory, arguments, BuildTime, CancellationToken.None);
 }
