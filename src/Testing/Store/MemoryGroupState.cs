@@ -57,7 +57,6 @@ internal sealed class MemoryGroupState(uint group) : IGroupState
     {
         lock (_gate)
         {
-            Detach(space, key);
             Put(_spaces, _expiries, space, key, new Record(header, value.ToArray()));
         }
     }
@@ -100,7 +99,7 @@ internal sealed class MemoryGroupState(uint group) : IGroupState
 
     public long Count(Space space) => RecordsOf(space).Sorted.Count;
 
-    public long DataBytes(Space space) => RecordsOf(space).Sorted.Sum(record => (long)record.Key.Length + record.Value.Value.Length);
+    public long DataBytes(Space space) => RecordsOf(space).Bytes;
 
     public IReadOnlyList<uint> Partitions =>
         [.. _spaces.Values.Where(records => records.Sorted.Count > 0).Select(records => records.Space.Partition).Distinct()];
@@ -178,6 +177,9 @@ internal sealed class MemoryGroupState(uint group) : IGroupState
         if (!spaces.TryGetValue(space.Order, out var records))
             spaces.Add(space.Order, records = new Records(space));
         var owned = key.ToArray();
+        if (records.Sorted.TryGetValue(owned, out var old))
+            expiries.Remove(new Expiry(old.Header.ExpireAt, space, owned));
+        records.Bytes += record.Value.Length + (old is null ? key.Length : -old.Value.Length);
         records.Sorted[owned] = record;
         if (record.Header.ExpireAt != 0)
             expiries.Add(new Expiry(record.Header.ExpireAt, space, owned));
@@ -214,6 +216,7 @@ internal sealed class MemoryGroupState(uint group) : IGroupState
         if (record.Header.ExpireAt != 0)
             _expiries.Remove(new Expiry(record.Header.ExpireAt, space, records.GetKeyAtIndex(position)));
         records.RemoveAt(position);
+        RecordsOf(space).Bytes -= key.Length + record.Value.Length;
         return true;
     }
 
@@ -222,6 +225,8 @@ internal sealed class MemoryGroupState(uint group) : IGroupState
     private sealed record Records(Space Space)
     {
         public SortedList<byte[], Record> Sorted { get; } = new(Comparer<byte[]>.Create(static (a, b) => a.AsSpan().SequenceCompareTo(b)));
+
+        public long Bytes { get; set; }
 
         public void Deconstruct(out Space space, out SortedList<byte[], Record> sorted) => (space, sorted) = (Space, Sorted);
     }

@@ -15,10 +15,12 @@ public sealed class WalEntryTableTests
     {
         var random = new SeededRandom(seed);
         var (table, model) = (new WalEntryTable(), new SortedDictionary<ulong, WalEntryLocation>());
+        // The dictionary finds its last key only by reading all of them.
+        var indexes = new SortedSet<ulong>();
         for (var step = 0; step < 3000; step++)
         {
-            var first = model.Count == 0 ? 100_000 : model.Keys.First();
-            var last = model.Count == 0 ? first : model.Keys.Last();
+            var first = model.Count == 0 ? 100_000 : indexes.Min;
+            var last = model.Count == 0 ? first : indexes.Max;
             switch (random.Below(8))
             {
                 case 0 when model.Count > 0:
@@ -26,11 +28,11 @@ public sealed class WalEntryTableTests
                     var expected = model.TakeWhile(e => e.Key <= through && e.Value.Segment == model[first].Segment).Select(e => e.Value).ToList();
                     Assert.Equal((model[first].Segment, expected.Count, expected.Sum(e => e.Size)), table.RemoveFirst(through));
                     foreach (var index in model.Keys.Take(expected.Count).ToList())
-                        model.Remove(index);
+                        Remove(index);
                     break;
                 case 1 when model.Count > 0:
                     table.RemoveLast();
-                    model.Remove(last);
+                    Remove(last);
                     break;
                 case 2 when first > 1000:
                     Put(first - 1 - (ulong)random.Below(3), step);
@@ -41,9 +43,9 @@ public sealed class WalEntryTableTests
                     break;
             }
 
-            Assert.Equal(model.Count == 0 ? 0 : (int)(model.Keys.Last() - model.Keys.First()) + 1, table.Count);
+            Assert.Equal(model.Count == 0 ? 0 : (int)(indexes.Max - indexes.Min) + 1, table.Count);
             if (model.Count > 0)
-                Assert.Equal((model.Keys.First(), model.Keys.Last()), (table.First, table.Last));
+                Assert.Equal((indexes.Min, indexes.Max), (table.First, table.Last));
             if (step % 50 != 0)
                 continue;
             for (var index = table.First; table.Contains(index); index++)
@@ -55,6 +57,13 @@ public sealed class WalEntryTableTests
             var location = new WalEntryLocation(index, 1 + (uint)(index / 150), (uint)step, step % 7, 1);
             table.Set(index, location);
             model[index] = location;
+            indexes.Add(index);
+        }
+
+        void Remove(ulong index)
+        {
+            model.Remove(index);
+            indexes.Remove(index);
         }
     }
 }
