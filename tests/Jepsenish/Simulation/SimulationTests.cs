@@ -10,8 +10,8 @@ using Xunit.Abstractions;
 namespace RaftKv.Tests.Jepsenish.Simulation;
 
 /// <summary>
-/// Runs the same seeds on every machine, so that a failure is caused by a change. <c>.ci/soak</c> and <c>sim --minutes</c> use fresh seeds.
-/// RAFTKV_SEEDS and RAFTKV_SEED_FROM select others; the gate uses more than the default.
+/// Runs the same seeds on every machine, so that a failure is caused by a change. RAFTKV_SEEDS and RAFTKV_SEED_FROM select others.
+/// <c>.ci/soak</c> runs more of them, and fresh ones.
 /// </summary>
 [Collection(RealProcesses.Name)]
 public sealed class SimulationTests(ITestOutputHelper output)
