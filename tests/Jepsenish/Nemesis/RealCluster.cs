@@ -78,12 +78,13 @@ internal sealed class RealCluster : IDisposable
     /// <summary>Problems of the processes themselves, one sentence each.</summary>
     public IReadOnlyList<string> Findings => _findings;
 
-    /// <summary>The server program that was built with these tests.</summary>
+    /// <summary>The server program that was built with these tests, or the published one that RAFTKV_SERVER names.</summary>
     /// <exception cref="FileNotFoundException">The program was not built.</exception>
     public static string BuiltServer()
     {
         var own = new DirectoryInfo(AppContext.BaseDirectory);
-        var path = Path.Combine(own.Parent!.Parent!.FullName, "RaftKv.Server", own.Name, "raftkv");
+        var path = Environment.GetEnvironmentVariable("RAFTKV_SERVER")
+            ?? Path.Combine(own.Parent!.Parent!.FullName, "RaftKv.Server", own.Name, "raftkv");
         return File.Exists(path) ? path : throw new FileNotFoundException($"the host is not built: there is no {path}");
     }
 

@@ -13,7 +13,7 @@ internal static partial class TidyRules
 
     /// <summary>Returns a sentence for each violation in a source file.</summary>
     public static IEnumerable<string> Violations(SourceTree.SourceFile file) =>
-        LongLines(file).Concat(MainType(file))
+        LongLines(file).Concat(QualifiedFields(file)).Concat(MainType(file))
         .Concat(Sleeps(file)).Concat(LeftForLater(file)).Concat(SwallowedExceptions(file))
         .Concat(SkippedTests(file)).Concat(UnseededProperties(file)).Select(v => $"{file.Path}: {v}");
 
@@ -28,6 +28,13 @@ internal static partial class TidyRules
             if (line.TrimEnd('\r').Length > MaxColumns)
                 yield return $"line {number + 1} has more than {MaxColumns} columns";
         }
+    }
+
+    // The only rule of .editorconfig that neither the build nor the formatter of whitespace checks (IDE0003).
+    private static IEnumerable<string> QualifiedFields(SourceTree.SourceFile file)
+    {
+        if (file.Code.Contains("this._", StringComparison.Ordinal))
+            yield return "a field is used without 'this.'";
     }
 
     private static IEnumerable<string> MainType(SourceTree.SourceFile file)

@@ -35,6 +35,7 @@ public class TidyTests
     [InlineData("src/Engine/Other.cs", "namespace RaftKv.Engine;\n\npublic sealed class Bad\n{\n}\n")]
     [InlineData("tests/Unit/Bad.cs", "class Bad { [Fact(Skip = \"later\")] void M() { } }")]
     [InlineData("tests/Properties/Bad.cs", "class Bad { [Property(MaxTest = 9)] bool M(int n) => n == n; }")]
+    [InlineData("src/Engine/Bad.cs", "class Bad { int M() => this._count; }")]
     public void A_violation_is_found(string path, string text) => Assert.Single(TidyRules.Violations(new SourceTree.SourceFile(path, text)));
 
     [Fact]
