@@ -6,7 +6,6 @@ using Microsoft.Extensions.Options;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Clock;
 using RaftKv.Consensus.Groups.Node;
-using RaftKv.Consensus.Raft;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Engine.Encryption;
 using RaftKv.Engine.Io;
@@ -34,54 +33,18 @@ namespace RaftKv.Hosting;
 /// </summary>
 public sealed class RaftKvNode : IAsyncDisposable, IDisposable
 {
-    private static readonly TimeSpan TransferTime = TimeSpan.FromSeconds(2);
-
-    /// <summary>Maximum time for which a stop waits for requests under way.</summary>
-    /// <remarks>
-    /// Invariant: a stop refuses new requests first. With a leader to answer them, no request under way ends with an
-    /// unknown outcome: <c>EmbeddingTests</c>.
-    /// </remarks>
-    private static readonly TimeSpan DrainTime = TimeSpan.FromSeconds(2);
-
-    private static readonly TimeSpan CheckpointTime = TimeSpan.FromSeconds(5);
-    private static readonly TimeSpan SampleInterval = TimeSpan.FromMilliseconds(100);
-
-    /// <summary>Time between two samples of the readiness while <see cref="NodeReadiness.IsStable"/> is true.</summary>
-    private static readonly TimeSpan CalmInterval = TimeSpan.FromSeconds(1);
-
-    /// <summary>Time after which a node that was never ready logs the reason. The time doubles with each message.</summary>
-    private static readonly TimeSpan LateAfter = TimeSpan.FromSeconds(5);
-
     private readonly ArgumentException? _refusal;
     private readonly StartingExecutor _starting = new();
+    private readonly NodeLink _link = new();
     private readonly TaskCompletionSource<string> _failure = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly TaskCompletionSource _firstReady = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly CancellationTokenSource _stopping = new();
     private readonly Lock _gate = new();
     private readonly Lazy<Task> _stopped;
     private Task? _opening;
-    private volatile OpenNode? _open;
-    private readonly AnnouncedCommands _commands;
-    private readonly CatalogueKeeper _catalogue;
-    private readonly PartitionKeeper _partitions;
-    private readonly LimitsKeeper _limits;
-    private readonly DatabaseQuotas _quotas;
-    private readonly RestoreKeeper _restores;
-    private volatile MembershipKeeper? _membership;
-    private volatile GroupKeeper? _groups;
-    private volatile UpgradeKeeper? _upgrade;
-    private volatile FailoverKeeper? _failovers;
-    private volatile DamagedStores? _damaged;
-    private volatile Scrubber? _scrubber;
-    private readonly Timer _sampling;
-    private readonly LockRenewer _renewer;
-    private bool _isSamplingOften = true;
-    private readonly Stopwatch _uptime = new();
-    private TimeSpan _logUnreadyAfter = LateAfter;
-    private bool _hasLoggedStop;
-    private Task _archiving = Task.CompletedTask;
-    private MasterKey? _master;
-    private ILogger _logger = NullLogger.Instance;
+
+    // Null before the start and after a failed one. It stays after a stop, for descriptions of the node.
+    private volatile RunningNode? _running;
 
     /// <summary>Creates a node that does not run yet.</summary>
     /// <exception cref="ArgumentException">An option is not allowed.</exception>
@@ -96,33 +59,25 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
         // The caller can change its options, or use them for another node.
         Options = options.Copy();
         _stopped = new Lazy<Task>(() => Task.Run(StopOnceAsync));
-        _sampling = new Timer(static node => ((RaftKvNode)node!).Sample(), this, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
         var limits = new CommandLimits { MaxKeyBytes = Options.MaxKeyBytes, MaxValueBytes = Options.MaxValueBytes };
-        _renewer = new LockRenewer(_starting, defect => NodeLog.CheckFailed(_logger, defect, Name));
-        _commands = new AnnouncedCommands(Options.Commands, _starting, () => _open, Options.RequestTimeout, _stopping.Token);
+        Renewer = new LockRenewer(_starting);
+        Commands = new AnnouncedCommands(Options.Commands);
         Metrics = new NodeMetrics(Options.NodeName);
-        DefaultTenant = new Tenant(_starting, DefaultKeys, limits, Options.RequestTimeout, Limiters.Acquire(TenantRecord.Default), _renewer)
+        DefaultTenant = new Tenant(_starting, DefaultKeys, limits, Options.RequestTimeout, Limiters.Acquire(TenantRecord.Default), Renewer)
         {
             Metrics = Metrics.Requests,
-            Commands = _commands,
+            Commands = Commands,
         };
         Audit = new AuditTrail(_starting, Options.NodeName, Options.RequestTimeout, _stopping.Token);
-        Tenants = new TenantDirectory(
-            _starting, () => _groups?.Ring, limits, Options.RequestTimeout, () => _stopping.IsCancellationRequested, Limiters, _renewer,
-            Metrics.Requests)
+        Tenants = new TenantDirectory(_starting, _link.FindRing, limits, Options.RequestTimeout, Limiters, Renewer, Metrics.Requests)
         {
             Audit = Audit,
-            Commands = _commands,
+            Commands = Commands,
+            Stopping = _stopping.Token,
         };
-        _limits = new LimitsKeeper(Tenants, Limiters, _stopping.Token);
-        _catalogue = new CatalogueKeeper(Tenants, _stopping.Token);
-        _quotas = new DatabaseQuotas(Tenants, _stopping.Token);
-        _restores = new RestoreKeeper(Tenants, _stopping.Token);
-        _partitions = new PartitionKeeper(Tenants, _starting, () => _groups?.Ring, () => _open!.Runtime.LongestCommand, _stopping.Token);
-        Members = new MemberDirectory(_starting, () => _open, Options.RequestTimeout, Audit);
-        Groups = new GroupCatalogue(_starting, () => _open, Members, Tenants, Options.ReplicationFactor, Options.RequestTimeout, Audit);
+        Members = new MemberDirectory(_starting, _link, Options.RequestTimeout, Audit);
+        Groups = new GroupCatalogue(_starting, _link, Members, Tenants, Options.ReplicationFactor, Options.RequestTimeout, Audit);
         Transactions = new TransactionDirectory(_starting, Groups, Options.RequestTimeout);
-        Failovers = new FailoverDirectory(_starting, Tenants, number => Runtime.Members.PastNameOf(number), Options.RequestTimeout);
     }
 
     /// <summary>
@@ -181,21 +136,11 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
     /// <summary>Lists unfinished transactions over several groups, and returns the outcome of others.</summary>
     public TransactionDirectory Transactions { get; }
 
-    /// <summary>Makes consistent cuts through all groups, for backups.</summary>
-    internal IClusterCuts Cuts => new ClusterCuts(new CutNode(Runtime, Number));
+    /// <summary>Renews the locks of this node's callers.</summary>
+    internal LockRenewer Renewer { get; }
 
-    /// <summary>Number of this node in the cluster.</summary>
-    /// <exception cref="InvalidOperationException">The node has not started.</exception>
-    internal ulong Number => (_open ?? throw new InvalidOperationException("The node has not started.")).Directory.Identity.Number;
-
-    /// <summary>Lists the changes of the groups' leaders.</summary>
-    internal FailoverDirectory Failovers { get; }
-
-    /// <summary>Shows and rotates the keys of the data directory.</summary>
-    internal NodeEncryption Encryption => new(Name, Files, () => _open);
-
-    /// <summary>The node's archive; null without <see cref="RaftKvOptions.ArchiveDirectory"/>, and until the node is ready.</summary>
-    internal ArchiveKeeper? Archive { get; private set; }
+    /// <summary>Custom commands of the cluster's members.</summary>
+    internal AnnouncedCommands Commands { get; }
 
     /// <summary>Replicated log of administrative actions.</summary>
     internal AuditTrail Audit { get; }
@@ -208,29 +153,36 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
     internal async Task<ClusterBackup> OpenBackupsAsync(CancellationToken cancellationToken)
     {
         ThrowIfDisposed();
-        if (_stopping.IsCancellationRequested || _open is not { } open)
+        if (_stopping.IsCancellationRequested || _running is not { } running)
             throw new UnavailableException(_stopping.IsCancellationRequested ? "This node has stopped." : "This node has not started yet.");
-        var cluster = await Tenants.FindBackupClusterAsync(cancellationToken).ConfigureAwait(false);
-        return new ClusterBackup(Cuts, cluster, () => open.Runtime.FeatureLevel, _master, TimeProvider.System);
+        return await running.OpenBackupsAsync(cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>Executes encoded commands. Before the start, it keeps them until the node has started.</summary>
-    internal IOperationExecutor Executor => _open is { } open && !_starting.IsDisposed ? open.Runtime : _starting;
+    internal IOperationExecutor Executor => _running is { } running && !_starting.IsDisposed ? running.Runtime : _starting;
 
-    /// <summary>The open data directory, for tests.</summary>
+    /// <summary>The parts that exist only after the start.</summary>
     /// <exception cref="InvalidOperationException">The node has not started.</exception>
-    internal DataDirectory OpenDirectory => _open?.Directory ?? throw new InvalidOperationException("The node has not started.");
+    internal RunningNode Running => _running ?? throw new InvalidOperationException("The node has not started.");
 
-    /// <summary>The running parts of the node.</summary>
-    /// <exception cref="InvalidOperationException">The node has not started.</exception>
-    internal NodeRuntime Runtime => _open?.Runtime ?? throw new InvalidOperationException("The node has not started.");
+    /// <inheritdoc cref="RunningNode.Runtime"/>
+    internal NodeRuntime Runtime => Running.Runtime;
+
+    /// <inheritdoc cref="RunningNode.Cuts"/>
+    internal IClusterCuts Cuts => Running.Cuts;
+
+    /// <inheritdoc cref="RunningNode.Failovers"/>
+    internal FailoverDirectory Failovers => Running.Failovers;
+
+    /// <inheritdoc cref="RunningNode.Encryption"/>
+    internal NodeEncryption Encryption => Running.Encryption;
 
     /// <summary>True if this node serves linearizable reads and writes of all its groups.</summary>
     /// <remarks>
     /// The value becomes true after 250 ms without a problem, and false after 500 ms with one. A full disk, a failure and
     /// a stop count at once.
     /// </remarks>
-    public bool IsReady => _open is { } open && !_stopping.IsCancellationRequested && open.Runtime.Readiness.IsReady;
+    public bool IsReady => _running is { IsReady: true };
 
     /// <summary>Completes when the node is ready for the first time; never if the node stops or fails before.</summary>
     public Task FirstReady => _firstReady.Task;
@@ -242,8 +194,7 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
     public Task<string> Failure => _failure.Task;
 
     /// <summary>True if the node has failed because of a damaged store. It recovers when it is started again.</summary>
-    internal bool RecoversByRestart => _open is { Runtime.HasDamagedStore: true } open
-        && open.Directory.FindGroupWithoutOtherReplica() is null;
+    internal bool RecoversByRestart => _running is { RecoversByRestart: true };
 
     /// <summary>
     /// Starts a node: opens and recovers its data directory, listens for its peers and connects to them. Returns when the
@@ -280,12 +231,10 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
     /// <summary>
     /// Returns the cluster as this node sees it. Before the start, the description has the configured members only.
     /// </summary>
-    public ClusterDescription Describe() => _open is not { } open
-        ? new(
-            [.. Options.Members.OrderBy(m => m.Name, StringComparer.Ordinal).Select(m => new NodeDescription(m.Name, m.Address, false))],
-            DefaultGroup,
-            [])
-        : Describe(open.Runtime, open.Runtime.Members);
+    public ClusterDescription Describe() => _running?.Describe() ?? new(
+        [.. Options.Members.OrderBy(m => m.Name, StringComparer.Ordinal).Select(m => new NodeDescription(m.Name, m.Address, false))],
+        DefaultGroup,
+        []);
 
     /// <summary>
     /// Skips a log entry that a defect keeps all replicas of a group from applying, so that the group continues. The
@@ -332,7 +281,7 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
             using var either = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, _stopping.Token);
             try
             {
-                var restore = new ClusterRestore(Executor, Tenants, Options.RequestTimeout) { Master = _master };
+                var restore = new ClusterRestore(Executor, Tenants, Options.RequestTimeout) { Master = _running?.Master };
                 return await restore.RunAsync(backup, options, either.Token).ConfigureAwait(false);
             }
             catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
@@ -391,31 +340,14 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
     }
 
     /// <summary>Returns whether this node is ready, and the reasons if it is not.</summary>
-    public ReadinessDescription DescribeReadiness()
-    {
-        if (_open is not { } open)
-            return new ReadinessDescription(
-                Name, false, _stopping.IsCancellationRequested ? "this node has stopped" : "this node has not started yet", []);
-        if (!_stopping.IsCancellationRequested && !Failure.IsCompleted && !open.Own.Current.IsFinal)
-            return new ReadinessDescription(Name, false, NodeLog.DescribeMissingFounders(open.Own), []);
-        var readiness = open.Runtime.Readiness;
-        var ready = IsReady;
-        return new ReadinessDescription(
-            Name, ready, ready ? null : readiness.Reason, ready ? [] : [.. readiness.Groups.Select(g => new UnreadyGroup(g.Group, g.Reason))]);
-    }
+    public ReadinessDescription DescribeReadiness() => _running?.DescribeReadiness()
+        ?? new(Name, false, _stopping.IsCancellationRequested ? "this node has stopped" : "this node has not started yet", []);
 
     /// <summary>
     /// Transfers this node's leaderships to other nodes, within two seconds. The node still serves requests, through the
     /// new leaders. Call it before a stop, so that clients notice nothing.
     /// </summary>
-    public Task TransferLeadershipsAsync()
-    {
-        if (_open is not { } open || Failure.IsCompleted)
-            return Task.CompletedTask;
-        if (!Interlocked.Exchange(ref _hasLoggedStop, true))
-            NodeLog.Stopping(_logger, Name);
-        return open.Runtime.TransferLeadershipsAsync(TransferTime, CancellationToken.None);
-    }
+    public Task TransferLeadershipsAsync() => _running?.TransferLeadershipsAsync() ?? Task.CompletedTask;
 
     /// <summary>
     /// Reports that the node is not ready, transfers its leaderships, and serves requests until
@@ -426,7 +358,7 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
         using var ended = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         var drained = Task.Delay(Options.DrainTime, ended.Token);
         await TransferLeadershipsAsync().WaitAsync(cancellationToken).ConfigureAwait(false);
-        if (_open is not null)
+        if (_running is not null)
             await Task.WhenAny(drained, Failure).ConfigureAwait(false);
         await ended.CancelAsync().ConfigureAwait(false);
         cancellationToken.ThrowIfCancellationRequested();
@@ -449,9 +381,6 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
         await _stopped.Value.ConfigureAwait(false);
         MarkDisposed();
     }
-
-    /// <summary>Renews the locks of this node's callers.</summary>
-    internal LockRenewer Renewer => _renewer;
 
     private static bool IsSkipped(PendingOperation<bool> operation)
     {
@@ -482,134 +411,12 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
             throw TenantChecks.NodeDisposed();
     }
 
-    private void Sample()
-    {
-        var open = _open!;
-        var runtime = open.Runtime;
-        // On a slow machine, the timer can fire again before the previous call has ended.
-        lock (_sampling)
-        {
-            // This order matters: a change after the sample finds the long interval and shortens it.
-            _sampling.Change(CalmInterval, Timeout.InfiniteTimeSpan);
-            Interlocked.Exchange(ref _isSamplingOften, false);
-            var leads = runtime.Meta.Leader == open.Directory.Identity.Number;
-            TryCheck(() => _catalogue.CompleteChanges(runtime.Now, leads, runtime.Meta.AppliedIndex));
-            TryCheck(() => _partitions.MovePartitions(leads, runtime.Meta.AppliedIndex));
-            TryCheck(() => _limits.UpdateLimits(runtime));
-            TryCheck(() => _quotas.UpdateQuotas(leads, runtime.Meta.AppliedIndex));
-            TryCheck(() => _restores.EndAbandoned(runtime.Now, leads, runtime.Meta.AppliedIndex));
-            TryCheck(_groups!.UpdateGroups);
-            TryCheck(_membership!.UpdateMembers);
-            TryCheck(() => _upgrade!.UpdateLevel(leads));
-            TryCheck(_failovers!.WriteChanges);
-            TryCheck(_damaged!.DeleteIfReplaced);
-            TryCheck(_commands.Update);
-            TryCheck(() => FailIfRemoved(open));
-            TryCheck(() => SampleReadiness(runtime));
-        }
-    }
-
-    /// <summary>An exception in the timer would end the application. It costs one check, and the others run (StartMisuseTests).</summary>
-    private void TryCheck(Action check)
-    {
-        try
-        {
-            check();
-        }
-#pragma warning disable CA1031 // see the summary
-        catch (Exception e)
-#pragma warning restore CA1031
-        {
-            NodeLog.CheckFailed(_logger, e, Name);
-        }
-    }
-
-    private static void FailIfRemoved(OpenNode open)
-    {
-        if (!open.Directory.IsInPlace)
-            open.Runtime.Fail(open.Directory.RemovedReason);
-    }
-
-    private void SampleReadiness(NodeRuntime runtime)
-    {
-        var isChanged = runtime.Readiness.Sample(runtime.Now);
-        if (!runtime.Readiness.IsStable)
-            SampleSoon();
-        // A node that never becomes ready has no change to log, so the reason is logged after some time.
-        var isLate = !_firstReady.Task.IsCompleted && _uptime.Elapsed >= _logUnreadyAfter;
-        if (_stopping.IsCancellationRequested || !(isChanged || isLate))
-            return;
-        var readiness = DescribeReadiness();
-        if (readiness.Ready)
-        {
-            NodeLog.Ready(_logger, Name);
-            _firstReady.TrySetResult();
-            return;
-        }
-
-        if (isLate)
-            _logUnreadyAfter *= 2;
-        NodeLog.NotReady(_logger, readiness.Node, readiness.Explain(Describe()));
-    }
-
-    private void SampleSoon()
-    {
-        if (!Interlocked.Exchange(ref _isSamplingOften, true))
-            _sampling.Change(SampleInterval, Timeout.InfiniteTimeSpan);
-    }
-
     private static string NamesOf(IReadOnlyCollection<string> tenants) => tenants.Count == 0 ? "all tenants" : string.Join(", ", tenants);
 
     private static RaftKvOptions Validated(RaftKvOptions options)
     {
         options.Validate();
         return options;
-    }
-
-    private ClusterDescription Describe(NodeRuntime runtime, Membership members)
-    {
-        IReadOnlyList<string> Names(IReadOnlyList<ulong> replicas) =>
-            [.. replicas.Select(r => members.NameOf(ReplicaId.NodeOf(r))).Order(StringComparer.Ordinal)];
-        var groups = runtime.Views.Select(v => new GroupDescription(
-            v.Group,
-            v.Leader == 0 ? null : members.NameOf(v.Leader),
-            v.Term,
-            v.CommitIndex,
-            v.AppliedIndex,
-            // A replica without a state does not know its group's voters.
-            Names(v.IsBeingRepaired && v.Configuration.Voters.Count == 0 ? runtime.Groups.Find(v.Group)?.Replicas ?? [] : v.Configuration.Voters),
-            Names(v.Configuration.Learners))
-        {
-            HaltedAt = v.HaltedAt,
-            HaltReason = v.HaltReason,
-            IsBeingRepaired = v.IsBeingRepaired,
-            TimeAheadMs = -runtime.TimeOf(v.Group).WallLead,
-            IsElsewhere = !v.HasReplica,
-        }).ToLookup(g => g.Id == NodeConfiguration.MetaGroup);
-        return new(
-            [
-                .. members.Members.Select(m =>
-                    new NodeDescription(m.Name, m.Address, runtime.IsConnected(m.Number), runtime.WallClockErrorOf(m.Number))
-                    {
-                        Version = runtime.ProgramOf(m.Number),
-                        DisconnectedAt = runtime.DisconnectedAt(m.Number) is { } time ? DateTimeOffset.FromUnixTimeMilliseconds(time) : null,
-                        Problem = runtime.ProblemOf(m.Number) ?? (m.Name == Name ? Archive?.Problem : null),
-                    }),
-            ],
-            DefaultGroup,
-            [.. groups[false]])
-        {
-            Meta = groups[true].FirstOrDefault(),
-            FeatureLevel = runtime.FeatureLevel,
-            Scrub = _scrubber is { BytesPerSecond: > 0 } scrubber
-                ? new ScrubDescription
-                {
-                    BytesRead = scrubber.Bytes,
-                    CompletedAt = scrubber.CompletedAt == 0 ? null : DateTimeOffset.FromUnixTimeSeconds(scrubber.CompletedAt),
-                    DamagedParts = scrubber.DamagedLog + scrubber.DamagedStores,
-                }
-                : null,
-        };
     }
 
     private async Task OpenOnceAsync(ILoggerFactory loggers, CancellationToken cancellationToken)
@@ -621,54 +428,15 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
             if (_refusal is not null)
                 throw _refusal;
             loggers = new ForgivingLoggerFactory(loggers);
-            _logger = loggers.CreateLogger<RaftKvNode>();
-            var choosesAddress = Options.Members.Count == 0;
-            if (choosesAddress)
-                Options.Members = [new RaftKvMember(Name, NodeStarter.LastAddress(Files, Options.DataDirectory, Name))];
-            NodeLog.Starting(_logger, Options);
-            var began = Stopwatch.GetTimestamp();
-            var open = await (Starter is null
-                ? NodeStarter.StartAsync(Options, Files, loggers, isAlone: false, canMove: choosesAddress, Metrics.Instruments, either.Token)
-                : Starter(loggers)).ConfigureAwait(false);
-            NodeLog.Started(_logger, Name, (long)Stopwatch.GetElapsedTime(began).TotalMilliseconds, open.Recovered);
-            if (choosesAddress && open.Directory.Members.Current.Members is [var single])
-                NodeLog.SingleNode(_logger, Name, open.Directory.FullPath, single.Address);
-            NodeLog.WarnOfLowMemory(_logger, Name, Options, open.Directory.Stores);
-            if (Starter is null)
-                NodeLog.WarnOfOpenAccess(_logger, open.Directory, Options.KeyFile);
-            _groups = new GroupKeeper(Groups, open.Runtime, _logger, _stopping.Token);
-            _membership = new MembershipKeeper(
-                Members, new PlacementKeeper(Groups, open, Options, _logger, _stopping.Token), open, Options, _logger, _stopping.Token)
-            {
-                CanAskAddresses = Starter is null,
-            };
-            _upgrade = new UpgradeKeeper(Members.Upgrade, open, _logger, _stopping.Token);
-            _failovers = new FailoverKeeper(Failovers, open.Runtime, _stopping.Token);
-            _damaged = new DamagedStores(open, Files, _logger);
-            _scrubber = new Scrubber(open, Starter is null ? Options.ScrubRate : 0, _logger);
-            open.Runtime.Admission = Members.AnswerJoinRequestAsync;
-            _master = Options.ReadMasterKey();
-            _open = open;
-            var self = open.Directory.Identity.Number;
-            var usage = new UsageReader(Tenants, Transactions, Metrics.Requests.Tenants, open.Runtime, self, _stopping.Token);
-            Metrics.Certificates["peers"] = () => open.Security?.CertificateExpires;
-            Metrics.Observe(open.Runtime, self, usage, Files, Options.DataDirectory);
-            Metrics.ObserveArchive(
-                () => Archive is { } archive ? ((long)archive.Age.TotalSeconds, archive.State.Bytes, archive.State.Failures) : null);
-            Metrics.Observe(_scrubber);
-            _scrubber.Start();
-            _uptime.Start();
+            var open = await OpenPartsAsync(loggers, either.Token).ConfigureAwait(false);
+            var running = new RunningNode(this, open, loggers, _firstReady, _stopping.Token);
+            _link.Connect(open);
+            _running = running;
             _ = open.Runtime.Failure.ContinueWith(
                 (failed, failure) => ((TaskCompletionSource<string>)failure!).TrySetResult(failed.Result), _failure, TaskScheduler.Default);
-            open.Runtime.Readiness.HealthChanged = SampleSoon;
-            open.Runtime.CatalogueChanged = SampleSoon;
-            open.Runtime.StoreDamaged = _scrubber.OnDamagedRead;
-            _sampling.Change(TimeSpan.Zero, Timeout.InfiniteTimeSpan);
+            running.Start();
             _starting.ForwardTo(open.Runtime);
             DefaultTenant.SetExecutor(open.Runtime);
-            if (Options.ArchiveDirectory is { } archive)
-                _archiving = RunArchiveAsync(
-                    new(archive, Options.ArchiveInterval, Options.ArchiveKeep) { MaxBytesPerSecond = Options.ArchiveRate }, loggers);
         }
         catch (Exception e) when (e is DataDirectoryException or InvalidDataException or IOException or UnauthorizedAccessException
             or Engine.Wal.WalDamagedException or Engine.Wal.WalForeignDataException or StoreDamagedException or StoreFailedException)
@@ -687,25 +455,24 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
         }
     }
 
-    private async Task RunArchiveAsync(ArchiveOptions options, ILoggerFactory loggers)
+    private async Task<OpenNode> OpenPartsAsync(ILoggerFactory loggers, CancellationToken cancellationToken)
     {
-        // A new cluster has no catalogue before.
-        await FirstReady.WaitAsync(_stopping.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        while (Archive is null && !_stopping.IsCancellationRequested)
-        {
-            try
-            {
-                var backups = await OpenBackupsAsync(_stopping.Token).ConfigureAwait(false);
-                Archive = new ArchiveKeeper(options, Files, Name, backups, loggers.CreateLogger<ArchiveKeeper>());
-            }
-            catch (Exception e) when (e is RaftKvException or OperationCanceledException)
-            {
-                await Task.Delay(CalmInterval, _stopping.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            }
-        }
-
-        if (Archive is { } archive)
-            await archive.RunAsync(_stopping.Token).ConfigureAwait(false);
+        var logger = loggers.CreateLogger<RaftKvNode>();
+        var choosesAddress = Options.Members.Count == 0;
+        if (choosesAddress)
+            Options.Members = [new RaftKvMember(Name, NodeStarter.LastAddress(Files, Options.DataDirectory, Name))];
+        NodeLog.Starting(logger, Options);
+        var began = Stopwatch.GetTimestamp();
+        var open = await (Starter is null
+            ? NodeStarter.StartAsync(Options, Files, loggers, isAlone: false, canMove: choosesAddress, Metrics.Instruments, cancellationToken)
+            : Starter(loggers)).ConfigureAwait(false);
+        NodeLog.Started(logger, Name, (long)Stopwatch.GetElapsedTime(began).TotalMilliseconds, open.Recovered);
+        if (choosesAddress && open.Directory.Members.Current.Members is [var single])
+            NodeLog.SingleNode(logger, Name, open.Directory.FullPath, single.Address);
+        NodeLog.WarnOfLowMemory(logger, Name, Options, open.Directory.Stores);
+        if (Starter is null)
+            NodeLog.WarnOfOpenAccess(logger, open.Directory, Options.KeyFile);
+        return open;
     }
 
     private async Task StopOnceAsync()
@@ -719,36 +486,10 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
         }
 
         await opening.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        await _archiving.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         _starting.Fail("this node has stopped");
-        if (_open is not { } open)
-        {
+        if (_running is { } running)
+            await running.DisposeAsync().ConfigureAwait(false);
+        else
             Metrics.Dispose();
-            return;
-        }
-
-        var began = Stopwatch.GetTimestamp();
-        var saved = false;
-        if (!Failure.IsCompleted)
-        {
-            await open.Runtime.TransferLeadershipsAsync(TransferTime, CancellationToken.None).ConfigureAwait(false);
-            await open.Runtime.DrainAsync(DrainTime).ConfigureAwait(false);
-            saved = await open.Runtime.CheckpointAsync(CheckpointTime).ConfigureAwait(false);
-        }
-
-        _sampling.Dispose();
-        _renewer.Dispose();
-        Metrics.Dispose();
-        await _scrubber!.DisposeAsync().ConfigureAwait(false);
-        await open.Runtime.DisposeAsync().ConfigureAwait(false);
-        open.Directory.Dispose();
-        NodeLog.Stopped(
-            _logger,
-            Name,
-            (long)Stopwatch.GetElapsedTime(began).TotalMilliseconds,
-            Failure.IsCompleted
-                ? $"it has failed: {Failure.Result}"
-                : saved ? "a checkpoint was taken"
-                : "no checkpoint was taken, so the next start replays the log");
     }
 }

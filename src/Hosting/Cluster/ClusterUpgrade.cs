@@ -26,7 +26,7 @@ namespace RaftKv.Hosting.Cluster;
 /// <c>ClusterUpgradeTests</c>.
 /// </para>
 /// </remarks>
-internal sealed class ClusterUpgrade(MemberDirectory members, Tenant catalogue, Func<OpenNode> node)
+internal sealed class ClusterUpgrade(MemberDirectory members, Tenant catalogue, NodeLink link)
 {
     private static readonly byte[] Key = Encoding.UTF8.GetBytes("feature-level");
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(100);
@@ -75,23 +75,23 @@ internal sealed class ClusterUpgrade(MemberDirectory members, Tenant catalogue, 
     }
 
     /// <summary>True if every member has recorded the level. Members that have left the cluster do not count.</summary>
-    public bool IsRecordedByAll(LevelRecord record) => !record.Awaits.Any(number => node().Runtime.Members.Find(number) is not null);
+    public bool IsRecordedByAll(LevelRecord record) => !record.Awaits.Any(number => link.Node.Runtime.Members.Find(number) is not null);
 
     /// <summary>
     /// True if the cluster can raise its level without an operator: all members are connected, know a higher level than
     /// this node has recorded, and run without <see cref="RaftKvOptions.ManualUpgrade"/>. Sends no request.
     /// </summary>
-    public bool CanBegin() => node() is var open && !open.Runtime.Versions.IsUpgradeManual
+    public bool CanBegin() => link.Node is var open && !open.Runtime.Versions.IsUpgradeManual
         && open.Runtime.Members.Members.All(m => VersionOf(m.Number) is not { IsUpgradeManual: true } && ObstacleOf(m, open.Directory.Level) is null);
 
     /// <summary>Tells the other nodes, through the catalogue, that this node has recorded the level in its data directory.</summary>
     public async Task ConfirmAsync(CancellationToken cancellationToken)
     {
-        var self = node().Directory.Identity.Number;
+        var self = link.Node.Directory.Identity.Number;
         while (true)
         {
             var (record, revision) = await ReadAsync(new ReadOptions(), cancellationToken).ConfigureAwait(false);
-            if (!record.Awaits.Contains(self) || record.Level > node().Directory.Level)
+            if (!record.Awaits.Contains(self) || record.Level > link.Node.Directory.Level)
                 return;
             using var batch = catalogue.CreateBatch().Require(Key, revision)
                 .Put(Key, (record with { Awaits = [.. record.Awaits.Where(n => n != self)] }).Write());
@@ -107,7 +107,7 @@ internal sealed class ClusterUpgrade(MemberDirectory members, Tenant catalogue, 
 
     private string? ObstacleOf(Member member, int level)
     {
-        if (!node().Runtime.IsConnected(member.Number))
+        if (!link.Node.Runtime.IsConnected(member.Number))
             return $"node {member.Name} cannot be reached";
         if (LevelOf(member.Number) > level)
             return null;
@@ -116,9 +116,9 @@ internal sealed class ClusterUpgrade(MemberDirectory members, Tenant catalogue, 
     }
 
     private int LevelOf(ulong number) =>
-        number == node().Directory.Identity.Number
+        number == link.Node.Directory.Identity.Number
             ? FeatureLevel.Current
             : Math.Min(VersionOf(number)?.Level ?? FeatureLevel.First, FeatureLevel.Current);
 
-    private PeerVersion? VersionOf(ulong number) => node().Runtime.Versions.VersionOf(number);
+    private PeerVersion? VersionOf(ulong number) => link.Node.Runtime.Versions.VersionOf(number);
 }

@@ -7,33 +7,24 @@ namespace RaftKv.Hosting.Cluster;
 
 /// <summary>
 /// Writes the changes after which this node leads to the catalogue, all changes of some seconds together. Repeats a
-/// failed write. Not thread-safe.
+/// failed write.
 /// </summary>
-internal sealed class FailoverKeeper(FailoverDirectory directory, NodeRuntime runtime, CancellationToken stopping)
+internal sealed class FailoverKeeper(FailoverDirectory directory, NodeRuntime runtime) : IKeeper
 {
     /// <summary>Nanoseconds from a change to its write, and at least between two writes.</summary>
     private const long Interval = 2_000_000_000;
 
-    private readonly BackgroundUpdate _update = new(stopping);
     private long? _writeAt;
 
-    /// <summary>Writes the changes if it is time. Call it about once a second.</summary>
-    public void WriteChanges()
-    {
-        if (runtime.LeaderChanges.IsEmpty || !_update.IsIdle)
-            return;
-        _writeAt ??= runtime.Now + Interval;
-        if (runtime.Now < _writeAt || runtime.Meta.Leader == 0)
-            return;
-        _writeAt = null;
-        _update.Start(WriteAsync);
-    }
+    public bool IsDue(KeeperRound round) =>
+        !runtime.LeaderChanges.IsEmpty && round.Now >= (_writeAt ??= round.Now + Interval) && runtime.Meta.Leader != 0;
 
-    /// <summary>Writes the changes that there are at the beginning. Those that arrive meanwhile wait for the next call.</summary>
-    internal async Task WriteAsync()
+    /// <summary>Writes the changes that there are at the beginning. Those that arrive meanwhile wait for the next run.</summary>
+    public async Task ReconcileAsync(KeeperRound round, CancellationToken cancellationToken)
     {
+        _writeAt = null;
         var changes = runtime.LeaderChanges.Select(ToRecord).ToList();
-        await directory.AddAsync(changes, IsRemoved, stopping).ConfigureAwait(false);
+        await directory.AddAsync(changes, IsRemoved, cancellationToken).ConfigureAwait(false);
         for (var i = 0; i < changes.Count; i++)
             runtime.LeaderChanges.TryDequeue(out _);
     }

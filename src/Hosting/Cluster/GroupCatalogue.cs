@@ -22,7 +22,7 @@ public sealed class GroupCatalogue
     private static readonly TimeSpan RingPropagationTime = TimeSpan.FromMilliseconds(500);
 
     private readonly IOperationExecutor _executor;
-    private readonly Func<OpenNode?> _open;
+    private readonly NodeLink _link;
     private readonly MemberDirectory _members;
     private readonly TenantDirectory _tenants;
     private readonly int _replicationFactor;
@@ -32,7 +32,7 @@ public sealed class GroupCatalogue
 
     internal GroupCatalogue(
         IOperationExecutor executor,
-        Func<OpenNode?> open,
+        NodeLink link,
         MemberDirectory members,
         TenantDirectory tenants,
         int replicationFactor,
@@ -40,11 +40,11 @@ public sealed class GroupCatalogue
         AuditTrail audit)
     {
         _audit = audit;
-        (_executor, _open, _members, _tenants, _replicationFactor, _timeout) = (executor, open, members, tenants, replicationFactor, timeout);
+        (_executor, _link, _members, _tenants, _replicationFactor, _timeout) = (executor, link, members, tenants, replicationFactor, timeout);
         _catalogue = new Tenant(executor, new FixedRoute(PartitionRoute.Catalogue), CommandLimits.Default, timeout);
     }
 
-    private OpenNode Node => _open() ?? throw new UnavailableException("This node does not run yet.");
+    private OpenNode Node => _link.Node;
 
     /// <summary>Lists the groups in the order of their numbers.</summary>
     public async Task<IReadOnlyList<GroupSummary>> ListAsync(CancellationToken cancellationToken = default) =>

@@ -6,9 +6,9 @@ namespace RaftKv.Hosting.Cluster;
 
 /// <summary>
 /// Measures the load of the groups that this node leads, and writes lasting changes to the catalogue. The cluster
-/// balances replicas and leaderships by them. Not thread-safe.
+/// balances replicas and leaderships by them.
 /// </summary>
-internal sealed class LoadKeeper(GroupCatalogue catalogue, NodeRuntime runtime, ulong self, CancellationToken stopping)
+internal sealed class LoadKeeper(GroupCatalogue catalogue, NodeRuntime runtime, ulong self) : IKeeper
 {
     /// <summary>Nanoseconds between two measurements.</summary>
     private const long Interval = 10_000_000_000;
@@ -19,15 +19,13 @@ internal sealed class LoadKeeper(GroupCatalogue catalogue, NodeRuntime runtime, 
     // For each group: its work at the last measurement, and the number of consecutive measurements that differ from the catalogue.
     private Dictionary<uint, (long Work, int Off)> _seen = [];
     private long _measuredAt = runtime.Now;
-    private readonly BackgroundUpdate _update = new(stopping);
 
-    /// <summary>Measures the loads. Call it about once a second.</summary>
-    public void MeasureLoads()
+    public bool IsDue(KeeperRound round) => round.Now - _measuredAt >= Interval;
+
+    public Task ReconcileAsync(KeeperRound round, CancellationToken cancellationToken)
     {
         var passed = runtime.Now - _measuredAt;
-        if (passed < Interval || !_update.IsIdle)
-            return;
-        _measuredAt = runtime.Now;
+        _measuredAt += passed;
         var (seen, changed) = (new Dictionary<uint, (long Work, int Off)>(), new Dictionary<uint, int>());
         foreach (var view in runtime.Views.Where(v => v.HasReplica && v.Leader == self))
         {
@@ -49,11 +47,10 @@ internal sealed class LoadKeeper(GroupCatalogue catalogue, NodeRuntime runtime, 
 
         _seen = seen;
         // A single node has no peer to share the load with.
-        if (changed.Count > 0 && runtime.Members.Members.Count > 1)
-            _update.Start(() => ChangeAsync(changed));
+        return changed.Count > 0 && runtime.Members.Members.Count > 1 ? ChangeAsync(changed, cancellationToken) : Task.CompletedTask;
     }
 
-    private async Task ChangeAsync(Dictionary<uint, int> loads)
+    private async Task ChangeAsync(Dictionary<uint, int> loads, CancellationToken cancellationToken)
     {
         await catalogue.ChangeAsync(
             map =>
@@ -61,6 +58,6 @@ internal sealed class LoadKeeper(GroupCatalogue catalogue, NodeRuntime runtime, 
                     .Select(g => g with { Load = loads[g.Number] }).ToList() is { Count: > 0 } changed
                     ? map.With(changed)
                     : map,
-            stopping).ConfigureAwait(false);
+            cancellationToken).ConfigureAwait(false);
     }
 }

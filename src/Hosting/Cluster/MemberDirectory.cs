@@ -35,19 +35,19 @@ public sealed class MemberDirectory
     /// <summary>Maximum number of former members in the record, which keeps it short.</summary>
     private const int MaxLeft = 100;
 
-    private readonly Func<OpenNode?> _open;
+    private readonly NodeLink _link;
     private readonly TimeSpan _timeout;
     private readonly AuditTrail _audit;
     private readonly Tenant _catalogue;
 
-    internal MemberDirectory(IOperationExecutor executor, Func<OpenNode?> open, TimeSpan timeout, AuditTrail audit) =>
-        (_open, _timeout, _audit, _catalogue) = (
-            open, timeout, audit, new Tenant(executor, new FixedRoute(PartitionRoute.Catalogue), CommandLimits.Default, timeout));
+    internal MemberDirectory(IOperationExecutor executor, NodeLink link, TimeSpan timeout, AuditTrail audit) =>
+        (_link, _timeout, _audit, _catalogue) = (
+            link, timeout, audit, new Tenant(executor, new FixedRoute(PartitionRoute.Catalogue), CommandLimits.Default, timeout));
 
     /// <summary>Raises the feature level of the cluster.</summary>
-    internal ClusterUpgrade Upgrade => field ??= new ClusterUpgrade(this, _catalogue, () => Node);
+    internal ClusterUpgrade Upgrade => field ??= new ClusterUpgrade(this, _catalogue, _link);
 
-    private OpenNode Node => _open() ?? throw new UnavailableException("This node does not run yet.");
+    private OpenNode Node => _link.Node;
 
     /// <summary>Lists the members in the order of their numbers.</summary>
     public async Task<IReadOnlyList<MemberDescription>> ListAsync(CancellationToken cancellationToken = default)

@@ -5,12 +5,8 @@ using RaftKv.Hosting.Node;
 
 namespace RaftKv.Hosting.Cluster;
 
-/// <summary>
-/// Updates this node when the members in the catalogue change, and then runs <see cref="PlacementKeeper"/>. Not
-/// thread-safe.
-/// </summary>
-internal sealed class MembershipKeeper(
-    MemberDirectory directory, PlacementKeeper placement, OpenNode node, RaftKvOptions options, ILogger logger, CancellationToken stopping)
+/// <summary>Updates this node when the members in the catalogue change.</summary>
+internal sealed class MembershipKeeper(MemberDirectory directory, OpenNode node, RaftKvOptions options, ILogger logger) : IKeeper
 {
     /// <summary>Nanoseconds without a leader of the meta group after which the node asks other nodes for the current members.</summary>
     private const long LostAfter = 3_000_000_000;
@@ -20,47 +16,42 @@ internal sealed class MembershipKeeper(
 
     /// <summary>Members whose addresses come from the options of this start.</summary>
     private readonly List<Member> _configuredMembers = [.. node.Runtime.Members.Members.Where(m => options.Members.Any(o => o.Name == m.Name))];
-    private readonly BackgroundUpdate _update = new(stopping);
     private volatile IReadOnlySet<ulong>? _drained;
     private long _askAt = node.Runtime.Now + LostAfter;
-    private ulong _seen;
 
     /// <summary>
     /// True if the node asks known addresses for the current members while it finds no leader. The addresses of a test cluster do not exist.
     /// </summary>
     public bool CanAskAddresses { get; init; } = true;
 
-    /// <summary>Updates the members. Call it about once a second.</summary>
-    public void UpdateMembers()
+    /// <summary>Numbers of the members that should hold no replica; null until the members were read. Thread-safe.</summary>
+    public IReadOnlySet<ulong>? Drained => _drained;
+
+    public bool IsDue(KeeperRound round)
     {
-        // Before the members are known, a draining node could still get replicas.
-        if (_drained is { } drained)
-            placement.UpdateReplicas(drained);
-        if (!_update.IsIdle)
-            return;
         if (_runtime.Meta.Leader != 0)
-            _askAt = _runtime.Now + LostAfter;
-        else if (CanAskAddresses && _runtime.Now >= _askAt)
-            _update.Start(RequestMembersAsync);
-        if (_update.IsIdle && _runtime.Meta.AppliedIndex != _seen)
-            _update.Start(UpdateAsync);
+            _askAt = round.Now + LostAfter;
+        return round.HasCatalogueChanged || ShouldAsk(round);
     }
 
-    private async Task UpdateAsync()
+    public async Task ReconcileAsync(KeeperRound round, CancellationToken cancellationToken)
     {
-        // Read this first, so that entries during the update cause another one.
-        var applied = _runtime.Meta.AppliedIndex;
-        var record = await directory.ReadLocalAsync(stopping).ConfigureAwait(false);
+        if (ShouldAsk(round))
+            await RequestMembersAsync(cancellationToken).ConfigureAwait(false);
+        if (!round.HasCatalogueChanged)
+            return;
+        var record = await directory.ReadLocalAsync(cancellationToken).ConfigureAwait(false);
         await ApplyMembersAsync(record).ConfigureAwait(false);
         _drained = record?.Members.Where(m => m.Drains).Select(m => m.Number).ToHashSet() ?? new HashSet<ulong>();
-        _seen = applied;
     }
+
+    private bool ShouldAsk(KeeperRound round) => CanAskAddresses && round.Now >= _askAt;
 
     /// <summary>
     /// Asks known addresses for the current members. While this node was down, all members that it knows can have left,
     /// or it can have been removed. Then no connection succeeds.
     /// </summary>
-    private async Task RequestMembersAsync()
+    private async Task RequestMembersAsync(CancellationToken cancellationToken)
     {
         try
         {
@@ -73,14 +64,12 @@ internal sealed class MembershipKeeper(
                     new JoinRequest(self.Name, self.Address, MemberOf: identity.Cluster, Number: _self),
                     options.ElectionTimeout,
                     node.Security,
-                    stopping).ConfigureAwait(false)).ConfigureAwait(false);
+                    cancellationToken).ConfigureAwait(false)).ConfigureAwait(false);
         }
-        catch (Exception e) when (e is OperationCanceledException or IOException)
+        finally
         {
-            // This node stops, or its disk is full.
+            _askAt = _runtime.Now + LostAfter;
         }
-
-        _askAt = _runtime.Now + LostAfter;
     }
 
     private async Task ApplyMembersAsync(MembersRecord? record)

@@ -1,22 +1,20 @@
+using RaftKv.Consensus.Groups.Node;
 using RaftKv.Engine.Encryption;
 using RaftKv.Engine.Io;
 using RaftKv.Engine.Store.Faster;
 using RaftKv.Engine.Wal.Log;
-using RaftKv.Hosting.Node;
 
 namespace RaftKv.Hosting.Cluster;
 
 /// <summary>Shows and rotates the keys of this node's data directory. Each node has its own data keys. Thread-safe.</summary>
-internal sealed class NodeEncryption(string name, IFileSystem files, Func<OpenNode?> open)
+internal sealed class NodeEncryption(string name, IFileSystem files, DataDirectory directory)
 {
     private static readonly FileFormat[] Encrypted = [WriteAheadLog.Format, FasterStateStore.Format, FasterStateStore.LogFormat];
 
     /// <summary>Returns the keys, and how much of the data each of them encrypts.</summary>
-    /// <exception cref="UnavailableException">The node has not started.</exception>
     /// <exception cref="IOException">The disk failed.</exception>
     public EncryptionDescription Describe()
     {
-        var directory = Open().Directory;
         if (directory.Keys is not { } keys)
             return new EncryptionDescription(name, null, []);
         var bytes = KeyRing.CountBytes(files, [directory.WalPath, .. Enumerable.Range(0, directory.Stores).Select(directory.StorePath)], Encrypted);
@@ -28,11 +26,9 @@ internal sealed class NodeEncryption(string name, IFileSystem files, Func<OpenNo
     /// <inheritdoc cref="Describe"/>
     public bool Rotate()
     {
-        if (Open().Directory.Keys is not { } keys)
+        if (directory.Keys is not { } keys)
             return false;
         keys.Rotate();
         return true;
     }
-
-    private OpenNode Open() => open() ?? throw new UnavailableException("This node has not started yet.");
 }

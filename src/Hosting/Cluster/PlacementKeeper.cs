@@ -8,13 +8,14 @@ using RaftKv.Hosting.Node;
 
 namespace RaftKv.Hosting.Cluster;
 
-/// <summary>Moves replicas to the nodes that should hold them. Not thread-safe.</summary>
+/// <summary>Moves replicas to the nodes that should hold them.</summary>
 /// <remarks>
 /// The leader of the meta group plans the holders of each group (<see cref="ReplicaPlanner"/>) and writes them to the
 /// catalogue. The leader of each group then changes its configuration step by step, and records the end in the catalogue.
 /// After a change of leaders, the new leaders continue from there.
 /// </remarks>
-internal sealed class PlacementKeeper(GroupCatalogue catalogue, OpenNode node, RaftKvOptions options, ILogger logger, CancellationToken stopping)
+internal sealed class PlacementKeeper(
+    GroupCatalogue catalogue, MembershipKeeper membership, AbsenceKeeper absences, OpenNode node, TimeSpan lostAfter, ILogger logger) : IKeeper
 {
     /// <summary>Maximum number of voters in the meta group. Other nodes are learners.</summary>
     internal const int MetaVoters = 5;
@@ -24,39 +25,31 @@ internal sealed class PlacementKeeper(GroupCatalogue catalogue, OpenNode node, R
 
     private readonly NodeRuntime _runtime = node.Runtime;
     private readonly ulong _self = node.Directory.Identity.Number;
-    private readonly Dictionary<ulong, long> _awaySince = [];
-    private readonly LoadKeeper _loads = new(catalogue, node.Runtime, node.Directory.Identity.Number, stopping);
-    private readonly BackgroundUpdate _update = new(stopping);
 
     // Latest inputs for which there was nothing to do. An idle cluster with many groups skips the plan.
     private GroupMap? _restingMap;
     private IReadOnlyList<PlacementNode> _restingNodes = [];
     private (Configuration Configuration, Membership Members, IReadOnlyList<PlacementNode> Nodes)? _restingMeta;
 
-    /// <summary>Plans and moves replicas. Call it about once a second.</summary>
-    /// <param name="drained">Numbers of the members that should hold no replica.</param>
-    public void UpdateReplicas(IReadOnlySet<ulong> drained)
-    {
-        _loads.MeasureLoads();
-        var nodes = DescribeMembers(drained);
-        // Without contact to the meta group, the node's list of members can be out of date.
-        if (_update.IsIdle && _runtime.Meta.IsLeaderReachable && (HasToPlan(nodes) || NextChanges(nodes).Any() || FindCompletedMoves().Any()))
-            _update.Start(() => UpdateAsync(nodes));
-    }
+    // Without contact to the meta group, the node's list of members can be out of date.
+    public bool IsDue(KeeperRound round) => _runtime.Meta.IsLeaderReachable && DescribeMembers() is { } nodes
+        && (HasToPlan(nodes) || NextChanges(nodes).Any() || FindCompletedMoves().Any());
 
-    private async Task UpdateAsync(IReadOnlyList<PlacementNode> nodes)
+    public async Task ReconcileAsync(KeeperRound round, CancellationToken cancellationToken)
     {
+        if (DescribeMembers() is not { } nodes)
+            return;
         for (var hasChanged = true; hasChanged;)
         {
             if (Plan(_runtime.Groups, nodes) is not null)
-                await catalogue.ChangeAsync(map => Plan(map, nodes) ?? map, stopping).ConfigureAwait(false);
+                await catalogue.ChangeAsync(map => Plan(map, nodes) ?? map, cancellationToken).ConfigureAwait(false);
             hasChanged = false;
             foreach (var (group, steps) in NextChanges(nodes).ToList())
                 hasChanged |= await ChangeAsync(group, steps).ConfigureAwait(false);
             foreach (var group in FindCompletedMoves().ToList())
-                await catalogue.ChangeAsync(map => WithCompletedMove(map, group), stopping).ConfigureAwait(false);
+                await catalogue.ChangeAsync(map => WithCompletedMove(map, group), cancellationToken).ConfigureAwait(false);
             if (hasChanged)
-                await Task.Delay(StepTime, stopping).ConfigureAwait(false);
+                await Task.Delay(StepTime, cancellationToken).ConfigureAwait(false);
         }
     }
 
@@ -161,28 +154,19 @@ internal sealed class PlacementKeeper(GroupCatalogue catalogue, OpenNode node, R
 
     /// <summary>
     /// Returns the members, and marks those as lost that have been unreachable for too long. No member counts as lost
-    /// while this node reaches no majority.
+    /// while this node reaches no majority. Null until the drained members are known, because they must get no replicas.
     /// </summary>
-    private List<PlacementNode> DescribeMembers(IReadOnlySet<ulong> drained)
+    private List<PlacementNode>? DescribeMembers()
     {
+        if (membership.Drained is not { } drained)
+            return null;
         var members = _runtime.Members;
-        foreach (var member in members.Members)
-        {
-            if (_runtime.IsConnected(member.Number))
-                _awaySince.Remove(member.Number);
-            else
-                _awaySince.TryAdd(member.Number, _runtime.Now);
-        }
-
-        var isMajority = members.Members.Count(m => !_awaySince.ContainsKey(m.Number)) >= members.Majority;
-        bool IsLost(ulong number) =>
-            isMajority
-                && _awaySince.TryGetValue(number, out var since)
-                && _runtime.Now - since > options.ReplaceLostNodesAfter.Ticks * TimeSpan.NanosecondsPerTick;
+        var isMajority = members.Members.Count(m => _runtime.IsConnected(m.Number)) >= members.Majority;
+        bool IsLost(ulong number) => isMajority && absences.AbsenceOf(number) > lostAfter.Ticks * TimeSpan.NanosecondsPerTick;
         return
         [
             .. members.Members.Select(m =>
-                new PlacementNode(m.Number, drained.Contains(m.Number), !_awaySince.ContainsKey(m.Number), IsLost(m.Number))),
+                new PlacementNode(m.Number, drained.Contains(m.Number), _runtime.IsConnected(m.Number), IsLost(m.Number))),
         ];
     }
 

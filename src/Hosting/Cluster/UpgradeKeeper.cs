@@ -9,33 +9,20 @@ namespace RaftKv.Hosting.Cluster;
 
 /// <summary>
 /// Records the cluster's feature level on this node. Raises the level automatically, unless
-/// <see cref="RaftKvOptions.ManualUpgrade"/> is set. Call <see cref="UpdateLevel"/> from one thread at a time.
+/// <see cref="RaftKvOptions.ManualUpgrade"/> is set.
 /// </summary>
-internal sealed class UpgradeKeeper(ClusterUpgrade upgrade, OpenNode node, ILogger logger, CancellationToken stopping)
+internal sealed class UpgradeKeeper(ClusterUpgrade upgrade, OpenNode node, ILogger logger) : IKeeper
 {
     private readonly NodeRuntime _runtime = node.Runtime;
-    private readonly BackgroundUpdate _update = new(stopping);
-    private ulong _seen;
     private bool _isSettled;
 
-    /// <summary>Updates the level. Call it about once a second.</summary>
-    /// <param name="leads">True if this node leads the meta group.</param>
-    public void UpdateLevel(bool leads)
-    {
-        if (!_update.IsIdle || !node.Own.Current.IsFinal)
-            return;
-        var isToRaise = leads && node.Directory.Level < FeatureLevel.Current && upgrade.CanBegin();
-        if (isToRaise || !_isSettled || _runtime.Meta.AppliedIndex != _seen)
-            _update.Start(() => UpdateAsync(isToRaise));
-    }
+    public bool IsDue(KeeperRound round) => node.Own.Current.IsFinal && (round.HasCatalogueChanged || !_isSettled || ShouldRaise(round));
 
-    private async Task UpdateAsync(bool isToRaise)
+    public async Task ReconcileAsync(KeeperRound round, CancellationToken cancellationToken)
     {
-        // Read this first, so that entries during the update cause another one.
-        var applied = _runtime.Meta.AppliedIndex;
-        if (isToRaise)
-            await TryRaiseAsync().ConfigureAwait(false);
-        var record = await upgrade.ReadLocalAsync(stopping).ConfigureAwait(false);
+        if (ShouldRaise(round))
+            await TryRaiseAsync(cancellationToken).ConfigureAwait(false);
+        var record = await upgrade.ReadLocalAsync(cancellationToken).ConfigureAwait(false);
         if (record.Level > FeatureLevel.Current)
         {
             _runtime.Fail(new LaterFeatureLevelException(NodeConfiguration.MetaGroup, record.Level).Message);
@@ -50,12 +37,13 @@ internal sealed class UpgradeKeeper(ClusterUpgrade upgrade, OpenNode node, ILogg
         }
 
         if (record.Awaits.Contains(node.Directory.Identity.Number))
-            await upgrade.ConfirmAsync(stopping).ConfigureAwait(false);
+            await upgrade.ConfirmAsync(cancellationToken).ConfigureAwait(false);
         _isSettled = upgrade.IsRecordedByAll(record);
         if (_isSettled)
             _runtime.SetFeatureLevel(record.Level);
-        _seen = applied;
     }
+
+    private bool ShouldRaise(KeeperRound round) => round.IsLeader && node.Directory.Level < FeatureLevel.Current && upgrade.CanBegin();
 
     private void Record(int level)
     {
@@ -71,15 +59,15 @@ internal sealed class UpgradeKeeper(ClusterUpgrade upgrade, OpenNode node, ILogg
         }
     }
 
-    private async Task TryRaiseAsync()
+    private async Task TryRaiseAsync(CancellationToken cancellationToken)
     {
         try
         {
-            await upgrade.BeginAsync(stopping).ConfigureAwait(false);
+            await upgrade.BeginAsync(cancellationToken).ConfigureAwait(false);
         }
         catch (MembershipException)
         {
-            // A member is disconnected or still runs its earlier program. The next call tries again.
+            // A member is disconnected or still runs its earlier program. The next run tries again.
         }
     }
 }

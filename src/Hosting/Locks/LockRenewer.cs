@@ -18,17 +18,19 @@ internal sealed class LockRenewer : IDisposable
     private static readonly TimeSpan LongestPause = TimeSpan.FromSeconds(1);
 
     private readonly IOperationExecutor _executor;
-    private readonly Action<Exception>? _logDefect;
     private readonly Lock _gate = new();
     private readonly HashSet<HeldLock> _held = [];
     private readonly Timer _timer;
     private long _next = long.MaxValue;
 
-    public LockRenewer(IOperationExecutor executor, Action<Exception>? logDefect = null)
+    public LockRenewer(IOperationExecutor executor)
     {
-        (_executor, _logDefect) = (executor, logDefect);
+        _executor = executor;
         _timer = new Timer(static renewer => ((LockRenewer)renewer!).OnTimer(), this, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
     }
+
+    /// <summary>Gets the unexpected exceptions of the timer.</summary>
+    public Action<Exception>? OnDefect { get; set; }
 
     /// <summary>See <see cref="IOperationExecutor.Now"/>.</summary>
     public long Now => _executor.Now;
@@ -90,7 +92,7 @@ internal sealed class LockRenewer : IDisposable
 #pragma warning restore CA1031
         {
             // The timer is set. If the defect stays, holders learn of it by the loss of their locks.
-            _logDefect?.Invoke(e);
+            OnDefect?.Invoke(e);
         }
     }
 

@@ -9,14 +9,14 @@ namespace RaftKv.Hosting.Node;
 
 /// <summary>
 /// Lets a node start with a damaged store: an empty one takes its place, and the leaders send the states. Deletes the damaged one when this
-/// node has all states again. Used by one thread at a time.
+/// node has all states again.
 /// </summary>
 /// <remarks>
 /// Invariant: a store is replaced only if the log was opened, and each of its groups has a replica on another node (DamagedStoreTests).
 /// </remarks>
-internal sealed class DamagedStores(OpenNode open, IFileSystem files, ILogger logger)
+internal sealed class DamagedStores(OpenNode open, IFileSystem files, ILogger logger) : IKeeper
 {
-    private volatile List<string> _directories = [.. Enumerable.Range(0, open.Directory.Stores).Select(open.Directory.StorePath)
+    private readonly List<string> _directories = [.. Enumerable.Range(0, open.Directory.Stores).Select(open.Directory.StorePath)
         .Where(path => DamagedStore.Exists(files, path))];
 
     /// <summary>Opens the store that replaces a damaged one.</summary>
@@ -34,26 +34,16 @@ internal sealed class DamagedStores(OpenNode open, IFileSystem files, ILogger lo
         return environment.OpenStore(path, directory.Keys);
     }
 
-    /// <summary>Deletes the damaged stores once all replicas have a sound state that is durable. Call it from time to time.</summary>
-    public void DeleteIfReplaced()
-    {
-        if (_directories.Count == 0 || open.Runtime.Views.Any(v => v.HasReplica && (v.HaltedAt != 0 || v.IsNew || !v.HasCaughtUp)))
-            return;
-        var directories = _directories;
-        _directories = [];
-        _ = DeleteAsync(directories);
-    }
+    public bool IsDue(KeeperRound round) =>
+        _directories.Count > 0 && !open.Runtime.Views.Any(v => v.HasReplica && (v.HaltedAt != 0 || v.IsNew || !v.HasCaughtUp));
 
-    private async Task DeleteAsync(List<string> directories)
+    /// <summary>Makes the sound states of all replicas durable, and deletes the damaged stores.</summary>
+    public async Task ReconcileAsync(KeeperRound round, CancellationToken cancellationToken)
     {
+        // On a full disk, the new states are in memory only. The next run tries again.
         if (!await open.Runtime.CheckpointAsync(Timeout.InfiniteTimeSpan).ConfigureAwait(false))
-        {
-            // The disk is full, so the new states are in memory only. The next call tries again.
-            _directories = directories;
             return;
-        }
-
-        foreach (var directory in directories)
+        foreach (var directory in _directories)
         {
             try
             {
@@ -66,5 +56,7 @@ internal sealed class DamagedStores(OpenNode open, IFileSystem files, ILogger lo
                 NodeLog.DamagedStoreKept(logger, directory, e.Message);
             }
         }
+
+        _directories.Clear();
     }
 }

@@ -1,4 +1,5 @@
 using RaftKv.Consensus.Groups.Node;
+using RaftKv.Consensus.Placement;
 using RaftKv.Consensus.Transport;
 using RaftKv.Consensus.Transport.Security;
 
@@ -7,8 +8,17 @@ namespace RaftKv.Hosting.Node;
 /// <summary>The open and recovered parts of a node.</summary>
 internal sealed record OpenNode(NodeRuntime Runtime, DataDirectory Directory, OwnIdentity Own)
 {
+    private HashRing? _ring;
+
     /// <summary>TLS and proof of membership between nodes; null without them.</summary>
     public PeerSecurity? Security { get; init; }
+
+    /// <summary>Assigns partitions to groups. A change of the groups' weights replaces the object.</summary>
+    public HashRing Ring
+    {
+        get => Volatile.Read(ref _ring) ?? LazyInitializer.EnsureInitialized(ref _ring, () => GroupRing.Of(Runtime.Groups));
+        set => Volatile.Write(ref _ring, value);
+    }
 
     /// <summary>Describes the recovered data in one sentence.</summary>
     public string Recovered { get; } = Describe(Runtime);

@@ -1,55 +1,47 @@
 using RaftKv.Consensus.Tenants;
 using RaftKv.Engine.State.Partitions;
+using RaftKv.Hosting.Node;
 
 namespace RaftKv.Hosting.Tenants;
 
-/// <summary>Shares a tenant's quotas of keys and bytes between its databases. Not thread-safe.</summary>
+/// <summary>Shares a tenant's quotas of keys and bytes between its databases.</summary>
 /// <remarks>
 /// Each database has its own partitions, in any groups, and a partition counts only its own keys. So the leader of the
 /// meta group reads the usage of all databases every second, and gives each the quota that the others leave free. A
 /// tenant can exceed its quota by the writes to several databases within this time, and by 1 %.
 /// </remarks>
-internal sealed class DatabaseQuotas(TenantDirectory tenants, CancellationToken stopping)
+internal sealed class DatabaseQuotas(TenantDirectory tenants) : IKeeper
 {
     // Latest quotas of the partitions. A change of the catalogue can replace them.
     private readonly Dictionary<uint, PartitionQuota> _sentQuotas = [];
-    private ulong _seen;
     private bool _areShared;
-    private Task _underWay = Task.CompletedTask;
 
-    /// <summary>Updates the quotas. Call it about once a second.</summary>
-    /// <param name="leads">True if this node leads the meta group.</param>
-    /// <param name="applied">Applied index of the meta group on this node.</param>
-    public void UpdateQuotas(bool leads, ulong applied)
-    {
-        if (!leads || !_underWay.IsCompleted || (applied == _seen && !_areShared))
-            return;
-        if (applied != _seen)
-            _sentQuotas.Clear();
-        _seen = applied;
-        _underWay = Task.Run(UpdateAsync, stopping);
-    }
+    public bool IsDue(KeeperRound round) => round.HasCatalogueChanged || _areShared;
 
     /// <summary>Reads the usage once, and sends changed quotas.</summary>
-    internal async Task UpdateAsync()
+    public async Task ReconcileAsync(KeeperRound round, CancellationToken cancellationToken)
     {
-        _areShared = false;
+        if (round.HasCatalogueChanged)
+            _sentQuotas.Clear();
+        var areShared = false;
         try
         {
-            await foreach (var tenant in tenants.ListSharedQuotasAsync(stopping).ConfigureAwait(false))
+            await foreach (var tenant in tenants.ListSharedQuotasAsync(cancellationToken).ConfigureAwait(false))
             {
-                _areShared = true;
-                await ShareAsync(tenant).ConfigureAwait(false);
+                areShared = true;
+                await ShareAsync(tenant, cancellationToken).ConfigureAwait(false);
             }
         }
-        catch (Exception e) when (e is RaftKvException or OperationCanceledException)
+        catch (RaftKvException)
         {
-            // A group had no leader, or this node stops. The next call tries again.
-            _areShared = true;
+            // A group had no leader. The next run tries again, and does not repeat the quotas that were sent.
+            areShared = true;
         }
+
+        _areShared = areShared;
     }
 
-    private async Task ShareAsync(SharedQuota tenant)
+    private async Task ShareAsync(SharedQuota tenant, CancellationToken cancellationToken)
     {
         var (keys, bytes) = (tenant.Databases.Sum(d => d.Keys), tenant.Databases.Sum(d => d.Bytes));
         foreach (var database in tenant.Databases)
@@ -66,7 +58,7 @@ internal sealed class DatabaseQuotas(TenantDirectory tenants, CancellationToken 
                     && !Differs(sent.MaxKeys, quota.MaxKeys)
                     && !Differs(sent.MaxBytes, quota.MaxBytes))
                     continue;
-                await tenants.SetQuotaAsync(database, partition.Route, quota, stopping).ConfigureAwait(false);
+                await tenants.SetQuotaAsync(database, partition.Route, quota, cancellationToken).ConfigureAwait(false);
                 _sentQuotas[partition.Number] = quota;
             }
         }

@@ -1,21 +1,25 @@
-using System.Collections.Concurrent;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Placement;
 using RaftKv.Consensus.Tenants;
+using RaftKv.Hosting.Node;
 
 namespace RaftKv.Hosting.Tenants;
 
 /// <summary>
 /// Moves and divides partitions: on request, after a change of the ring, and for tenants that get more partitions. Runs
-/// on the leader of the meta group, with a few moves at a time, because each costs its groups time and bandwidth. Not
-/// thread-safe.
+/// on the leader of the meta group, with a few moves at a time, because each costs its groups time and bandwidth.
 /// </summary>
 /// <remarks>
 /// Invariant: a group that does not answer delays only its own moves. One of them keeps asking the group. The others
 /// start after its answer: <c>PartitionKeeperTests</c>.
 /// </remarks>
-internal sealed class PartitionKeeper(
-    TenantDirectory tenants, IOperationExecutor executor, Func<HashRing?> ring, Func<int> longestCommand, CancellationToken stopping)
+/// <param name="tenants">The cluster's tenants.</param>
+/// <param name="executor">Executes the steps of the moves.</param>
+/// <param name="longestCommand">Longest command that nodes can send each other, in bytes.</param>
+/// <param name="stopping">
+/// Cancels the requests of a move. The end of the leadership does not: a released partition is not served until its move is complete.
+/// </param>
+internal sealed class PartitionKeeper(TenantDirectory tenants, IOperationExecutor executor, int longestCommand, CancellationToken stopping) : IKeeper
 {
     /// <summary>Maximum number of concurrent moves whose groups answer, without the long ones.</summary>
     private const int MaxMoves = 2;
@@ -29,65 +33,34 @@ internal sealed class PartitionKeeper(
     private static readonly TimeSpan ReportInterval = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan RetryInterval = TimeSpan.FromMilliseconds(100);
 
-    private readonly ConcurrentDictionary<PartitionMover, bool> _movers = new();
-
     // Ring for which no partition has to move, except for partitions that wait for unresponsive groups.
     private HashRing? _balancedRing;
     private HashSet<uint> _unresponsiveGroups = [];
-    private ulong _seen;
-    private volatile bool _leads;
 
-    /// <summary>Completes when no partition has to move, or this node no longer leads the meta group.</summary>
-    public Task UnderWay { get; private set; } = Task.CompletedTask;
+    public bool IsDue(KeeperRound round) => round.HasCatalogueChanged || tenants.Ring != _balancedRing;
 
-    /// <summary>Continues the moves. Call it about once a second.</summary>
-    /// <param name="leads">True if this node leads the meta group.</param>
-    /// <param name="applied">Applied index of the meta group on this node. Without a change, there is no new move.</param>
-    public void MovePartitions(bool leads, ulong applied)
-    {
-        _leads = leads;
-        if (!leads)
-        {
-            // The new leader continues these moves.
-            foreach (var mover in _movers.Keys)
-                mover.Stop();
-            (_balancedRing, _seen) = (null, 0);
-        }
-        else if (UnderWay.IsCompleted && (applied != _seen || ring() != _balancedRing))
-        {
-            UnderWay = Task.Run(() => RunMovesAsync(applied), stopping);
-        }
-    }
-
-    private async Task RunMovesAsync(ulong applied)
+    /// <summary>Completes when no partition has to move. If the leadership ends before, the next leader continues the moves.</summary>
+    public async Task ReconcileAsync(KeeperRound round, CancellationToken cancellationToken)
     {
         var underWay = new List<ActiveMove>();
-        while (_leads && !stopping.IsCancellationRequested)
+        while (true)
         {
+            cancellationToken.ThrowIfCancellationRequested();
             try
             {
-                if (await StepAsync(underWay).ConfigureAwait(false))
-                {
-                    _seen = applied;
+                if (await StepAsync(underWay, cancellationToken).ConfigureAwait(false))
                     return;
-                }
             }
             catch (RaftKvException)
             {
-                // The meta group had no leader.
-                await PauseAsync(ReportInterval).ConfigureAwait(false);
-            }
-            catch (OperationCanceledException)
-            {
-                // This node stops.
+                // The meta group had no leader. The moves under way go on.
+                await Task.Delay(ReportInterval, cancellationToken).ConfigureAwait(false);
             }
         }
-
-        await Task.WhenAll(underWay.Select(m => m.Task)).ConfigureAwait(false);
     }
 
     /// <summary>Removes completed moves, starts new ones, and waits for the next to end. Returns true if there is none left.</summary>
-    private async Task<bool> StepAsync(List<ActiveMove> underWay)
+    private async Task<bool> StepAsync(List<ActiveMove> underWay, CancellationToken leadership)
     {
         // A move that started with an older ring can end in a group that the new ring does not name.
         if (underWay.RemoveAll(m => m.Task.IsCompleted) > 0)
@@ -95,7 +68,7 @@ internal sealed class PartitionKeeper(
         var unresponsive = underWay.Select(m => m.UnresponsiveGroup).Where(g => g != 0).ToHashSet();
         if (!unresponsive.SetEquals(_unresponsiveGroups))
             (_unresponsiveGroups, _balancedRing) = (unresponsive, null);
-        var moves = await tenants.ReadMovesLocallyAsync(stopping).ConfigureAwait(false);
+        var moves = await tenants.ReadMovesLocallyAsync(leadership).ConfigureAwait(false);
         foreach (var moving in underWay)
         {
             if (moves.Find(m => m.Partition == moving.Record.Partition) is not { } now)
@@ -110,13 +83,13 @@ internal sealed class PartitionKeeper(
         {
             // A completed move whose old data remains takes memory in its group until it is removed.
             if ((move.IsDone || HasRoom(underWay)) && !WaitsForGroup(move) && !underWay.Exists(m => m.Record.Partition == move.Partition))
-                underWay.Add(new ActiveMove(move, MoveAsync));
+                underWay.Add(new ActiveMove(move, moving => MoveAsync(moving, leadership)));
         }
 
-        if (HasRoom(underWay) && await BeginMovesAsync(moves).ConfigureAwait(false))
+        if (HasRoom(underWay) && await BeginMovesAsync(moves, leadership).ConfigureAwait(false))
             return false;
         if (underWay.Count > 0)
-            await Task.WhenAny([.. underWay.Select(m => m.Task), Task.Delay(ReportInterval, stopping)]).ConfigureAwait(false);
+            await Task.WhenAny([.. underWay.Select(m => m.Task), Task.Delay(ReportInterval, leadership)]).ConfigureAwait(false);
         return underWay.Count == 0;
     }
 
@@ -131,20 +104,21 @@ internal sealed class PartitionKeeper(
     }
 
     /// <summary>Records some moves that the tenants or the ring require. Returns false if there is none.</summary>
-    private async Task<bool> BeginMovesAsync(List<PartitionMoveRecord> underWay)
+    private async Task<bool> BeginMovesAsync(List<PartitionMoveRecord> underWay, CancellationToken leadership)
     {
-        if (await tenants.TryBeginDivisionsAsync(underWay, MaxMoves, stopping).ConfigureAwait(false))
+        if (await tenants.TryBeginDivisionsAsync(underWay, MaxMoves, leadership).ConfigureAwait(false))
             return true;
-        if (ring() is not { } current || current == _balancedRing)
+        var current = tenants.Ring;
+        if (current == _balancedRing)
             return false;
         var (found, begun) = (false, 0);
-        await foreach (var move in tenants.FindDisplacedAsync(current, stopping).ConfigureAwait(false))
+        await foreach (var move in tenants.FindDisplacedAsync(current, leadership).ConfigureAwait(false))
         {
             // These partitions are checked again after their moves, or when their groups answer.
             if (WaitsForGroup(move) || underWay.Exists(m => !m.IsDone && m.Partition == move.Partition))
                 continue;
             found = true;
-            if (await tenants.TryBeginMoveAsync(move, stopping).ConfigureAwait(false) && ++begun == MaxMoves)
+            if (await tenants.TryBeginMoveAsync(move, leadership).ConfigureAwait(false) && ++begun == MaxMoves)
                 return true;
         }
 
@@ -152,22 +126,23 @@ internal sealed class PartitionKeeper(
             _balancedRing = current;
         // The tenant was changed concurrently. Its partition still has to move.
         else if (begun == 0)
-            await Task.Delay(RetryInterval, stopping).ConfigureAwait(false);
+            await Task.Delay(RetryInterval, leadership).ConfigureAwait(false);
         return found;
     }
 
     private bool WaitsForGroup(PartitionMoveRecord move) =>
         _unresponsiveGroups.Contains(move.From) || (!move.IsCancelled && move.Targets.Any(t => _unresponsiveGroups.Contains(t.Group)));
 
-    private async Task MoveAsync(ActiveMove moving)
+    private async Task MoveAsync(ActiveMove moving, CancellationToken leadership)
     {
         var requestedGroup = 0u;
-        while (_leads && !stopping.IsCancellationRequested)
+        while (!leadership.IsCancellationRequested)
         {
             try
             {
                 var isOver = await tenants.ContinueMoveAsync(
-                    moving.Record, (move, order) => SendAsync(moving, move, order), stopping, group => requestedGroup = group).ConfigureAwait(false);
+                    moving.Record, (move, order) => SendAsync(moving, move, order, leadership), stopping, group => requestedGroup = group)
+                    .ConfigureAwait(false);
                 if (isOver)
                     return;
                 moving.UnresponsiveGroup = 0;
@@ -176,7 +151,7 @@ internal sealed class PartitionKeeper(
             {
                 // If it was the meta group that did not answer, this node will soon lose its leadership.
                 moving.UnresponsiveGroup = requestedGroup;
-                await PauseAsync(ReportInterval).ConfigureAwait(false);
+                await Task.Delay(ReportInterval, leadership).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
             catch (OperationCanceledException)
             {
@@ -185,23 +160,19 @@ internal sealed class PartitionKeeper(
         }
     }
 
-    /// <summary>Pauses, but ends early when this node stops.</summary>
-    private async Task PauseAsync(TimeSpan time) => await Task.WhenAny(Task.Delay(time, stopping)).ConfigureAwait(false);
-
-    private async Task<PartitionMoveRecord?> SendAsync(ActiveMove moving, PartitionMoveRecord move, ulong order)
+    private async Task<PartitionMoveRecord?> SendAsync(ActiveMove moving, PartitionMoveRecord move, ulong order, CancellationToken leadership)
     {
         var ended = new TaskCompletionSource<MoveOutcome>(TaskCreationOptions.RunContinuationsAsynchronously);
-        var mover = new PartitionMover(executor, move, order, longestCommand(), (_, outcome) => ended.TrySetResult(outcome));
-        _movers[mover] = true;
+        var mover = new PartitionMover(executor, move, order, longestCommand, (_, outcome) => ended.TrySetResult(outcome));
         mover.Start();
         try
         {
             var (revision, reported) = (order, 0L);
-            while (await Task.WhenAny(ended.Task, Task.Delay(ReportInterval, stopping)).ConfigureAwait(false) != ended.Task)
+            while (await Task.WhenAny(ended.Task, Task.Delay(ReportInterval, leadership)).ConfigureAwait(false) != ended.Task)
             {
                 moving.UnresponsiveGroup = mover.UnresponsiveGroup;
                 moving.IsLong |= mover.IsLong;
-                if (!_leads || stopping.IsCancellationRequested)
+                if (leadership.IsCancellationRequested)
                     break;
                 // Another node has changed the record: it drives the move, or has sent the partition elsewhere. Read the record again.
                 if (mover.SentBytes == reported)
@@ -219,7 +190,6 @@ internal sealed class PartitionKeeper(
         finally
         {
             mover.Stop();
-            _movers.TryRemove(mover, out _);
         }
 
         if (await ended.Task.ConfigureAwait(false) == MoveOutcome.Moved)

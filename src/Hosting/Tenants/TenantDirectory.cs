@@ -51,7 +51,6 @@ public sealed partial class TenantDirectory
     private readonly CommandLimits _limits;
     private readonly TimeSpan _timeout;
     private readonly Tenant _catalogue;
-    private readonly Func<bool> _isStopping;
     private readonly TenantLimiters? _limiters;
     private readonly LockRenewer? _renewer;
     private readonly RequestMetrics? _metrics;
@@ -61,19 +60,20 @@ public sealed partial class TenantDirectory
         Func<HashRing?> ring,
         CommandLimits limits,
         TimeSpan timeout,
-        Func<bool>? isStopping = null,
         TenantLimiters? limiters = null,
         LockRenewer? renewer = null,
         RequestMetrics? metrics = null)
     {
         (_limiters, _renewer, _metrics) = (limiters, renewer, metrics);
-        _isStopping = isStopping ?? (static () => false);
         (_executor, _ring, _limits, _timeout, _clock) = (executor, ring, limits, timeout, ICallerTime.ClockOf(executor));
         _catalogue = new Tenant(executor, new FixedRoute(PartitionRoute.Catalogue), CommandLimits.Default, timeout);
     }
 
     /// <summary>Log of administrative actions; null if there is none.</summary>
     internal AuditTrail? Audit { get; init; }
+
+    /// <summary>Fires when the node stops.</summary>
+    internal CancellationToken Stopping { get; init; }
 
     /// <summary>Custom commands for the tenants.</summary>
     internal AnnouncedCommands? Commands { get; init; }
@@ -118,7 +118,7 @@ public sealed partial class TenantDirectory
                 catch (Exception e) when (e is UnavailableException or OutcomeUnknownException or ObjectDisposedException)
                 {
                     // The groups have no leader yet, or this node has stopped.
-                    if (_isStopping())
+                    if (Stopping.IsCancellationRequested)
                     {
                         waiting.Fail("this node has stopped");
                         return;
@@ -577,7 +577,8 @@ public sealed partial class TenantDirectory
         }
     }
 
-    private HashRing Ring => _ring() ?? throw new UnavailableException("The node has not started yet.");
+    /// <summary>Assigns partitions to groups, as this node knows them.</summary>
+    internal HashRing Ring => _ring() ?? throw new UnavailableException("The node has not started yet.");
 
     private Task<Answer> SendAsync(PartitionRoute route, OperationKind kind, Action<PooledBuffer> encode, CancellationToken cancellationToken) =>
         PendingOperation<Answer>.SendAsync(_executor, route, kind, _timeout, encode, Answer.Read, cancellationToken).AsTask();

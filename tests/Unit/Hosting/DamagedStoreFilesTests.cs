@@ -33,20 +33,19 @@ public sealed class DamagedStoreFilesTests
         Assert.True(SpinWait.SpinUntil(() => runtime.Views.All(v => v.HasCaughtUp && !v.IsNew), Patience));
 
         shard.Inbox.Post(shard.Checkpoints.Request);
-        damaged.DeleteIfReplaced();
-        // The first call ends with the checkpoint that the deletion waits for, or with a later one.
-        Assert.False(await runtime.CheckpointAsync(Patience));
-        Assert.False(await runtime.CheckpointAsync(Patience));
+        Assert.True(damaged.IsDue(default));
+        await damaged.ReconcileAsync(default, default).WaitAsync(Patience);
         Assert.True(DamagedStore.Exists(_disk, directory));
 
         shard.Inbox.Post(() => store.RefusedCheckpoints = 0);
-        Assert.True(SpinWait.SpinUntil(IsDeleted, Patience), "the deletion is not tried again");
-
-        bool IsDeleted()
+        using var patience = new CancellationTokenSource(Patience);
+        while (damaged.IsDue(default))
         {
-            damaged.DeleteIfReplaced();
-            return !DamagedStore.Exists(_disk, directory);
+            patience.Token.ThrowIfCancellationRequested();
+            await damaged.ReconcileAsync(default, default).WaitAsync(patience.Token);
         }
+
+        Assert.False(DamagedStore.Exists(_disk, directory));
     }
 
     private OpenNode Start(IStateStore store)

@@ -60,7 +60,7 @@ public sealed class DamagedStoreTests
         var node = await cluster.StartAsync(0);
         await node.FirstReady.WaitAsync(Patience);
         Damage(cluster.DirectoryOf(0));
-        await using var scrubber = new Scrubber(new OpenNode(node.Runtime, node.OpenDirectory, null!), 1L << 40,
+        await using var scrubber = new Scrubber(node.Running.Open, 1L << 40,
             Microsoft.Extensions.Logging.Abstractions.NullLogger.Instance);
         scrubber.Start();
         Assert.True(SpinWait.SpinUntil(() => scrubber.DamagedStores > 0, Patience), "the damage was not found");
@@ -120,7 +120,7 @@ public sealed class DamagedStoreTests
         var node = cluster[0];
         await FillAsync(node);
         DamageLog(cluster.DirectoryOf(0));
-        await using var scrubber = new Scrubber(new OpenNode(node.Runtime, node.OpenDirectory, null!), 1L << 40,
+        await using var scrubber = new Scrubber(node.Running.Open, 1L << 40,
             Microsoft.Extensions.Logging.Abstractions.NullLogger.Instance);
         scrubber.Start();
         Assert.True(SpinWait.SpinUntil(() => scrubber.CompletedAt > 0, Patience));

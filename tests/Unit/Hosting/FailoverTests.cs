@@ -16,7 +16,7 @@ public sealed class FailoverTests
         await using var cluster = await MemoryCluster.StartAsync();
         var (node, held) = (cluster.Nodes[0].Node, new HeldUpExecutor(cluster.Nodes[0].Node.Runtime));
         var directory = new FailoverDirectory(held, node.Tenants, n => $"n{n}", TimeSpan.FromSeconds(20));
-        var keeper = new FailoverKeeper(directory, node.Runtime, default);
+        var keeper = new FailoverKeeper(directory, node.Runtime);
         node.Runtime.LeaderChanges.Clear();
         node.Runtime.LeaderChanges.Enqueue(new LeaderChange(1, 101, 2, 3, "test", 1, 2, 3, 4));
         held.Before = operation =>
@@ -25,10 +25,10 @@ public sealed class FailoverTests
                 node.Runtime.LeaderChanges.Enqueue(new LeaderChange(1, 102, 3, 2, "test", 5, 6, 7, 8));
             return null;
         };
-        await keeper.WriteAsync();
+        await keeper.ReconcileAsync(default, default);
         held.Before = null;
         Assert.Equal(102UL, Assert.Single(node.Runtime.LeaderChanges).Term);
-        await keeper.WriteAsync();
+        await keeper.ReconcileAsync(default, default);
         Assert.Empty(node.Runtime.LeaderChanges);
         Assert.Equal([101UL, 102UL], (await directory.ListAsync(10)).Failovers.Select(f => f.Term).Where(t => t > 100).Order());
     }

@@ -137,7 +137,7 @@ public sealed class LockTests
     {
         using var executor = new FakeExecutor();
         Exception? reported = null;
-        using var renewer = new LockRenewer(executor, defect => reported = defect);
+        using var renewer = new LockRenewer(executor) { OnDefect = defect => reported = defect };
         var tenant = new Tenant(executor, new FixedRoute(new PartitionRoute(1, 0)), new CommandLimits(), TimeSpan.FromSeconds(5), renewer: renewer);
         await using var held = await tenant.LockAsync("orders", new LockOptions { TimeToLive = TimeSpan.FromHours(1) });
         var lost = new TaskCompletionSource();

@@ -21,21 +21,14 @@ public sealed class PartitionKeeperTests : IDisposable
     private readonly CancellationTokenSource _stopping = new();
     private readonly HeldUpExecutor _heldUp;
     private readonly TenantDirectory _tenants;
-    private readonly PartitionKeeper _keeper;
+    private PartitionKeeper _keeper;
     private HashRing _ring = Whole;
-    private int _longestCommand = 64 << 20;
-    private ulong _applied;
 
     public PartitionKeeperTests()
     {
         _tenants = new TenantDirectory(_groups, () => _ring, new CommandLimits(), TimeSpan.FromSeconds(5));
         _heldUp = new HeldUpExecutor(_groups);
-        _keeper = new PartitionKeeper(
-            new TenantDirectory(_heldUp, () => _ring, new CommandLimits(), TimeSpan.FromSeconds(5)),
-            _heldUp,
-            () => _ring,
-            () => _longestCommand,
-            _stopping.Token);
+        _keeper = CreateKeeper(longestCommand: 64 << 20);
     }
 
     public void Dispose()
@@ -277,7 +270,7 @@ public sealed class PartitionKeeperTests : IDisposable
             };
         await _tenants.BeginMoveAsync("a", 0, 2);
         await _tenants.BeginMoveAsync("b", 0, 2);
-        _longestCommand = 1_000;
+        _keeper = CreateKeeper(longestCommand: 1_000);
         var keeperRun = RunKeeperAsync();
         while (sending.Count < 2 && !keeperRun.IsCompleted)
             await Task.Yield();
@@ -287,11 +280,35 @@ public sealed class PartitionKeeperTests : IDisposable
         await keeperRun;
     }
 
-    private async Task RunKeeperAsync()
+    [Fact]
+    public async Task A_move_that_waits_for_a_group_is_left_to_the_next_leader()
     {
-        _keeper.MovePartitions(leads: true, ++_applied);
-        await _keeper.UnderWay.WaitAsync(TimeSpan.FromSeconds(60));
+        await _tenants.CreateAsync("a");
+        await _tenants.BeginMoveAsync("a", 0, 1);
+        await RunKeeperAsync();
+        await _tenants.BeginMoveAsync("a", 0, 3);
+        var asked = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        _groups[3].Fault = _ =>
+        {
+            asked.TrySetResult();
+            return (OperationStatus.Unavailable, "no leader");
+        };
+        _heldUp.Before = operation => operation.Group != 3 ? null : async () => await Task.Yield();
+        using var leadership = new CancellationTokenSource();
+        var keeperRun = Task.Run(() => _keeper.ReconcileAsync(default, leadership.Token));
+        await asked.Task.WaitAsync(TimeSpan.FromSeconds(30));
+        await leadership.CancelAsync();
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => keeperRun.WaitAsync(TimeSpan.FromSeconds(30)));
+
+        (_groups[3].Fault, _heldUp.Before, _keeper) = (null, null, CreateKeeper(longestCommand: 64 << 20));
+        await RunKeeperAsync();
+        Assert.Equal(3u, (await _tenants.DescribeAsync("a")).Groups[0]);
     }
+
+    private PartitionKeeper CreateKeeper(int longestCommand) =>
+        new(new TenantDirectory(_heldUp, () => _ring, new CommandLimits(), TimeSpan.FromSeconds(5)), _heldUp, longestCommand, _stopping.Token);
+
+    private Task RunKeeperAsync() => Task.Run(() => _keeper.ReconcileAsync(default, _stopping.Token)).WaitAsync(TimeSpan.FromSeconds(60));
 
     private async Task AssertLeavesAsync(uint group)
     {

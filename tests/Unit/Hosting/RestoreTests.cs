@@ -261,17 +261,17 @@ public sealed class RestoreTests : IDisposable
     public async Task The_keeper_ends_a_restore_that_is_no_longer_renewed()
     {
         var restore = await _tenants.BeginRestoreAsync([new RestoredTenant("orders", 0, RecordOf(2))], default);
-        var keeper = new RestoreKeeper(_tenants, default);
+        var keeper = new RestoreKeeper(_tenants);
         var revision = restore.Order;
         for (var now = 0L; now <= 3 * RestoreKeeper.Patience; now += RestoreKeeper.Patience / 2)
         {
-            await keeper.EndAsync(now, 1);
+            await keeper.ReconcileAsync(new(now, IsLeader: true, HasCatalogueChanged: true), default);
             revision = await _tenants.RenewRestoreAsync(restore.Note, revision, default);
             Assert.NotEqual(0UL, revision);
         }
 
-        await keeper.EndAsync(4 * RestoreKeeper.Patience, 2);
-        await keeper.EndAsync(5 * RestoreKeeper.Patience, 2);
+        await keeper.ReconcileAsync(new(4 * RestoreKeeper.Patience, IsLeader: true, HasCatalogueChanged: true), default);
+        await keeper.ReconcileAsync(new(5 * RestoreKeeper.Patience, IsLeader: true, HasCatalogueChanged: true), default);
         Assert.Equal(0UL, await _tenants.RenewRestoreAsync(restore.Note, revision, default));
         await AssertNothingLeftAsync();
     }

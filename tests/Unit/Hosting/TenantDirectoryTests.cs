@@ -73,7 +73,8 @@ public sealed class TenantDirectoryTests : IDisposable
             isHeldUp = true;
             return () => _tenants.DropAsync("orders");
         };
-        await new DatabaseQuotas(new TenantDirectory(late, () => Ring, new CommandLimits(), TimeSpan.FromSeconds(5)), default).UpdateAsync();
+        await new DatabaseQuotas(new TenantDirectory(late, () => Ring, new CommandLimits(), TimeSpan.FromSeconds(5)))
+            .ReconcileAsync(default, default);
         Assert.True(isHeldUp);
         await Assert.ThrowsAsync<UnknownTenantException>(() => tenant.PutAsync("x", "2").AsTask());
     }

@@ -4,6 +4,7 @@ using RaftKv.Consensus.Tenants;
 using RaftKv.Engine.State;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Backup;
+using RaftKv.Hosting.Node;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Tests.Jepsenish.Simulation.Machines;
 using static RaftKv.Tests.Jepsenish.Simulation.SimulatedTime;
@@ -11,7 +12,7 @@ using static RaftKv.Tests.Jepsenish.Simulation.SimulatedTime;
 namespace RaftKv.Tests.Jepsenish.Simulation.Clients;
 
 /// <summary>
-/// The real <see cref="TenantDirectory"/> and <see cref="ClusterRestore"/> of a simulated process, and the tasks that the leader of the meta
+/// The real <see cref="TenantDirectory"/> and <see cref="ClusterRestore"/> of a simulated process, and the keepers that the leader of the meta
 /// group has for them.
 /// </summary>
 internal sealed class TenantNode
@@ -20,14 +21,20 @@ internal sealed class TenantNode
 
     private readonly Process _process;
     private readonly SimulatedExecutor _executor;
-    private RestoreKeeper? _keeper;
+    private readonly KeeperLoop _keepers;
 
     public TenantNode(Process process)
     {
         (_process, _executor) = (process, new SimulatedExecutor(process));
         Tenants = new TenantDirectory(_executor, () => GroupRing.Of(process.Node.Runtime.Groups), new CommandLimits(), Timeout);
         Catalogue = new Tenant(_executor, new FixedRoute(PartitionRoute.Catalogue), CommandLimits.Default, Timeout);
-        process.After(Second, Tend);
+        _keepers = new KeeperLoop(
+            [],
+            () => [new RestoreKeeper(Tenants), new CatalogueKeeper(Tenants) { Interval = Second }],
+            start: run => run(),
+            onDefect: defect => process.Cluster.Problem ??= defect,
+            CancellationToken.None);
+        process.After(Second, RunKeepers);
     }
 
     public Process Process => _process;
@@ -56,33 +63,9 @@ internal sealed class TenantNode
         new ClusterRestore(_executor, Tenants, Timeout) { Patience = TimeSpan.FromSeconds(4) }
             .RunAsync(new MemoryStream(backup), options, CancellationToken.None));
 
-    /// <summary>Ends abandoned restores and completes changes of tenants, once a second, as <c>CatalogueKeeper</c> does with threads.</summary>
-    private async void Tend()
+    private void RunKeepers()
     {
-        try
-        {
-            if (!_process.Leads(NodeConfiguration.MetaGroup))
-            {
-                _keeper = null;
-            }
-            else
-            {
-                _keeper ??= new RestoreKeeper(Tenants, CancellationToken.None);
-                await _keeper.EndAsync(_executor.Now, _process.Replica(NodeConfiguration.MetaGroup).Machine.Applied.Index);
-                await Tenants.FinishPendingAsync(CancellationToken.None);
-            }
-        }
-        catch (RaftKvException)
-        {
-            // A group without a leader. The next round tries again.
-        }
-#pragma warning disable CA1031 // it ends the run
-        catch (Exception e)
-#pragma warning restore CA1031
-        {
-            _process.Cluster.Problem ??= e;
-        }
-
-        _process.After(Second, Tend);
+        _keepers.RunRound(_executor.Now, _process.Node.Runtime.Meta.AppliedIndex, _process.Leads(NodeConfiguration.MetaGroup));
+        _process.After(Second, RunKeepers);
     }
 }

@@ -12,7 +12,7 @@ namespace RaftKv.Tests.Unit.Hosting.Backup;
 /// <param name="beforeResume">Runs once, before any group gets a ResumeCut.</param>
 internal sealed class InterposedCutNode(RaftKvNode node, Func<Task> beforeResume) : ICutNode
 {
-    private readonly CutNode _inner = new(node.Runtime, node.Number);
+    private readonly CutNode _inner = new(node.Runtime, node.Running.Number);
     private readonly Lazy<Task> _beforeResume = new(beforeResume);
 
     /// <summary>Number of Cut commands that were sent.</summary>

@@ -10,7 +10,7 @@ namespace RaftKv.Tests.Unit.Hosting.Backup;
 /// <param name="sync">Time that a write takes. A write with a shorter timeout fails.</param>
 internal sealed class SlowCutNode(RaftKvNode node, TimeSpan sync) : ICutNode
 {
-    private readonly CutNode _inner = new(node.Runtime, node.Number);
+    private readonly CutNode _inner = new(node.Runtime, node.Running.Number);
 
     public ulong Number => _inner.Number;
 

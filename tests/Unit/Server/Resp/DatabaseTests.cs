@@ -133,16 +133,16 @@ public sealed class DatabaseTests : IDisposable
     {
         var client = await ConnectAsync("small", 1);
         await _fixture.Tenants.AlterAsync("small", s => s with { MaxKeys = 5 });
-        var quotas = new DatabaseQuotas(_fixture.Tenants, default);
+        var quotas = new DatabaseQuotas(_fixture.Tenants);
         await RunAsync(client, "SET a v / SET b v / SET c v / SELECT 1 / SET a v");
-        await quotas.UpdateAsync();
+        await quotas.ReconcileAsync(default, default);
         Assert.Equal("+OK", await RunAsync(client, "SET b v"));
         Assert.Contains("quota", await RunAsync(client, "SET c v"), StringComparison.Ordinal);
         Assert.Contains("quota", await RunAsync(client, "SELECT 0 / SET d v / SET e v"), StringComparison.Ordinal);
         // A new database begins with the remaining quota.
         Assert.Contains("quota", await RunAsync(client, "SELECT 2 / SET a v / SET b v"), StringComparison.Ordinal);
         await RunAsync(client, "DEL a / SELECT 0 / DEL a b");
-        await quotas.UpdateAsync();
+        await quotas.ReconcileAsync(default, default);
         Assert.Equal("+OK +OK", await RunAsync(client, "SELECT 1 / SET c v"));
     }
 

@@ -1,7 +1,7 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Placement;
 
-namespace RaftKv.Hosting.Tenants;
+namespace RaftKv.Hosting.Node;
 
 /// <summary>Derives the hash ring, which assigns partitions to groups, from the map of groups.</summary>
 internal static class GroupRing

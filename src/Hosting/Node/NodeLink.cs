@@ -1,0 +1,22 @@
+using RaftKv.Consensus.Placement;
+
+namespace RaftKv.Hosting.Node;
+
+/// <summary>
+/// Connects the directories of tenants, members and groups to the open node. An application can hold them before the start. Their
+/// operations wait for it in the <see cref="StartingExecutor"/>. Thread-safe.
+/// </summary>
+internal sealed class NodeLink
+{
+    private volatile OpenNode? _node;
+
+    /// <summary>The open node.</summary>
+    /// <exception cref="UnavailableException">The node has not started.</exception>
+    public OpenNode Node => _node ?? throw new UnavailableException("This node does not run yet.");
+
+    /// <summary>Call it before operations are forwarded to the node.</summary>
+    public void Connect(OpenNode node) => _node = node;
+
+    /// <summary>Returns <see cref="OpenNode.Ring"/>; null before the start.</summary>
+    public HashRing? FindRing() => _node?.Ring;
+}

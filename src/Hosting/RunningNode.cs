@@ -1,0 +1,280 @@
+using System.Diagnostics;
+using Microsoft.Extensions.Logging;
+using RaftKv.Consensus.Groups;
+using RaftKv.Consensus.Groups.Node;
+using RaftKv.Consensus.Raft;
+using RaftKv.Engine.Encryption;
+using RaftKv.Hosting.Backup;
+using RaftKv.Hosting.Cluster;
+using RaftKv.Hosting.Commands;
+using RaftKv.Hosting.Metrics;
+using RaftKv.Hosting.Node;
+using RaftKv.Hosting.Tenants;
+
+namespace RaftKv.Hosting;
+
+/// <summary>
+/// The parts of a <see cref="RaftKvNode"/> that exist only after its start: the <see cref="OpenNode"/>, and the jobs that run beside it.
+/// Thread-safe.
+/// </summary>
+internal sealed class RunningNode : IAsyncDisposable
+{
+    private static readonly TimeSpan TransferTime = TimeSpan.FromSeconds(2);
+
+    /// <summary>Maximum time for which a stop waits for requests under way.</summary>
+    /// <remarks>
+    /// Invariant: a stop refuses new requests first. With a leader to answer them, no request under way ends with an
+    /// unknown outcome: <c>EmbeddingTests</c>.
+    /// </remarks>
+    private static readonly TimeSpan DrainTime = TimeSpan.FromSeconds(2);
+
+    private static readonly TimeSpan CheckpointTime = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan ArchiveRetryInterval = TimeSpan.FromSeconds(1);
+
+    private readonly RaftKvNode _node;
+    private readonly ILoggerFactory _loggers;
+    private readonly ILogger _logger;
+    private readonly CancellationToken _stopping;
+    private readonly RoundTimer _timer;
+    private readonly KeeperLoop _keepers;
+    private readonly Scrubber _scrubber;
+    private Task _archiving = Task.CompletedTask;
+    private bool _hasLoggedStop;
+
+    // Null without an archive directory, and until the node is ready.
+    private volatile ArchiveKeeper? _archive;
+
+    /// <param name="node">The public face, with the options and the directories.</param>
+    /// <param name="open">The open parts. This object closes them.</param>
+    /// <param name="loggers">Creates the loggers.</param>
+    /// <param name="firstReady">Completed when the node is ready for the first time.</param>
+    /// <param name="stopping">Ends the keepers and the archive. It must have fired before <see cref="DisposeAsync"/>.</param>
+    public RunningNode(RaftKvNode node, OpenNode open, ILoggerFactory loggers, TaskCompletionSource firstReady, CancellationToken stopping)
+    {
+        (_node, Open, _loggers, _logger, _stopping) = (node, open, loggers, loggers.CreateLogger<RaftKvNode>(), stopping);
+        Master = node.Options.ReadMasterKey();
+        Failovers = new FailoverDirectory(Runtime, node.Tenants, number => Runtime.Members.PastNameOf(number), node.Options.RequestTimeout);
+        _scrubber = new Scrubber(open, IsInMemory ? 0 : node.Options.ScrubRate, _logger);
+        _timer = new RoundTimer(RunKeepers);
+        _keepers = new KeeperLoop(CreateKeepers(firstReady), CreateLeaderKeepers, Task.Run, LogDefect, stopping);
+        node.Renewer.OnDefect = LogDefect;
+    }
+
+    public OpenNode Open { get; }
+
+    /// <summary>The shards and groups of the node.</summary>
+    public NodeRuntime Runtime => Open.Runtime;
+
+    /// <summary>Number of this node in the cluster.</summary>
+    public ulong Number => Open.Directory.Identity.Number;
+
+    /// <summary>Encrypts backups; null if the node's data is not encrypted.</summary>
+    public MasterKey? Master { get; }
+
+    /// <summary>Lists the changes of the groups' leaders.</summary>
+    public FailoverDirectory Failovers { get; }
+
+    /// <summary>Makes consistent cuts through all groups, for backups.</summary>
+    public IClusterCuts Cuts => new ClusterCuts(new CutNode(Runtime, Number));
+
+    /// <summary>Shows and rotates the keys of the data directory.</summary>
+    public NodeEncryption Encryption => new(_node.Name, _node.Files, Open.Directory);
+
+    /// <inheritdoc cref="RaftKvNode.IsReady"/>
+    public bool IsReady => !_stopping.IsCancellationRequested && Runtime.Readiness.IsReady;
+
+    /// <inheritdoc cref="RaftKvNode.RecoversByRestart"/>
+    public bool RecoversByRestart => Runtime.HasDamagedStore && Open.Directory.FindGroupWithoutOtherReplica() is null;
+
+    /// <summary>True for a node of a test cluster, which has neither a real disk nor real addresses.</summary>
+    private bool IsInMemory => _node.Starter is not null;
+
+    /// <summary>Starts the keepers, the scrubber and the archive, and answers nodes that ask to join.</summary>
+    public void Start()
+    {
+        Runtime.Admission = _node.Members.AnswerJoinRequestAsync;
+        Runtime.Readiness.HealthChanged = _timer.RunSoon;
+        Runtime.CatalogueChanged = _timer.RunSoon;
+        Runtime.StoreDamaged = _scrubber.OnDamagedRead;
+        ObserveMetrics();
+        _scrubber.Start();
+        _timer.Start();
+        if (_node.Options is { ArchiveDirectory: { } directory } options)
+            _archiving = RunArchiveAsync(new(directory, options.ArchiveInterval, options.ArchiveKeep) { MaxBytesPerSecond = options.ArchiveRate });
+    }
+
+    /// <inheritdoc cref="RaftKvNode.OpenBackupsAsync"/>
+    public async Task<ClusterBackup> OpenBackupsAsync(CancellationToken cancellationToken)
+    {
+        var cluster = await _node.Tenants.FindBackupClusterAsync(cancellationToken).ConfigureAwait(false);
+        return new ClusterBackup(Cuts, cluster, () => Runtime.FeatureLevel, Master, TimeProvider.System);
+    }
+
+    /// <summary>Returns the cluster as this node sees it.</summary>
+    public ClusterDescription Describe()
+    {
+        var (runtime, members) = (Runtime, Runtime.Members);
+        IReadOnlyList<string> Names(IReadOnlyList<ulong> replicas) =>
+            [.. replicas.Select(r => members.NameOf(ReplicaId.NodeOf(r))).Order(StringComparer.Ordinal)];
+        var groups = runtime.Views.Select(v => new GroupDescription(
+            v.Group,
+            v.Leader == 0 ? null : members.NameOf(v.Leader),
+            v.Term,
+            v.CommitIndex,
+            v.AppliedIndex,
+            // A replica without a state does not know its group's voters.
+            Names(v.IsBeingRepaired && v.Configuration.Voters.Count == 0 ? runtime.Groups.Find(v.Group)?.Replicas ?? [] : v.Configuration.Voters),
+            Names(v.Configuration.Learners))
+        {
+            HaltedAt = v.HaltedAt,
+            HaltReason = v.HaltReason,
+            IsBeingRepaired = v.IsBeingRepaired,
+            TimeAheadMs = -runtime.TimeOf(v.Group).WallLead,
+            IsElsewhere = !v.HasReplica,
+        }).ToLookup(g => g.Id == NodeConfiguration.MetaGroup);
+        return new(
+            [
+                .. members.Members.Select(m =>
+                    new NodeDescription(m.Name, m.Address, runtime.IsConnected(m.Number), runtime.WallClockErrorOf(m.Number))
+                    {
+                        Version = runtime.ProgramOf(m.Number),
+                        DisconnectedAt = runtime.DisconnectedAt(m.Number) is { } time ? DateTimeOffset.FromUnixTimeMilliseconds(time) : null,
+                        Problem = runtime.ProblemOf(m.Number) ?? (m.Name == _node.Name ? _archive?.Problem : null),
+                    }),
+            ],
+            _node.DefaultGroup,
+            [.. groups[false]])
+        {
+            Meta = groups[true].FirstOrDefault(),
+            FeatureLevel = runtime.FeatureLevel,
+            Scrub = _scrubber is { BytesPerSecond: > 0 } scrubber
+                ? new ScrubDescription
+                {
+                    BytesRead = scrubber.Bytes,
+                    CompletedAt = scrubber.CompletedAt == 0 ? null : DateTimeOffset.FromUnixTimeSeconds(scrubber.CompletedAt),
+                    DamagedParts = scrubber.DamagedLog + scrubber.DamagedStores,
+                }
+                : null,
+        };
+    }
+
+    /// <inheritdoc cref="RaftKvNode.DescribeReadiness"/>
+    public ReadinessDescription DescribeReadiness()
+    {
+        if (!_stopping.IsCancellationRequested && !Runtime.Failure.IsCompleted && !Open.Own.Current.IsFinal)
+            return new(_node.Name, false, NodeLog.DescribeMissingFounders(Open.Own), []);
+        return IsReady
+            ? new(_node.Name, true, null, [])
+            : new(_node.Name, false, Runtime.Readiness.Reason, [.. Runtime.Readiness.Groups.Select(g => new UnreadyGroup(g.Group, g.Reason))]);
+    }
+
+    /// <inheritdoc cref="RaftKvNode.TransferLeadershipsAsync"/>
+    public Task TransferLeadershipsAsync()
+    {
+        if (Runtime.Failure.IsCompleted)
+            return Task.CompletedTask;
+        if (!Interlocked.Exchange(ref _hasLoggedStop, true))
+            NodeLog.Stopping(_logger, _node.Name);
+        return Runtime.TransferLeadershipsAsync(TransferTime, CancellationToken.None);
+    }
+
+    /// <summary>Transfers the leaderships, waits for requests under way, takes a checkpoint, and closes the files. Call it once.</summary>
+    public async ValueTask DisposeAsync()
+    {
+        _timer.Dispose();
+        await _archiving.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        var began = Stopwatch.GetTimestamp();
+        var saved = false;
+        if (!Runtime.Failure.IsCompleted)
+        {
+            await Runtime.TransferLeadershipsAsync(TransferTime, CancellationToken.None).ConfigureAwait(false);
+            await Runtime.DrainAsync(DrainTime).ConfigureAwait(false);
+            saved = await Runtime.CheckpointAsync(CheckpointTime).ConfigureAwait(false);
+        }
+
+        _node.Renewer.Dispose();
+        _node.Metrics.Dispose();
+        await _scrubber.DisposeAsync().ConfigureAwait(false);
+        await Runtime.DisposeAsync().ConfigureAwait(false);
+        Open.Directory.Dispose();
+        NodeLog.Stopped(
+            _logger,
+            _node.Name,
+            (long)Stopwatch.GetElapsedTime(began).TotalMilliseconds,
+            Runtime.Failure.IsCompleted
+                ? $"it has failed: {Runtime.Failure.Result}"
+                : saved ? "a checkpoint was taken"
+                : "no checkpoint was taken, so the next start replays the log");
+    }
+
+    /// <summary>Creates the keepers that run on every node.</summary>
+    private IKeeper[] CreateKeepers(TaskCompletionSource firstReady)
+    {
+        var options = _node.Options;
+        var membership = new MembershipKeeper(_node.Members, Open, options, _logger) { CanAskAddresses = !IsInMemory };
+        var absences = new AbsenceKeeper(Runtime);
+        return
+        [
+            new LimitsKeeper(_node.Tenants, _node.Limiters, Runtime),
+            new GroupKeeper(_node.Groups, Open, _logger),
+            membership,
+            absences,
+            new PlacementKeeper(_node.Groups, membership, absences, Open, options.ReplaceLostNodesAfter, _logger),
+            new LoadKeeper(_node.Groups, Runtime, Number),
+            new UpgradeKeeper(_node.Members.Upgrade, Open, _logger),
+            new FailoverKeeper(Failovers, Runtime),
+            new CommandsKeeper(options.Commands, _node.Commands, Open, options.RequestTimeout),
+            new DamagedStores(Open, _node.Files, _logger),
+            new DirectoryKeeper(Open),
+            new ReadinessKeeper(Open, () => DescribeReadiness().Explain(Describe()), _timer, firstReady, _logger),
+        ];
+    }
+
+    /// <summary>Creates the keepers for one leadership of the meta group.</summary>
+    private IKeeper[] CreateLeaderKeepers() =>
+    [
+        new CatalogueKeeper(_node.Tenants),
+        new PartitionKeeper(_node.Tenants, Runtime, Runtime.LongestCommand, _stopping),
+        new DatabaseQuotas(_node.Tenants),
+        new RestoreKeeper(_node.Tenants),
+    ];
+
+    private void RunKeepers()
+    {
+        if (_keepers.RunRound(Runtime.Now, Runtime.Meta.AppliedIndex, Runtime.Meta.Leader == Number))
+            _timer.RunSoon();
+    }
+
+    private void LogDefect(Exception defect) => NodeLog.CheckFailed(_logger, defect, _node.Name);
+
+    private void ObserveMetrics()
+    {
+        var metrics = _node.Metrics;
+        var usage = new UsageReader(_node.Tenants, _node.Transactions, metrics.Requests.Tenants, Runtime, Number, _stopping);
+        metrics.Certificates["peers"] = () => Open.Security?.CertificateExpires;
+        metrics.Observe(Runtime, Number, usage, _node.Files, _node.Options.DataDirectory);
+        metrics.ObserveArchive(() => _archive is { } archive ? ((long)archive.Age.TotalSeconds, archive.State.Bytes, archive.State.Failures) : null);
+        metrics.Observe(_scrubber);
+    }
+
+    private async Task RunArchiveAsync(ArchiveOptions options)
+    {
+        // A new cluster has no catalogue before.
+        await _node.FirstReady.WaitAsync(_stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        while (_archive is null && !_stopping.IsCancellationRequested)
+        {
+            try
+            {
+                var backups = await OpenBackupsAsync(_stopping).ConfigureAwait(false);
+                _archive = new ArchiveKeeper(options, _node.Files, _node.Name, backups, _loggers.CreateLogger<ArchiveKeeper>());
+            }
+            catch (Exception e) when (e is RaftKvException or OperationCanceledException)
+            {
+                await Task.Delay(ArchiveRetryInterval, _stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            }
+        }
+
+        if (_archive is { } archive)
+            await archive.RunAsync(_stopping).ConfigureAwait(false);
+    }
+}
