@@ -190,6 +190,7 @@ internal sealed class RunningNode : IAsyncDisposable
             await Runtime.TransferLeadershipsAsync(TransferTime, CancellationToken.None).ConfigureAwait(false);
             await Runtime.DrainAsync(DrainTime).ConfigureAwait(false);
             saved = await Runtime.CheckpointAsync(CheckpointTime).ConfigureAwait(false);
+            DirectoryKeeper.FailIfRemoved(Open);
         }
 
         _node.Renewer.Dispose();

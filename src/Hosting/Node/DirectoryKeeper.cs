@@ -7,8 +7,13 @@ internal sealed class DirectoryKeeper(OpenNode node) : IKeeper
 
     public Task ReconcileAsync(KeeperRound round, CancellationToken cancellationToken)
     {
-        if (!node.Directory.IsInPlace)
-            node.Runtime.Fail(node.Directory.RemovedReason);
+        FailIfRemoved(node);
         return Task.CompletedTask;
+    }
+
+    public static void FailIfRemoved(OpenNode open)
+    {
+        if (!open.Directory.IsInPlace)
+            open.Runtime.Fail(open.Directory.RemovedReason);
     }
 }

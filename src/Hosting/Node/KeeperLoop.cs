@@ -6,7 +6,7 @@ namespace RaftKv.Hosting.Node;
 /// <remarks>
 /// Invariant: a keeper has one run at a time. A run that is slow or fails delays no other keeper: <c>KeeperLoopTests</c>.
 /// Invariant: a keeper is told of a change of the catalogue until a run that began after the change has succeeded: <c>KeeperLoopTests</c>.
-/// Invariant: each leadership of the meta group has new keepers, so none acts on what it knew in an earlier one: <c>KeeperLoopTests</c>.
+/// Invariant: after a round without the leadership of the meta group, its keepers are new and know nothing: <c>KeeperLoopTests</c>.
 /// </remarks>
 /// <param name="keepers">Keepers that run on every node.</param>
 /// <param name="createLeaderKeepers">Creates the keepers that run only while this node leads the meta group.</param>
@@ -24,12 +24,13 @@ internal sealed class KeeperLoop(
 {
     private readonly List<Entry> _entries = [.. keepers.Select(keeper => new Entry(keeper, stopping))];
     private CancellationTokenSource? _leadership;
+    private ulong _applied;
 
     /// <summary>Starts each keeper that is due, and does not wait for it.</summary>
     /// <param name="now">Monotonic nanoseconds.</param>
     /// <param name="applied">Applied index of the meta group on this node.</param>
     /// <param name="isLeader">True if this node leads the meta group.</param>
-    /// <returns>True if a keeper has missed this round because its run is still under way.</returns>
+    /// <returns>True if a keeper has missed a new change of the catalogue because its run is still under way.</returns>
     public bool RunRound(long now, ulong applied, bool isLeader)
     {
         UpdateLeadership(isLeader);
@@ -43,7 +44,9 @@ internal sealed class KeeperLoop(
                 isMissed = true;
         }
 
-        return isMissed;
+        var isNew = applied != _applied;
+        _applied = applied;
+        return isMissed && isNew;
     }
 
     private void UpdateLeadership(bool isLeader)

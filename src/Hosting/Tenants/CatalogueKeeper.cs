@@ -16,6 +16,7 @@ internal sealed class CatalogueKeeper(TenantDirectory tenants) : IKeeper
     public Task ReconcileAsync(KeeperRound round, CancellationToken cancellationToken)
     {
         _next = round.Now + Interval;
-        return tenants.FinishPendingAsync(cancellationToken);
+        // Also after the leadership has ended, a message that arrived too late must be corrected.
+        return tenants.FinishPendingAsync(CancellationToken.None);
     }
 }

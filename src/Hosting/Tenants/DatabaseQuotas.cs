@@ -58,7 +58,9 @@ internal sealed class DatabaseQuotas(TenantDirectory tenants) : IKeeper
                     && !Differs(sent.MaxKeys, quota.MaxKeys)
                     && !Differs(sent.MaxBytes, quota.MaxBytes))
                     continue;
-                await tenants.SetQuotaAsync(database, partition.Route, quota, cancellationToken).ConfigureAwait(false);
+                cancellationToken.ThrowIfCancellationRequested();
+                // Once the quota is sent, the check for a dropped tenant must follow, also after the leadership has ended.
+                await tenants.SetQuotaAsync(database, partition.Route, quota, CancellationToken.None).ConfigureAwait(false);
                 _sentQuotas[partition.Number] = quota;
             }
         }

@@ -165,6 +165,8 @@ internal sealed class PartitionKeeper(TenantDirectory tenants, IOperationExecuto
         var ended = new TaskCompletionSource<MoveOutcome>(TaskCreationOptions.RunContinuationsAsynchronously);
         var mover = new PartitionMover(executor, move, order, longestCommand, (_, outcome) => ended.TrySetResult(outcome));
         mover.Start();
+        // The loop below can wait for the catalogue for seconds, while the next leader runs the move.
+        using var stop = leadership.Register(mover.Stop);
         try
         {
             var (revision, reported) = (order, 0L);

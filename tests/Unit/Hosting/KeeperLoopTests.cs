@@ -16,6 +16,7 @@ public sealed class KeeperLoopTests
         var loop = CreateLoop([slow, quick]);
         Assert.False(loop.RunRound(0, applied: 1, isLeader: false));
         Assert.True(loop.RunRound(0, applied: 2, isLeader: false));
+        Assert.False(loop.RunRound(0, applied: 2, isLeader: false), "a long run must not make the rounds more frequent");
         Assert.Equal((1, 2), (slow.Runs, quick.Runs));
     }
 
