@@ -293,6 +293,8 @@ internal sealed class Process
                 RoutesOf = (name, record) => new TenantRoutes(Node.Runtime, name, record),
                 RoutesOfDatabase = (_, _, database) => KeysOf(ListWorkload.GroupOfDatabase(_cluster.Options, group, database)),
                 Limiters = new TenantLimiters(Machine.Clock),
+                Logins = new(Machine.Clock),
+                Administration = new(Microsoft.Extensions.Logging.Abstractions.NullLogger.Instance, Machine.Clock),
                 WatchKeys = routes => (from, stopped) => new KeyChanges(_cluster, this, group).WatchAsync(routes, from, stopped),
             };
             server = new RespServer(context, item => After(SimulatedTime.Microsecond, item.Execute));
