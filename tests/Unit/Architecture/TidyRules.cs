@@ -33,7 +33,7 @@ internal static partial class TidyRules
     // The only rule of .editorconfig that neither the build nor the formatter of whitespace checks (IDE0003).
     private static IEnumerable<string> QualifiedFields(SourceTree.SourceFile file)
     {
-        if (file.Code.Contains("this._", StringComparison.Ordinal))
+        if (QualifiedField().IsMatch(file.Code))
             yield return "a field is used without 'this.'";
     }
 
@@ -95,6 +95,9 @@ internal static partial class TidyRules
 
     [GeneratedRegex(@"\b(?:TODO|FIXME|HACK|XXX)\b")]
     private static partial Regex Later();
+
+    [GeneratedRegex(@"\bthis\.\w+\b(?![(<])")]
+    private static partial Regex QualifiedField();
 
     [GeneratedRegex(@"\bNotImplementedException\b")]
     private static partial Regex NotImplemented();
