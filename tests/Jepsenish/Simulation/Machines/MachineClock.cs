@@ -39,14 +39,8 @@ internal sealed class MachineClock(Scheduler scheduler, int driftPerMillion, lon
     /// <summary>Creates a timer in simulated time that fires once.</summary>
     public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period)
     {
-        if (period != Timeout.InfiniteTimeSpan)
-            throw new NotSupportedException("a simulated timer fires once");
-        var timer = new OneShotTimer();
-        scheduler.After(dueTime.Ticks * 100, () =>
-        {
-            if (!timer.IsDisposed)
-                callback(state);
-        });
+        var timer = new OneShotTimer(scheduler, () => callback(state));
+        timer.Change(dueTime, period);
         return timer;
     }
 
@@ -67,13 +61,25 @@ internal sealed class MachineClock(Scheduler scheduler, int driftPerMillion, lon
         return left <= 0 ? 1 : left == long.MaxValue ? long.MaxValue : (long)(left / (1 + (driftPerMillion / 1e6))) + 1;
     }
 
-    private sealed class OneShotTimer : ITimer
+    private sealed class OneShotTimer(Scheduler scheduler, Action fire) : ITimer
     {
-        public bool IsDisposed { get; private set; }
+        private int _changes;
+        private bool _isDisposed;
 
-        public bool Change(TimeSpan dueTime, TimeSpan period) => throw new NotSupportedException("a simulated timer is not changed");
+        public bool Change(TimeSpan dueTime, TimeSpan period)
+        {
+            if (period != Timeout.InfiniteTimeSpan)
+                throw new NotSupportedException("a simulated timer fires once");
+            var change = ++_changes;
+            scheduler.After(dueTime.Ticks * 100, () =>
+            {
+                if (!_isDisposed && change == _changes)
+                    fire();
+            });
+            return !_isDisposed;
+        }
 
-        public void Dispose() => IsDisposed = true;
+        public void Dispose() => _isDisposed = true;
 
         public ValueTask DisposeAsync()
         {
