@@ -283,6 +283,12 @@ internal sealed class Cluster
         {
             OnStoppedByItself(process, failure.Result);
         }
+        else if (process.IsAlive && machine.NeedsNewDirectory)
+        {
+            Story.Tell(machine, "cannot continue behind the damage of its log; it is given up");
+            End(machine, Death.Kill);
+            machine.IsGivenUp = true;
+        }
     }
 
     /// <summary>Stops a process in order, after it had time to transfer its leaderships.</summary>

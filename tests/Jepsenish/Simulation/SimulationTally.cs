@@ -34,7 +34,7 @@ internal sealed class SimulationTally
         [Sometimes.StoreShortOfSpace] = "the FASTER store's",
         [Sometimes.ReserveReleased] = "the FASTER store's",
         [Sometimes.LocalReadDisturbed] = "readers on other threads",
-        [Sometimes.LogsContradicted] = "no random fault sets a disk back to an earlier copy",
+        [Sometimes.LogsContradicted] = "no random fault sets a disk back to an earlier copy, and a damaged log rarely causes it",
         [Sometimes.ApplyHalted] = "only scripts make defects",
         [Sometimes.ApplyResumed] = "only scripts make defects",
         [Sometimes.LimitExceeded] = "values of tens of MiB would make its runs slow",

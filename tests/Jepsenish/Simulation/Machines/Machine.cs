@@ -68,6 +68,9 @@ internal sealed class Machine
     /// <summary>True if the machine stays broken when all other faults end.</summary>
     public bool IsGivenUp { get; set; }
 
+    /// <summary>True if the node has rightly told its operator to start it with an empty data directory.</summary>
+    public bool NeedsNewDirectory { get; set; }
+
     /// <summary>True if a process on the machine had a final identity.</summary>
     public bool IsFounded { get; set; }
 

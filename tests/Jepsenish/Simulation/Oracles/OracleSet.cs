@@ -26,7 +26,12 @@ internal sealed class OracleSet(Cluster cluster)
     {
         foreach (var replica in shard.Context.Replicas)
         {
-            if (replica.Halt is { } halt && !cluster.Machines.Any(m => m.WasPoisoned) && !IsExplained(halt, process.Machine, replica.Group))
+            // The limit in docs/inside/log.md: behind damage, the log began after an entry that a later leader has replaced.
+            if (replica.Halt is { HasDiverged: true } && process.Machine.IsDamaged && replica.Machine.Applied.Index < replica.Core.CommitIndex
+                && replica.Core.CommitIndex == replica.Core.FirstIndex - 1)
+                process.Machine.NeedsNewDirectory = true;
+            else if (replica.Halt is { } halt && !cluster.Machines.Any(m => m.WasPoisoned)
+                && !IsExplained(halt, process.Machine, replica.Group))
                 throw new SimulationViolationException($"node {process.Machine.Number}: {halt.Reason}");
             // Most turns concern few groups.
             var standing = Standing.Of(replica, cluster.Chains.LastApplied(replica.Group));
