@@ -38,9 +38,20 @@ internal sealed class CommitSafety(Cluster cluster)
             throw new SimulationViolationException(
                 $"group {replica.Group}: node {process.Machine.Number}'s commit index went from {before.Commit} back to {core.CommitIndex}");
         CheckMatching(process, replica, committed);
-        if (core.CommitIndex > (ulong)committed.Count)
+        if (core.CommitIndex > (ulong)committed.Count && !KnowsOnlyItsStart(replica))
             Commit(process, replica, committed, before?.Replica == replica ? before.Configuration : core.Configuration);
     }
+
+    /// <summary>True at the limit of docs/inside/log.md: behind damage, a log begins after an entry that was never committed.</summary>
+    public bool BeginsBehindUncommittedEntry(Replica replica)
+    {
+        var (start, committed) = (replica.Core.CommitIndex, CommittedOf(replica.Group));
+        return KnowsOnlyItsStart(replica) && start <= (ulong)committed.Count && committed[(int)start - 1].Term != replica.Core.TermOf(start);
+    }
+
+    // A replica without a state takes the start of its log for committed.
+    private static bool KnowsOnlyItsStart(Replica replica) =>
+        replica.Core.CommitIndex == replica.Core.FirstIndex - 1 && replica.Machine.Applied.Index < replica.Core.CommitIndex;
 
     private List<Committed> CommittedOf(uint group)
     {

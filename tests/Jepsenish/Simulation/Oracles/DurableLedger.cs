@@ -31,6 +31,9 @@ internal sealed class DurableLedger(Func<byte[], FileCipher?>? open, Func<string
     /// <summary>True if durable data exists that other nodes may rely on.</summary>
     public bool HasPromised => _groups.Values.Any(g => g.Term > 0);
 
+    /// <summary>True if a fault has damaged the keys on the disk, so that the ledger could not read a frame of the running process.</summary>
+    public bool IsUnreadable { get; private set; }
+
     /// <summary>Returns the durable log of a group.</summary>
     public DurableGroup Group(uint group)
     {
@@ -140,7 +143,7 @@ internal sealed class DurableLedger(Func<byte[], FileCipher?>? open, Func<string
             return records;
         if (!isDamaged())
             throw new SimulationViolationException($"a frame of {path} cannot be decrypted with the keys of its disk");
-        _hasLostFrame = true;
+        _hasLostFrame = IsUnreadable = true;
         return default;
     }
 

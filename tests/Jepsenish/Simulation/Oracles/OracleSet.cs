@@ -26,9 +26,7 @@ internal sealed class OracleSet(Cluster cluster)
     {
         foreach (var replica in shard.Context.Replicas)
         {
-            // The limit in docs/inside/log.md: behind damage, the log began after an entry that a later leader has replaced.
-            if (replica.Halt is { HasDiverged: true } && process.Machine.IsDamaged && replica.Machine.Applied.Index < replica.Core.CommitIndex
-                && replica.Core.CommitIndex == replica.Core.FirstIndex - 1)
+            if (replica.Core.IsWithdrawn && process.Machine.IsDamaged && _commits.BeginsBehindUncommittedEntry(replica))
                 process.Machine.NeedsNewDirectory = true;
             else if (replica.Halt is { } halt && !cluster.Machines.Any(m => m.WasPoisoned)
                 && !IsExplained(halt, process.Machine, replica.Group))

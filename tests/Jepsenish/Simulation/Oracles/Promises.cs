@@ -119,7 +119,7 @@ internal sealed class Promises
             throw new SimulationViolationException(
                 $"node {message.From} votes for node {candidate} in term {message.Term} of group {group}, whose log ends with "
                 + $"{request.LastTerm}/{request.LastIndex}; its own disk's ends with {disk.LastTerm}/{disk.LastIndex}");
-        if (disk.Term < message.Term || (disk.Term == message.Term && disk.Vote != candidate))
+        if (!process.Machine.Ledger.IsUnreadable && (disk.Term < message.Term || (disk.Term == message.Term && disk.Vote != candidate)))
             throw new SimulationViolationException(
                 $"durable before acknowledged: node {message.From} votes for node {candidate} in term {message.Term} of group {group}, its disk "
                 + $"has a vote for node {disk.Vote} in term {disk.Term}");
