@@ -46,7 +46,7 @@ internal sealed class CommitSafety(Cluster cluster)
     public bool BeginsBehindUncommittedEntry(Replica replica)
     {
         var (start, committed) = (replica.Core.CommitIndex, CommittedOf(replica.Group));
-        return KnowsOnlyItsStart(replica) && start <= (ulong)committed.Count && committed[(int)start - 1].Term != replica.Core.TermOf(start);
+        return KnowsOnlyItsStart(replica) && (start > (ulong)committed.Count || committed[(int)start - 1].Term != replica.Core.TermOf(start));
     }
 
     // A replica without a state takes the start of its log for committed.
