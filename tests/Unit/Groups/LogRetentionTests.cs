@@ -33,6 +33,7 @@ public class LogRetentionTests
     [Theory]
     [InlineData(9_000, 10 << 20, 9_000)]
     [InlineData(1_000, 5 << 20, 10_000)]
+    [InlineData(9_998, 0, 9_998)]
     public void Entries_that_a_follower_needs_are_retained_even_if_no_others_are(ulong wanted, long stateBytes, ulong expected)
     {
         var retention = new LogRetention(0, 0);

@@ -9,6 +9,12 @@ namespace RaftKv.Consensus.Groups.Replicas;
 /// </remarks>
 internal sealed class LogRetention
 {
+    /// <summary>
+    /// Entries that a connected follower gets however small the state is. Each snapshot causes entries that compare the states, and the
+    /// follower would need the next snapshot for these.
+    /// </summary>
+    private const ulong FewEntries = 4;
+
     private readonly long _retainedBytes;
     private readonly long _step;
     private readonly Queue<(ulong Index, long Bytes)> _marks = new();
@@ -39,7 +45,7 @@ internal sealed class LogRetention
             return _oldest;
         // The length of earlier entries is estimated by that of the retained ones, or by the last one if none is retained.
         var length = applied > _oldest ? (double)_retainedBytes / (applied - _oldest) : _latestBytes;
-        return (applied - wanted) * length <= Math.Max(stateBytes, _retainedBytes) ? wanted : _oldest;
+        return applied - wanted <= FewEntries || (applied - wanted) * length <= Math.Max(stateBytes, _retainedBytes) ? wanted : _oldest;
     }
 
     public void OnApplied(ulong index, int bytes)
