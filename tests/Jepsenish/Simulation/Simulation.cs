@@ -122,7 +122,8 @@ internal sealed class Simulation
             Await(() => _rebalancer.IsAtRest, 30 * Second, () => $"a partition does not arrive when all is mended: {_rebalancer.Doing}");
         _clientsStop = true;
         // Some clients hold a lock for a while and write again after its expected end.
-        var patience = (10 * options.ElectionTimeout) + (15 * Second);
+        // A restore of many tenants is hundreds of requests in a row.
+        var patience = (10 * options.ElectionTimeout) + ((_workloads.Any(w => w is RestoreWorkload) ? 60 : 15) * Second);
         Await(() => _clientsRunning == 0, patience, () => $"{_clientsRunning} clients still wait for an answer");
         // Short-lived keys have expired by now, whatever the nodes' clocks showed.
         RunUntil(_cluster.StandsSince + ExpiryWorkload.LongestShortLife + (2 * Second));
