@@ -153,7 +153,7 @@ internal sealed class RestoreWorkload(Cluster cluster, CutContent? source) : IWo
             var end = cluster.Scheduler.Now;
             var content = await CutContent.ReadAsync(cut);
             _history.Check(content, start, end);
-            content = content with { Backup = await _archive.AddAsync(cut, content) };
+            content = content with { Backup = await _archive.AddAsync(cut, content, start, end) };
             if (_archive.HasChanges)
                 cluster.History.Count("increment", EventType.Ok);
             (Latest, outcome) = (content, EventType.Ok);

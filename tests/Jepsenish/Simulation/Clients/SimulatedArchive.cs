@@ -21,6 +21,7 @@ internal sealed class SimulatedArchive
     private readonly SimulatedFileSystem _files = new(Home);
     private readonly List<StoredBackup> _chain = [];
     private EarlierCut? _cut;
+    private (long OpenedAt, Dictionary<uint, long> Times) _last = (0, []);
     private bool _isWriting;
 
     /// <summary>True if the last backup has only the changes of a partition.</summary>
@@ -32,11 +33,17 @@ internal sealed class SimulatedArchive
     /// </summary>
     /// <param name="cut">The cut. Its keys are kept for the next increment.</param>
     /// <param name="full">The content of the same cut.</param>
+    /// <param name="start">Time at which the cut was asked for.</param>
+    /// <param name="end">Time at which it was open.</param>
     /// <exception cref="SimulationViolationException">The chain differs from the cluster.</exception>
-    public async Task<byte[]> AddAsync(IClusterCut cut, CutContent full)
+    public async Task<byte[]> AddAsync(IClusterCut cut, CutContent full, long start, long end)
     {
-        if (_isWriting || cut.Id < _cut?.Id)
+        // Cuts that are made at the same time can reach a group in any order. The archive of a node makes one after the other.
+        var times = cut.Tenants.SelectMany(t => t.Partitions).ToDictionary(p => p.Number, p => p.LogTime);
+        var isOvertaken = start <= _last.OpenedAt && times.Any(t => t.Value < _last.Times.GetValueOrDefault(t.Key));
+        if (_isWriting || cut.Id < _cut?.Id || isOvertaken)
             return full.Backup;
+        _last = (end, times);
         _isWriting = true;
         try
         {
