@@ -59,7 +59,7 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
     /// <summary>True while an error of the parser waits for earlier replies. No command is executed until then.</summary>
     public bool HasPendingError => _pendingError is not null;
 
-    /// <summary>Executes one command, prepares it for its group, or returns what it has to wait for.</summary>
+    /// <summary>Executes one command, prepares it for its group, or returns the event that the command waits for.</summary>
     /// <param name="isPoolThread">True on a thread that serves no sockets, so that slow commands may run.</param>
     public CommandProgress Execute(RespArguments arguments, bool isPoolThread)
     {
