@@ -38,7 +38,7 @@ internal sealed class CommitSafety(Cluster cluster)
             throw new SimulationViolationException(
                 $"group {replica.Group}: node {process.Machine.Number}'s commit index went from {before.Commit} back to {core.CommitIndex}");
         CheckMatching(process, replica, committed);
-        if (core.CommitIndex > (ulong)committed.Count && !KnowsOnlyItsStart(replica))
+        if (core.CommitIndex > (ulong)committed.Count && !(process.Machine.IsDamaged && KnowsOnlyItsStart(replica)))
             Commit(process, replica, committed, before?.Replica == replica ? before.Configuration : core.Configuration);
     }
 
