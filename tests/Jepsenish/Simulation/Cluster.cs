@@ -106,6 +106,12 @@ internal sealed class Cluster
     public int MaxDamaged => (Machines.Count - 1) / 2;
 
     /// <summary>
+    /// Maximum frame size between nodes. A damaged node can need a snapshot, whose records are sure to fit only frames of the real size: the
+    /// limits of sessions are part of the format and do not shrink with the frames.
+    /// </summary>
+    public int FrameBytes => _machines.Exists(m => m.IsDamaged || m.HadDamagedStore) ? SimulationOptions.RealFrameBytes : Options.FrameBytes;
+
+    /// <summary>
     /// True if a machine may stay away permanently: another undamaged node belongs to the founded cluster and can inform the rest.
     /// </summary>
     public bool IsFoundedWithout(Machine machine) => Machines.Any(m => m != machine && m.IsFounded && !m.IsDamaged && !m.IsGivenUp);

@@ -72,8 +72,11 @@ internal sealed record SimulationOptions
     /// <summary>Size of a snapshot chunk.</summary>
     public int ChunkBytes { get; init; } = 4 << 10;
 
-    /// <summary>Maximum frame size between nodes.</summary>
-    public int FrameBytes { get; init; } = 64 << 20;
+    /// <summary>Maximum frame size between real nodes.</summary>
+    public const int RealFrameBytes = 64 << 20;
+
+    /// <summary>Maximum frame size between nodes, until a disk is damaged (<see cref="Cluster.FrameBytes"/>).</summary>
+    public int FrameBytes { get; init; } = RealFrameBytes;
 
     /// <summary>Maximum bytes that wait for a connection between nodes before frames are dropped.</summary>
     public int QueuedBytes { get; init; } = 64 << 20;

@@ -13,7 +13,7 @@ internal sealed class ForgottenChanges(Cluster cluster)
     // revision, the first entry counts.
     private readonly Dictionary<ulong, int> _elections = [];
 
-    private bool IsMemoryScarce => cluster.Options.HistoryBytes < 64 << 20 || cluster.Options.FrameBytes < 64 << 20;
+    private bool IsMemoryScarce => cluster.Options.HistoryBytes < 64 << 20 || cluster.Options.FrameBytes < SimulationOptions.RealFrameBytes;
 
     /// <summary>Number of elections and installed snapshots.</summary>
     public int Elections => cluster.Oracles.Elections.Elections + cluster.Chains.Replaced;

@@ -441,7 +441,8 @@ internal sealed class FaultDriver(Cluster cluster)
         if (fault.Kind == FaultKind.WrongState)
         {
             // Only groups of feature level 1 compare their states, and some records of a snapshot exceed small frames.
-            if (cluster.Options.MovesPartitions || cluster.Options.FrameBytes < 64 << 20 || !process.Holds(fault.Group)
+            if (cluster.Options.MovesPartitions || cluster.Options.FrameBytes < SimulationOptions.RealFrameBytes
+                || !process.Holds(fault.Group)
                 || process.Replica(fault.Group).Machine.Level == 0 || !AllKeepTheirStates(fault.Group))
                 return false;
             MendAll();

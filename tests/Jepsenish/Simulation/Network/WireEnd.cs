@@ -234,7 +234,7 @@ internal sealed class WireEnd(WireTransport transport, ulong peer, bool isDialle
     private void Ready()
     {
         IsReady = true;
-        _reader.AllowLargeFrames(LargeBuffer, transport.MaxFrameBytes);
+        _reader.AllowLargeFrames(LargeBuffer, SimulationOptions.RealFrameBytes);
         if (Meeting.CanExchangeFrames)
             transport.Adopt(this);
         else

@@ -126,7 +126,7 @@ internal sealed class WireTransport(Wire wire, Process process, SeededRandom ran
     }
 
     /// <inheritdoc/>
-    public int MaxFrameBytes => process.Cluster.Options.FrameBytes;
+    public int MaxFrameBytes => process.Cluster.FrameBytes;
 
     /// <inheritdoc/>
     public long FreeBytes(ulong peer) =>
