@@ -10,8 +10,8 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Architecture;
 
 /// <summary>
-/// Numbers of log events: unique within the sources that a section of the manual names, and listed there. Numbers of released events never
-/// change.
+/// Numbers of log events: unique within the sources that a section of the manual names, which lists the warnings and errors. Numbers of
+/// released events never change.
 /// </summary>
 public sealed partial class LogEventTests
 {
@@ -23,6 +23,16 @@ public sealed partial class LogEventTests
         ("RaftKv.Consensus.Transport", "Connections between nodes"), ("RaftKv.Consensus", "Groups"),
         ("RaftKv.Hosting.Backup", "Archive"), ("RaftKv.Hosting", "Node"),
         ("RaftKv.Server.Audit", "Administration"), ("RaftKv.Server", "Clients"),
+    ];
+
+    /// <summary>Numbers of the events below a warning, which the manual does not list.</summary>
+    private static readonly (string Section, string Level, int[] Numbers)[] Unlisted =
+    [
+        ("Node", "info", [1, 2, 3, 5, 6, 7, 8, 9, 10, 11, 16, 17, 18, 21]), ("Node", "debug", [19]),
+        ("Groups", "info", [10, 31, 42, 58, 72]),
+        ("Connections between nodes", "info", [1, 2, 9, 11, 12, 15, 17, 21]), ("Connections between nodes", "debug", [7, 14]),
+        ("Clients", "info", [64, 81]), ("Clients", "debug", [22, 24, 63]),
+        ("Archive", "info", [2]), ("Administration", "info", [1]),
     ];
 
     private static readonly List<(string Section, LoggerMessageAttribute Event)> Events =
@@ -45,16 +55,15 @@ public sealed partial class LogEventTests
     }
 
     [Fact]
-    public void The_manual_lists_every_event_with_its_level()
+    public void The_manual_lists_every_warning_and_error_with_its_level()
     {
         var listed = SourceTree.Read(Page).Split("\n## ")[1..]
             .SelectMany(section => Row().Matches(section).Select(row => (Section: section.Split('\n')[0], Row: row))).ToList();
         Assert.Equal(
             Events.Select(e => $"{e.Section} {e.Event.EventId} {NameOf(e.Event)}").Order(StringComparer.Ordinal),
-            listed.Select(l => $"{l.Section} {l.Row.Groups["number"]} {l.Row.Groups["level"]}").Order(StringComparer.Ordinal));
-        Assert.All(
-            listed.Where(l => l.Row.Groups["level"].Value is "warning" or "error" or "critical"),
-            l => Assert.False(string.IsNullOrWhiteSpace(l.Row.Groups["action"].Value), $"{l.Row}: what to do?"));
+            listed.Select(l => $"{l.Section} {l.Row.Groups["number"]} {l.Row.Groups["level"]}")
+                .Concat(Unlisted.SelectMany(u => u.Numbers.Select(number => $"{u.Section} {number} {u.Level}"))).Order(StringComparer.Ordinal));
+        Assert.All(listed, l => Assert.False(string.IsNullOrWhiteSpace(l.Row.Groups["action"].Value), $"{l.Row}: what to do?"));
     }
 
     private static string NameOf(LoggerMessageAttribute declared) => declared.Level switch

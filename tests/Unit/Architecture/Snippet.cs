@@ -10,7 +10,7 @@ namespace RaftKv.Tests.Unit.Architecture;
 
 /// <summary>
 /// A C# example of the manual: the whole <c>Program.cs</c> of a web project that references RaftKv.Hosting, or a file of a project from
-/// <c>dotnet new xunit</c>.
+/// <c>dotnet new xunit</c>. An example that uses <c>node</c> without declaring it gets a running node.
 /// </summary>
 internal sealed class Snippet(ManualPage page, ManualPage.CodeBlock block)
 {
@@ -18,6 +18,10 @@ internal sealed class Snippet(ManualPage page, ManualPage.CodeBlock block)
     private const string Listening = "Now listening on: ";
 
     private const string Backup = "orders.raftkv";
+
+    /// <summary>Starts a single node. It is one line, so that errors keep the line numbers of the page.</summary>
+    private const string NodeStart = "await using var node = await RaftKvNode.StartAsync(new RaftKvOptions { NodeName = \"n1\", "
+        + "DataDirectory = \"data/n1\", Members = [new(\"n1\", \"127.0.0.1:7001\")] }); await node.FirstReady;";
 
     /// <summary>Namespaces that ImplicitUsings imports into every project.</summary>
     private const string ImplicitUsings = """
@@ -52,25 +56,31 @@ internal sealed class Snippet(ManualPage page, ManualPage.CodeBlock block)
     public string Place => $"{page.Path}:{block.Line}";
 
     /// <summary>True if the example is a service, which runs until it is stopped.</summary>
-    public bool IsService => block.Text.Contains("app.Run();", StringComparison.Ordinal);
+    public bool IsService => Code.Contains("app.Run();", StringComparison.Ordinal);
 
     /// <summary>True if the example contains tests.</summary>
-    public bool IsTest => block.Text.Contains("[Fact]", StringComparison.Ordinal);
+    public bool IsTest => Code.Contains("[Fact]", StringComparison.Ordinal);
 
     /// <summary>True if the example starts a node without a host.</summary>
-    public bool StartsNode => block.Text.Contains("RaftKvNode.StartAsync(", StringComparison.Ordinal);
+    public bool StartsNode => Code.Contains("RaftKvNode.StartAsync(", StringComparison.Ordinal);
 
     /// <summary>True if the example reads a backup of the tenant orders.</summary>
-    public bool ReadsBackup => block.Text.Contains(Backup, StringComparison.Ordinal);
+    public bool ReadsBackup => Code.Contains(Backup, StringComparison.Ordinal);
 
     /// <summary>True if the example starts a node, needs no argument, and ends by itself or answers at <c>/</c>.</summary>
     public bool CanRun =>
-        (block.Text.Contains("127.0.0.1:7001", StringComparison.Ordinal)
-            || (IsService && block.Text.Contains("MapGet(\"/\",", StringComparison.Ordinal)))
-        && !block.Text.Contains("args[", StringComparison.Ordinal);
+        (Code.Contains("127.0.0.1:7001", StringComparison.Ordinal)
+            || (IsService && Code.Contains("MapGet(\"/\",", StringComparison.Ordinal)))
+        && !Code.Contains("args[", StringComparison.Ordinal);
+
+    /// <summary>The example, with <see cref="NodeStart"/> in the empty line behind its usings if it needs a node.</summary>
+    private string Code => NeedsNode ? block.Text.Insert(block.Text.IndexOf("\n\n", StringComparison.Ordinal) + 1, NodeStart) : block.Text;
+
+    private bool NeedsNode => !block.Text.Contains("var node", StringComparison.Ordinal)
+        && (block.Text.Contains("= node.", StringComparison.Ordinal) || block.Text.Contains("await node.", StringComparison.Ordinal));
 
     /// <summary>Returns the errors of the compiler, each with page and line.</summary>
-    public IEnumerable<string> Errors() => Compile(block.Text).GetDiagnostics()
+    public IEnumerable<string> Errors() => Compile(Code).GetDiagnostics()
         .Where(d => d.Severity == DiagnosticSeverity.Error)
         .Select(d => $"{page.Path}:{block.Line + d.Location.GetLineSpan().StartLinePosition.Line}: {d.GetMessage(CultureInfo.InvariantCulture)}");
 
@@ -81,7 +91,7 @@ internal sealed class Snippet(ManualPage page, ManualPage.CodeBlock block)
     {
         using var assembly = new MemoryStream();
         Emit(
-            WithFreePort(block.Text).Replace("data/n1", directory, StringComparison.Ordinal).Replace(Backup, backup, StringComparison.Ordinal),
+            WithFreePort(Code).Replace("data/n1", directory, StringComparison.Ordinal).Replace(Backup, backup, StringComparison.Ordinal),
             assembly);
         var main = Assembly.Load(assembly.ToArray()).EntryPoint!;
         return Task.Run(() => main.Invoke(null, BindingFlags.DoNotWrapExceptions, null, [Array.Empty<string>()], null)).WaitAsync(Patience);
@@ -91,7 +101,7 @@ internal sealed class Snippet(ManualPage page, ManualPage.CodeBlock block)
     public async Task<int> RunTestsAsync()
     {
         using var assembly = new MemoryStream();
-        Emit(block.Text, assembly);
+        Emit(Code, assembly);
         var tests = Assembly.Load(assembly.ToArray()).GetTypes().SelectMany(t => t.GetMethods())
             .Where(m => m.GetCustomAttribute<FactAttribute>() is not null).ToList();
         foreach (var test in tests)
@@ -112,7 +122,7 @@ internal sealed class Snippet(ManualPage page, ManualPage.CodeBlock block)
         File.Copy(Path.Combine(AppContext.BaseDirectory, "raftkv.runtimeconfig.json"), Path.Combine(directory, "snippet.runtimeconfig.json"));
         var program = Path.Combine(directory, "snippet.dll");
         using (var file = File.Create(program))
-            Emit(WithFreePort(block.Text), file);
+            Emit(WithFreePort(Code), file);
         var start = new ProcessStartInfo("dotnet", [program]) { WorkingDirectory = directory, RedirectStandardOutput = true };
         start.Environment["ASPNETCORE_URLS"] = "http://127.0.0.1:0";
         using var process = Process.Start(start)!;

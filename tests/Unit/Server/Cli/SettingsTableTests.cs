@@ -19,7 +19,7 @@ public partial class SettingsTableTests
     {
         var text = SourceTree.Read(Page);
         var table = string.Concat(Setting.All.Select(Row)
-            .Prepend("| field of the file | flag | `RaftKvOptions` | default | allowed | meaning |\n|---|---|---|---|---|---|\n"));
+            .Prepend("| field of the file | `RaftKvOptions` | default | allowed | meaning |\n|---|---|---|---|---|\n"));
         var begin = text.IndexOf(Begin, StringComparison.Ordinal) + Begin.Length;
         var found = begin < Begin.Length ? "" : text[begin..text.IndexOf(End, begin, StringComparison.Ordinal)];
         Assert.True(found == table, $"{Page} needs this text between '{Begin.Trim()}' and '{End}':\n{table}");
@@ -53,7 +53,7 @@ public partial class SettingsTableTests
     {
         var option = IsOption(setting) ? $"`{setting.Property}`" : "";
         var value = setting.Default ?? $"required; embedded: {setting.EmbeddedDefault}";
-        return $"| `{setting.Key}` | `{setting.Flag}` | {option} | {value} | {setting.Range} | {setting.Description} |\n";
+        return $"| `{setting.Key}` | {option} | {value} | {setting.Range} | {setting.Description} |\n";
     }
 
     private static bool IsOption(Setting setting) => typeof(RaftKvOptions).GetProperty(setting.Property) is not null;
