@@ -89,7 +89,7 @@ public sealed record TenantRecord : CatalogueObject
 
     public byte[] Write() => JsonSerializer.SerializeToUtf8Bytes(this, TenantJson.Default.TenantRecord);
 
-    /// <summary>Returns the stored hash of a token.</summary>
+    /// <summary>Returns the stored hash of a token. Tokens are long and random, so SHA-256 without a salt suffices.</summary>
     public static string HashOf(ReadOnlySpan<byte> token) => Convert.ToBase64String(SHA256.HashData(token));
 
     /// <summary>True if a token gives access to the tenant.</summary>

@@ -14,6 +14,7 @@ namespace RaftKv.Hosting.Node;
 /// A damaged store ends the node as soon as the other nodes can do without it. The next start replaces the store (<see cref="DamagedStores"/>).
 /// Damage to the log first leads to a checkpoint, because the log then drops the entries that the state contains. What is still damaged
 /// afterwards needs a new node.
+/// A store is read up to its last checkpoint, because those blocks never change. Later changes are checked in the log only.
 /// Invariant: a node whose data no other node has, or that the others need for a quorum, goes on with its damage (DamagedStoreTests).
 /// </remarks>
 internal sealed class Scrubber(OpenNode open, long bytesPerSecond, ILogger logger) : IAsyncDisposable
