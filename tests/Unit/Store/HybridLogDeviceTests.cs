@@ -26,6 +26,35 @@ public sealed class HybridLogDeviceTests
         Assert.Equal(0, device.StartSegment);
     }
 
+    /// <summary>Otherwise it would deadlock with the shard's thread, which holds the reserve while it asks for the free space.</summary>
+    [Fact]
+    public void A_write_on_a_full_disk_has_ended_when_it_releases_the_reserve()
+    {
+        var disk = new SimulatedFileSystem("/store") { Capacity = 1 << 20 };
+        var files = new InterposedFileSystem(disk);
+        using var device = new HybridLogDevice(files, "/store", 32 << 10, writer: null, new DiskReserve(files, "/store", 64 << 10));
+        disk.Capacity = disk.Used;
+        var isDiskFree = false;
+        files.BeforeDelete = _ =>
+        {
+            var other = new Thread(() => disk.FreeBytes("/store"));
+            other.Start();
+            isDiskFree = other.Join(TimeSpan.FromSeconds(10));
+        };
+        device.WriteNow(0, new byte[HybridLogDevice.BlockSize]);
+        Assert.True(isDiskFree);
+    }
+
+    /// <summary>File systems that copy on write need space for a deletion.</summary>
+    [Fact]
+    public void A_reserve_that_cannot_be_deleted_stays_held()
+    {
+        var files = new InterposedFileSystem(new SimulatedFileSystem("/store")) { BeforeDelete = _ => throw new DiskFullException("full") };
+        var reserve = new DiskReserve(files, "/store", 64 << 10);
+        Assert.False(reserve.Release());
+        Assert.True(reserve.IsHeld);
+    }
+
     /// <summary>Otherwise a manifest could be written before all of its log is durable.</summary>
     [Fact]
     public void A_sync_waits_for_the_sync_of_another_thread()

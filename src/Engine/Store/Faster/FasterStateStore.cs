@@ -416,7 +416,7 @@ public sealed class FasterStateStore : IStateStore
         {
             throw _device.Fail(new StoreFailedException(
                 $"{tail >> 40} TiB were written to the store's log, which has no addresses for more; "
-                + "empty this node's data directory, so that its peers send the data again"));
+                + "start this node with an empty data directory and --join, so that its peers send the data again"));
         }
 
         _pages?.OnGrown(tail);

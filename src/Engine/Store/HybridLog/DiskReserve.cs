@@ -45,7 +45,8 @@ internal sealed class DiskReserve
 
     private string FullPath => Path.Combine(_directory, Name);
 
-    /// <summary>Deletes the reserve. False if it was deleted already.</summary>
+    /// <summary>Deletes the reserve. False if it was deleted already, or if the file system has no space even for a deletion.</summary>
+    /// <remarks>An exception filter must not call it: a filter runs while the failed write still holds its locks.</remarks>
     public bool Release()
     {
         lock (_gate)
@@ -53,7 +54,15 @@ internal sealed class DiskReserve
             if (!_isHeld)
                 return false;
             Sometimes.Reached(Sometimes.ReserveReleased);
-            _files.DeleteFile(FullPath);
+            try
+            {
+                _files.DeleteFile(FullPath);
+            }
+            catch (DiskFullException)
+            {
+                return false;
+            }
+
             _isHeld = false;
             return true;
         }

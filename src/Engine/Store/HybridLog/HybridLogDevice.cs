@@ -201,8 +201,10 @@ internal sealed unsafe class HybridLogDevice : StorageDeviceBase
         {
             _blocks.WriteLast(address, block);
         }
-        catch (DiskFullException) when (_reserve?.Release() == true)
+        catch (DiskFullException)
         {
+            if (_reserve?.Release() != true)
+                throw;
             _blocks.WriteLast(address, block);
         }
     }
@@ -425,12 +427,13 @@ internal sealed unsafe class HybridLogDevice : StorageDeviceBase
                 _isDiskFull = false;
                 return;
             }
-            catch (DiskFullException) when (_reserve?.Release() == true)
+            catch (DiskFullException)
             {
-                // There is space now. The store decides which writes may use it.
-            }
-            catch (DiskFullException) when (_writer is not null && !_closing.IsSet)
-            {
+                // The store decides which writes may use the released space.
+                if (_reserve?.Release() == true)
+                    continue;
+                if (_writer is null || _closing.IsSet)
+                    throw;
                 _isDiskFull = true;
                 _closing.Wait(FullDiskRetryInterval);
             }
