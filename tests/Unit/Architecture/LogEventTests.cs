@@ -63,6 +63,7 @@ public sealed partial class LogEventTests
             Events.Select(e => $"{e.Section} {e.Event.EventId} {NameOf(e.Event)}").Order(StringComparer.Ordinal),
             listed.Select(l => $"{l.Section} {l.Row.Groups["number"]} {l.Row.Groups["level"]}")
                 .Concat(Unlisted.SelectMany(u => u.Numbers.Select(number => $"{u.Section} {number} {u.Level}"))).Order(StringComparer.Ordinal));
+        Assert.All(Unlisted, u => Assert.True(u.Level is "info" or "debug"));
         Assert.All(listed, l => Assert.False(string.IsNullOrWhiteSpace(l.Row.Groups["action"].Value), $"{l.Row}: what to do?"));
     }
 
