@@ -10,7 +10,8 @@ internal static class BuiltProgram
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
 
     /// <summary>Path of the program, which is built together with the tests.</summary>
-    public static string Path { get; } = System.IO.Path.Combine(AppContext.BaseDirectory, "raftkv");
+    public static string Path { get; } =
+        Environment.GetEnvironmentVariable("RAFTKV_SERVER") ?? System.IO.Path.Combine(AppContext.BaseDirectory, "raftkv");
 
     /// <summary>Runs a shell command. <c>$0</c> is the program.</summary>
     /// <returns>The exit code, and standard output and standard error together.</returns>
