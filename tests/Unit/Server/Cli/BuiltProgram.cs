@@ -9,7 +9,7 @@ internal static class BuiltProgram
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
 
-    /// <summary>Path of the program, which is built together with the tests.</summary>
+    /// <summary>Path of the program that was built with the tests, or of the published one that RAFTKV_SERVER names.</summary>
     public static string Path { get; } =
         Environment.GetEnvironmentVariable("RAFTKV_SERVER") ?? System.IO.Path.Combine(AppContext.BaseDirectory, "raftkv");
 
