@@ -46,6 +46,28 @@ public sealed class LockTransactionTests : IDisposable
         Assert.Equal(ResultStatus.Ok, Prepare(_token, Put("orders/1")).Status);
     }
 
+    /// <summary>A record that does not fit a page of the store would end every replica.</summary>
+    [Theory]
+    [InlineData(256, ResultStatus.Ok)]
+    [InlineData(257, ResultStatus.LimitExceeded)]
+    public void The_names_of_the_locks_of_a_transaction_are_limited_like_a_value(int locks, ResultStatus expected)
+    {
+        _group.Apply(into => SetFeatureLevelCommand.Encode(into, 3));
+        using var conditions = new PooledBuffer();
+        var batch = new BatchBuilder(conditions, allOrNothing: true);
+        for (var i = 0; i <= locks; i++)
+        {
+            // The first lock is named twice, and counts once.
+            var name = Encoding.UTF8.GetBytes($"{i % locks}".PadRight(CommandLimits.KeyCeiling, 'n'));
+            var token = LockClaimResult.Read(new CommandResult(_group.Apply(into =>
+                AcquireLockCommand.Encode(into, name, "x"u8, TimeToLive, wait: false)))).Token;
+            batch.AddCondition(name, token | BatchCommand.LockFlag);
+        }
+
+        Assert.Equal(expected, Prepare(conditions).Status);
+        Assert.Equal(expected == ResultStatus.Ok ? [locks] : [], _group.Machine.Prepared.Select(t => t.Locks.Count));
+    }
+
     /// <summary>The lock has expired and another owner waits. It gets the lock when the transaction ends.</summary>
     [Fact]
     public void A_lock_does_not_expire_while_a_transaction_holds_it()
@@ -150,9 +172,14 @@ public sealed class LockTransactionTests : IDisposable
 
     private (ResultStatus Status, VoteId Vote) Prepare(ulong token, byte[] command)
     {
-        var vote = new VoteId(7, _session, ++_sequence);
         using var batch = new PooledBuffer();
         Fill(batch, token, command);
+        return Prepare(batch);
+    }
+
+    private (ResultStatus Status, VoteId Vote) Prepare(PooledBuffer batch)
+    {
+        var vote = new VoteId(7, _session, ++_sequence);
         ReadOnlyMemory<byte> body = batch.Span[CommandEnvelope.Size..].ToArray();
         return (new CommandResult(_group.Apply(into =>
             PrepareTransactionCommand.Encode(into, new VoteId(8, 3, 4), [], mayWait: false, 1_000, [(0, body)]), _session, _sequence)).Status, vote);

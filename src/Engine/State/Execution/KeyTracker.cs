@@ -11,6 +11,7 @@ internal sealed class KeyTracker(KeyHolds holds)
 {
     private readonly Dictionary<ulong, bool> _keys = [];
     private readonly List<HeldLock> _locks = [];
+    private readonly HashSet<ulong> _lockHashes = [];
     private long _since;
 
     /// <summary>True while a transaction is being prepared.</summary>
@@ -29,12 +30,17 @@ internal sealed class KeyTracker(KeyHolds holds)
     /// <summary>True if a record that was read has expired since the time given to <see cref="Begin"/>.</summary>
     public bool HasExpired { get; private set; }
 
+    /// <summary>Bytes of the names of the recorded locks.</summary>
+    public long LockBytes { get; private set; }
+
     /// <summary>Starts recording.</summary>
     /// <param name="since">Log time of an earlier read of the same keys; 0 if there was none.</param>
     public void Begin(long since = 0)
     {
         _keys.Clear();
         _locks.Clear();
+        _lockHashes.Clear();
+        LockBytes = 0;
         (IsActive, ConflictingKey, IsPartitionWide, HasExpired, _since) = (true, null, false, false, since);
     }
 
@@ -53,13 +59,10 @@ internal sealed class KeyTracker(KeyHolds holds)
     /// <summary>Records that a lock was read, to use it or to change it.</summary>
     public void NoteLock(uint partition, ReadOnlySpan<byte> name)
     {
-        foreach (var held in _locks)
-        {
-            if (held.Partition == partition && name.SequenceEqual(held.Name))
-                return;
-        }
-
+        if (!_lockHashes.Add(HeldKey.HashOf(partition, name)))
+            return;
         _locks.Add(new HeldLock(partition, name.ToArray()));
+        LockBytes += name.Length;
     }
 
     /// <summary>Records that a record with an expiry was read.</summary>

@@ -90,6 +90,9 @@ public readonly ref struct PrepareTransactionCommand
         var (changes, growth) = context.Staged.End();
         // Must follow the batches: a batch that fails undoes all earlier changes of the entry.
         context.Prepared.ForgetBelow(context.Request.Session, context.AcknowledgedBelow);
+        // The names of the locks are part of the transaction's record, which must fit a page of the store.
+        if (context.Level >= 3 && context.Tracker.LockBytes > CommandLimits.ValueCeiling)
+            context.Meter.Exceed(CeilingKind.Writes);
         if (context.Meter.IsExceeded)
             return true;
         if (context.Tracker.ConflictingKey is not null || context.Tracker.IsPartitionWide)
