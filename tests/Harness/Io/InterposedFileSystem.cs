@@ -17,6 +17,9 @@ public sealed class InterposedFileSystem(IFileSystem files) : IFileSystem
     /// <summary>Called with the path before a file is deleted.</summary>
     public Action<string>? BeforeDelete { get; set; }
 
+    /// <summary>Called with the path before space is allocated for a file. Its exceptions reach the caller.</summary>
+    public Action<string>? BeforeAllocate { get; set; }
+
     /// <summary>Called with the path before the look for a file. Its exceptions reach the caller.</summary>
     public Action<string>? BeforeFileExists { get; set; }
 
@@ -72,7 +75,11 @@ public sealed class InterposedFileSystem(IFileSystem files) : IFileSystem
 
         public void SetLength(long length) => file.SetLength(length);
 
-        public void Allocate(long length) => file.Allocate(length);
+        public void Allocate(long length)
+        {
+            owner.BeforeAllocate?.Invoke(path);
+            file.Allocate(length);
+        }
 
         public void Deallocate(long offset, long length) => file.Deallocate(offset, length);
 

@@ -55,6 +55,32 @@ public sealed class HybridLogDeviceTests
         Assert.True(reserve.IsHeld);
     }
 
+    [Fact]
+    public void A_reserve_that_can_be_neither_allocated_nor_deleted_is_not_held()
+    {
+        var disk = new SimulatedFileSystem("/store") { Capacity = 1 << 20 };
+        var files = new InterposedFileSystem(disk);
+        var reserve = new DiskReserve(files, "/store", 64 << 10);
+        reserve.Release();
+        files.BeforeDelete = _ => throw new DiskFullException("full");
+        files.BeforeAllocate = _ => throw new DiskFullException("full");
+        reserve.TryAllocate();
+        Assert.False(reserve.IsHeld);
+    }
+
+    [Fact]
+    public void A_segment_that_could_not_be_deleted_is_deleted_the_next_time()
+    {
+        var files = new InterposedFileSystem(new SimulatedFileSystem("/store"));
+        using var device = new HybridLogDevice(files, "/store", 32 << 10, writer: null);
+        device.WriteNow(0, new byte[HybridLogDevice.BlockSize]);
+        files.BeforeDelete = _ => throw new DiskFullException("full");
+        Assert.Throws<DiskFullException>(() => device.RemoveBelow(32 << 10));
+        files.BeforeDelete = null;
+        device.RemoveBelow(32 << 10);
+        Assert.Empty(files.List("/store"));
+    }
+
     /// <summary>Otherwise a manifest could be written before all of its log is durable.</summary>
     [Fact]
     public void A_sync_waits_for_the_sync_of_another_thread()

@@ -45,7 +45,7 @@ internal sealed class DiskReserve
 
     private string FullPath => Path.Combine(_directory, Name);
 
-    /// <summary>Deletes the reserve. False if it was deleted already, or if the file system has no space even for a deletion.</summary>
+    /// <summary>Deletes the reserve. False if it was deleted already, or cannot be deleted.</summary>
     /// <remarks>An exception filter must not call it: a filter runs while the failed write still holds its locks.</remarks>
     public bool Release()
     {
@@ -54,17 +54,8 @@ internal sealed class DiskReserve
             if (!_isHeld)
                 return false;
             Sometimes.Reached(Sometimes.ReserveReleased);
-            try
-            {
-                _files.DeleteFile(FullPath);
-            }
-            catch (DiskFullException)
-            {
-                return false;
-            }
-
-            _isHeld = false;
-            return true;
+            _isHeld = !TryDelete();
+            return !_isHeld;
         }
     }
 
@@ -105,8 +96,22 @@ internal sealed class DiskReserve
         }
         catch (DiskFullException)
         {
+            // A smaller reserve stays held if its file stays.
+            _isHeld &= !TryDelete();
+        }
+    }
+
+    /// <summary>File systems that copy on write can lack the space for a deletion. The store then goes on as without a reserve.</summary>
+    private bool TryDelete()
+    {
+        try
+        {
             _files.DeleteFile(FullPath);
-            _isHeld = false;
+            return true;
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            return false;
         }
     }
 

@@ -221,14 +221,11 @@ internal sealed unsafe class HybridLogDevice : StorageDeviceBase
             {
                 _segments.Sync();
             }
-            catch (DiskFullException) when (_segments.HasUnsyncedNames)
-            {
-                throw;
-            }
             catch (Exception exception)
             {
-                // After any failure, it is unknown which writes are on disk.
-                Fail(exception);
+                // After any other failure, it is unknown which writes are on disk.
+                if (exception is not DiskFullException || !_segments.HasUnsyncedNames)
+                    Fail(exception);
                 throw;
             }
         }
