@@ -78,7 +78,7 @@ internal sealed class ClusterCuts(ICutNode node) : IClusterCuts
         // No group has a cut at index 0, so the command only shows that there is a leader.
         var answers = await AskAllAsync(groups, OperationKind.Read, static _ => into => DescribeCutCommand.Encode(into, 0, 0), LeaderTimeout,
             cancellationToken).ConfigureAwait(false);
-        if (answers.Find(a => a.Status != OperationStatus.Completed) is { } silent)
+        if (answers.Find(a => a.Status != OperationStatus.Completed && !IsRemoved(a.Group)) is { } silent)
             throw new CutException($"Group {silent.Group} does not answer, so no consistent backup is possible: {silent.Reason}.");
     }
 
@@ -120,7 +120,7 @@ internal sealed class ClusterCuts(ICutNode node) : IClusterCuts
                 return (cut, null);
             }
         }
-        catch (CutException e)
+        catch (Exception e) when (e is CutException || (e is UnavailableException && groups.Any(IsRemoved)))
         {
             failure = e.Message;
         }
@@ -133,6 +133,9 @@ internal sealed class ClusterCuts(ICutNode node) : IClusterCuts
         await state.EndAsync(0, 0).ConfigureAwait(false);
         return (null, failure.TrimEnd('.'));
     }
+
+    /// <summary>A group that was removed during an attempt fails only that attempt. The next one leaves it out.</summary>
+    private bool IsRemoved(uint group) => group != NodeConfiguration.MetaGroup && node.Groups.Find(group) is null;
 
     private async Task<List<CutAnswer>> AskAllAsync(
         uint[] groups, OperationKind kind, Func<uint, Action<PooledBuffer>> encode, TimeSpan timeout, CancellationToken cancellationToken) =>

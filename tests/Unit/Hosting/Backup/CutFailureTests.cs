@@ -37,6 +37,32 @@ public sealed class CutFailureTests
         Assert.EndsWith("the disk of a node is too slow.", refusal.Message, StringComparison.Ordinal);
     }
 
+    [Theory]
+    [InlineData(0)]
+    [InlineData(1)]
+    public async Task A_cut_is_repeated_without_a_group_that_was_removed_meanwhile(int earlierReads)
+    {
+        await using var cluster = await MemoryCluster.StartAsync(1, o => o.Groups = 1);
+        var node = cluster.Nodes[0].Node;
+        await cluster.Tenant.PutAsync("color", "blue");
+        var added = await node.Groups.AddAsync(weight: 1);
+        // A cut reads each group before it begins and after all groups have continued.
+        var interposed = new InterposedCutNode(node, () => Task.CompletedTask)
+        {
+            BeforeRead = group => group == added && earlierReads-- == 0 ? RemoveAsync() : Task.CompletedTask,
+        };
+        await using var cut = await new ClusterCuts(interposed).OpenAsync(CancellationToken.None);
+        Assert.Equal([new("color", "blue")], await cut.ReadAsync("default"));
+        Assert.Null(interposed.Groups.Find(added));
+
+        async Task RemoveAsync()
+        {
+            await node.Groups.RemoveAsync(added);
+            while (node.Runtime.Groups.Find(added) is not null)
+                await Task.Yield();
+        }
+    }
+
     [Fact]
     public async Task A_leader_can_die_during_a_cut()
     {

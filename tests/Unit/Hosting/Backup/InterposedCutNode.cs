@@ -18,6 +18,9 @@ internal sealed class InterposedCutNode(RaftKvNode node, Func<Task> beforeResume
     /// <summary>Number of Cut commands that were sent.</summary>
     public int Cuts { get; private set; }
 
+    /// <summary>Runs before a group gets a read.</summary>
+    public Func<uint, Task> BeforeRead { get; init; } = static _ => Task.CompletedTask;
+
     public ulong Number => _inner.Number;
 
     public GroupMap Groups => _inner.Groups;
@@ -35,6 +38,8 @@ internal sealed class InterposedCutNode(RaftKvNode node, Func<Task> beforeResume
             Cuts++;
         if (CommandEnvelope.Kind(command.Span) == CommandKind.ResumeCut)
             await _beforeResume.Value;
+        if (kind == OperationKind.Read)
+            await BeforeRead(group);
         return await _inner.SendAsync(group, kind, encode, timeout, cancellationToken);
     }
 
