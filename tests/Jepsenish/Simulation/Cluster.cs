@@ -1,6 +1,7 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Node;
 using RaftKv.Consensus.Raft;
+using RaftKv.Consensus.Raft.Messages;
 using RaftKv.Consensus.Transport;
 using RaftKv.Engine.Encryption;
 using RaftKv.Engine.Io;
@@ -24,6 +25,7 @@ internal sealed class Cluster
 
     private readonly Dictionary<uint, ulong> _termsAtStop = [];
     private readonly List<Machine> _machines;
+    private bool _hasRealFrames;
 
     public Cluster(SimulationOptions options, Story story)
     {
@@ -105,11 +107,8 @@ internal sealed class Cluster
     /// <summary>Maximum number of such nodes: less than half.</summary>
     public int MaxDamaged => (Machines.Count - 1) / 2;
 
-    /// <summary>
-    /// Maximum frame size between nodes. A damaged node can need a snapshot, whose records are sure to fit only frames of the real size: the
-    /// limits of sessions are part of the format and do not shrink with the frames.
-    /// </summary>
-    public int FrameBytes => _machines.Exists(m => m.IsDamaged || m.HadDamagedStore) ? SimulationOptions.RealFrameBytes : Options.FrameBytes;
+    /// <summary>Maximum frame size between nodes.</summary>
+    public int FrameBytes => _hasRealFrames ? SimulationOptions.RealFrameBytes : Options.FrameBytes;
 
     /// <summary>
     /// True if a machine may stay away permanently: another undamaged node belongs to the founded cluster and can inform the rest.
@@ -280,6 +279,10 @@ internal sealed class Cluster
     public void AfterEvent(Process process)
     {
         var machine = process.Machine;
+        // The limits of sessions are part of the format and do not shrink with the frames, so a record of a snapshot can exceed small ones.
+        // A replica that is still without its state after the faults gets frames of the real size.
+        _hasRealFrames |= FrameBytes < SimulationOptions.RealFrameBytes && Scheduler.Now > Options.Duration && process.IsAlive
+            && process.Replicas.Any(r => r.Halt is { StateRequest: StateRequest.Lost });
         if (machine.Death is not null)
         {
             TakeDeath(machine);

@@ -75,7 +75,7 @@ internal sealed record SimulationOptions
     /// <summary>Maximum frame size between real nodes.</summary>
     public const int RealFrameBytes = 64 << 20;
 
-    /// <summary>Maximum frame size between nodes, until a disk is damaged (<see cref="Cluster.FrameBytes"/>).</summary>
+    /// <summary>Maximum frame size between nodes, unless a replica needs a snapshot after the faults.</summary>
     public int FrameBytes { get; init; } = RealFrameBytes;
 
     /// <summary>Maximum bytes that wait for a connection between nodes before frames are dropped.</summary>

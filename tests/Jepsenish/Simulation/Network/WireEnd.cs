@@ -234,6 +234,7 @@ internal sealed class WireEnd(WireTransport transport, ulong peer, bool isDialle
     private void Ready()
     {
         IsReady = true;
+        // Smaller limits can end during a run, so only the sender checks them.
         _reader.AllowLargeFrames(LargeBuffer, SimulationOptions.RealFrameBytes);
         if (Meeting.CanExchangeFrames)
             transport.Adopt(this);
