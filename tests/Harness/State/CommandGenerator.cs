@@ -6,6 +6,7 @@ using RaftKv.Engine.State.Commands.Custom;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.Store;
 
 namespace RaftKv.Tests.Harness.State;
 
@@ -22,8 +23,8 @@ public sealed class CommandGenerator(int seed)
     /// <summary>True to use conditions on revisions, which differ between a batch and the same commands one by one.</summary>
     public bool UsesRevisions { get; init; } = true;
 
-    /// <summary>True to include calls of <see cref="TestCommands"/>. The group needs their feature level.</summary>
-    public bool UsesCustomCommands { get; init; }
+    /// <summary>True to include commands that need a feature level, such as calls of <see cref="TestCommands"/>.</summary>
+    public bool UsesCurrentLevel { get; init; }
 
     /// <summary>Highest revision for conditions.</summary>
     public ulong Revision { get; set; } = 1;
@@ -88,9 +89,9 @@ public sealed class CommandGenerator(int seed)
     /// <summary>Generates a command that a batch may contain.</summary>
     public void EncodeSimple(PooledBuffer into)
     {
-        if (UsesCustomCommands && _random.Next(8) == 0)
+        if (UsesCurrentLevel && _random.Next(6) == 0)
         {
-            EncodeCustom(into);
+            EncodeOfLaterLevel(into);
             return;
         }
 
@@ -148,10 +149,22 @@ public sealed class CommandGenerator(int seed)
         }
     }
 
-    private void EncodeCustom(PooledBuffer into)
+    private void EncodeOfLaterLevel(PooledBuffer into)
     {
-        var name = TestCommands.All.Keys.ElementAt(_random.Next(TestCommands.All.Count));
-        CustomCommand.Encode(into, Encoding.UTF8.GetBytes(name), [.. Enumerable.Range(0, _random.Next(1, 4)).Select(_ => Key())], Value());
+        switch (_random.Next(6))
+        {
+            case 0:
+                GetAnyCommand.Encode(into, Key());
+                break;
+            case 1:
+                var expiry = Expiry();
+                PutAnyCommand.Encode(into, Key(), (ValueKind)_random.Next(3), Value(), expiry.Mode == ExpiryMode.Keep ? default : expiry);
+                break;
+            default:
+                var name = Encoding.UTF8.GetBytes(TestCommands.All.Keys.ElementAt(_random.Next(TestCommands.All.Count)));
+                CustomCommand.Encode(into, name, [.. Enumerable.Range(0, _random.Next(1, 4)).Select(_ => Key())], Value());
+                break;
+        }
     }
 
     private void EncodeRead(PooledBuffer into)

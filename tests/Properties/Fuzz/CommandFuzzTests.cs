@@ -119,7 +119,7 @@ public class CommandFuzzTests
     private static List<byte[]> Commands(int count)
     {
         var commands = new List<byte[]>();
-        var generator = new CommandGenerator(1) { UsesCustomCommands = true };
+        var generator = new CommandGenerator(1) { UsesCurrentLevel = true };
         for (var i = 0; i < count; i++)
         {
             using var command = new PooledBuffer();

@@ -41,7 +41,7 @@ public class CommandProperties
     [SeededProperty(60)]
     public void Applying_each_command_of_a_session_twice_has_the_effect_of_applying_it_once(Seed seed)
     {
-        var generator = new CommandGenerator(seed) { UsesCustomCommands = true };
+        var generator = new CommandGenerator(seed) { UsesCurrentLevel = true };
         using var once = new CommandDriver();
         using var twice = new CommandDriver();
         foreach (var driver in new[] { once, twice })
@@ -101,7 +101,7 @@ public class CommandProperties
     [SeededProperty(100)]
     public void An_all_or_nothing_batch_does_all_or_nothing(Seed seed)
     {
-        var generator = new CommandGenerator(seed) { UsesCustomCommands = true };
+        var generator = new CommandGenerator(seed) { UsesCurrentLevel = true };
         using var driver = new CommandDriver();
         using var plain = new CommandDriver();
         foreach (var group in new[] { driver, plain })

@@ -36,15 +36,17 @@ public class DefectProperties
     [SeededProperty(40)]
     public void An_entry_has_the_same_result_after_a_defect_at_any_call(Seed seed)
     {
-        var generator = new CommandGenerator(seed);
+        var generator = new CommandGenerator(seed) { UsesCurrentLevel = true };
         using var store = FasterStateStore.Open(new SimulatedFileSystem(), "/store", Small);
         var state = new InterposedState(store.Open(1));
-        using var machine = new StateMachine(state);
+        using var machine = new StateMachine(state, customCommands: TestCommands.All);
         using var twin = new CommandDriver();
         using var command = new PooledBuffer();
         using var result = new PooledBuffer();
         var (session, sequence) = (twin.OpenSession(), 0UL);
         Apply(OpenSessionCommand.Encode, 0, 0);
+        twin.Apply(RaiseLevel);
+        Apply(RaiseLevel, 0, 0);
         var defects = 0;
         for (var i = 1UL; i <= 150; i++)
         {
@@ -76,6 +78,8 @@ public class DefectProperties
         }
 
         Assert.True(defects > 50, $"only {defects} defects");
+
+        static void RaiseLevel(PooledBuffer into) => SetFeatureLevelCommand.Encode(into, FeatureLevel.Current);
 
         void Filler(PooledBuffer into) => PutCommand.Encode(into, BitConverter.GetBytes(generator.Revision % 7),
             new byte[900 + (int)(generator.Revision % 50)]);

@@ -20,7 +20,7 @@ public class ScopeProperties
     [SeededProperty(100)]
     public void A_command_changes_only_keys_that_its_bytes_name(Seed seed)
     {
-        var generator = new CommandGenerator(seed) { UsesCustomCommands = true };
+        var generator = new CommandGenerator(seed) { UsesCurrentLevel = true };
         using var driver = new CommandDriver();
         driver.Apply(into => SetFeatureLevelCommand.Encode(into, FeatureLevel.Current));
         var scope = new CommandScope();
