@@ -26,7 +26,8 @@ public class RefusedCallTests(ITestOutputHelper output)
     /// <summary>Three nodes in one process: their connections use other socket options than clients'.</summary>
     [SkippableFact]
     public Task A_cluster_serves_and_restarts_without_any_optional_call() =>
-    RestartAsync([.. Errors.Select(error => (error, Array.Empty<string>()))], _ => ["dev"]);
+        RestartAsync([.. Errors.Select(error => (error, Array.Empty<string>()))],
+            _ => ["dev", "--ports", $"{FreePorts.Take()},{FreePorts.Take()},{FreePorts.Take()}"]);
 
     /// <summary>Linux AIO is only used without io_uring, so both are refused.</summary>
     private static string[] Refused(string call) =>

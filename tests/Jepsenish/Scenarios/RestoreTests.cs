@@ -21,12 +21,11 @@ public class RestoreTests
     /// Any node but the one that restores may die. The tenants have the digest of the backup then. If the restoring node dies, the others
     /// remove the rest, and the same restore works at another node.
     /// </summary>
-    [Theory]
-    [InlineData(1)]
-    [InlineData(2)]
-    public async Task A_restore_is_complete_or_leaves_nothing_when_nodes_are_killed(int seed)
+    [Fact]
+    public async Task A_restore_is_complete_or_leaves_nothing_when_nodes_are_killed()
     {
-        var random = new SeededRandom((ulong)seed);
+        // The soak runs other seeds.
+        var random = new SeededRandom(ulong.Parse(Environment.GetEnvironmentVariable("RAFTKV_SEED") ?? "1", CultureInfo.InvariantCulture));
         using var bench = await Bench.StartAsync(3);
         var file = Path.Combine(bench.Cluster.Directory, "backup.raftkv");
         await File.WriteAllBytesAsync(file, await CreateBackup(random).WriteAsync(1_000));

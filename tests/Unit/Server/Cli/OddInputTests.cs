@@ -3,6 +3,7 @@ using System.CommandLine.Help;
 using System.Net;
 using System.Net.Sockets;
 using RaftKv.Server.Cli;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Server.Cli;
@@ -23,6 +24,8 @@ public sealed class OddInputTests : IDisposable
     private readonly List<string> _wrong = [];
     private readonly string _directory = Directory.CreateTempSubdirectory("raftkv-test-").FullName;
     private readonly TcpListener _resp = new(IPAddress.Loopback, 0), _http = new(IPAddress.Loopback, 0);
+
+    private readonly string _ports = $"{FreePorts.Take()},{FreePorts.Take()},{FreePorts.Take()}";
 
     public OddInputTests()
     {
@@ -113,6 +116,8 @@ public sealed class OddInputTests : IDisposable
         ("--id", _) => "n1",
         ("--data", _) => $"{_directory}/data",
         ("--cluster", _) => "n1=127.0.0.1:1",
+        // Otherwise the command would probe the usual ports, which a test in another process may have chosen.
+        ("--ports", _) => _ports,
         ("--resp", _) => _resp.LocalEndpoint.ToString(),
         ("--http", _) => _http.LocalEndpoint.ToString(),
         ("--then", _) => "get x",

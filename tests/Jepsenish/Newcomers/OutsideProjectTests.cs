@@ -5,9 +5,10 @@ using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.DataDriven;
 using RaftKv.Tests.Jepsenish.Mutants;
 using RaftKv.Tests.Jepsenish.Nemesis;
+using RaftKv.Tests.Jepsenish.Scenarios;
 using Xunit;
 
-namespace RaftKv.Tests.Jepsenish.Scenarios;
+namespace RaftKv.Tests.Jepsenish.Newcomers;
 
 /// <summary>
 /// Uses RaftKv outside the repository: by package, as a .NET tool, and by project reference. The program uses .NET's asynchronous LINQ, which

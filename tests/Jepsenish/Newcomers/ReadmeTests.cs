@@ -3,10 +3,11 @@ using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.DataDriven;
 using RaftKv.Tests.Jepsenish.Mutants;
 using RaftKv.Tests.Jepsenish.Nemesis;
+using RaftKv.Tests.Jepsenish.Scenarios;
 using Xunit;
 using Xunit.Abstractions;
 
-namespace RaftKv.Tests.Jepsenish.Scenarios;
+namespace RaftKv.Tests.Jepsenish.Newcomers;
 
 /// <summary>
 /// Runs the shell lines of the README in their order, in a copy of the sources, as a newcomer would. Only the ports differ, because the usual
