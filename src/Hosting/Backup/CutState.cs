@@ -91,8 +91,11 @@ internal sealed class CutState(ICutNode node, IReadOnlyDictionary<uint, ulong> i
         for (byte[]? behind = null; ;)
         {
             var page = await ReadAsync(group, space, behind, since: 0, 1 << 20, cancellationToken).ConfigureAwait(false);
-            for (var records = new TransferredRecords(page.Records); records.MoveNext();)
+            var records = new TransferredRecords(page.Records) { AllowsAnyLength = true };
+            while (records.MoveNext())
                 found.Add((records.Key.ToArray(), records.Header, records.Value.ToArray()));
+            if (!records.AtEnd)
+                throw new CutException($"Group {group} has sent a malformed record of its cut.");
             if (!page.HasMore)
                 return found;
             behind = page.LastKey.ToArray();

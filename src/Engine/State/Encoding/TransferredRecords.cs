@@ -12,6 +12,9 @@ public ref struct TransferredRecords(ReadOnlySpan<byte> bytes)
 {
     private ByteReader _reader = new(bytes);
 
+    /// <summary>True for a group's own records. They can be longer than the keys and values of users, which they may contain.</summary>
+    public bool AllowsAnyLength { get; init; }
+
     public ReadOnlySpan<byte> Key { get; private set; }
 
     /// <summary>True if there is a record; false if the key was removed.</summary>
@@ -72,12 +75,13 @@ public ref struct TransferredRecords(ReadOnlySpan<byte> bytes)
         Exists = false;
         Header = default;
         Value = default;
-        if (!rest.TryReadBytes(out var key) || key.Length > CommandLimits.KeyCeiling || !rest.TryReadByte(out var flag) || flag > 1)
+        if (!rest.TryReadBytes(out var key) || (key.Length > CommandLimits.KeyCeiling && !AllowsAnyLength)
+            || !rest.TryReadByte(out var flag) || flag > 1)
             return false;
         if (flag == 1)
         {
             if (!rest.TryReadExactly(RecordHeader.Size, out var head) || !rest.TryReadBytes(out var value)
-                || value.Length > CommandLimits.ValueCeiling)
+                || (value.Length > CommandLimits.ValueCeiling && !AllowsAnyLength))
                 return false;
             Exists = true;
             Header = RecordHeader.Read(head);

@@ -130,10 +130,15 @@ public sealed class ClusterCutTests
         Assert.Equal(["default", "default:0:3", "shop", $"shop:{shop.Id}:2"], cut.Tenants.Select(t => t.Name));
     }
 
-    /// <summary>Clients of all nodes transfer money between groups while another node makes cuts.</summary>
-    [Fact]
-    public async Task Each_cut_has_whole_transactions()
+    /// <summary>
+    /// Clients of all nodes transfer money between groups while another node makes cuts. The record of a prepared write is longer than its key.
+    /// </summary>
+    [Theory]
+    [InlineData(10)]
+    [InlineData(CommandLimits.KeyCeiling)]
+    public async Task Each_cut_has_whole_transactions(int keyLength)
     {
+        var keys = Enumerable.Range(0, 6).Select(i => $"account {i}".PadRight(keyLength)).ToList();
         await using var cluster = await MemoryCluster.StartAsync(3, o => o.Groups = 3);
         await cluster.Nodes[0].Node.Tenants.CreateAsync("bank", new TenantSettings { Partitions = 6 });
         using var stop = new CancellationTokenSource();
@@ -143,7 +148,7 @@ public sealed class ClusterCutTests
             for (var i = 0; !stop.IsCancellationRequested; i++)
             {
                 var (from, to) = ((worker + i) % 6, (worker + (3 * i) + 1) % 6);
-                using var batch = tenant.CreateBatch().Increment($"account {from}", -1).Increment($"account {to}");
+                using var batch = tenant.CreateBatch().Increment(keys[from], -1).Increment(keys[to]);
                 await tenant.BatchAsync(batch);
             }
         })).ToList();
