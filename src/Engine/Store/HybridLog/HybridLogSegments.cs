@@ -218,13 +218,14 @@ internal sealed class HybridLogSegments : IDisposable
     /// <summary>Deletes a segment. Its last user closes it. The caller holds the lock.</summary>
     private void Remove(int number)
     {
-        // The files go first, so that the next checkpoint repeats a deletion that failed for lack of space.
+        // First, so that the next checkpoint repeats a deletion that failed for lack of space.
         _files.DeleteFile(PathOf(number));
-        _files.DeleteFile(Path.Combine(_directory, HybridLogParity.NameOf(number)));
         _hasUnsyncedNames = true;
         _segments.Remove(number, out var segment);
         segment!.IsRemoved = true;
         if (segment.Users == 0)
             segment.File.Dispose();
+        // Last, because closing the segment frees space. The next start deletes a parity that is left.
+        _files.DeleteFile(Path.Combine(_directory, HybridLogParity.NameOf(number)));
     }
 }
