@@ -17,4 +17,7 @@ public enum CeilingKind : byte
 
     /// <summary><see cref="CommandLimits.AccessCeiling"/>.</summary>
     Accesses = 4,
+
+    /// <summary><see cref="CommandLimits.ValueCeiling"/> for the names of a prepared transaction's locks. From feature level 3.</summary>
+    LockNames = 5,
 }

@@ -76,6 +76,7 @@ public sealed class CommandLimits
         CeilingKind.Result => $"The result would be longer than the limit of {ResultCeiling} bytes.",
         CeilingKind.Writes => $"The command would write more than the limit of {WriteCeiling} bytes.",
         CeilingKind.Reads => $"The command would read more than the limit of {ReadCeiling} bytes.",
+        CeilingKind.LockNames => $"The names of the transaction's locks are longer than the limit of {ValueCeiling} bytes.",
         _ => $"The command would access more than the limit of {AccessCeiling} records.",
     };
 

@@ -68,6 +68,20 @@ public sealed class LockTransactionTests : IDisposable
         Assert.Equal(expected == ResultStatus.Ok ? [locks] : [], _group.Machine.Prepared.Select(t => t.Locks.Count));
     }
 
+    /// <summary>The end of a transaction can write its locks again, so it must wait for room in the store.</summary>
+    [Fact]
+    public void The_cost_of_an_abort_includes_the_locks()
+    {
+        _group.Apply(into => SetFeatureLevelCommand.Encode(into, 3));
+        var vote = Prepare(_token, Put("orders/1")).Vote;
+        var abort = Encode(into =>
+        {
+            EndTransactionsCommand.Encode(into);
+            EndTransactionsCommand.Add(into, vote, TransactionEnding.Aborted);
+        });
+        Assert.True(_group.Machine.CostOfEndedTransactions(abort) > _group.State.GetValueLength(new Space(0, Keyspace.User), "lock"u8));
+    }
+
     /// <summary>The lock has expired and another owner waits. It gets the lock when the transaction ends.</summary>
     [Fact]
     public void A_lock_does_not_expire_while_a_transaction_holds_it()

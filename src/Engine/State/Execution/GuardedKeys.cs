@@ -24,6 +24,9 @@ internal sealed class GuardedKeys(IGroupState state, RecordWriter records)
     private readonly Dictionary<byte[], int> _shownLocks = new(BytesComparer.Instance);
     private uint _partition;
 
+    // A partition whose shown tokens have all ended. An entry may clear it thousands of times.
+    private uint? _cleared;
+
     // The reason for the last refusal: the lock, and the token that was shown for it, if any.
     private Shown _missing = new([], 0, false);
 
@@ -35,6 +38,7 @@ internal sealed class GuardedKeys(IGroupState state, RecordWriter records)
     {
         _shown.Clear();
         _shownLocks.Clear();
+        _cleared = null;
     }
 
     public void SelectPartition(uint partition) =>
@@ -49,6 +53,7 @@ internal sealed class GuardedKeys(IGroupState state, RecordWriter records)
             return;
         _shown[(_partition, LeaseMark.Of(name, token))] = new Shown(name.ToArray(), token, IsHeld: true);
         Count(name, 1);
+        _cleared = null;
     }
 
     /// <summary>
@@ -66,6 +71,9 @@ internal sealed class GuardedKeys(IGroupState state, RecordWriter records)
     /// <summary>Ends all shown leases of the partition, whose keys the entry removes.</summary>
     public void RemoveAllShownTokens()
     {
+        if (_cleared == _partition)
+            return;
+        _cleared = _partition;
         foreach (var shown in _shown.Keys.Where(s => s.Partition == _partition).ToList())
             RemoveShownToken(shown.Lease);
     }

@@ -177,14 +177,15 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
 
     /// <summary>Returns a transaction that holds the key, the same one on every replica.</summary>
     public VoteId FindHolder(ulong key) =>
-        _prepared.Values.Where(h => h.Transaction.Keys.Any(k => k.Hash == key)).MinBy(h => h.Vote)!.Transaction.Transaction;
+        _prepared.Values.Where(h => h.Transaction.Holds(key)).MinBy(h => h.Vote)!.Transaction.Transaction;
 
     /// <summary>Approximate number of bytes that <see cref="End"/> writes; 0 if the transaction has ended.</summary>
     public long CostOf(VoteId vote, bool isCommitted)
     {
         if (!_prepared.TryGetValue((vote.Session, vote.Sequence), out var held))
             return 0;
-        var cost = isCommitted ? held.Bytes : 0;
+        var cost = (isCommitted ? held.Bytes : 0) + held.Transaction.Locks.Sum(l =>
+            (long)l.Name.Length + PreparedChange.Overhead + state.GetValueLength(new Space(l.Partition, Keyspace.User), l.Name));
         if (!held.IsSaved)
             return cost;
         for (_key.Clear(), _key.Write(KeyOf(vote));

@@ -185,7 +185,7 @@ internal sealed class StagedState(IGroupState state) : IGroupState
     {
         var keys = (after >= 0 ? 1 : 0) - (before >= 0 ? 1 : 0);
         var bytes = ((long)keys * keyLength) + Math.Max(0, after) - Math.Max(0, before);
-        var place = _growth.FindIndex(g => g.Partition == partition);
+        var place = _growth.FindLastIndex(g => g.Partition == partition);
         if (place < 0)
             _growth.Add(new PartitionGrowth(partition, keys, bytes));
         else
@@ -196,7 +196,7 @@ internal sealed class StagedState(IGroupState state) : IGroupState
     {
         if (_growth.Count == 0 || space.Keyspace != Keyspace.User)
             return default;
-        var place = _growth.FindIndex(g => g.Partition == space.Partition);
+        var place = _growth.FindLastIndex(g => g.Partition == space.Partition);
         return place < 0 ? default : (_growth[place].Keys, _growth[place].Bytes);
     }
 }

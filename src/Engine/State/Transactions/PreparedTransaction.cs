@@ -19,6 +19,7 @@ public sealed record PreparedTransaction(VoteId Vote, VoteId Transaction)
     /// <summary>Log time of the vote, in milliseconds since the Unix epoch.</summary>
     public long Since { get; init; }
 
+    /// <summary>Held keys, in ascending order of their hashes.</summary>
     public IReadOnlyList<HeldKey> Keys { get; init; } = [];
 
     /// <summary>True if this group is the transaction's home and decides its outcome.</summary>
@@ -32,6 +33,19 @@ public sealed record PreparedTransaction(VoteId Vote, VoteId Transaction)
 
     /// <summary>Possible growth of each partition.</summary>
     internal IReadOnlyList<PartitionGrowth> Growth { get; init; } = [];
+
+    /// <summary>True if the transaction holds the key with this hash.</summary>
+    internal bool Holds(ulong hash)
+    {
+        var (low, high) = (0, Keys.Count);
+        while (low < high)
+        {
+            var middle = (low + high) / 2;
+            (low, high) = Keys[middle].Hash < hash ? (middle + 1, high) : (low, middle);
+        }
+
+        return low < Keys.Count && Keys[low].Hash == hash;
+    }
 
     internal void Write(PooledBuffer into)
     {

@@ -92,7 +92,7 @@ public readonly ref struct PrepareTransactionCommand
         context.Prepared.ForgetBelow(context.Request.Session, context.AcknowledgedBelow);
         // The names of the locks are part of the transaction's record, which must fit a page of the store.
         if (context.Level >= 3 && context.Tracker.LockBytes > CommandLimits.ValueCeiling)
-            context.Meter.Exceed(CeilingKind.Writes);
+            context.Meter.Exceed(CeilingKind.LockNames);
         if (context.Meter.IsExceeded)
             return true;
         if (context.Tracker.ConflictingKey is not null || context.Tracker.IsPartitionWide)
