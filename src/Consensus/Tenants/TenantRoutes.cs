@@ -128,8 +128,7 @@ public sealed class TenantRoutes(
         lock (_gate)
         {
             _read = read;
-            foreach (var deadline in _waiting.Select(o => o.Deadline).Concat(_refreshes.Select(r => r.Deadline)))
-                EndReadAt(deadline);
+            EndReadAt(_waiting.Select(o => o.Deadline).Concat(_refreshes.Select(r => r.Deadline)).Append(long.MaxValue).Min());
         }
 
         executor.Submit(read);
