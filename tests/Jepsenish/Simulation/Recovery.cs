@@ -23,12 +23,17 @@ internal sealed class Recovery(Cluster cluster, Action<long> runUntil)
     /// <summary>A leader commits after a quorum has its entries. With small messages this takes many round trips.</summary>
     private long TimeToCatchUp => cluster.Options.AppendBytes < 1 << 20 || cluster.Options.InflightMessages < 16 ? 20 * Second : 0;
 
-    /// <summary>True if a quorum of the group's newest configuration runs.</summary>
+    /// <summary>
+    /// True if a quorum of the group's newest configuration runs. A node without its replica counts only while the meta group is available,
+    /// because only the catalogue creates replicas.
+    /// </summary>
     public static bool IsAvailable(Cluster cluster, uint group)
     {
         var newest = Newest(cluster, group);
-        return newest is not null
-            && Quorums.HighestReached(newest.Configuration, v => cluster.MachineOf(v).Process is { IsAlive: true } ? 1 : 0) >= 1;
+        return newest is not null && Quorums.HighestReached(newest.Configuration, v => CanVote(cluster.MachineOf(v).Process) ? 1 : 0) >= 1;
+
+        bool CanVote(Process? process) => process is { IsAlive: true }
+            && (group == NodeConfiguration.MetaGroup || process.Holds(group) || IsAvailable(cluster, NodeConfiguration.MetaGroup));
     }
 
     /// <summary>Waits for connections and leaders.</summary>
@@ -122,7 +127,8 @@ internal sealed class Recovery(Cluster cluster, Action<long> runUntil)
 
     // Without further writes, a joint configuration that still exists would remain.
     private bool AreLevel(uint group) =>
-        Newest(cluster, group)!.Configuration.Members().All(r => cluster.MachineOf(r).Process is not { IsAlive: true } p || p.Holds(group))
+        Newest(cluster, group)!.Configuration.Members().All(r => cluster.MachineOf(r).Process is not { IsAlive: true } p || p.Holds(group)
+            || !IsAvailable(cluster, NodeConfiguration.MetaGroup))
         && Members(group).All(p => !p.Replica(group).Core.Configuration.IsJoint) && Members(group).Select(p => p.Replica(group).Machine.Applied)
         .Distinct().Count() == 1 && Members(group).All(p => p.Replica(group).Core.LastIndex == p.Replica(group).Machine.Applied.Index);
 

@@ -222,7 +222,8 @@ internal sealed class Process
         var number = NodeConfiguration.ShardOf(group, Node.Runtime.Shards.Count);
         Node.Runtime.Shards[number].Inbox.Post(() =>
         {
-            if (Replica(group) is not { Halt: null } replica)
+            // The process may have ended while the turn was suspended.
+            if (!IsAlive || Replica(group) is not { Halt: null } replica)
                 return;
             _stores[Node.Directory.StorePath(number)].ChangeAlone(group);
             replica.Machine.ChangeHash(Machine.Number);

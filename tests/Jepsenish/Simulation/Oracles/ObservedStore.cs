@@ -56,7 +56,12 @@ internal sealed class ObservedStore(IStateStore store, Machine machine, StateCha
     }
 
     /// <summary>Changes a group's state on this machine alone, as a defect or a memory error would.</summary>
-    public void ChangeAlone(uint group) => _groups[group].ChangeAlone();
+    public void ChangeAlone(uint group)
+    {
+        // A checkpoint that began before the change does not repair it.
+        _sound.Remove(group);
+        _groups[group].ChangeAlone();
+    }
 
     public bool TryBeginCheckpoint()
     {
