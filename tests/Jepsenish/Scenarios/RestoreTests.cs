@@ -30,10 +30,10 @@ public class RestoreTests
         var file = Path.Combine(bench.Cluster.Directory, "backup.raftkv");
         await File.WriteAllBytesAsync(file, await CreateBackup(random).WriteAsync(1_000));
         var digests = new List<string>();
-        for (var round = 0; round < 6; round++)
+        for (var round = 0; round < bench.Cluster.Nodes.Count; round++)
         {
             var (first, name) = (bench.Cluster.Nodes[0], $"copy{round}");
-            var victim = bench.Cluster.Nodes[round % 3];
+            var victim = bench.Cluster.Nodes[round];
             var restore = RunAsync("restore", file, "--tenant", "orders", "--as", name, "--json", "--endpoint", $"127.0.0.1:{first.HttpPort}");
             await Task.WhenAny(restore, RealTime.Pass(TimeSpan.FromMilliseconds(random.Below(1_500))));
             victim.Process!.ExpectEnd(true);
