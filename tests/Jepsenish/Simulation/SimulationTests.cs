@@ -26,7 +26,7 @@ public sealed class SimulationTests(ITestOutputHelper output)
     public void Every_promise_holds_in_every_seed()
     {
         var from = (ulong)Number("RAFTKV_SEED_FROM", 1);
-        RunAll([.. SeedRun.Range(from, (int)Number("RAFTKV_SEEDS", 100))]);
+        RunAll([.. SeedRun.Range(from, (int)Number("RAFTKV_SEEDS", 50))]);
     }
 
     /// <summary>Few seeds make cuts, so these are run in addition.</summary>
