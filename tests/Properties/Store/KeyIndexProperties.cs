@@ -1,5 +1,6 @@
 using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
+using RaftKv.Engine.Store;
 using RaftKv.Engine.Store.Keys;
 using RaftKv.Tests.Harness.Io;
 using RaftKv.Tests.Harness;
@@ -37,7 +38,7 @@ public class KeyIndexProperties
             else
             {
                 var expireAt = random.Chance(500) ? (long)random.Next() : 0;
-                var entry = new IndexEntry((long)(random.Next() >> 18) << 3, random.Below(1 << 24), expireAt, random.Chance(200));
+                var entry = new IndexEntry((long)(random.Next() >> 18) << 3, random.Below(1 << 24), expireAt, (ValueKind)random.Below(16));
                 Assert.Equal(existed, index.Set(key, entry, out var old));
                 Assert.Equal(before, old);
                 model[key] = entry;

@@ -71,7 +71,7 @@ public sealed class FetchedRecords
         }
 
         _missing[record.Address] = value is not null || (_missing.TryGetValue(record.Address, out var needsValue) && needsValue);
-        header = new RecordHeader(0, record.Listed.ExpireAt, record.Listed.IsLock ? ValueKind.Lock : ValueKind.Bytes);
+        header = new RecordHeader(0, record.Listed.ExpireAt, record.Listed.Kind);
         if (value is not null)
         {
             value.GetSpan(record.ValueLength)[..record.ValueLength].Clear();

@@ -109,8 +109,7 @@ internal static class StoreRecovery
                 var value = records.GetValue().AsReadOnlySpan();
                 var header = RecordHeader.Read(value);
                 expiries |= header.ExpireAt != 0;
-                var isLock = header.Kind == ValueKind.Lock;
-                recovered.Add(key, new IndexEntry(records.CurrentAddress, value.Length - RecordHeader.Size, header.ExpireAt, isLock));
+                recovered.Add(key, new IndexEntry(records.CurrentAddress, value.Length - RecordHeader.Size, header.ExpireAt, header.Kind));
             }
             recovered.Finish();
         }
@@ -121,7 +120,7 @@ internal static class StoreRecovery
             for (var cursor = space.Keys.First(); cursor.IsValid; cursor.Next())
             {
                 if (cursor.Entry is { HasExpiry: true } entry)
-                    space.AddExpiry(entry.ExpireAt, cursor.Key, entry.ValueLength, entry.IsLock);
+                    space.AddExpiry(entry.ExpireAt, cursor.Key, entry.ValueLength, entry.Kind);
             }
         }
     }

@@ -71,7 +71,7 @@ internal sealed class FasterGroupState : IGroupState, IDisposable
 
         var entry = default(IndexEntry);
         var isListed = GetSpace(space)?.Keys.TryGet(key, out entry) is true;
-        listed = new ListedKey(entry.ExpireAt, entry.IsLock);
+        listed = new ListedKey(entry.ExpireAt, entry.Kind);
         return isListed;
     }
 
@@ -81,7 +81,7 @@ internal sealed class FasterGroupState : IGroupState, IDisposable
         if (_store.IsWholeInMemory || GetSpace(space) is not { } found || _store.IsInMemory(found.Incarnation, key))
             return false;
         if (found.Keys.TryGet(key, out var entry))
-            record = new DiskRecord(entry.Address, entry.ValueLength, new ListedKey(entry.ExpireAt, entry.IsLock));
+            record = new DiskRecord(entry.Address, entry.ValueLength, new ListedKey(entry.ExpireAt, entry.Kind));
         return true;
     }
 
@@ -204,7 +204,7 @@ internal sealed class FasterGroupState : IGroupState, IDisposable
         key.Clear();
         var entry = default(IndexEntry);
         var exists = GetSpace(space)?.Keys.TryGetNext(from, exclusive, key, out entry) is true;
-        listed = new ListedKey(entry.ExpireAt, entry.IsLock);
+        listed = new ListedKey(entry.ExpireAt, entry.Kind);
         return exists;
     }
 

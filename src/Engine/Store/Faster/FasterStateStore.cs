@@ -325,9 +325,9 @@ public sealed class FasterStateStore : IStateStore
         // of the space expires now, so the old one did only if hadExpiry is set.
         if (inPlace && header.ExpireAt == 0 && !hadExpiry && space.Expiries.Count == 0)
             return;
-        space.Set(key, new IndexEntry(address, value.Length, header.ExpireAt, header.Kind == ValueKind.Lock));
+        space.Set(key, new IndexEntry(address, value.Length, header.ExpireAt, header.Kind));
         if (header.ExpireAt != 0)
-            space.AddExpiry(header.ExpireAt, key, value.Length, header.Kind == ValueKind.Lock);
+            space.AddExpiry(header.ExpireAt, key, value.Length, header.Kind);
     }
 
     /// <inheritdoc cref="IGroupState.QueuePrefetch"/>

@@ -61,7 +61,7 @@ internal static class SpaceDigest
         {
             var entry = leaf.EntryAt(i);
             var key = leaf.KeyAt(i);
-            if (entry.IsLock || entry.HasExpiry)
+            if (entry.Kind == ValueKind.Lock || entry.HasExpiry)
                 continue;
             digest += areExpiries
                 ? KeysDigest.Of(key[StoreSpace.ExpiryPrefix..], StoreSpace.ReadExpiry(key), entry.ValueLength)

@@ -52,8 +52,8 @@ internal sealed class StoreSpace(Incarnation incarnation, uint group, Space name
     }
 
     /// <summary>Adds the expiry time of a record.</summary>
-    public void AddExpiry(long expireAt, ReadOnlySpan<byte> key, int valueLength, bool isLock) =>
-        Expiries.Set(ExpiryKey(expireAt, key), new IndexEntry(0, valueLength, ExpireAt: 0, isLock), out _);
+    public void AddExpiry(long expireAt, ReadOnlySpan<byte> key, int valueLength, ValueKind kind) =>
+        Expiries.Set(ExpiryKey(expireAt, key), new IndexEntry(0, valueLength, ExpireAt: 0, kind), out _);
 
     /// <summary>Removes the expiry time of a record.</summary>
     public void RemoveExpiry(long expireAt, ReadOnlySpan<byte> key)

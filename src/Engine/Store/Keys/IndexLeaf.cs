@@ -7,8 +7,8 @@ namespace RaftKv.Engine.Store.Keys;
 /// A leaf of a <see cref="KeyIndex"/>, in one array. From the front: one byte of hash for each key, then a slot of 16
 /// bytes for each key, both in key order. From the back: the bytes of the keys, each followed by 8 bytes with the expiry
 /// time if the record has one.
-/// A slot has two words: <c>address / 8 (46 bits) expires (1) key length (17)</c> and <c>value length (31) is a lock
-/// (1) key offset from the array's end (32)</c>.
+/// A slot has two words: <c>address / 8 (46 bits) expires (1) key length (17)</c> and <c>value length (28) kind
+/// (4) key offset from the array's end (32)</c>.
 /// A search compares only keys with the same hash byte, usually one. A binary search would need a dozen cache lines
 /// (Oukid et al., "FPTree", SIGMOD 2016, section 4.2).
 /// </summary>
@@ -28,8 +28,8 @@ internal sealed class IndexLeaf(int generation) : IndexNode(generation)
     /// <summary>Marks a record with an expiry time in the word with the address.</summary>
     private const ulong ExpiryBit = 1UL << 46;
 
-    /// <summary>Marks a lock in the word with the value's length.</summary>
-    private const uint LockBit = 1U << 31;
+    /// <summary>Position of the kind in the word with the value's length.</summary>
+    private const int KindShift = 28;
 
     /// <summary>Number of keys with the same hash byte that are compared before the binary search.</summary>
     private const int MaxCompared = 4;
@@ -68,9 +68,9 @@ internal sealed class IndexLeaf(int generation) : IndexNode(generation)
         var length = BinaryPrimitives.ReadUInt32LittleEndian(slot[8..]);
         return new IndexEntry(
             (long)(first & ((1UL << 46) - 1)) << AddressShift,
-            (int)(length & ~LockBit),
+            (int)(length & ((1U << KindShift) - 1)),
             HasExpiry(slot) ? BinaryPrimitives.ReadInt64LittleEndian(BytesAt(slot)[^ExpiryBytes..]) : 0,
-            IsLock: (length & LockBit) != 0);
+            (ValueKind)(length >> KindShift));
     }
 
     /// <summary>Replaces the entry of a key. The leaf may then exceed the size at which it is split.</summary>
@@ -206,7 +206,7 @@ internal sealed class IndexLeaf(int generation) : IndexNode(generation)
     {
         var expires = entry.ExpireAt != 0 ? ExpiryBit : 0;
         BinaryPrimitives.WriteUInt64LittleEndian(slot, (ulong)entry.Address >> AddressShift | expires | ((ulong)keyLength << 47));
-        BinaryPrimitives.WriteUInt64LittleEndian(slot[8..], (uint)entry.ValueLength | (entry.IsLock ? LockBit : 0) | ((ulong)offset << 32));
+        BinaryPrimitives.WriteUInt64LittleEndian(slot[8..], (uint)entry.ValueLength | ((uint)entry.Kind << KindShift) | ((ulong)offset << 32));
     }
 
     private void AppendAll(IndexLeaf other, int from, int to)

@@ -5,8 +5,8 @@ namespace RaftKv.Engine.Store.Keys;
 /// <summary>Properties of a key's record.</summary>
 /// <param name="Address">Address of the record in FASTER's log.</param>
 /// <param name="ExpireAt">Expiry of the record: <see cref="RecordHeader.ExpireAt"/>.</param>
-/// <param name="IsLock">True if the value is a <see cref="ValueKind.Lock"/>.</param>
-internal readonly record struct IndexEntry(long Address, int ValueLength, long ExpireAt = 0, bool IsLock = false)
+/// <param name="Kind">Kind of its value.</param>
+internal readonly record struct IndexEntry(long Address, int ValueLength, long ExpireAt = 0, ValueKind Kind = ValueKind.Bytes)
 {
     public bool HasExpiry => ExpireAt != 0;
 }
