@@ -91,9 +91,8 @@ public sealed class PartitionMover : Operation
 
     // Latest page that was read from the old group: its log index and last key, and whether another one follows.
     private ulong _readIndex;
-    private byte[] _lastKey = [];
+    private RecordName? _last;
     private bool _hasMore;
-    private bool _isFirst = true;
 
     // The partition is released when at most this many bytes have changed since the latest round.
     private uint _releaseBytes;
@@ -272,7 +271,7 @@ public sealed class PartitionMover : Operation
     private void OnExport(in CommandResult result)
     {
         Invariant.That(BeginExportCommand.TryReadResult(result, out _, out var transfer), "the result of BeginExport cannot be read");
-        (_transferNumber, _part, _isFirst, _rounds, _targetIndex) = (transfer.Number, 0, true, 0, 0);
+        (_transferNumber, _part, _last, _rounds, _targetIndex) = (transfer.Number, 0, null, 0, 0);
         if (transfer.Phase != PartitionPhase.Released)
         {
             _history.SinceRevision = result.Revision;
@@ -365,8 +364,7 @@ public sealed class PartitionMover : Operation
     private void OnRecords(in CommandResult result, Step writeStep, Step next)
     {
         var page = ExportPage.Read(result);
-        (_readIndex, _hasMore, _isFirst) = (page.Index, page.HasMore, false);
-        _lastKey = page.LastKey.ToArray();
+        (_readIndex, _hasMore, _last) = (page.Index, page.HasMore, page.Last);
         if (writeStep == Step.WriteChanges && ++_rounds % RoundsBeforeRelaxing == 0)
             _releaseBytes = Math.Min(2 * _releaseBytes, _maxReleaseBytes);
         var isSmall = writeStep == Step.WriteChanges ? page.Records.Length <= _releaseBytes : page.Records.IsEmpty;
@@ -439,7 +437,14 @@ public sealed class PartitionMover : Operation
         }
 
         for (var read = new TransferredRecords(records); read.MoveNext();)
-            _targets[HalfOf(read.Key)].Records.Write(read.Encoded);
+        {
+            // An element does not show its key, which may be renamed meanwhile. The half without the key removes it as garbage.
+            for (var half = 0; half < _targets.Length; half++)
+            {
+                if (read.IsElement || HalfOf(read.Key) == half)
+                    _targets[half].Records.Write(read.Encoded);
+            }
+        }
     }
 
     /// <summary>Pauses for as long as the previous step took, so that other requests get half of the time.</summary>
@@ -480,21 +485,21 @@ public sealed class PartitionMover : Operation
                 BeginImportCommand.Encode(into, _move.From, _transferNumber, _order, _groupTime);
                 break;
             case Step.ReadRecords:
-                ExportCommand.Encode(into, _transferNumber, onlyChanged: false, _partBytes, _isFirst, _lastKey);
+                ExportCommand.Encode(into, _transferNumber, onlyChanged: false, _partBytes, _last);
                 break;
             case Step.ReadChanges:
                 // A page must have room for all changes with which the partition can be released.
-                ExportCommand.Encode(into, _transferNumber, onlyChanged: true, Math.Max(_partBytes, _releaseBytes), isFirst: true, []);
+                ExportCommand.Encode(into, _transferNumber, onlyChanged: true, Math.Max(_partBytes, _releaseBytes), behind: null);
                 break;
             case Step.WriteRecords or Step.WriteChanges:
                 ImportCommand.Encode(into, _move.From, _transferNumber, _part, target.Records.Span);
                 break;
             case Step.ForgetChanges:
-                ForgetChangesCommand.Encode(into, _transferNumber, _readIndex, _lastKey);
+                ForgetChangesCommand.Encode(into, _transferNumber, _readIndex, _last!.Value);
                 break;
             // ForgetChanges with index 0 only returns the group's log time.
             case Step.AskTime or Step.AskTimeAgain:
-                ForgetChangesCommand.Encode(into, _transferNumber, 0, []);
+                ForgetChangesCommand.Encode(into, _transferNumber, 0, new([]));
                 break;
             case Step.Release:
                 ReleaseCommand.Encode(into, _transferNumber, Math.Min(4 * _releaseBytes, _maxReleaseBytes));

@@ -20,4 +20,7 @@ public enum CeilingKind : byte
 
     /// <summary><see cref="CommandLimits.ValueCeiling"/> for the names of a prepared transaction's locks. From feature level 3.</summary>
     LockNames = 5,
+
+    /// <summary><see cref="CommandLimits.CopiedElementsCeiling"/>. From feature level 3.</summary>
+    CopiedElements = 6,
 }

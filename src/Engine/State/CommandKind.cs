@@ -33,6 +33,18 @@ public enum CommandKind : byte
     [SinceLevel(3)]
     PutAny = 20,
 
+    [SinceLevel(3)]
+    HashPut = 21,
+
+    [SinceLevel(3)]
+    HashRemove = 22,
+
+    [SinceLevel(3)]
+    HashIncrement = 23,
+
+    [SinceLevel(3)]
+    HashIncrementFloat = 24,
+
     // Queries. They change nothing.
     Get = 32,
     Scan = 33,
@@ -60,6 +72,18 @@ public enum CommandKind : byte
 
     [SinceLevel(3)]
     GetAny = 48,
+
+    [SinceLevel(3)]
+    HashGet = 49,
+
+    [SinceLevel(3)]
+    HashScan = 50,
+
+    [SinceLevel(3)]
+    HashRandom = 51,
+
+    [SinceLevel(3)]
+    HashRequire = 52,
 
     // Commands of nodes and operators
     OpenSession = 64,

@@ -40,6 +40,12 @@ public sealed class CommandLimits
     /// </summary>
     public const int AccessCeiling = 262_144;
 
+    /// <summary>Maximum length of the name of a collection's element, in bytes. The key of its record is longer.</summary>
+    public const int NameCeiling = KeyCeiling - 32;
+
+    /// <summary>Maximum number of elements in a collection that is copied, or renamed into another partition. One entry writes them all.</summary>
+    public const int CopiedElementsCeiling = 65_536;
+
     private readonly int _maxKeyBytes = KeyCeiling;
     private readonly int _maxValueBytes = ValueCeiling;
 
@@ -65,6 +71,10 @@ public sealed class CommandLimits
     public string? CheckKey(int length) =>
         length <= _maxKeyBytes ? null : $"The key is {length} bytes long; the limit is {_maxKeyBytes} bytes.";
 
+    /// <summary>Returns null if the name of an element, such as a field, is short enough, or a sentence that names the limit.</summary>
+    public string? CheckName(int length) =>
+        Math.Min(_maxKeyBytes, NameCeiling) is var limit && length <= limit ? null : $"The field is {length} bytes long; the limit is {limit} bytes.";
+
     /// <summary>Returns null if a value is short enough, or a sentence that names the limit.</summary>
     public string? CheckValue(long length) =>
         length <= _maxValueBytes ? null : $"The value is {length} bytes long; the limit is {_maxValueBytes} bytes.";
@@ -77,6 +87,8 @@ public sealed class CommandLimits
         CeilingKind.Writes => $"The command would write more than the limit of {WriteCeiling} bytes.",
         CeilingKind.Reads => $"The command would read more than the limit of {ReadCeiling} bytes.",
         CeilingKind.LockNames => $"The names of the transaction's locks are longer than the limit of {ValueCeiling} bytes.",
+        CeilingKind.CopiedElements =>
+            $"The collection has more than {CopiedElementsCeiling} elements, the limit for a copy or a move to another partition or database.",
         _ => $"The command would access more than the limit of {AccessCeiling} records.",
     };
 

@@ -9,6 +9,9 @@ public enum Keyspace : byte
     /// <summary>Keys of users.</summary>
     User = 1,
 
+    /// <summary>Elements of large collections.</summary>
+    Elements = 2,
+
     /// <summary>Properties of a partition: its limits, and the offset between its revisions and the log index.</summary>
     Partition = 3,
 
@@ -23,6 +26,15 @@ public enum Keyspace : byte
 
     /// <summary>Committed transactions whose groups must still be informed, in partition 0 only.</summary>
     Decisions = 6,
+
+    /// <summary>The large collections to which keys refer.</summary>
+    Collections = 7,
+
+    /// <summary>Large collections to which no key refers, until their elements are removed.</summary>
+    Garbage = 8,
+
+    /// <summary>Like <see cref="Changes"/>, for <see cref="Elements"/>.</summary>
+    ChangedElements = 9,
 
     /// <summary>The keys of a partition that are guarded by locks, in one record.</summary>
     Guards = 16,

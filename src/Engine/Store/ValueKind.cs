@@ -9,7 +9,7 @@ public enum ValueKind : byte
     /// <summary>Bytes. Some commands treat them as text or as a number.</summary>
     Bytes = 0,
 
-    /// <summary>Reserved for fields and values.</summary>
+    /// <summary>Fields with values.</summary>
     Hash = 1,
 
     /// <summary>Reserved for a sequence of values.</summary>

@@ -157,16 +157,16 @@ internal sealed class PartitionImport(ImportRequests requests, PartitionRoute ro
 
     private async Task<(ContentDigest Digest, long Count)> ReadDigestAsync(long shortLife, CancellationToken cancellationToken)
     {
-        var (sum, total, lastKey) = (default(ContentDigest), 0L, Array.Empty<byte>());
-        for (var (hasMore, isFirst) = (true, true); hasMore; isFirst = false)
+        var (sum, total, lastKey) = (default(ContentDigest), 0L, default(RecordName?));
+        for (var hasMore = true; hasMore;)
         {
-            var (behind, first) = (lastKey, isFirst);
+            var behind = lastKey;
             (var digest, var count, hasMore, lastKey) = await requests.SendAsync(
                 route,
                 OperationKind.Read,
-                into => DigestCommand.Encode(into, clock, shortLife, ExportCommand.PageCeiling, first, behind),
+                into => DigestCommand.Encode(into, clock, shortLife, ExportCommand.PageCeiling, behind),
                 static (in CommandResult result) =>
-                    (DigestCommand.ReadResult(result, out var count, out var more, out var last), count, more, last.ToArray()),
+                    (DigestCommand.ReadResult(result, out var count, out var more, out var last), count, more, last),
                 cancellationToken).ConfigureAwait(false);
             sum.Add(digest);
             total += count;

@@ -224,7 +224,7 @@ internal sealed class DirectoryInspection
         foreach (var partition in state.Partitions)
         {
             var space = new Space(partition, Keyspace.User);
-            var (count, size) = (state.Count(space), state.DataBytes(space));
+            var (count, size) = (state.Count(space), state.DataBytes(space) + state.DataBytes(space with { Keyspace = Keyspace.Elements }));
             (keys, bytes) = (keys + count, bytes + size);
             if (state.Group == NodeConfiguration.MetaGroup)
                 continue;

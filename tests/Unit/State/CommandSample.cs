@@ -3,6 +3,7 @@ using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Batches;
 using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Commands.Cuts;
+using RaftKv.Engine.State.Commands.Hashes;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Locks;
 using RaftKv.Engine.State.Commands.Strings;
@@ -55,6 +56,14 @@ internal sealed record CommandSample(Action<PooledBuffer> Encode)
         [CommandKind.Rename] = new(into => RenameCommand.Encode(into, "text"u8, "renamed"u8)),
         [CommandKind.GetAny] = new(into => GetAnyCommand.Encode(into, "text"u8)),
         [CommandKind.PutAny] = new(into => PutAnyCommand.Encode(into, "text"u8, ValueKind.Bytes, "new"u8)),
+        [CommandKind.HashPut] = new(into => HashPutCommand.Encode(into, "hash"u8, "long"u8, Text)) { Before = PutHash },
+        [CommandKind.HashRemove] = new(into => HashRemoveCommand.Encode(into, "hash"u8, "number"u8)) { Before = PutHash },
+        [CommandKind.HashIncrement] = new(into => HashIncrementCommand.Encode(into, "hash"u8, "number"u8, 1)) { Before = PutHash },
+        [CommandKind.HashIncrementFloat] = new(into => HashIncrementFloatCommand.Encode(into, "hash"u8, "number"u8, "0.5"u8)) { Before = PutHash },
+        [CommandKind.HashGet] = new(into => HashGetCommand.Encode(into, "hash"u8)) { Before = PutHash },
+        [CommandKind.HashScan] = new(into => HashScanCommand.Encode(into, "hash"u8, ElementPage.All)) { Before = PutHash },
+        [CommandKind.HashRandom] = new(into => HashRandomCommand.Encode(into, "hash"u8, -2, 1, namesOnly: false)) { Before = PutHash },
+        [CommandKind.HashRequire] = new(into => HashRequireCommand.Encode(into, "hash"u8, "other"u8, exists: false, [])) { Before = PutHash },
         [CommandKind.Clear] = new(ClearCommand.Encode),
         [CommandKind.GetDelete] = new(into => GetDeleteCommand.Encode(into, "text"u8)),
         [CommandKind.GetExpire] = new(into => GetExpireCommand.Encode(into, "text"u8, Expiry.After(1_000))),
@@ -96,16 +105,16 @@ internal sealed record CommandSample(Action<PooledBuffer> Encode)
         [CommandKind.SetPartition] = new(into => SetPartitionCommand.Encode(into, new PartitionQuota(0, 100))),
         [CommandKind.DropPartition] = new(DropPartitionCommand.Encode),
         [CommandKind.BeginExport] = new(into => BeginExportCommand.Encode(into, OtherGroup, 1)),
-        [CommandKind.Export] = new(into => ExportCommand.Encode(into, TransferNumber, onlyChanged: false, 1 << 20, isFirst: true, []))
+        [CommandKind.Export] = new(into => ExportCommand.Encode(into, TransferNumber, onlyChanged: false, 1 << 20, behind: null))
         {
             Before = BeginExport,
         },
-        [CommandKind.ForgetChanges] = new(into => ForgetChangesCommand.Encode(into, TransferNumber, 1, "text"u8)) { Before = BeginExport },
+        [CommandKind.ForgetChanges] = new(into => ForgetChangesCommand.Encode(into, TransferNumber, 1, new([.. "text"u8]))) { Before = BeginExport },
         [CommandKind.Release] = new(into => ReleaseCommand.Encode(into, TransferNumber, 1 << 20)) { Before = BeginExport },
         [CommandKind.ReadHistory] = new(into => ReadHistoryCommand.Encode(into, 1 << 20)) { Before = Release },
         [CommandKind.BeginImport] = new(into => BeginImportCommand.Encode(into, OtherGroup, 1, 1, 1_000)) { Address = ImportedPartition },
         [CommandKind.Import] = new(into => ImportCommand.Encode(into, OtherGroup, 1, 1, [])) { Address = ImportedPartition, Before = BeginImport },
-        [CommandKind.Digest] = new(into => DigestCommand.Encode(into, 0, 0, 1 << 20, isFirst: true, [])),
+        [CommandKind.Digest] = new(into => DigestCommand.Encode(into, 0, 0, 1 << 20, behind: null)),
         [CommandKind.Activate] = new(into => ActivateCommand.Encode(into, OtherGroup, 1, 1, [], Released()))
         {
             Address = ImportedPartition,
@@ -173,6 +182,8 @@ internal sealed record CommandSample(Action<PooledBuffer> Encode)
         var isQuery = CommandEnvelope.Kind(Encoded()).IsReadOnly();
         return isQuery ? group.Query(Encode) : HasIdentity ? group.Apply(Encode, Session, 9) : group.Apply(Encode);
     }
+
+    private static void PutHash(CommandDriver group) => group.Apply(into => HashPutCommand.Encode(into, "hash"u8, "number"u8, "7"u8));
 
     /// <summary>The encoded command.</summary>
     public byte[] Encoded()

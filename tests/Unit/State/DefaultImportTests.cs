@@ -205,7 +205,7 @@ public sealed class DefaultImportTests : IDisposable
 
     private ContentDigest Digest(long shortLife)
     {
-        var result = new CommandResult(_group.Query(into => DigestCommand.Encode(into, 500, shortLife, 1 << 20, isFirst: true, [])));
+        var result = new CommandResult(_group.Query(into => DigestCommand.Encode(into, 500, shortLife, 1 << 20, behind: null)));
         var digest = DigestCommand.ReadResult(result, out var count, out var hasMore, out _);
         Assert.Equal((2, false), (count, hasMore));
         return digest;

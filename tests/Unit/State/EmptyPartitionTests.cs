@@ -89,7 +89,7 @@ public sealed class EmptyPartitionTests : IDisposable
         Put();
         var export = new CommandResult(_group.Apply(into => BeginExportCommand.Encode(into, 2, 20)));
         Assert.True(BeginExportCommand.TryReadResult(export, out _, out var transfer));
-        _group.Apply(into => ForgetChangesCommand.Encode(into, transfer.Number, _group.Index, "k"u8));
+        _group.Apply(into => ForgetChangesCommand.Encode(into, transfer.Number, _group.Index, new([.. "k"u8])));
         Assert.Equal(ResultStatus.Ok, Status(_group.Apply(into => ReleaseCommand.Encode(into, transfer.Number, 1 << 20))));
         Assert.Equal(ResultStatus.ConditionFailed, Take());
     }

@@ -213,7 +213,7 @@ public sealed class GuardTests : IDisposable
             out var transfer));
         to.Apply(into => BeginImportCommand.Encode(into, 1, transfer.Number, 1, time));
         var page = ExportPage.Read(new CommandResult(_group.Query(into =>
-            ExportCommand.Encode(into, transfer.Number, false, 1 << 20, isFirst: true, [])))).Records.ToArray();
+            ExportCommand.Encode(into, transfer.Number, false, 1 << 20, behind: null)))).Records.ToArray();
         to.Apply(into => ImportCommand.Encode(into, 1, transfer.Number, 1, page));
         Guard("late/", "lock");
         var released = _group.Apply(into => ReleaseCommand.Encode(into, transfer.Number, 1_000));

@@ -82,7 +82,7 @@ public sealed class LeasedKeyTests
         Assert.True(BeginExportCommand.TryReadResult(new CommandResult(from.Apply(into => BeginExportCommand.Encode(into, 2, 1))), out var time,
             out var transfer));
         to.Apply(into => BeginImportCommand.Encode(into, 1, transfer.Number, 1, time));
-        var page = from.Query(into => ExportCommand.Encode(into, transfer.Number, onlyChanged: false, 1 << 20, isFirst: true, []));
+        var page = from.Query(into => ExportCommand.Encode(into, transfer.Number, onlyChanged: false, 1 << 20, behind: null));
         to.Apply(into => ImportCommand.Encode(into, 1, transfer.Number, 1, ExportPage.Read(new CommandResult(page)).Records));
         for (var i = 0; i < 4; i++)
         {

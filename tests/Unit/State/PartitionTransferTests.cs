@@ -286,7 +286,7 @@ public sealed class PartitionTransferTests : IDisposable
         Put(_from, "k1", "changed");
         var changes = Read(number, onlyChanged: true);
         Assert.Equal(ResultStatus.Ok, Status(Import(number, 2, ExportPage.Read(new CommandResult(changes)).Records)));
-        var (read, last) = (ExportPage.Read(new CommandResult(changes)).Index, ExportPage.Read(new CommandResult(changes)).LastKey.ToArray());
+        var (read, last) = (ExportPage.Read(new CommandResult(changes)).Index, ExportPage.Read(new CommandResult(changes)).Last);
         Assert.Equal(ResultStatus.Ok, Status(_from.Apply(into => ForgetChangesCommand.Encode(into, number, read, last))));
         // An old part and an old BeginImport arrive late.
         Assert.Equal(ResultStatus.Ok, Status(Import(number, 1, ExportPage.Read(new CommandResult(page)).Records)));
@@ -318,7 +318,7 @@ public sealed class PartitionTransferTests : IDisposable
         Assert.Equal("v30", Get(_from, "k30").Value);
         var page = ExportPage.Read(new CommandResult(Read(number, onlyChanged: true)));
         Assert.False(page.HasMore);
-        var (index, last) = (page.Index, page.LastKey.ToArray());
+        var (index, last) = (page.Index, page.Last);
         Put(_from, "k5", "changed again");
         Assert.Equal(ResultStatus.Ok, Status(_from.Apply(into => ForgetChangesCommand.Encode(into, number, index, last))));
         // Only this change is left.
@@ -588,7 +588,7 @@ public sealed class PartitionTransferTests : IDisposable
     }
 
     private byte[] Read(ulong number, bool onlyChanged) =>
-        _from.Query(into => ExportCommand.Encode(into, number, onlyChanged, 1 << 20, isFirst: true, []));
+        _from.Query(into => ExportCommand.Encode(into, number, onlyChanged, 1 << 20, behind: null));
 
     private byte[] Copy(ulong number, ulong part)
     {

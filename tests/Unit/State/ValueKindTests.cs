@@ -141,7 +141,7 @@ public sealed class ValueKindTests : IDisposable
         Assert.True(BeginExportCommand.TryReadResult(
             new CommandResult(_group.Apply(into => BeginExportCommand.Encode(into, from + 1, 1))), out var time, out var transfer));
         target.Apply(into => BeginImportCommand.Encode(into, from, transfer.Number, 1, time));
-        var page = _group.Query(into => ExportCommand.Encode(into, transfer.Number, onlyChanged: false, 1 << 20, isFirst: true, []));
+        var page = _group.Query(into => ExportCommand.Encode(into, transfer.Number, onlyChanged: false, 1 << 20, behind: null));
         target.Apply(into => ImportCommand.Encode(into, from, transfer.Number, 1, ExportPage.Read(new CommandResult(page)).Records));
         _group.Apply(into => StackPushCommand.Encode(into, "t"u8, "late"u8));
         var released = _group.Apply(into => ReleaseCommand.Encode(into, transfer.Number, 1 << 20));

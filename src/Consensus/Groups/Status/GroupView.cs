@@ -244,7 +244,8 @@ public sealed class GroupView(uint group, StateMachine? machine)
     private void CountBytes(ulong applied)
     {
         var partitions = Machine.State.Partitions;
-        Volatile.Write(ref _bytes, partitions.Sum(partition => Machine.State.DataBytes(new Space(partition, Keyspace.User))));
+        Volatile.Write(ref _bytes, partitions.Sum(partition =>
+            Machine.State.DataBytes(new Space(partition, Keyspace.User)) + Machine.State.DataBytes(new Space(partition, Keyspace.Elements))));
         _countBytesAt = applied + 1024 + (16 * (ulong)partitions.Count);
     }
 

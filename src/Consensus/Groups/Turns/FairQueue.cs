@@ -214,8 +214,9 @@ internal sealed class FairQueue(NodeConfiguration configuration, ShardTime time,
             Charge(FindActive(group, CommandEnvelope.Partition(command)), bytes);
     }
 
-    /// <summary>Returns the number of changed keys that the move of a partition has not sent yet.</summary>
-    public long CountChanges(uint group, uint partition) => stateOf(group)?.Count(new Space(partition, Keyspace.Changes)) ?? 0;
+    /// <summary>Returns the number of changed keys and elements that the move of a partition has not sent yet.</summary>
+    public long CountChanges(uint group, uint partition) => stateOf(group) is { } state
+        ? state.Count(new Space(partition, Keyspace.Changes)) + state.Count(new Space(partition, Keyspace.ChangedElements)) : 0;
 
     /// <summary>A move has sent a page of changed keys. <paramref name="before"/> is their number before its entry was applied.</summary>
     public void OnMoveRound(uint group, uint partition, long before) =>

@@ -76,6 +76,19 @@ public ref struct ByteReader(ReadOnlySpan<byte> bytes)
         return TryReadLength(out var length) && TryReadExactly(length, out bytes);
     }
 
+    /// <summary>True if <see cref="TryReadBytes"/> can read to the end. Does not change the position.</summary>
+    public readonly bool HasOnlyBytes()
+    {
+        var rest = this;
+        while (!rest.AtEnd)
+        {
+            if (!rest.TryReadBytes(out _))
+                return false;
+        }
+
+        return true;
+    }
+
     public bool TryReadExactly(int length, out ReadOnlySpan<byte> bytes)
     {
         bytes = default;

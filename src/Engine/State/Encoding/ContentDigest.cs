@@ -7,7 +7,8 @@ namespace RaftKv.Engine.State.Encoding;
 /// Digest of keys, values, kinds and times to live. It does not depend on the order of the records, their partitions and their revisions,
 /// so a restored tenant can be compared with the original. It finds faults, not forgeries.
 /// The digest is the sum modulo 2^128 of XXH128(value) for all records, with the seed XXH3(key, seed = life x 16 + kind). A record without
-/// expiry has life 0, another one its remaining milliseconds + 1. A removed key counts with XXH128(nothing).
+/// expiry has life 0, another one its remaining milliseconds + 1. A removed key counts with XXH128(nothing). An element of a
+/// large collection has life 2^63 - 1.
 /// </summary>
 public struct ContentDigest : IEquatable<ContentDigest>
 {
@@ -25,12 +26,12 @@ public struct ContentDigest : IEquatable<ContentDigest>
     public static bool operator !=(ContentDigest left, ContentDigest right) => !left.Equals(right);
 
     /// <summary>Adds a record of a partition whose log time is <paramref name="logTime"/>.</summary>
-    public void Add(in TransferredRecords record, long logTime) => Add(record.Key, record.Header, record.Value, logTime);
+    public void Add(in TransferredRecords record, long logTime) => Add(record.Key, record.Header, record.Value, logTime, record.IsElement);
 
     /// <inheritdoc cref="Add(in TransferredRecords, long)"/>
-    public void Add(ReadOnlySpan<byte> key, in RecordHeader header, ReadOnlySpan<byte> value, long logTime)
+    public void Add(ReadOnlySpan<byte> key, in RecordHeader header, ReadOnlySpan<byte> value, long logTime, bool isElement = false)
     {
-        var life = header.ExpireAt is 0 or long.MaxValue ? 0 : header.ExpireAt - logTime + 1;
+        var life = isElement ? long.MaxValue : header.ExpireAt is 0 or long.MaxValue ? 0 : header.ExpireAt - logTime + 1;
         var seed = XxHash3.HashToUInt64(key, unchecked((life << KindBits) | (long)header.Kind));
         unchecked
         {

@@ -10,7 +10,7 @@ public readonly ref struct ExportPage
     public bool HasMore { get; private init; }
 
     /// <summary>The last key that was read, with or without a record.</summary>
-    public ReadOnlySpan<byte> LastKey { get; private init; }
+    public RecordName Last { get; private init; }
 
     public ReadOnlySpan<byte> Records { get; private init; }
 
@@ -19,8 +19,8 @@ public readonly ref struct ExportPage
     public static ExportPage Read(in CommandResult result)
     {
         var reader = new ByteReader(result.Body);
-        return reader.TryReadUInt64(out var index) && reader.TryReadByte(out var more) && reader.TryReadBytes(out var last)
-            ? new ExportPage { Index = index, HasMore = more != 0, LastKey = last, Records = reader.Rest }
+        return reader.TryReadUInt64(out var index) && RecordName.TryReadLast(ref reader, out var last, out var more)
+            ? new ExportPage { Index = index, HasMore = more, Last = last, Records = reader.Rest }
             : throw CommandResult.InvalidResult();
     }
 }

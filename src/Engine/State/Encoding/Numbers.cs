@@ -34,6 +34,13 @@ internal static class Numbers
         // A text with NUL bytes is no number, although .NET accepts them at the end.
         double.TryParse(text.IndexOf((byte)0) < 0 ? text : default, FloatStyle, CultureInfo.InvariantCulture, out value) && double.IsFinite(value);
 
+    /// <summary>Adds two integers. Returns false if the sum overflows: both have the same sign, and it has the other one.</summary>
+    public static bool TryAdd(long left, long right, out long sum)
+    {
+        sum = unchecked(left + right);
+        return ((left ^ sum) & (right ^ sum)) >= 0;
+    }
+
     /// <summary>
     /// Adds two numbers given as text. Exact in decimal (so that 0.1 + 0.2 is 0.3) up to 17 decimals and 28 digits; beyond that
     /// range as binary doubles.

@@ -5,11 +5,13 @@ namespace RaftKv.Engine.State.Encoding;
 
 /// <summary>
 /// Records of a partition on their way to another group, in stored form with revisions, expiry times and kinds. For each: key
-/// (length, bytes), whether there is a record (1), and if so its header (16) and value (length, bytes). A key without a record
-/// was removed.
+/// (length, bytes), flags (1; bit 0: there is a record, bit 1: an element of a large collection), and if there is a record its header (16) and
+/// value (length, bytes). A key without a record was removed. Elements follow all user keys, and exist from feature level 3 on.
 /// </summary>
 public ref struct TransferredRecords(ReadOnlySpan<byte> bytes)
 {
+    private const byte ExistsFlag = 1, ElementFlag = 2;
+
     private ByteReader _reader = new(bytes);
 
     /// <summary>True for a group's own records. They can be longer than the keys and values of users, which they may contain.</summary>
@@ -19,6 +21,9 @@ public ref struct TransferredRecords(ReadOnlySpan<byte> bytes)
 
     /// <summary>True if there is a record; false if the key was removed.</summary>
     public bool Exists { get; private set; }
+
+    /// <summary>True for a record of <see cref="Keyspace.Elements"/>. Its header has only a revision.</summary>
+    public bool IsElement { get; private set; }
 
     /// <summary>The record's header, if there is one.</summary>
     public RecordHeader Header { get; private set; }
@@ -34,20 +39,20 @@ public ref struct TransferredRecords(ReadOnlySpan<byte> bytes)
     public readonly bool AtEnd => _reader.AtEnd;
 
     /// <summary>Appends a record.</summary>
-    public static void Write(PooledBuffer into, ReadOnlySpan<byte> key, RecordHeader header, ReadOnlySpan<byte> value)
+    public static void Write(PooledBuffer into, ReadOnlySpan<byte> key, RecordHeader header, ReadOnlySpan<byte> value, bool isElement = false)
     {
         into.WriteBytes(key);
-        into.WriteByte(1);
+        into.WriteByte(isElement ? (byte)(ExistsFlag | ElementFlag) : ExistsFlag);
         header.Write(into.GetSpan(RecordHeader.Size));
         into.Advance(RecordHeader.Size);
         into.WriteBytes(value);
     }
 
     /// <summary>Appends a key that was removed.</summary>
-    public static void WriteRemoved(PooledBuffer into, ReadOnlySpan<byte> key)
+    public static void WriteRemoved(PooledBuffer into, ReadOnlySpan<byte> key, bool isElement = false)
     {
         into.WriteBytes(key);
-        into.WriteByte(0);
+        into.WriteByte(isElement ? ElementFlag : (byte)0);
     }
 
     /// <summary>Moves to the next record. Returns false if there is none, or the bytes are malformed.</summary>
@@ -64,9 +69,9 @@ public ref struct TransferredRecords(ReadOnlySpan<byte> bytes)
     public readonly void WriteWithExpiry(PooledBuffer into, long expireAt)
     {
         if (Exists)
-            Write(into, Key, Header with { ExpireAt = expireAt }, Value);
+            Write(into, Key, Header with { ExpireAt = expireAt }, Value, IsElement);
         else
-            WriteRemoved(into, Key);
+            WriteRemoved(into, Key, IsElement);
     }
 
     private bool TryRead()
@@ -76,9 +81,10 @@ public ref struct TransferredRecords(ReadOnlySpan<byte> bytes)
         Header = default;
         Value = default;
         if (!rest.TryReadBytes(out var key) || (key.Length > CommandLimits.KeyCeiling && !AllowsAnyLength)
-            || !rest.TryReadByte(out var flag) || flag > 1)
+            || !rest.TryReadByte(out var flag) || flag > (ExistsFlag | ElementFlag))
             return false;
-        if (flag == 1)
+        IsElement = (flag & ElementFlag) != 0;
+        if ((flag & ExistsFlag) != 0)
         {
             if (!rest.TryReadExactly(RecordHeader.Size, out var head) || !rest.TryReadBytes(out var value)
                 || (value.Length > CommandLimits.ValueCeiling && !AllowsAnyLength))
@@ -88,6 +94,8 @@ public ref struct TransferredRecords(ReadOnlySpan<byte> bytes)
             Value = value;
         }
 
+        if (IsElement && (key.Length < CollectionHead.IdSize || Header != new RecordHeader(Header.Revision, 0)))
+            return false;
         Key = key;
         _reader = rest;
         return true;

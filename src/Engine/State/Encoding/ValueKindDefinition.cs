@@ -15,6 +15,9 @@ internal sealed record ValueKindDefinition(ValueKind Kind, string Name, int Leve
     /// </summary>
     public bool AllowsKeyCommands { get; init; } = true;
 
+    /// <summary>True if the value is a collection in the format of <see cref="CollectionHead"/>. Defaults to false.</summary>
+    public bool HasElements { get; init; }
+
     /// <summary>True if watches get the stored bytes with a change. Defaults to false: they get key and header.</summary>
     public bool SendsValueToWatches { get; init; }
 }

@@ -13,6 +13,7 @@ public static class ValueKindTable
     private static readonly ValueKindDefinition[] Definitions =
     [
         new(ValueKind.Bytes, "string", FeatureLevel.First) { SendsValueToWatches = true },
+        new(ValueKind.Hash, "hash", 3) { HasElements = true },
         new(ValueKind.Lock, "lock", FeatureLevel.First) { AllowsKeyCommands = false },
     ];
 
@@ -39,6 +40,9 @@ public static class ValueKindTable
 
     /// <summary>True if commands for any key may expire, rename, copy and move such a value in a group of this feature level.</summary>
     public static bool AllowsKeyCommands(this ValueKind kind, int level) => ByKind[(byte)kind] is { AllowsKeyCommands: true } d && d.Level <= level;
+
+    /// <inheritdoc cref="ValueKindDefinition.HasElements"/>
+    internal static bool HasElements(this ValueKind kind) => ByKind[(byte)kind] is { HasElements: true };
 
     /// <inheritdoc cref="ValueKindDefinition.SendsValueToWatches"/>
     internal static bool SendsValueToWatches(this ValueKind kind) => ByKind[(byte)kind] is { SendsValueToWatches: true };

@@ -26,7 +26,11 @@ internal sealed class CommandContext : IDisposable
         Staged = new StagedState(state);
         Keys = new UserKeys(this, Staged, Meter);
         Reply = new CommandReply(this);
-        Records = new RecordWriter(Staged, partitions, history);
+        LargeCollections = new LargeCollections(this, Staged);
+        Garbage = new CollectionGarbage(this, Staged, partitions);
+        Collection = new CollectionReader(this, Staged, Meter);
+        CollectionWriter = new CollectionWriter(this, Collection, Meter);
+        Records = new RecordWriter(Staged, partitions, history, LargeCollections);
         GroupLevel = new GroupLevel(this, state);
         Hash = new StateHash(state);
         Cuts = new GroupCuts(this, state, partitions);
@@ -35,13 +39,22 @@ internal sealed class CommandContext : IDisposable
         Transfer = new RecordTransfer(state, Records, Meter, Locks);
         Prepared = new PreparedTransactions(this, state, partitions);
         Tracker = new KeyTracker(Holds);
-        Quota = new QuotaCheck(Staged, Holds);
+        Quota = new QuotaCheck(Staged, Holds, LargeCollections);
         PartitionWriter = new PartitionWriter(this, Staged, partitions);
         Expired = new ExpiredRecords(this, Staged, partitions);
         CustomCall = new CustomCall(this);
     }
 
     public UserKeys Keys { get; }
+
+    /// <summary>The collection that the command has opened.</summary>
+    public CollectionReader Collection { get; }
+
+    public CollectionWriter CollectionWriter { get; }
+
+    public LargeCollections LargeCollections { get; }
+
+    public CollectionGarbage Garbage { get; }
 
     public CommandMeter Meter { get; } = new();
 
@@ -153,6 +166,8 @@ internal sealed class CommandContext : IDisposable
         Expired.Reset();
         Meter.Reset();
         Records.Begin(index, time);
+        LargeCollections.Begin();
+        Garbage.Begin();
         Guards.Begin();
         Prepared.Begin();
         SelectPartition(Partition.Own);
@@ -182,10 +197,16 @@ internal sealed class CommandContext : IDisposable
     {
         Trim(Scratch);
         Trim(ValueScratch);
+        Collection.Trim();
+        CollectionWriter.Trim();
     }
 
     public void Dispose()
     {
+        Collection.Dispose();
+        CollectionWriter.Dispose();
+        LargeCollections.Dispose();
+        Garbage.Dispose();
         Locks.Dispose();
         Expired.Dispose();
         Prepared.Dispose();

@@ -36,6 +36,8 @@ internal sealed class ExpiredRecords(CommandContext context, IGroupState state, 
     {
         while (state.TryMoveToNextExpiry(context.Time - 1, Cursor, inSpace))
         {
+            if (Cursor.Space.Keyspace == Keyspace.Garbage)
+                return context.Garbage.TryCollect(Cursor.Space.Partition);
             Invariant.That(Cursor.Space.Keyspace == Keyspace.User, $"a record of keyspace {Cursor.Space.Keyspace} has an expiry: only user keys may");
             if (!context.Meter.CountAccess())
                 return false;

@@ -165,7 +165,7 @@ internal sealed record OpenCut(IFrozenState State, IReadOnlyDictionary<uint, Par
 internal sealed class KeptCut(ulong id, OpenCut cut)
 {
     // User keys of transactions that were under way. Their later records have the revision of the vote, from before the cut.
-    private readonly List<(uint Partition, byte[] Key)> _prepared = ReadPrepared(cut.State);
+    private readonly List<(Space Space, byte[] Key)> _prepared = ReadPrepared(cut.State);
 
     public ulong Id => id;
 
@@ -186,18 +186,19 @@ internal sealed class KeptCut(ulong id, OpenCut cut)
     public ulong RevisionOf(uint partition) => Index + cut.Partitions[partition].Offset;
 
     /// <summary>Keys that transactions under way were about to write, in order.</summary>
-    public IEnumerable<byte[]> PreparedKeys(uint partition) => _prepared.Where(p => p.Partition == partition).Select(p => p.Key);
+    public IEnumerable<byte[]> PreparedKeys(Space space) => _prepared.Where(p => p.Space == space).Select(p => p.Key);
 
-    private static List<(uint Partition, byte[] Key)> ReadPrepared(IFrozenState state)
+    private static List<(Space Space, byte[] Key)> ReadPrepared(IFrozenState state)
     {
-        var found = new SortedDictionary<byte[], uint>(Comparer<byte[]>.Create(static (a, b) => a.AsSpan().SequenceCompareTo(b)));
+        var found = new SortedSet<(Space Space, byte[] Key)>(Comparer<(Space Space, byte[] Key)>.Create(static (a, b) =>
+            a.Space != b.Space ? a.Space.Order.CompareTo(b.Space.Order) : a.Key.AsSpan().SequenceCompareTo(b.Key)));
         using var records = state.Read(new Space(0, Keyspace.Prepared));
         while (records?.MoveNext() is true)
         {
-            if (PreparedTransactions.TryReadKey(records.Key, out var partition, out var key))
-                found[[.. records.Key.Slice(PreparedTransactions.PartitionOffset, sizeof(uint)), .. key]] = partition;
+            if (PreparedTransactions.TryReadKey(records.Key, out var space, out var key))
+                found.Add((space, key.ToArray()));
         }
 
-        return [.. found.Select(f => (f.Value, f.Key[sizeof(uint)..]))];
+        return [.. found];
     }
 }

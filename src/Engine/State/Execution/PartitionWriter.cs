@@ -1,4 +1,5 @@
 using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Locks;
 using RaftKv.Engine.State.Partitions;
 using RaftKv.Engine.Store;
@@ -81,7 +82,7 @@ internal sealed class PartitionWriter(CommandContext context, StagedState state,
     /// Reads records to send to another group. Records of a released partition do not expire here: the receiving group expires
     /// them and reports it to watches.
     /// </summary>
-    public void Read(IReadOnlyList<byte[]> keys, bool tellsRemoved, PooledBuffer into) =>
+    public void Read(IReadOnlyList<RecordName> keys, bool tellsRemoved, PooledBuffer into) =>
         RecordTransfer.Read(state, context.PartitionNumber, context.Partition.Transfer.Phase == PartitionPhase.Released ? 0 : context.Time, keys,
             tellsRemoved, into);
 
@@ -92,7 +93,8 @@ internal sealed class PartitionWriter(CommandContext context, StagedState state,
     /// <returns>True if the transfer was ended.</returns>
     public bool TryEndOversizedExport()
     {
-        if (context.Partition.Transfer.Phase != PartitionPhase.Exporting || SizeOf(Keyspace.Changes) <= SizeOf(Keyspace.User) + SpareNoteBytes)
+        if (context.Partition.Transfer.Phase != PartitionPhase.Exporting
+            || SizeOf(Keyspace.Changes) + SizeOf(Keyspace.ChangedElements) <= SizeOf(Keyspace.User) + SizeOf(Keyspace.Elements) + SpareNoteBytes)
             return false;
         Write(0, context.Partition.Quota, context.Partition.Transfer.AtRest);
         ClearChangedKeys();

@@ -15,7 +15,8 @@ namespace RaftKv.Engine.State.Execution;
 /// <remarks>
 /// Records in <see cref="Keyspace.Prepared"/> of partition 0: under the vote (session and sequence, 8 bytes each, big-endian) the
 /// <see cref="PreparedTransaction"/>; under the vote, a partition (4, big-endian) and a key, the record that the transaction
-/// writes: 1 for a value or 0 for a removal (1), expiry (8), value. Records in <see cref="Keyspace.Decisions"/>: under the vote,
+/// writes: 1 for a value or 0 for a removal (1), expiry (8), value. For an element of a large collection, <see cref="ElementMark"/> (4)
+/// precedes the partition. Records in <see cref="Keyspace.Decisions"/>: under the vote,
 /// the <see cref="PreparedTransaction"/> without keys.
 /// Invariant: the group remembers a commit until all groups of the transaction have confirmed it
 /// (<c>TransactionCommandTests</c>).
@@ -24,8 +25,8 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
 {
     private const int VoteSize = 16;
 
-    /// <summary>Offset of the partition in the key of a prepared write.</summary>
-    public const int PartitionOffset = VoteSize;
+    /// <summary>No partition has this number.</summary>
+    private const uint ElementMark = uint.MaxValue - 1;
 
     /// <summary>Maximum number of a transaction's records that are prefetched.</summary>
     private const int MaxPrefetchedRecords = 16;
@@ -92,11 +93,13 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
     }
 
     /// <summary>Reads the key of a record in <see cref="Keyspace.Prepared"/>. Returns false if it is no write, but the transaction itself.</summary>
-    public static bool TryReadKey(ReadOnlySpan<byte> record, out uint partition, out ReadOnlySpan<byte> key)
+    public static bool TryReadKey(ReadOnlySpan<byte> record, out Space space, out ReadOnlySpan<byte> key)
     {
         var isWrite = record.Length >= VoteSize + sizeof(uint);
-        partition = isWrite ? BinaryPrimitives.ReadUInt32BigEndian(record[VoteSize..]) : 0;
-        key = isWrite ? record[(VoteSize + sizeof(uint))..] : default;
+        var isElement = isWrite && BinaryPrimitives.ReadUInt32BigEndian(record[VoteSize..]) == ElementMark;
+        var start = isElement ? VoteSize + sizeof(uint) : VoteSize;
+        space = new Space(isWrite ? BinaryPrimitives.ReadUInt32BigEndian(record[start..]) : 0, isElement ? Keyspace.Elements : Keyspace.User);
+        key = isWrite ? record[(start + sizeof(uint))..] : default;
         return isWrite;
     }
 
@@ -105,11 +108,14 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
         new(group, BinaryPrimitives.ReadUInt64BigEndian(record), BinaryPrimitives.ReadUInt64BigEndian(record[8..]));
 
     /// <summary>Reads the stored value of a prepared write.</summary>
-    public static PreparedChange ReadChange(uint partition, ReadOnlySpan<byte> key, RecordHeader header, ReadOnlySpan<byte> value)
+    public static PreparedChange ReadChange(Space space, ReadOnlySpan<byte> key, RecordHeader header, ReadOnlySpan<byte> value)
     {
         var reader = new ByteReader(value);
         Invariant.That(reader.TryReadByte(out var exists) & reader.TryReadInt64(out var expireAt), "a prepared record is damaged");
-        return new PreparedChange(partition, key.ToArray(), header with { ExpireAt = expireAt }, exists == 0 ? null : reader.Rest.ToArray());
+        return new PreparedChange(space.Partition, key.ToArray(), header with { ExpireAt = expireAt }, exists == 0 ? null : reader.Rest.ToArray())
+        {
+            IsElement = space.Keyspace == Keyspace.Elements,
+        };
     }
 
     /// <summary>Starts the next entry; earlier ones can no longer be rolled back.</summary>
@@ -258,7 +264,7 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
         if (_prepared.GetValueOrDefault((vote.Session, vote.Sequence))?.Changes is not [.., _] changes)
             return;
         for (var i = 0; i < Math.Min(changes.Count, MaxPrefetchedRecords); i++)
-            state.QueuePrefetch(new Space(changes[i].Partition, Keyspace.User), changes[i].Key, changes[i].Value?.Length ?? 0);
+            state.QueuePrefetch(changes[i].Space, changes[i].Key, changes[i].Value?.Length ?? 0);
     }
 
     /// <summary>
@@ -266,13 +272,12 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
     /// </summary>
     private void Write(PreparedChange change)
     {
-        var users = new Space(change.Partition, Keyspace.User);
-        context.Locks.ForgetWaits(users, change.Key);
+        context.Locks.ForgetWaits(change.Space, change.Key);
         // Entries never write a record that is already expired.
         if (change.Value is null || context.Keys.IsExpired(change.Header))
-            context.Records.Remove(users, change.Key, context.Index + partitions.FindAny(change.Partition)!.Offset);
+            context.Records.Remove(change.Space, change.Key, context.Index + partitions.FindAny(change.Partition)!.Offset);
         else
-            context.Records.Write(users, change.Key, change.Header, change.Value);
+            context.Records.Write(change.Space, change.Key, change.Header, change.Value);
     }
 
     private void Save(StoredTransaction held, WriteRecord write)
@@ -286,7 +291,7 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
             _value.WriteInt64(change.Header.ExpireAt);
             _value.Write(change.Value);
             // Only user records expire.
-            write(Prepared, KeyOf(vote, change.Partition, change.Key), change.Header with { ExpireAt = 0 }, _value.Span);
+            write(Prepared, KeyOf(vote, change), change.Header with { ExpireAt = 0 }, _value.Span);
         }
 
         held.IsSaved = true;
@@ -312,8 +317,8 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
     {
         _value.Clear();
         state.Read(Prepared, record, _value, out var header);
-        TryReadKey(record, out var partition, out var key);
-        return ReadChange(partition, key, header, _value.Span);
+        TryReadKey(record, out var space, out var key);
+        return ReadChange(space, key, header, _value.Span);
     }
 
     private void Load(Space space, Dictionary<(ulong Session, ulong Sequence), StoredTransaction> into)
@@ -340,16 +345,20 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
     private static bool IsOf(VoteId vote, ReadOnlySpan<byte> key) =>
         BinaryPrimitives.ReadUInt64BigEndian(key) == vote.Session && BinaryPrimitives.ReadUInt64BigEndian(key[8..]) == vote.Sequence;
 
-    private static byte[] KeyOf(VoteId vote) => KeyOf(vote, 0, []).AsSpan(0, VoteSize).ToArray();
-
-    private static byte[] KeyOf(VoteId vote, uint partition, ReadOnlySpan<byte> key)
+    private static byte[] KeyOf(VoteId vote)
     {
-        var bytes = new byte[VoteSize + sizeof(uint) + key.Length];
+        var bytes = new byte[VoteSize];
         BinaryPrimitives.WriteUInt64BigEndian(bytes, vote.Session);
         BinaryPrimitives.WriteUInt64BigEndian(bytes.AsSpan(8), vote.Sequence);
-        BinaryPrimitives.WriteUInt32BigEndian(bytes.AsSpan(VoteSize), partition);
-        key.CopyTo(bytes.AsSpan(VoteSize + sizeof(uint)));
         return bytes;
+    }
+
+    private static byte[] KeyOf(VoteId vote, PreparedChange change)
+    {
+        Span<byte> space = stackalloc byte[2 * sizeof(uint)];
+        BinaryPrimitives.WriteUInt32BigEndian(space, ElementMark);
+        BinaryPrimitives.WriteUInt32BigEndian(space[sizeof(uint)..], change.Partition);
+        return [.. KeyOf(vote), .. change.IsElement ? space : space[sizeof(uint)..], .. change.Key];
     }
 
     private delegate void WriteRecord(Space space, ReadOnlySpan<byte> key, RecordHeader header, ReadOnlySpan<byte> value);

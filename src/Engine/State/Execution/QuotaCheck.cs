@@ -10,7 +10,7 @@ namespace RaftKv.Engine.State.Execution;
 /// Checks a command's writes against the quota of its partition.
 /// Invariant: the writes of a prepared transaction count as made, so they fit when it commits (<c>TransactionCommandTests</c>).
 /// </summary>
-internal sealed class QuotaCheck(IGroupState state, KeyHolds holds)
+internal sealed class QuotaCheck(IGroupState state, KeyHolds holds, LargeCollections collections)
 {
     private QuotaKind _exceeded;
     private long _freed;
@@ -20,28 +20,33 @@ internal sealed class QuotaCheck(IGroupState state, KeyHolds holds)
     /// <summary>Counts a record of this size as removed, because the command removes it after its write.</summary>
     public void WillRemove(long bytes) => _freed = bytes;
 
-    /// <summary>True if the partition may store a value of this length under the key, in place of the current one.</summary>
-    public bool Admits(Partition partition, ReadOnlySpan<byte> key, int valueLength)
+    /// <summary>True if the partition may store a value under the key, in place of the current one.</summary>
+    public bool Admits(Partition partition, ReadOnlySpan<byte> key, ValueKind kind, ReadOnlySpan<byte> value)
     {
         var quota = partition.Quota;
         if (quota == default)
             return true;
         var users = new Space(partition.Number, Keyspace.User);
-        if (quota.MaxValueBytes != 0 && valueLength > quota.MaxValueBytes && valueLength > state.GetValueLength(users, key))
+        var valueLength = CollectionHead.BytesOf(kind, value);
+        if (quota.MaxValueBytes != 0 && valueLength > quota.MaxValueBytes && !kind.HasElements() && valueLength > state.GetValueLength(users, key))
             return Refuse(QuotaKind.ValueBytes);
         // Reserve the growth of prepared transactions: their commit cannot be refused.
         var growth = holds.GrowthOf(partition.Number);
-        var (keys, bytes) = (state.Count(users) + growth.Keys, state.DataBytes(users) + growth.Bytes);
+        var (keys, bytes) = (state.Count(users) + growth.Keys, state.DataBytes(users) + collections.BytesOf(partition.Number) + growth.Bytes);
         var (keysAfter, bytesAfter) = (keys + (_freed > 0 ? 0 : 1), bytes + key.Length + valueLength - _freed);
         if (Fits(quota.MaxKeys, keys, keysAfter) && Fits(quota.MaxBytes, bytes, bytesAfter))
             return true;
         // A write that replaces a record adds less, or nothing.
-        if (state.GetValueLength(users, key) is var replaced and >= 0)
+        if (CollectionHead.BytesOfStored(state, users, key) is var replaced and >= 0)
             (keysAfter, bytesAfter) = (keysAfter - 1, bytesAfter - key.Length - replaced);
         if (!Fits(quota.MaxBytes, bytes, bytesAfter))
             return Refuse(QuotaKind.Bytes);
         return Fits(quota.MaxKeys, keys, keysAfter) || Refuse(QuotaKind.Keys);
     }
+
+    /// <summary>True if an element of a collection may get a value of this length. <see cref="Admits"/> checks the whole collection.</summary>
+    public bool AdmitsElement(Partition partition, int length, int replaced) =>
+        Fits(partition.Quota.MaxValueBytes, replaced, length) || Refuse(QuotaKind.ValueBytes);
 
     /// <summary>Appends the exceeded quota and its limit to the result.</summary>
     public void WriteRefusal(PooledBuffer result, PartitionQuota quota)

@@ -16,30 +16,35 @@ internal sealed class RecordTransfer(IGroupState state, RecordWriter records, Co
     public const int MaxKeys = 10_000;
 
     /// <summary>
-    /// Lists keys of a partition in order, without reading from disk: all user keys, or only the changed ones. Returns at least one key,
+    /// Lists keys of a partition in order and then its elements, without reading from disk: all, or only the changed ones. Returns at least one,
     /// then as many as fit <paramref name="maxBytes"/> with their records.
     /// </summary>
-    /// <param name="names">The keyspace to list: users' keys or changed keys.</param>
-    /// <param name="isExclusive">True to start behind <paramref name="from"/>.</param>
-    /// <returns>True if more keys follow.</returns>
-    public bool ListKeys(
-        uint partition, Keyspace names, ReadOnlySpan<byte> from, bool isExclusive, uint maxBytes, List<byte[]> keys, int maxKeys = MaxKeys)
+    /// <param name="behind">The last one of the previous page; null for the first page.</param>
+    /// <returns>True if more follow.</returns>
+    public bool ListKeys(uint partition, bool onlyChanged, RecordName? behind, uint maxBytes, List<RecordName> keys, int maxKeys = MaxKeys)
     {
-        var (space, users) = (new Space(partition, names), new Space(partition, Keyspace.User));
-        using var last = new PooledBuffer();
         using var next = new PooledBuffer();
-        last.Write(from);
-        for (var bytes = 0L; state.TryGetNextKey(space, last.Span, isExclusive || keys.Count > 0, next);)
+        var bytes = 0L;
+        foreach (var isElement in behind is { IsElement: true } ? [true] : (ReadOnlySpan<bool>)[false, true])
         {
-            if (keys.Count == maxKeys || (keys.Count > 0 && bytes >= maxBytes) || !meter.CountAccess())
-                return true;
-            keys.Add(next.Span.ToArray());
-            last.Clear();
-            last.Write(next.Span);
-            bytes += next.Length + RecordHeader.Size + Math.Max(0, state.GetValueLength(users, next.Span));
+            var space = onlyChanged ? ChangesOf(partition, isElement) : new RecordName([], isElement).SpaceIn(partition);
+            for (var last = behind?.IsElement == isElement ? behind.Value.Key : null; state.TryGetNextKey(space, last, last is not null, next);)
+            {
+                if (keys.Count == maxKeys || (keys.Count > 0 && bytes >= maxBytes) || !meter.CountAccess())
+                    return true;
+                keys.Add(new RecordName(last = next.Span.ToArray(), isElement));
+                bytes += next.Length + RecordHeader.Size + Math.Max(0, state.GetValueLength(keys[^1].SpaceIn(partition), next.Span));
+            }
         }
 
         return false;
+    }
+
+    /// <summary>Appends keys in the place of their records, which another thread reads.</summary>
+    public static void WriteKeys(IReadOnlyList<RecordName> keys, PooledBuffer into)
+    {
+        foreach (var (key, isElement) in keys)
+            TransferredRecords.WriteRemoved(into, key, isElement);
     }
 
     /// <summary>
@@ -48,19 +53,19 @@ internal sealed class RecordTransfer(IGroupState state, RecordWriter records, Co
     /// </summary>
     /// <param name="time">Log time; records that have expired by then count as removed.</param>
     /// <param name="tellsRemoved">True to include keys without a record, because the other group may have an earlier record of them.</param>
-    public static void Read(IGroupState state, uint partition, long time, IReadOnlyList<byte[]> keys, bool tellsRemoved, PooledBuffer into)
+    public static void Read(IGroupState state, uint partition, long time, IReadOnlyList<RecordName> keys, bool tellsRemoved, PooledBuffer into)
     {
         using var value = new PooledBuffer();
         using var shifted = new PooledBuffer();
-        foreach (var key in keys)
+        foreach (var name in keys)
         {
             value.Clear();
-            var found = state.Read(new Space(partition, Keyspace.User), key, value, out var header)
+            var found = state.Read(name.SpaceIn(partition), name.Key, value, out var header)
                 && (header.ExpireAt == 0 || time <= header.ExpireAt || header.Kind == ValueKind.Lock);
             if (!found)
             {
                 if (tellsRemoved)
-                    TransferredRecords.WriteRemoved(into, key);
+                    TransferredRecords.WriteRemoved(into, name.Key, name.IsElement);
                 continue;
             }
 
@@ -68,7 +73,7 @@ internal sealed class RecordTransfer(IGroupState state, RecordWriter records, Co
             shifted.Clear();
             if (header.Kind == ValueKind.Lock)
                 LockValue.Shift(value.Span, LeaseClock.Read(state)?.Paused ?? 0, shifted);
-            TransferredRecords.Write(into, key, header, header.Kind == ValueKind.Lock ? shifted.Span : value.Span);
+            TransferredRecords.Write(into, name.Key, header, header.Kind == ValueKind.Lock ? shifted.Span : value.Span, name.IsElement);
         }
     }
 
@@ -79,9 +84,7 @@ internal sealed class RecordTransfer(IGroupState state, RecordWriter records, Co
         if (prepared.Status != ResultStatus.Ok)
             return;
         var listed = ExportPage.Read(prepared).Records;
-        var keys = new List<byte[]>();
-        for (var reader = new ByteReader(listed); reader.TryReadBytes(out var key);)
-            keys.Add(key.ToArray());
+        var keys = ReadKeys(listed);
         result.SetLength(result.Length - listed.Length);
         Read(state, CommandEnvelope.Partition(command), time, keys, tellsRemoved, result);
     }
@@ -90,7 +93,7 @@ internal sealed class RecordTransfer(IGroupState state, RecordWriter records, Co
     /// Appends number and digest of the keys' records. Records with a time to live of up to <paramref name="shortLife"/> milliseconds at log
     /// time <paramref name="time"/> do not count.
     /// </summary>
-    public void WriteDigest(uint partition, IReadOnlyList<byte[]> keys, long time, long shortLife, PooledBuffer into) =>
+    public void WriteDigest(uint partition, IReadOnlyList<RecordName> keys, long time, long shortLife, PooledBuffer into) =>
         WriteDigest(state, partition, keys, time, shortLife, into);
 
     /// <summary>Replaces the keys in the result of a Digest by the digest of their records. Any thread may call it.</summary>
@@ -104,19 +107,19 @@ internal sealed class RecordTransfer(IGroupState state, RecordWriter records, Co
         var listed = reader.Rest.Length;
         isRead &= reader.TryReadInt64(out var time) & reader.TryReadInt64(out var shortLife);
         Invariant.That(isRead, "the prepared result of a Digest cannot be read");
-        var keys = new List<byte[]>();
-        while (reader.TryReadBytes(out var key))
-            keys.Add(key.ToArray());
+        var keys = ReadKeys(reader.Rest);
         result.SetLength(result.Length - listed);
         WriteDigest(state, CommandEnvelope.Partition(command), keys, time, shortLife, result);
     }
 
-    /// <summary>True if the bytes have the format that <see cref="Read"/> writes.</summary>
-    public static bool IsReadable(ReadOnlySpan<byte> bytes)
+    /// <summary>True if the bytes have the format that <see cref="Read"/> writes at a feature level.</summary>
+    public static bool IsReadable(ReadOnlySpan<byte> bytes, int level)
     {
         var read = new TransferredRecords(bytes);
         while (read.MoveNext())
         {
+            if (read.IsElement && level < LargeCollections.Level)
+                return false;
         }
 
         return read.AtEnd;
@@ -128,18 +131,19 @@ internal sealed class RecordTransfer(IGroupState state, RecordWriter records, Co
     /// <param name="renewsLocks">True if no owner could renew the locks since they were read.</param>
     public void Write(uint partition, long timeShift, ReadOnlySpan<byte> bytes, bool renewsLocks = false)
     {
-        var (users, expired) = (new Space(partition, Keyspace.User), new Space(partition, Keyspace.Changes));
+        var expired = new Space(partition, Keyspace.Changes);
         var anyExpired = state.Count(expired) > 0;
         var read = new TransferredRecords(bytes);
         records.IsTransfer = true;
         while (read.MoveNext() && meter.CountAccess() && meter.CountWritten(read.Key.Length + (long)read.Value.Length))
         {
+            var space = new Space(partition, read.IsElement ? Keyspace.Elements : Keyspace.User);
             // The sending group reports the key's last change to watchers.
-            if (anyExpired)
+            if (anyExpired && !read.IsElement)
                 records.Remove(expired, read.Key, revision: 0);
             if (!read.Exists)
             {
-                records.Remove(users, read.Key, revision: 0);
+                records.Remove(space, read.Key, revision: 0);
                 continue;
             }
 
@@ -147,7 +151,7 @@ internal sealed class RecordTransfer(IGroupState state, RecordWriter records, Co
             if (read.Header.Kind == ValueKind.Lock)
                 LockValue.Shift(read.Value, timeShift - locks.EnsureClock().Paused, shifted, renewsLocks ? locks.Now : null);
             var header = read.Header.IsExpiring ? read.Header with { ExpireAt = Math.Max(1, read.Header.ExpireAt + timeShift) } : read.Header;
-            records.Write(users, read.Key, header, read.Header.Kind == ValueKind.Lock ? shifted.Span : read.Value);
+            records.Write(space, read.Key, header, read.Header.Kind == ValueKind.Lock ? shifted.Span : read.Value);
         }
 
         records.IsTransfer = false;
@@ -202,13 +206,29 @@ internal sealed class RecordTransfer(IGroupState state, RecordWriter records, Co
     /// Removes keys up to <paramref name="last"/> from the list of changed keys, unless they changed again after the entry <paramref
     /// name="through"/>.
     /// </summary>
-    public void ForgetChanges(uint partition, ReadOnlySpan<byte> last, ulong through)
+    public void ForgetChanges(uint partition, RecordName last, ulong through)
     {
-        var changes = new Space(partition, Keyspace.Changes);
+        ForgetChanges(ChangesOf(partition, isElement: false), last.IsElement ? null : last.Key, through);
+        if (last.IsElement)
+            ForgetChanges(ChangesOf(partition, isElement: true), last.Key, through);
+    }
+
+    private static Space ChangesOf(uint partition, bool isElement) => new(partition, isElement ? Keyspace.ChangedElements : Keyspace.Changes);
+
+    private static List<RecordName> ReadKeys(ReadOnlySpan<byte> written)
+    {
+        var keys = new List<RecordName>();
+        for (var read = new TransferredRecords(written); read.MoveNext();)
+            keys.Add(new RecordName(read.Key.ToArray(), read.IsElement));
+        return keys;
+    }
+
+    private void ForgetChanges(Space changes, byte[]? last, ulong through)
+    {
         using var key = new PooledBuffer();
         using var next = new PooledBuffer();
         for (var visited = 0; visited <= MaxKeys && state.TryGetNextKey(changes, key.Span, visited > 0, next)
-            && next.Span.SequenceCompareTo(last) <= 0 && meter.CountAccess(); visited++)
+            && (last is null || next.Span.SequenceCompareTo(last) <= 0) && meter.CountAccess(); visited++)
         {
             key.Clear();
             key.Write(next.Span);
@@ -218,18 +238,18 @@ internal sealed class RecordTransfer(IGroupState state, RecordWriter records, Co
     }
 
     private static void WriteDigest(
-        IGroupState state, uint partition, IReadOnlyList<byte[]> keys, long time, long shortLife, PooledBuffer into)
+        IGroupState state, uint partition, IReadOnlyList<RecordName> keys, long time, long shortLife, PooledBuffer into)
     {
         var (count, digest) = (0L, default(ContentDigest));
         using var value = new PooledBuffer();
-        foreach (var key in keys)
+        foreach (var name in keys)
         {
             value.Clear();
-            if (!state.Read(new Space(partition, Keyspace.User), key, value, out var header)
+            if (!state.Read(name.SpaceIn(partition), name.Key, value, out var header)
                 || (header.IsExpiring && header.ExpireAt - time <= shortLife))
                 continue;
             count++;
-            digest.Add(key, header, value.Span, time);
+            digest.Add(name.Key, header, value.Span, time, name.IsElement);
         }
 
         into.WriteInt64(count);

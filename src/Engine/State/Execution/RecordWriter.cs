@@ -22,7 +22,7 @@ namespace RaftKv.Engine.State.Execution;
 /// Invariant: after an entry is applied, <see cref="History"/> contains exactly its changes of user records
 /// (<c>WatchCommandTests</c>).
 /// </remarks>
-internal sealed class RecordWriter(StagedState state, PartitionTable partitions, ChangeHistory history)
+internal sealed class RecordWriter(StagedState state, PartitionTable partitions, ChangeHistory history, LargeCollections collections)
 {
     private UndoLog? _undo;
     private ulong _index;
@@ -83,9 +83,18 @@ internal sealed class RecordWriter(StagedState state, PartitionTable partitions,
     {
         // Staged writes are visible to no other request. The lease clock, however, is cached in memory and must be loaded again.
         if (!state.IsActive)
+        {
+            if (space.Keyspace == Keyspace.User)
+                collections.OnReplacing(space, key, header.Kind, value);
+            else if (space.Keyspace == Keyspace.Elements)
+                collections.OnElement(space.Partition, key);
             Remember(space, key, header.Revision);
+        }
         else
+        {
             HasChangedSystemRecord |= space.Keyspace == Keyspace.System;
+        }
+
         state.Write(space, key, header, value);
         if (IsSameEverywhere(space))
             WrittenHash += HashOf(space, key, XxHash3.HashToUInt64(value, header.ExpireAt ^ (long)header.Revision ^ ((long)header.Kind << 60)));
@@ -107,6 +116,8 @@ internal sealed class RecordWriter(StagedState state, PartitionTable partitions,
     /// <param name="revision">Revision of the entry's records in this space.</param>
     public void Remove(Space space, ReadOnlySpan<byte> key, ulong revision)
     {
+        if (!state.IsActive && space.Keyspace == Keyspace.User)
+            collections.OnReplacing(space, key, default, []);
         if (!state.IsActive)
             Remember(space, key, revision);
         // Thousands of keys can expire at once, so this does not read their records from disk.
@@ -126,9 +137,18 @@ internal sealed class RecordWriter(StagedState state, PartitionTable partitions,
             history.Remove(space.Partition, listed.ExpireAt != 0 && _time > listed.ExpireAt ? ChangeKind.Expired : ChangeKind.Deleted, key);
     }
 
-    /// <summary>Adds a key to the list of changed keys of a moving partition.</summary>
-    public void ListAsChanged(uint partition, ReadOnlySpan<byte> key) =>
-        Write(new Space(partition, Keyspace.Changes), key, new RecordHeader(_index, 0), []);
+    /// <summary>Removes an element to which no key refers. It is not listed as changed: a group with a copy removes that itself.</summary>
+    public void RemoveGarbage(Space elements, ReadOnlySpan<byte> key)
+    {
+        _undo?.Remember(state, elements, key, revision: 0);
+        state.Remove(elements, key);
+        WrittenHash += HashOf(elements, key, 0);
+        HasIrreversibleChange |= _undo is null;
+    }
+
+    /// <summary>Adds a key, or an element, to the list of changed ones of a moving partition.</summary>
+    public void ListAsChanged(uint partition, ReadOnlySpan<byte> key, bool isElement = false) =>
+        Write(new Space(partition, isElement ? Keyspace.ChangedElements : Keyspace.Changes), key, new RecordHeader(_index, 0), []);
 
     /// <summary>Adds the expiry of a key to the change history, unless the key exists again.</summary>
     public void AddExpiredChange(uint partition, ReadOnlySpan<byte> key)
@@ -142,9 +162,13 @@ internal sealed class RecordWriter(StagedState state, PartitionTable partitions,
     {
         NotePartition(space, []);
         HasChangedGuards |= space.Keyspace == Keyspace.Guards;
-        // Waits for locks end with the locks.
-        if (space.Keyspace == Keyspace.User && state.Count(new Space(space.Partition, Keyspace.Waits)) > 0)
-            Clear(new Space(space.Partition, Keyspace.Waits));
+        foreach (var keyspace in DependentsOf(space.Keyspace))
+        {
+            if (state.Count(space with { Keyspace = keyspace }) > 0)
+                Clear(space with { Keyspace = keyspace });
+        }
+
+        collections.Forget();
         if (KeyChanges.IsRecording && space.Keyspace == Keyspace.User)
             KeyChanges.RecordAll(_index);
         if (space.Keyspace == Keyspace.User && partitions.IsExporting(space.Partition) && !_emptied.Contains(space.Partition))
@@ -190,22 +214,36 @@ internal sealed class RecordWriter(StagedState state, PartitionTable partitions,
     public void RollBack()
     {
         Invariant.That(_undo is not null, "rolled back without an undo log");
-        var exported = partitions.AnyExporting ? _undo.KeysWhere(space => partitions.IsExporting(space.Partition)) : [];
+        var exported = partitions.AnyExporting ? _undo.KeysWhere(IsSent) : [];
         _undo.Restore(state);
+        collections.Forget();
         WrittenHash = 0;
         history.DiscardOpenEntry();
         // The sender may have read the changes that are undone here, so it must read these records again.
         // Each key counts once in the hash: how often the undo log has saved it depends on this replica's store.
-        foreach (var keys in exported.GroupBy(changed => changed.Partition, changed => changed.Key))
+        foreach (var keys in exported.GroupBy(c => (c.Space.Partition, IsElement: c.Space.Keyspace is Keyspace.Elements or Keyspace.ChangedElements)))
         {
-            foreach (var key in keys.Distinct(BytesComparer.Instance))
-                ListAsChanged(keys.Key, key);
+            foreach (var key in keys.Select(changed => changed.Key).Distinct(BytesComparer.Instance))
+                ListAsChanged(keys.Key.Partition, key, keys.Key.IsElement);
         }
 
         // The sender may have found any of the keys absent.
         foreach (var partition in _emptied)
             EndTransfer(partition);
     }
+
+    /// <summary>Returns the keyspaces whose records end with all records of another one.</summary>
+    private static Keyspace[] DependentsOf(Keyspace keyspace) => keyspace switch
+    {
+        Keyspace.User => [Keyspace.Waits, Keyspace.Elements, Keyspace.Collections, Keyspace.Garbage],
+        Keyspace.Changes => [Keyspace.ChangedElements],
+        _ => [],
+    };
+
+    /// <summary>True if the keys of a space name records that are on their way to another group.</summary>
+    private bool IsSent(Space space) =>
+        space.Keyspace is Keyspace.User or Keyspace.Changes or Keyspace.Elements or Keyspace.ChangedElements
+        && partitions.IsExporting(space.Partition);
 
     private static bool IsSameEverywhere(Space space) => space.Keyspace is not (Keyspace.Prepared or Keyspace.Decisions);
 
@@ -233,13 +271,13 @@ internal sealed class RecordWriter(StagedState state, PartitionTable partitions,
         NotePartition(space, key);
         HasChangedSystemRecord |= space.Keyspace == Keyspace.System;
         HasChangedGuards |= space.Keyspace == Keyspace.Guards;
-        if (space.Keyspace != Keyspace.User)
+        if (space.Keyspace is not (Keyspace.User or Keyspace.Elements))
             return;
-        if (KeyChanges.IsRecording)
+        if (KeyChanges.IsRecording && space.Keyspace == Keyspace.User)
             KeyChanges.Record(space.Partition, key, _index);
         if (!partitions.IsExporting(space.Partition))
             return;
         ChangedExport = space.Partition;
-        ListAsChanged(space.Partition, key);
+        ListAsChanged(space.Partition, key, space.Keyspace == Keyspace.Elements);
     }
 }

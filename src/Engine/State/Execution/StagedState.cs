@@ -1,24 +1,33 @@
+using System.Runtime.InteropServices;
 using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Transactions;
 using RaftKv.Engine.Store;
 
 namespace RaftKv.Engine.State.Execution;
 
 /// <summary>
-/// The group's state as a command sees it. While a transaction is being prepared, this class keeps its writes to user keys in
+/// The group's state as a command sees it. While a transaction is being prepared, this class keeps its writes to user keys and elements in
 /// memory: the transaction reads its own writes, and no other request sees them.
 /// </summary>
 /// <remarks>Operations on all keys of a partition ignore staged writes. A transaction that uses them is refused: see
 /// <see cref="KeyTracker.IsPartitionWide"/>.</remarks>
 internal sealed class StagedState(IGroupState state) : IGroupState
 {
+    private static readonly Comparer<byte[]> ByteOrder = Comparer<byte[]>.Create(static (a, b) => a.AsSpan().SequenceCompareTo(b));
+
     private readonly List<(PreparedChange Change, int Previous)> _changes = [];
 
     // Position of the last change whose key has this hash. Each change links to the previous one with the same hash.
     private readonly Dictionary<ulong, int> _last = [];
     private readonly List<PartitionGrowth> _growth = [];
 
+    // By partition: keys of the elements that are written or removed.
+    private readonly Dictionary<uint, SortedSet<byte[]>> _elements = [];
+
     public bool IsActive { get; private set; }
+
+    public bool HasStagedElements => _elements.Count > 0;
 
     /// <summary>Records on disk that a query has read before; null if the present entry or query waits for the disk.</summary>
     public FetchedRecords? Fetched { get; set; }
@@ -41,11 +50,13 @@ internal sealed class StagedState(IGroupState state) : IGroupState
     {
         var taken = (_changes.ConvertAll(c => c.Change), new List<PartitionGrowth>(_growth));
         // The same order as in the saved state, so that every replica writes the records in the same order.
-        taken.Item1.Sort(static (a, b) => a.Partition != b.Partition ? a.Partition.CompareTo(b.Partition) : a.Key.AsSpan().SequenceCompareTo(b.Key));
+        taken.Item1.Sort(static (a, b) =>
+            (a.IsElement, a.Partition).CompareTo((b.IsElement, b.Partition)) is var order and not 0 ? order : ByteOrder.Compare(a.Key, b.Key));
         IsActive = false;
         _changes.Clear();
         _last.Clear();
         _growth.Clear();
+        _elements.Clear();
         return taken;
     }
 
@@ -127,8 +138,23 @@ internal sealed class StagedState(IGroupState state) : IGroupState
 
     public IPinnedRecords PinRecords() => state.PinRecords();
 
-    public bool TryGetNextKey(Space space, ReadOnlySpan<byte> from, bool exclusive, PooledBuffer key) =>
-        state.TryGetNextKey(space, from, exclusive, key);
+    public bool TryGetNextKey(Space space, ReadOnlySpan<byte> from, bool exclusive, PooledBuffer key)
+    {
+        if (space.Keyspace != Keyspace.Elements || !_elements.TryGetValue(space.Partition, out var staged))
+            return state.TryGetNextKey(space, from, exclusive, key);
+        // No key lies between a key and the same key followed by a zero byte.
+        for (byte[] first = exclusive ? [.. from, 0] : [.. from]; ; first = [.. key.Span, 0])
+        {
+            var isStored = state.TryGetNextKey(space, first, exclusive: false, key);
+            var next = ByteOrder.Compare(first, staged.Max) <= 0 ? staged.GetViewBetween(first, staged.Max).Min : null;
+            if (next is null || (isStored && key.Span.SequenceCompareTo(next) < 0))
+                return isStored;
+            key.Clear();
+            key.Write(next);
+            if (FindStaged(space, next)!.Value is not null)
+                return true;
+        }
+    }
 
     public bool TryListNextKey(Space space, ReadOnlySpan<byte> from, bool exclusive, PooledBuffer key, out ListedKey listed) =>
         state.TryListNextKey(space, from, exclusive, key, out listed);
@@ -150,12 +176,19 @@ internal sealed class StagedState(IGroupState state) : IGroupState
     private void Stage(Space space, ReadOnlySpan<byte> key, RecordHeader header, byte[]? value)
     {
         // Other keyspaces are not staged. The lease clock, the only such record, is loaded again after the entry.
-        if (space.Keyspace != Keyspace.User)
+        if (space.Keyspace is not (Keyspace.User or Keyspace.Elements))
             return;
-        Grow(space.Partition, key.Length, GetValueLength(space, key), value?.Length ?? -1);
+        // The key of a collection counts the bytes of its elements.
+        var isElement = space.Keyspace == Keyspace.Elements;
+        if (!isElement)
+        {
+            Grow(space.Partition, key.Length, CollectionHead.BytesOfStored(this, space, key),
+                value is null ? -1 : CollectionHead.BytesOf(header.Kind, value));
+        }
+
         var hash = HeldKey.HashOf(space.Partition, key);
         var last = _last.GetValueOrDefault(hash, -1);
-        var place = PlaceOf(last, space.Partition, key);
+        var place = PlaceOf(last, space, key);
         if (place >= 0)
         {
             _changes[place] = (_changes[place].Change with { Header = header, Value = value }, _changes[place].Previous);
@@ -163,29 +196,31 @@ internal sealed class StagedState(IGroupState state) : IGroupState
         }
 
         _last[hash] = _changes.Count;
-        _changes.Add((new PreparedChange(space.Partition, key.ToArray(), header, value), last));
+        _changes.Add((new PreparedChange(space.Partition, key.ToArray(), header, value) { IsElement = isElement }, last));
+        if (isElement)
+            (CollectionsMarshal.GetValueRefOrAddDefault(_elements, space.Partition, out _) ??= new(ByteOrder)).Add(_changes[^1].Change.Key);
     }
 
     private PreparedChange? FindStaged(Space space, ReadOnlySpan<byte> key)
     {
-        if (_changes.Count == 0 || space.Keyspace != Keyspace.User)
+        if (_changes.Count == 0)
             return null;
-        var place = PlaceOf(_last.GetValueOrDefault(HeldKey.HashOf(space.Partition, key), -1), space.Partition, key);
+        var place = PlaceOf(_last.GetValueOrDefault(HeldKey.HashOf(space.Partition, key), -1), space, key);
         return place < 0 ? null : _changes[place].Change;
     }
 
-    private int PlaceOf(int place, uint partition, ReadOnlySpan<byte> key)
+    private int PlaceOf(int place, Space space, ReadOnlySpan<byte> key)
     {
-        while (place >= 0 && (_changes[place].Change.Partition != partition || !key.SequenceEqual(_changes[place].Change.Key)))
+        while (place >= 0 && (_changes[place].Change.Space != space || !key.SequenceEqual(_changes[place].Change.Key)))
             place = _changes[place].Previous;
         return place;
     }
 
-    private void Grow(uint partition, int keyLength, int before, int after)
+    private void Grow(uint partition, int keyLength, long before, long after)
     {
         var keys = (after >= 0 ? 1 : 0) - (before >= 0 ? 1 : 0);
         var bytes = ((long)keys * keyLength) + Math.Max(0, after) - Math.Max(0, before);
-        var place = _growth.FindLastIndex(g => g.Partition == partition);
+        var place = PlaceOfGrowth(partition);
         if (place < 0)
             _growth.Add(new PartitionGrowth(partition, keys, bytes));
         else
@@ -194,9 +229,9 @@ internal sealed class StagedState(IGroupState state) : IGroupState
 
     private (long Keys, long Bytes) GrowthOf(Space space)
     {
-        if (_growth.Count == 0 || space.Keyspace != Keyspace.User)
-            return default;
-        var place = _growth.FindLastIndex(g => g.Partition == space.Partition);
+        var place = _growth.Count > 0 && space.Keyspace == Keyspace.User ? PlaceOfGrowth(space.Partition) : -1;
         return place < 0 ? default : (_growth[place].Keys, _growth[place].Bytes);
     }
+
+    private int PlaceOfGrowth(uint partition) => _growth.FindLastIndex(g => g.Partition == partition);
 }

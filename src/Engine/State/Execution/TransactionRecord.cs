@@ -17,13 +17,16 @@ namespace RaftKv.Engine.State.Execution;
 public sealed record TransactionRecord(
     VoteId Vote, PreparedTransaction? Transaction, uint Partition, byte[] Key, RecordHeader Header, byte[]? Value)
 {
+    /// <summary>True if <see cref="Key"/> is that of an element of a large collection.</summary>
+    public bool IsElement { get; init; }
+
     /// <summary>Decodes a record.</summary>
     public static TransactionRecord Read(uint group, ReadOnlySpan<byte> key, RecordHeader header, ReadOnlySpan<byte> value)
     {
         var vote = PreparedTransactions.ReadVote(group, key);
-        if (!PreparedTransactions.TryReadKey(key, out var partition, out var written))
+        if (!PreparedTransactions.TryReadKey(key, out var space, out var written))
             return new TransactionRecord(vote, PreparedTransaction.Read(vote, value), 0, [], default, null);
-        var change = PreparedTransactions.ReadChange(partition, written, header, value);
-        return new TransactionRecord(vote, null, partition, change.Key, change.Header, change.Value);
+        var change = PreparedTransactions.ReadChange(space, written, header, value);
+        return new TransactionRecord(vote, null, space.Partition, change.Key, change.Header, change.Value) { IsElement = change.IsElement };
     }
 }

@@ -60,10 +60,10 @@ internal sealed class UndoLog : IDisposable
     /// <summary>Saves the removal of all records of a space. Call it after the change.</summary>
     public void RememberClear(Action restore) => _saved.Add(new Saved(default, 0, 0, 0, default, null, restore));
 
-    /// <summary>Returns the user keys that were changed, or listed as changed, in the selected spaces.</summary>
-    public List<(uint Partition, byte[] Key)> KeysWhere(Func<Space, bool> isSelected) =>
-        [.. _saved.Where(s => s.Restore is null && s.Space.Keyspace is Keyspace.User or Keyspace.Changes && isSelected(s.Space))
-            .Select(s => (s.Space.Partition, _bytes.Span.Slice(s.Start, s.KeyLength).ToArray()))];
+    /// <summary>Returns the keys that were changed in the selected spaces.</summary>
+    public List<(Space Space, byte[] Key)> KeysWhere(Func<Space, bool> isSelected) =>
+        [.. _saved.Where(s => s.Restore is null && isSelected(s.Space))
+            .Select(s => (s.Space, _bytes.Span.Slice(s.Start, s.KeyLength).ToArray()))];
 
     /// <summary>Undoes all changes, the last one first.</summary>
     public void Restore(IGroupState state)

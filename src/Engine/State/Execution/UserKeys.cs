@@ -45,8 +45,8 @@ internal sealed class UserKeys(CommandContext context, StagedState state, Comman
         return state.Count(_users);
     }
 
-    /// <summary>Bytes of keys and values in the partition, including expired ones that are not removed yet.</summary>
-    public long CountBytes() => state.DataBytes(_users);
+    /// <summary>Bytes of keys, values and elements in the partition, including expired ones that are not removed yet.</summary>
+    public long CountBytes() => state.DataBytes(_users) + context.LargeCollections.BytesOf(_users.Partition);
 
     /// <summary>Finds the partition's next key; see <see cref="IGroupState.TryListNextKey"/>.</summary>
     public bool TryListNextKey(ReadOnlySpan<byte> from, bool exclusive, PooledBuffer key, out ListedKey listed)
@@ -160,7 +160,7 @@ internal sealed class UserKeys(CommandContext context, StagedState state, Comman
     {
         NoteWrite(key);
         if (!context.Reply.IsRefused && meter.CountAccess() && meter.CountWritten(key.Length + (long)value.Length)
-            && (context.Quota.Admits(context.Partition, key, value.Length) || context.Reply.Refuse(ResultStatus.QuotaExceeded)))
+            && (context.Quota.Admits(context.Partition, key, header.Kind, value) || context.Reply.Refuse(ResultStatus.QuotaExceeded)))
             context.Records.Write(_users, key, header, value);
     }
 

@@ -2,12 +2,16 @@ using RaftKv.Engine.Store;
 
 namespace RaftKv.Engine.State.Transactions;
 
-/// <summary>Write of a prepared transaction to one user key.</summary>
+/// <summary>Write of a prepared transaction to one user key, or to an element of a large collection.</summary>
 /// <param name="Value">The new value; null to remove the key.</param>
 internal sealed record PreparedChange(uint Partition, byte[] Key, RecordHeader Header, byte[]? Value)
 {
     /// <summary>Maximum overhead of a record in bytes.</summary>
     public const int Overhead = 128;
+
+    public bool IsElement { get; init; }
+
+    public Space Space => new(Partition, IsElement ? Keyspace.Elements : Keyspace.User);
 
     /// <summary>Approximate size in bytes.</summary>
     public int Size => Key.Length + (Value?.Length ?? 0) + Overhead;

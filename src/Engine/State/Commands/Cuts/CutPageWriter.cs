@@ -45,7 +45,7 @@ internal sealed class CutPageWriter(long time, bool areUsers, uint maxBytes) : I
     public void WriteChanges(OpenCut cut, IFrozenRecords changes, KeptCut since, Space space, byte[]? behind)
     {
         var revision = since.RevisionOf(space.Partition);
-        using var prepared = since.PreparedKeys(space.Partition)
+        using var prepared = since.PreparedKeys(space)
             .Where(k => behind is null || k.AsSpan().SequenceCompareTo(behind) > 0).GetEnumerator();
         var key = Next();
         while (!IsFull && changes.MoveNext())

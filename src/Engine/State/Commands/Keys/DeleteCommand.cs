@@ -35,13 +35,7 @@ public readonly ref struct DeleteCommand : ICommand<DeleteCommand>
     public static bool TryRead(ReadOnlySpan<byte> body, out DeleteCommand command)
     {
         command = new DeleteCommand(body);
-        var reader = new ByteReader(body);
-        while (!reader.AtEnd)
-        {
-            if (!reader.TryReadBytes(out _))
-                return false;
-        }
-        return true;
+        return command.Keys.HasOnlyBytes();
     }
 
     /// <summary>Records that the command looks up or removes: each key counts twice.</summary>

@@ -5,14 +5,18 @@ using RaftKv.Engine.State.Execution;
 namespace RaftKv.Engine.State.Commands.Keys;
 
 /// <summary>
-/// Reads a value of any kind in its stored form, for example for <see cref="PutAnyCommand"/> in another partition.
+/// Reads a value of any kind in its stored form, for example for <see cref="PutAnyCommand"/> in another partition. A large collection gets the
+/// form of a small one.
 /// Result: that of <c>GetCommand</c>; WrongKind for a lock.
 /// Body: key.
 /// </summary>
 public readonly ref struct GetAnyCommand : IRecordCommand<GetAnyCommand>
 {
     internal static CommandDefinition Definition { get; } =
-        CommandDefinition.ForRecord<GetAnyCommand>(CommandKind.GetAny, CommandTraits.ReadOnly | CommandTraits.Query | CommandTraits.InBatch);
+        CommandDefinition.ForRecord<GetAnyCommand>(CommandKind.GetAny, CommandTraits.ReadOnly | CommandTraits.Query | CommandTraits.InBatch) with
+        {
+            EstimateCost = static (records, body) => records.GetCopiedLength(body),
+        };
 
     public ReadOnlySpan<byte> Key { get; private init; }
 
@@ -35,6 +39,14 @@ public readonly ref struct GetAnyCommand : IRecordCommand<GetAnyCommand>
             return;
         context.Scratch.Clear();
         var found = context.Keys.TryReadAny(Key, context.Scratch, out var record);
+        if (CollectionHead.TryRead(record.Kind, context.Scratch.Span, out _))
+        {
+            context.Collection.Open(record, context.Scratch.Span);
+            context.Scratch.Clear();
+            if (!context.Collection.TryWriteWhole(context.Scratch))
+                return;
+        }
+
         context.Reply.WriteRecord(found, record, context.Scratch.Span);
     }
 }

@@ -6,14 +6,14 @@ using RaftKv.Engine.Store;
 namespace RaftKv.Engine.State.Commands.Keys;
 
 /// <summary>
-/// Writes a value that <see cref="GetAnyCommand"/> has read, with its kind. The bytes are not checked, so they must not come from a client.
+/// Writes a value that <see cref="GetAnyCommand"/> has read, with its kind.
 /// Result: Ok; WrongKind if the kind does not allow commands for any key at the group's feature level.
 /// Body: kind of the value (1), expiry (not Keep), key (length, bytes), value (the rest).
 /// </summary>
 public readonly ref struct PutAnyCommand : IRecordCommand<PutAnyCommand>
 {
     internal static CommandDefinition Definition { get; } =
-        CommandDefinition.ForRecord<PutAnyCommand>(CommandKind.PutAny, CommandTraits.InBatch) with
+        CommandDefinition.ForRecord<PutAnyCommand>(CommandKind.PutAny, CommandTraits.InBatch | CommandTraits.ChangesSeveral) with
         {
             EstimateCost = null,
             FindExpiry = static _ => 1,
@@ -51,10 +51,12 @@ public readonly ref struct PutAnyCommand : IRecordCommand<PutAnyCommand>
     {
         if (context.Reply.RefusesSize(Key.Length, Value.Length))
             return;
-        if (Kind.AllowsKeyCommands(context.Level))
-            context.Keys.Write(Key, Kind, Expiry, default, Value);
-        else
+        if (!Kind.AllowsKeyCommands(context.Level))
             context.Reply.Refuse(ResultStatus.WrongKind);
+        else if (!Kind.HasElements())
+            context.Keys.Write(Key, Kind, Expiry, default, Value);
+        else if (!context.CollectionWriter.Replace(Key, Kind, Expiry, default, Value))
+            return;
         context.Reply.Write(ResultStatus.Ok);
     }
 }

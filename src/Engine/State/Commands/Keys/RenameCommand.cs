@@ -16,7 +16,8 @@ public readonly ref struct RenameCommand : ICommand<RenameCommand>
         CommandDefinition.For<RenameCommand>(CommandKind.Rename, CommandTraits.InBatch | CommandTraits.ChangesSeveral) with
         {
             ReadKeys = static body => TryRead(body, out var command) ? new CommandKeys(command.From, command.To) : default,
-            EstimateCost = static (records, body) => TryRead(body, out var command) ? records.GetLength(command.From) : 0,
+            EstimateCost = static (records, body) =>
+                !TryRead(body, out var command) ? 0 : command.Copy ? records.GetCopiedLength(command.From) : records.GetLength(command.From),
         };
 
     private const byte OnlyIfAbsentFlag = 1;
@@ -66,13 +67,20 @@ public readonly ref struct RenameCommand : ICommand<RenameCommand>
             context.Reply.WriteNumber(0);
             return;
         }
-        if (!From.SequenceEqual(To))
+        if (Copy && !From.SequenceEqual(To) && CollectionHead.TryRead(before.Kind, value.Span, out _))
+        {
+            context.Collection.Open(before, value.Span);
+            value.Clear();
+            if (!context.Collection.TryWriteWhole(value) || !context.CollectionWriter.Replace(To, before.Kind, Expiry.Keep, before, value.Span))
+                return;
+        }
+        else if (!From.SequenceEqual(To))
         {
             // Checks both keys before the first write: a refusal must not leave half of the rename.
             if (!Copy && !context.Keys.GuardsAllow(From))
                 return;
             if (!Copy)
-                context.Quota.WillRemove(From.Length + (long)value.Length);
+                context.Quota.WillRemove(From.Length + CollectionHead.BytesOf(before.Kind, value.Span));
             context.Keys.Write(To, before.Kind, Expiry.Keep, before, value.Span);
             if (!Copy)
                 context.Keys.Remove(From);

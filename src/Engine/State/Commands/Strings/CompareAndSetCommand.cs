@@ -30,7 +30,7 @@ public readonly ref struct Expectation
 /// <summary>
 /// Writes or removes a key if it has the required value or revision.
 /// Result: Ok and the entry's revision; or ConditionFailed, the entry's revision, and the current record: its revision (8 bytes,
-/// 0: absent) and value (the rest).
+/// 0: absent) and value (the rest; empty unless it is a string).
 /// Body: flags (1; bit 0: by value, bit 1: delete), expected revision (8) or value (length, bytes), key (length, bytes); unless
 /// delete: expiry, new value (the rest).
 /// </summary>
@@ -107,7 +107,10 @@ public readonly ref struct CompareAndSetCommand : IRecordCommand<CompareAndSetCo
         if (context.Reply.RefusesSize(Key.Length, Value.Length))
             return;
         context.Scratch.Clear();
-        var existed = context.Keys.TryRead(Key, ValueKind.Bytes, context.Scratch, out var before);
+        // A deletion by revision does not interpret the value.
+        var existed = Delete && !Expected.IsValue && context.Level >= 3
+            ? context.Keys.TryReadAny(Key, context.Scratch, out var before)
+            : context.Keys.TryRead(Key, ValueKind.Bytes, context.Scratch, out before);
         if (IsAsExpected(existed, before, context.Scratch.Span))
         {
             if (Delete)
@@ -119,7 +122,7 @@ public readonly ref struct CompareAndSetCommand : IRecordCommand<CompareAndSetCo
         }
         context.Reply.Write(ResultStatus.ConditionFailed);
         context.Reply.Buffer.WriteUInt64(before.Revision);
-        context.Reply.Buffer.Write(context.Scratch.Span);
+        context.Reply.Buffer.Write(before.Kind == ValueKind.Bytes ? context.Scratch.Span : []);
     }
 
     private bool IsAsExpected(bool existed, in RecordHeader before, ReadOnlySpan<byte> value) =>

@@ -54,9 +54,7 @@ public readonly ref struct IncrementCommand : IRecordCommand<IncrementCommand>
             context.Reply.Write(ResultStatus.NotAnInteger);
             return;
         }
-        var sum = unchecked(value + Delta);
-        // Overflow: both operands have the same sign, and the sum has the other one.
-        if (((value ^ sum) & (Delta ^ sum)) < 0)
+        if (!Numbers.TryAdd(value, Delta, out var sum))
         {
             context.Reply.Write(ResultStatus.Overflow);
             return;

@@ -3,7 +3,6 @@ using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
 using RaftKv.Engine.State.Locks;
 using RaftKv.Engine.State.Partitions;
-using RaftKv.Engine.Store;
 
 namespace RaftKv.Engine.State.Commands.Transfers;
 
@@ -58,7 +57,8 @@ public static class ActivateCommand
             || !reader.TryReadUInt64(out var lastRevision) || lastRevision >> 59 != 0
             || !reader.TryReadBytes(out var history) || !TryReadHistory(history, out var since, out var entries)
             || !PartitionQuota.TryRead(ref reader, out var quota)
-            || !reader.TryReadBytes(out var guards) || !PartitionGuards.TryRead(guards, out var guarded) || !RecordTransfer.IsReadable(reader.Rest))
+            || !reader.TryReadBytes(out var guards) || !PartitionGuards.TryRead(guards, out var guarded)
+            || !RecordTransfer.IsReadable(reader.Rest, context.Level))
             return false;
         var transfer = context.Partition.Transfer;
         if (!transfer.IsImport(from, number))
@@ -73,11 +73,11 @@ public static class ActivateCommand
         if (context.Level >= 3 && from != BeginImportCommand.Backup)
             context.PartitionWriter.RenewImportedLocks();
         context.Transfer.Write(context.PartitionNumber, transfer.TimeShift, reader.Rest, renewsLocks: context.Level >= 3);
-        var expired = new List<byte[]>();
+        var expired = new List<RecordName>();
         // The received changes already report keys that have expired in the other group since the release. This group must not
         // report them again.
         var isLong = !context.Transfer.TryRemoveExpired(context.PartitionNumber, entries, context.Level)
-            | context.Transfer.ListKeys(context.PartitionNumber, Keyspace.Changes, [], isExclusive: false, uint.MaxValue, expired);
+            | context.Transfer.ListKeys(context.PartitionNumber, onlyChanged: true, behind: null, uint.MaxValue, expired);
         // Watches may already know later changes: keys that have expired in the other group since the release.
         for (var known = new ChangedEntries(entries); known.MoveNext();)
             lastRevision = Math.Max(lastRevision, known.Revision);
@@ -88,10 +88,11 @@ public static class ActivateCommand
         // Without the earlier changes, the history records at least that some are missing.
         var first = history.IsEmpty || isLong ? lastRevision : since;
         context.Records.History.Receive(context.PartitionNumber, first, isLong ? [] : entries, transfer.TimeShift);
-        foreach (var key in expired)
-            context.Records.AddExpiredChange(context.PartitionNumber, key);
+        foreach (var name in expired)
+            context.Records.AddExpiredChange(context.PartitionNumber, name.Key);
         context.PartitionWriter.ClearChangedKeys();
         context.PartitionWriter.Write(lastRevision, quota, transfer.AtRest);
+        context.Garbage.Schedule(context.PartitionNumber);
         context.Guards.TryWrite(guarded, context.Revision);
         return context.Reply.Write(ResultStatus.Ok);
     }

@@ -8,7 +8,8 @@ namespace RaftKv.Engine.State.Commands.Transfers;
 /// <summary>
 /// Removes changed keys from the record of changes after the other group has received them, unless they have changed again.
 /// Result: Ok and log time (8); ConditionFailed if this transfer is not the current one.
-/// Body: the transfer's number (8), the log index at which the records were read (8), the last key that was sent (length, bytes).
+/// Body: the transfer's number (8), the log index at which the records were read (8), the last key that was sent (length, bytes),
+/// and 1 (1) if it is that of an element.
 /// </summary>
 public static class ForgetChangesCommand
 {
@@ -18,12 +19,14 @@ public static class ForgetChangesCommand
             | CommandTraits.Urgent,
         TryApply);
 
-    public static void Encode(PooledBuffer into, ulong number, ulong through, ReadOnlySpan<byte> last)
+    public static void Encode(PooledBuffer into, ulong number, ulong through, RecordName last)
     {
         into.WriteEnvelope(CommandKind.ForgetChanges);
         into.WriteUInt64(number);
         into.WriteUInt64(through);
-        into.WriteBytes(last);
+        into.WriteBytes(last.Key);
+        if (last.IsElement)
+            into.WriteByte(1);
     }
 
     /// <summary>True if an encoded command reports a page that was sent. With log index 0 it only asks for the log time.</summary>
@@ -38,12 +41,13 @@ public static class ForgetChangesCommand
     private static bool TryApply(CommandContext context, ReadOnlySpan<byte> body)
     {
         var reader = new ByteReader(body);
-        if (!reader.TryReadUInt64(out var number) || !reader.TryReadUInt64(out var through) || !reader.TryReadBytes(out var last) || !reader.AtEnd)
+        if (!reader.TryReadUInt64(out var number) || !reader.TryReadUInt64(out var through) || !reader.TryReadBytes(out var last)
+            || !(reader.AtEnd || (reader.Rest is [1] && context.Level >= LargeCollections.Level)))
             return false;
         if (context.Partition.Transfer is not { Phase: PartitionPhase.Exporting } transfer || transfer.Number != number)
             return context.Reply.Write(ResultStatus.ConditionFailed);
 
-        context.Transfer.ForgetChanges(context.PartitionNumber, last, through);
+        context.Transfer.ForgetChanges(context.PartitionNumber, new RecordName(last.ToArray(), IsElement: !reader.AtEnd), through);
         return context.Reply.WriteNumber(context.Time);
     }
 }

@@ -36,7 +36,7 @@ public static class ImportCommand
     {
         var reader = new ByteReader(body);
         if (!reader.TryReadUInt32(out var from) || !reader.TryReadUInt64(out var number) || !reader.TryReadUInt64(out var part)
-            || !RecordTransfer.IsReadable(reader.Rest))
+            || !RecordTransfer.IsReadable(reader.Rest, context.Level))
             return false;
         var transfer = context.Partition.Transfer;
         if (!transfer.IsImport(from, number) || part > transfer.Parts + 1)

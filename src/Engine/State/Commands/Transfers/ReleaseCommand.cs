@@ -47,11 +47,11 @@ public static class ReleaseCommand
         context.Expired.Cursor.MoveTo(0, new Space(partition.Number, Keyspace.User), []);
         while (partition.Transfer.Phase == PartitionPhase.Exporting && expired <= MaxExpired && context.Expired.RemoveNext(inSpace: true))
             expired++;
-        var keys = new List<byte[]>();
+        var keys = new List<RecordName>();
         // A released partition never changes, so a repeated command returns the same records.
         var isReleased = partition.Transfer.Phase == PartitionPhase.Released;
         var limit = isReleased ? uint.MaxValue : Math.Min(maxBytes, ExportCommand.PageCeiling);
-        var more = context.Transfer.ListKeys(context.PartitionNumber, Keyspace.Changes, [], false, limit, keys);
+        var more = context.Transfer.ListKeys(context.PartitionNumber, onlyChanged: true, behind: null, limit, keys);
         if (more || expired > MaxExpired || context.Expired.HasSkipped)
             return context.Reply.Write(ResultStatus.ConditionFailed);
 

@@ -1,0 +1,70 @@
+using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Execution;
+using RaftKv.Engine.Store;
+
+namespace RaftKv.Engine.State.Commands.Hashes;
+
+/// <summary>
+/// Lists fields of a hash in byte order: a page of them, or all, like Redis HGETALL.
+/// Result: <see cref="CollectionResult"/> with an <see cref="ElementList"/>.
+/// Body: flags (1; bit 0: names only, bit 1: from is exclusive), MaxCount (4), MaxBytes (4), key (length, bytes), prefix (length, bytes), from (the
+/// rest): see <see cref="ElementPage"/>.
+/// </summary>
+public readonly ref struct HashScanCommand : IRecordCommand<HashScanCommand>
+{
+    internal static CommandDefinition Definition { get; } =
+        CommandDefinition.ForRecord<HashScanCommand>(CommandKind.HashScan, CommandTraits.ReadOnly | CommandTraits.Query | CommandTraits.InBatch);
+
+    private const byte NamesOnlyFlag = 1, ExclusiveFlag = 2;
+
+    public ReadOnlySpan<byte> Key { get; private init; }
+
+    public ElementPage Page { get; private init; }
+
+    public static void Encode(PooledBuffer into, ReadOnlySpan<byte> key, scoped in ElementPage page)
+    {
+        into.WriteEnvelope(CommandKind.HashScan);
+        into.WriteByte((byte)((page.NamesOnly ? NamesOnlyFlag : 0) | (page.Exclusive ? ExclusiveFlag : 0)));
+        into.WriteUInt32(page.MaxCount);
+        into.WriteUInt32(page.MaxBytes);
+        into.WriteBytes(key);
+        into.WriteBytes(page.Prefix);
+        into.Write(page.From);
+    }
+
+    public static bool TryRead(ReadOnlySpan<byte> body, out HashScanCommand command)
+    {
+        command = default;
+        var reader = new ByteReader(body);
+        if (!reader.TryReadByte(out var flags) || flags > (NamesOnlyFlag | ExclusiveFlag) || !reader.TryReadUInt32(out var maxCount)
+            || !reader.TryReadUInt32(out var maxBytes) || !reader.TryReadBytes(out var key) || !reader.TryReadBytes(out var prefix))
+            return false;
+        command = new HashScanCommand
+        {
+            Key = key,
+            Page = new ElementPage
+            {
+                Prefix = prefix, From = reader.Rest, Exclusive = (flags & ExclusiveFlag) != 0, NamesOnly = (flags & NamesOnlyFlag) != 0,
+                MaxCount = maxCount, MaxBytes = maxBytes,
+            },
+        };
+        return true;
+    }
+
+    void ICommand<HashScanCommand>.Apply(CommandContext context)
+    {
+        var hash = context.Collection;
+        if (context.Reply.RefusesSize(Math.Max(Page.Prefix.Length, Page.From.Length), 0) || !hash.TryOpen(Key, ValueKind.Hash))
+            return;
+        var body = hash.WriteResult();
+        // A command for all of a hash that is too large is refused before it has delayed the group.
+        if (Page is { Prefix: [], From: [], MaxBytes: uint.MaxValue } && Math.Min(Page.MaxCount, hash.Count) >= CommandLimits.AccessCeiling)
+            context.Meter.Exceed(CeilingKind.Accesses);
+        else if (Page is { Prefix: [], From: [], MaxBytes: uint.MaxValue, MaxCount: uint.MaxValue, NamesOnly: false }
+            && hash.Head?.Bytes > CommandLimits.ResultCeiling)
+            context.Meter.Exceed(CeilingKind.Result);
+        else if (hash.WritePage(Page, context.Reply.Buffer))
+            CollectionResult.SetHasMore(context.Reply.Buffer.WritableSpan[body..]);
+    }
+}

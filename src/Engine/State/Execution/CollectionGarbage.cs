@@ -1,0 +1,102 @@
+using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Partitions;
+using RaftKv.Engine.Store;
+
+namespace RaftKv.Engine.State.Execution;
+
+/// <summary>
+/// Removes the elements of large collections to which no key refers, some with each entry. So a collection of any size is deleted at once.
+/// </summary>
+/// <remarks>
+/// Records in <see cref="Keyspace.Garbage"/>, all without a value: one under each id (8, big-endian), and one under the empty key that has
+/// already expired. It makes the leader propose <c>ExpireDueCommand</c>, which calls <see cref="TryCollect"/>.
+/// Invariant: a partition that is arriving keeps its garbage, because a key that refers to it may still come (<c>LargeCollectionTests</c>).
+/// </remarks>
+internal sealed class CollectionGarbage(CommandContext context, StagedState state, PartitionTable partitions) : IDisposable
+{
+    /// <summary>Records, and bytes of them, after which a step ends. They limit the time for which it delays its group.</summary>
+    private const int StepRecords = 2_000, StepBytes = 4 << 20;
+
+    private readonly PooledBuffer _id = new();
+    private readonly PooledBuffer _key = new();
+    private long _records;
+    private long _bytes;
+
+    public void Begin() => (_records, _bytes) = (StepRecords, StepBytes);
+
+    public bool Contains(uint partition, ReadOnlySpan<byte> id) => state.GetValueLength(SpaceOf(partition), id) >= 0;
+
+    public void Add(uint partition, ReadOnlySpan<byte> id)
+    {
+        context.Records.Write(SpaceOf(partition), id, new RecordHeader(context.Index, 0), []);
+        Schedule(partition);
+    }
+
+    public void Remove(uint partition, ReadOnlySpan<byte> id)
+    {
+        if (Contains(partition, id))
+            context.Records.Remove(SpaceOf(partition), id, context.Index);
+    }
+
+    /// <summary>Makes the leader remove the garbage of a partition, if there is any.</summary>
+    public void Schedule(uint partition)
+    {
+        if (state.Count(SpaceOf(partition)) > 0 && !Contains(partition, []))
+            context.Records.Write(SpaceOf(partition), [], new RecordHeader(context.Index, Math.Max(1, context.Time)), []);
+    }
+
+    /// <summary>
+    /// Removes garbage of a partition whose turn has come, and puts the rest behind all that has expired. Returns false if the entry has done
+    /// its step already.
+    /// </summary>
+    public bool TryCollect(uint partition)
+    {
+        if (_records <= 0 || _bytes <= 0)
+            return false;
+        context.Records.Remove(SpaceOf(partition), [], context.Index);
+        if (partitions.FindServed(partition) is null)
+            return true;
+        Collect(partition);
+        Schedule(partition);
+        return true;
+    }
+
+    /// <summary>
+    /// Removes as many elements as a command has added. Garbage counts against no quota, and clients must not make it faster than it is removed.
+    /// </summary>
+    public void MakeRoom(long elements)
+    {
+        if (state.IsActive || state.Count(SpaceOf(context.PartitionNumber)) == 0)
+            return;
+        // A collection also has the record of its id.
+        (_records, _bytes) = (elements == 0 ? 0 : elements + 1, StepBytes);
+        Collect(context.PartitionNumber);
+    }
+
+    public void Dispose()
+    {
+        _id.Dispose();
+        _key.Dispose();
+    }
+
+    private static Space SpaceOf(uint partition) => new(partition, Keyspace.Garbage);
+
+    private void Collect(uint partition)
+    {
+        var elements = new Space(partition, Keyspace.Elements);
+        for (; _records > 0 && _bytes > 0 && state.TryGetNextKey(SpaceOf(partition), [], exclusive: true, _id); _records--)
+        {
+            if (state.TryGetNextKey(elements, _id.Span, exclusive: false, _key) && _key.Span[..CollectionHead.IdSize].SequenceEqual(_id.Span))
+            {
+                _bytes -= _key.Length + state.GetValueLength(elements, _key.Span);
+                context.Records.RemoveGarbage(elements, _key.Span);
+            }
+            else
+            {
+                context.Records.Remove(SpaceOf(partition), _id.Span, context.Index);
+                context.LargeCollections.Forget();
+            }
+        }
+    }
+}

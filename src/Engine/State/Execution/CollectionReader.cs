@@ -1,0 +1,250 @@
+using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.Store;
+
+namespace RaftKv.Engine.State.Execution;
+
+/// <summary>
+/// The collection that a command has opened: names with values, in the byte order of the names. It hides whether the collection is one record
+/// or has a record for each element (<see cref="CollectionHead"/>). An absent key is an empty collection.
+/// </summary>
+/// <remarks>
+/// Invariant: elements are reached only through the record of their key. So expiry, guards and the holds of transactions need not know them
+/// (<c>HashCommandTests</c>).
+/// </remarks>
+internal sealed class CollectionReader(CommandContext context, StagedState state, CommandMeter meter) : IDisposable
+{
+    private readonly PooledBuffer _record = new();
+    private readonly PooledBuffer _value = new();
+    private PooledBuffer _key = new();
+    private PooledBuffer _next = new();
+
+    // Position of the first element among those of the partition; -1 until it is needed.
+    private long _first;
+
+    /// <summary>Header of the key; all 0 if the key is absent.</summary>
+    public RecordHeader Header { get; private set; }
+
+    /// <summary>Null for a small collection.</summary>
+    public CollectionHead? Head { get; private set; }
+
+    public long Count => Head?.Count ?? CountSmall();
+
+    /// <summary>The elements of a small collection.</summary>
+    public ElementList Small => new(_record.Span is [CollectionHead.SmallForm, .. var elements] ? elements : []);
+
+    private Space Elements => new(context.PartitionNumber, Keyspace.Elements);
+
+    /// <summary>Opens the collection of a key. Returns false if the command ends here; its result is written then.</summary>
+    public bool TryOpen(ReadOnlySpan<byte> key, ValueKind kind)
+    {
+        if (context.Reply.RefusesSize(key.Length, 0))
+            return false;
+        _record.Clear();
+        context.Keys.TryRead(key, kind, _record, out var header);
+        Begin(header);
+        if (meter.IsExceeded)
+            context.Reply.Write(ResultStatus.LimitExceeded);
+        return !meter.IsExceeded && !context.Reply.IsRefused;
+    }
+
+    /// <summary>Opens a collection whose record the command has read.</summary>
+    public void Open(in RecordHeader header, ReadOnlySpan<byte> value)
+    {
+        _record.Clear();
+        _record.Write(value);
+        Begin(header);
+    }
+
+    /// <summary>Begins an Ok result: <see cref="CollectionResult"/>. Returns the position of its body.</summary>
+    public int WriteResult()
+    {
+        context.Reply.Write(ResultStatus.Ok, Header.Revision);
+        var body = context.Reply.Buffer.Length;
+        CollectionResult.WriteHead(context.Reply.Buffer, Head is not null, Header.ExpireAt, Count, _record.Length + (Head?.Bytes ?? 0));
+        return body;
+    }
+
+    /// <summary>Finds the value of an element. It is valid until the next call.</summary>
+    public bool TryGet(ReadOnlySpan<byte> name, out ReadOnlySpan<byte> value)
+    {
+        value = default;
+        return meter.CountAccess() && (Head is null ? TryFindSmall(name, out value) : SetKey(name) && TryReadLarge(out value))
+            && meter.CountRead(name.Length + (long)value.Length);
+    }
+
+    /// <summary>Returns the length of an element's value without reading from disk; -1 if there is no such element.</summary>
+    public int GetLength(ReadOnlySpan<byte> name) =>
+        Head is null ? (TryFindSmall(name, out var value) ? value.Length : -1) : SetKey(name) ? state.GetValueLength(Elements, _key.Span) : -1;
+
+    /// <summary>
+    /// Appends the elements of a page as an <see cref="ElementList"/>. A page has at least one, and all that match of a small collection. Returns
+    /// true if more follow.
+    /// </summary>
+    public bool WritePage(in ElementPage page, PooledBuffer into)
+    {
+        var fromPrefix = page.From.SequenceCompareTo(page.Prefix) < 0;
+        var from = fromPrefix ? page.Prefix : page.From;
+        var exclusive = page.Exclusive && !fromPrefix;
+        if (Head is not { } head)
+        {
+            for (var small = Small; small.MoveNext();)
+            {
+                if (small.Name.StartsWith(page.Prefix) && small.Name.SequenceCompareTo(from) >= (exclusive ? 1 : 0))
+                    ElementList.Write(into, small.Name, page.NamesOnly ? [] : small.Value);
+            }
+
+            return false;
+        }
+
+        CollectionHead.WriteElementKey(_key, head.Id, from);
+        var start = into.Length;
+        for (var count = 0L; TryMoveNext(exclusive || count > 0) && _key.Span[CollectionHead.IdSize..].StartsWith(page.Prefix); count++)
+        {
+            if (count > 0 && (count >= page.MaxCount || into.Length - start >= page.MaxBytes))
+                return true;
+            if (!TryWriteLarge(page.NamesOnly, into))
+                break;
+        }
+
+        return false;
+    }
+
+    /// <summary>Appends the element at a position below <see cref="Count"/>. Returns false if a ceiling would be exceeded.</summary>
+    public bool TryWriteAt(long position, bool namesOnly, PooledBuffer into)
+    {
+        if (Head is not null)
+            return TryMoveTo(position) && TryWriteLarge(namesOnly, into);
+        var small = Small;
+        for (var i = 0L; i <= position; i++)
+            small.MoveNext();
+        var value = namesOnly ? [] : small.Value;
+        ElementList.Write(into, small.Name, value);
+        return meter.CountAccess() && meter.CountRead(small.Name.Length + (long)value.Length);
+    }
+
+    /// <summary>
+    /// Appends the whole collection in the form of a small one, for a copy. Returns false if the command ends here, because that is longer than
+    /// a value may be or exceeds a ceiling; its result is written then.
+    /// </summary>
+    public bool TryWriteWhole(PooledBuffer into)
+    {
+        if (context.Reply.RefusesSize(0, Head?.Bytes ?? 0))
+            return false;
+        if (Count > CommandLimits.CopiedElementsCeiling)
+            meter.Exceed(CeilingKind.CopiedElements);
+        into.WriteByte(CollectionHead.SmallForm);
+        WritePage(ElementPage.All, into);
+        if (meter.IsExceeded)
+            context.Reply.Write(ResultStatus.LimitExceeded);
+        return !meter.IsExceeded && !context.Reply.RefusesSize(0, into.Length);
+    }
+
+    /// <summary>Returns a large buffer to the pool.</summary>
+    public void Trim()
+    {
+        if (_value.Capacity > 1 << 20)
+            _value.Dispose();
+    }
+
+    public void Dispose()
+    {
+        _record.Dispose();
+        _value.Dispose();
+        _key.Dispose();
+        _next.Dispose();
+    }
+
+    private void Begin(in RecordHeader header) =>
+        (Header, Head, _first) = (header, CollectionHead.TryRead(header.Kind, _record.Span, out var head) ? head : null, -1);
+
+    private int CountSmall()
+    {
+        var count = 0;
+        for (var small = Small; small.MoveNext();)
+            count++;
+        return count;
+    }
+
+    private bool TryFindSmall(ReadOnlySpan<byte> name, out ReadOnlySpan<byte> value)
+    {
+        for (var small = Small; small.MoveNext();)
+        {
+            value = small.Value;
+            if (small.Name.SequenceEqual(name))
+                return true;
+        }
+
+        value = default;
+        return false;
+    }
+
+    /// <summary>Returns false if no element can have so long a name.</summary>
+    private bool SetKey(ReadOnlySpan<byte> name)
+    {
+        if (name.Length > CommandLimits.NameCeiling)
+            return false;
+        CollectionHead.WriteElementKey(_key, Head!.Value.Id, name);
+        return true;
+    }
+
+    private bool TryReadLarge(out ReadOnlySpan<byte> value)
+    {
+        _value.Clear();
+        var found = state.Read(Elements, _key.Span, _value, out _);
+        value = _value.Span;
+        return found;
+    }
+
+    private bool TryWriteLarge(bool namesOnly, PooledBuffer into)
+    {
+        var value = ReadOnlySpan<byte>.Empty;
+        if (!meter.CountAccess() || (!namesOnly && !TryReadLarge(out value)) || !meter.CountRead(_key.Length + (long)value.Length))
+            return false;
+        ElementList.Write(into, _key.Span[CollectionHead.IdSize..], value);
+        return true;
+    }
+
+    private bool TryMoveNext(bool exclusive)
+    {
+        var found = state.TryGetNextKey(Elements, _key.Span, exclusive, _next);
+        (_key, _next) = (_next, _key);
+        return found && CollectionHead.IdOf(_key.Span) == Head!.Value.Id;
+    }
+
+    private bool TryMoveTo(long position)
+    {
+        var id = Head!.Value.Id;
+        if (!state.HasStagedElements)
+        {
+            _first = _first < 0 ? CountBelow(id) : _first;
+            return state.TryGetKeyAt(Elements, _first + position, _key) && CollectionHead.IdOf(_key.Span) == id;
+        }
+
+        // The positions of the index do not count staged elements.
+        SetKey([]);
+        for (var i = 0L; i <= position; i++)
+        {
+            if (!meter.CountAccess() || !TryMoveNext(exclusive: i > 0))
+                return false;
+        }
+
+        return true;
+    }
+
+    /// <summary>Returns the number of the partition's elements that belong to collections with lower ids.</summary>
+    private long CountBelow(ulong id)
+    {
+        var (low, high) = (0L, state.Count(Elements));
+        while (low < high)
+        {
+            var middle = (low + high) / 2;
+            if (state.TryGetKeyAt(Elements, middle, _next) && CollectionHead.IdOf(_next.Span) < id)
+                low = middle + 1;
+            else
+                high = middle;
+        }
+
+        return low;
+    }
+}

@@ -1,0 +1,231 @@
+using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.Store;
+
+namespace RaftKv.Engine.State.Execution;
+
+/// <summary>
+/// Changes the collection that a command has opened. The changes are collected, and <see cref="Save"/> checks all of them before it writes the
+/// first. The command needs the trait <c>ChangesSeveral</c>.
+/// </summary>
+/// <remarks>
+/// Invariant: each change of an element writes the record of its key first. So the key's revision and watches show the change, and a guard or
+/// the quota refuses it before an element is written (<c>HashCommandTests</c>).
+/// Invariant: a collection without elements is an absent key (<c>HashCommandTests</c>).
+/// </remarks>
+internal sealed class CollectionWriter(CommandContext context, CollectionReader opened, CommandMeter meter) : IDisposable
+{
+    /// <summary>
+    /// A collection is one record up to these limits, and never becomes one again. Each change of length appends the whole record to the store's
+    /// log. Constants of the format: all replicas must decide the same.
+    /// </summary>
+    private const int MaxSmallCount = 64, MaxSmallBytes = 1024;
+
+    private readonly ElementChanges _changes = new();
+    private readonly PooledBuffer _merged = new();
+    private readonly PooledBuffer _key = new();
+    private ValueKind _kind;
+    private bool _isTooLarge;
+
+    /// <summary>Number of elements that the last <see cref="Save"/> has added.</summary>
+    public long Added { get; private set; }
+
+    /// <summary>Number of elements that it has removed.</summary>
+    public long Removed { get; private set; }
+
+    /// <summary>Like <see cref="CollectionReader.TryOpen"/>, for a command that may change the collection.</summary>
+    public bool TryOpen(ReadOnlySpan<byte> key, ValueKind kind)
+    {
+        Begin(kind);
+        return opened.TryOpen(key, kind);
+    }
+
+    /// <summary>Sets the value of an element. Returns false if the command should stop collecting changes and call <see cref="Save"/>.</summary>
+    public bool Put(ReadOnlySpan<byte> name, ReadOnlySpan<byte> value)
+    {
+        _isTooLarge |= name.Length > CommandLimits.NameCeiling || value.Length > CommandLimits.ValueCeiling;
+        return !_isTooLarge && TryAdd(name, value, isRemoval: false);
+    }
+
+    /// <summary>Like <see cref="Put"/>, for a removal.</summary>
+    public bool Remove(ReadOnlySpan<byte> name) => name.Length > CommandLimits.NameCeiling || TryAdd(name, [], isRemoval: true);
+
+    /// <summary>Writes the changes; the key keeps its expiry. Returns false if the command ends here; its result is written then.</summary>
+    public bool Save(ReadOnlySpan<byte> key) => Save(key, Expiry.Keep, opened.Header);
+
+    /// <summary>
+    /// Like <see cref="Save(ReadOnlySpan{byte})"/>, for a new collection in the place of any value. <paramref name="whole"/> comes from
+    /// <see cref="CollectionReader.TryWriteWhole"/>.
+    /// </summary>
+    public bool Replace(ReadOnlySpan<byte> key, ValueKind kind, Expiry expiry, in RecordHeader before, ReadOnlySpan<byte> whole)
+    {
+        if (whole is not [CollectionHead.SmallForm, .. var elements] || !ElementList.TryCount(elements, out var count) || count == 0)
+            return !context.Reply.Write(ResultStatus.Malformed);
+        Begin(kind);
+        opened.Open(default, []);
+        for (var list = new ElementList(elements); list.MoveNext() && Put(list.Name, list.Value);)
+        {
+        }
+
+        return Save(key, expiry, before);
+    }
+
+    /// <summary>Returns large buffers to the pool.</summary>
+    public void Trim()
+    {
+        _changes.Clear();
+        if (_merged.Capacity > 1 << 20)
+            _merged.Dispose();
+    }
+
+    public void Dispose()
+    {
+        _changes.Dispose();
+        _merged.Dispose();
+        _key.Dispose();
+    }
+
+    private void Begin(ValueKind kind)
+    {
+        _changes.Clear();
+        (_kind, _isTooLarge, Added, Removed) = (kind, false, 0, 0);
+    }
+
+    private bool TryAdd(ReadOnlySpan<byte> name, ReadOnlySpan<byte> value, bool isRemoval)
+    {
+        if (meter.CountAccess() && meter.CountWritten(name.Length + (long)value.Length))
+            _changes.Add(name, value, isRemoval);
+        return !meter.IsExceeded;
+    }
+
+    private bool Save(ReadOnlySpan<byte> key, Expiry expiry, in RecordHeader before)
+    {
+        if (_isTooLarge)
+            return !context.Reply.Write(ResultStatus.TooLarge);
+        if (!meter.IsExceeded && context.Keys.GuardsAllow(key))
+        {
+            _changes.Sort();
+            if (opened.Head is { } head)
+                SaveLarge(key, expiry, before, head);
+            else
+                SaveSmall(key, expiry, before);
+        }
+
+        if (meter.IsExceeded)
+            context.Reply.Write(ResultStatus.LimitExceeded);
+        return !IsStopped;
+    }
+
+    private bool IsStopped => meter.IsExceeded || context.Reply.IsRefused;
+
+    private void SaveSmall(ReadOnlySpan<byte> key, Expiry expiry, in RecordHeader before)
+    {
+        _merged.Clear();
+        _merged.WriteByte(CollectionHead.SmallForm);
+        var (count, bytes, isChanged) = (0L, 0L, false);
+        var old = opened.Small;
+        var hasOld = old.MoveNext();
+        for (var i = 0; hasOld || i < _changes.Count;)
+        {
+            var order = !hasOld ? 1 : i == _changes.Count ? -1 : old.Name.SequenceCompareTo(_changes.NameAt(i));
+            if (order >= 0)
+                isChanged |= Note(i, order == 0 ? old.Value.Length : -1);
+            if (order < 0 || !_changes.IsRemovalAt(i))
+            {
+                var name = order < 0 ? old.Name : _changes.NameAt(i);
+                var value = order < 0 ? old.Value : _changes.ValueAt(i);
+                ElementList.Write(_merged, name, value);
+                (count, bytes) = (count + 1, bytes + name.Length + value.Length);
+            }
+
+            hasOld = order > 0 ? hasOld : old.MoveNext();
+            i += order >= 0 ? 1 : 0;
+        }
+
+        if (!isChanged || IsStopped)
+            return;
+        if (count == 0)
+        {
+            context.Keys.Remove(key);
+        }
+        else if (count <= MaxSmallCount && _merged.Length <= MaxSmallBytes)
+        {
+            context.Keys.Write(key, _kind, expiry, before, _merged.Span);
+        }
+        else if (new CollectionHead(context.LargeCollections.NewId(), count, bytes) is var head && TryWriteHead(key, expiry, before, head))
+        {
+            for (var list = new ElementList(_merged.Span[1..]); list.MoveNext();)
+                WriteElement(head.Id, list.Name, list.Value);
+            context.Garbage.MakeRoom(count);
+        }
+    }
+
+    private void SaveLarge(ReadOnlySpan<byte> key, Expiry expiry, in RecordHeader before, CollectionHead head)
+    {
+        var (bytes, isChanged) = (head.Bytes, false);
+        for (var i = 0; i < _changes.Count; i++)
+        {
+            var name = _changes.NameAt(i);
+            var length = opened.GetLength(name);
+            isChanged |= Note(i, length);
+            bytes += (_changes.IsRemovalAt(i) ? 0 : name.Length + _changes.ValueAt(i).Length) - (length < 0 ? 0 : name.Length + length);
+        }
+
+        if (!isChanged || IsStopped)
+            return;
+        var count = head.Count + Added - Removed;
+        if (count <= 0)
+        {
+            // The last elements are garbage, like those of any deleted collection.
+            context.Keys.Remove(key);
+            return;
+        }
+
+        if (!TryWriteHead(key, expiry, before, head with { Count = count, Bytes = bytes }))
+            return;
+        for (var i = 0; i < _changes.Count; i++)
+        {
+            if (_changes.IsRemovalAt(i))
+                RemoveElement(head.Id, _changes.NameAt(i));
+            else
+                WriteElement(head.Id, _changes.NameAt(i), _changes.ValueAt(i));
+        }
+
+        context.Garbage.MakeRoom(Added);
+    }
+
+    /// <summary>Counts a change of an element whose value has a length, or -1 if it is absent. Returns false if the change has no effect.</summary>
+    private bool Note(int change, int length)
+    {
+        if (_changes.IsRemovalAt(change))
+        {
+            Removed += length < 0 ? 0 : 1;
+            return length >= 0;
+        }
+
+        Added += length < 0 ? 1 : 0;
+        if (!context.Quota.AdmitsElement(context.Partition, _changes.ValueAt(change).Length, length))
+            context.Reply.Refuse(ResultStatus.QuotaExceeded);
+        return true;
+    }
+
+    private bool TryWriteHead(ReadOnlySpan<byte> key, Expiry expiry, in RecordHeader before, CollectionHead head)
+    {
+        Span<byte> value = stackalloc byte[CollectionHead.Size];
+        head.Write(value);
+        context.Keys.Write(key, _kind, expiry, before, value);
+        return !IsStopped;
+    }
+
+    private void WriteElement(ulong id, ReadOnlySpan<byte> name, ReadOnlySpan<byte> value)
+    {
+        CollectionHead.WriteElementKey(_key, id, name);
+        context.Records.Write(new Space(context.PartitionNumber, Keyspace.Elements), _key.Span, new RecordHeader(context.Revision, 0), value);
+    }
+
+    private void RemoveElement(ulong id, ReadOnlySpan<byte> name)
+    {
+        CollectionHead.WriteElementKey(_key, id, name);
+        context.Records.Remove(new Space(context.PartitionNumber, Keyspace.Elements), _key.Span, context.Revision);
+    }
+}

@@ -1,0 +1,244 @@
+using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Control;
+using RaftKv.Engine.State.Commands.Hashes;
+using RaftKv.Engine.State.Commands.Keys;
+using RaftKv.Engine.State.Commands.Strings;
+using RaftKv.Engine.State.Commands.Transactions;
+using RaftKv.Engine.State.Commands.Transfers;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Partitions;
+using RaftKv.Engine.State.Transactions;
+using RaftKv.Tests.Harness.State;
+using Xunit;
+using static RaftKv.Tests.Unit.State.HashDriver;
+
+namespace RaftKv.Tests.Unit.State;
+
+/// <summary>Elements with records of their own, when their key is replaced, rolled back, prepared or moved.</summary>
+public sealed class LargeCollectionTests : IDisposable
+{
+    private const uint Partition = 5;
+
+    private readonly CommandDriver _group = new(1);
+    private readonly CommandDriver _other = new(2);
+    private readonly ulong _session;
+    private ulong _sequence;
+    private ulong _transfer;
+    private ulong _parts;
+
+    public LargeCollectionTests()
+    {
+        foreach (var group in new[] { _group, _other })
+        {
+            group.Apply(into => SetFeatureLevelCommand.Encode(into, FeatureLevel.Current));
+            group.Partition = Partition;
+        }
+
+        _group.Apply(into => SetPartitionCommand.Encode(into, default));
+        _session = _group.OpenSession();
+        _group.Run(Put("h", Numbered(100)));
+    }
+
+    public void Dispose()
+    {
+        _group.Dispose();
+        _other.Dispose();
+    }
+
+    [Theory]
+    [InlineData("delete")]
+    [InlineData("set")]
+    [InlineData("expire")]
+    [InlineData("rename")]
+    [InlineData("clear")]
+    public void The_elements_end_with_their_key(string how)
+    {
+        _group.Run(into => PutCommand.Encode(into, "text"u8, new byte[25]));
+        _group.Run(how switch
+        {
+            "delete" => Delete("h"),
+            "set" => into => PutCommand.Encode(into, "h"u8, "x"u8),
+            "expire" => into => ExpireCommand.Encode(into, "h"u8, Expiry.After(5)),
+            "rename" => Rename("text", "h"),
+            _ => ClearCommand.Encode,
+        });
+        _group.Time += 10;
+        _group.MoveBySnapshot();
+        _group.CollectGarbage();
+        Assert.Equal((0, long.MaxValue), (_group.CountElements(), _group.Machine.EarliestExpiry));
+    }
+
+    [Fact]
+    public void Garbage_is_removed_in_steps_that_delay_no_expiry()
+    {
+        _group.Run(Put("h", Numbered(10_000)));
+        _group.Run(Delete("h"));
+        _group.Run(into => PutCommand.Encode(into, "soon"u8, "x"u8, expiry: Expiry.After(1)));
+        Assert.Equal(10_000, _group.CountElements());
+        Assert.True(_group.ExpireDue() && _group.ExpireDue() && _group.ExpireDue());
+        Assert.Equal((4_000, 0), (_group.CountElements(), _group.Run(CountCommand.Encode).Number));
+    }
+
+    [Fact]
+    public void A_client_that_fills_and_deletes_cannot_pile_up_garbage()
+    {
+        for (var i = 0; i < 50; i++)
+        {
+            _group.Run(Delete("h"));
+            _group.Run(Put("h", Numbered(100)));
+        }
+
+        Assert.Equal(100, _group.CountElements());
+    }
+
+    [Fact]
+    public void A_failed_batch_leaves_elements_and_garbage_as_they_were()
+    {
+        _group.Run(Put("dead", Numbered(70)));
+        _group.Run(Delete("dead"));
+        var failed = _group.Run(into => CommandSample.EncodeBatch(
+            into, Put("h", "f00000=x", "new=1"), Delete("h"), Put("g", Numbered(200)), ClearCommand.Encode, Put("h", Numbered(65)),
+            Rename("absent", "x")));
+        Assert.Equal(ResultStatus.NotFound, failed.Status);
+        Assert.Equal(170, _group.CountElements());
+        _group.CollectGarbage();
+        Assert.Equal(Numbered(100), _group.ReadHash("h"));
+    }
+
+    [Theory]
+    [InlineData(true, true)]
+    [InlineData(true, false)]
+    [InlineData(false, true)]
+    public void A_prepared_transaction_alone_sees_its_elements(bool isCommitted, bool isSaved)
+    {
+        string[] changed = ["a=1", "f00000=x", .. Numbered(99)[2..], "z=2"];
+        // The commit removes h before it writes z.
+        var (vote, result) = Prepare(
+            Put("h", "z=2", "a=1", "f00000=x"), Remove("h", "f00001", "f00099"), Rename("h", "z"), Put("temporary", Numbered(70)),
+            Delete("temporary"), All("z"), into => HashRandomCommand.Encode(into, "z"u8, 99, 1, namesOnly: false));
+        var pages = new List<string[]>();
+        var results = new CommandResult(PartitionBatches.ReadResults(new CommandResult(result).Body)[0]).Batch;
+        for (var i = 0; results.MoveNext(); i++)
+        {
+            if (i >= 5)
+                pages.Add(Fields(results.Current));
+        }
+
+        Assert.Equal(changed, pages[0]);
+        Assert.Equal(99, pages[1].Intersect(changed).Count());
+        Assert.Equal(Numbered(100), _group.ReadHash("h"));
+        if (isSaved)
+            _group.MoveBySnapshot();
+        End(vote, isCommitted);
+        _group.CollectGarbage();
+        Assert.Equal(isCommitted ? changed : Numbered(100), _group.ReadHash(isCommitted ? "z" : "h"));
+        Assert.Equal(100, _group.CountElements());
+    }
+
+    [Fact]
+    public void Prepared_elements_count_against_the_quota()
+    {
+        var used = _group.Run(UsageCommand.Encode).UsedBytes;
+        _group.Apply(into => SetPartitionCommand.Encode(into, new PartitionQuota(used + 100, 0)));
+        var value = new string('v', 59);
+        Assert.Equal(ResultStatus.QuotaExceeded, new CommandResult(Prepare(Put("h", $"a={value}"), Put("h", $"b={value}")).Result).Status);
+        var (vote, _) = Prepare(Put("h", $"a={value}"));
+        Assert.Equal(ResultStatus.QuotaExceeded, _group.Run(Put("g", $"a={value}")).Status);
+        End(vote, isCommitted: false);
+        Assert.Equal(ResultStatus.Ok, _group.Run(Put("g", $"a={value}")).Status);
+    }
+
+    [Fact]
+    public void A_move_sends_changed_elements_and_leaves_garbage_behind()
+    {
+        _group.Run(Put("dead", Numbered(80)));
+        _group.Run(Put("large", Numbered(3_000)));
+        BeginMove();
+        _group.Run(Put("large", "f00000=x"));
+        _group.Run(Remove("large", "f00001"));
+        _group.Run(Rename("h", "z"));
+        _group.Run(Delete("dead"));
+        _group.CollectGarbage();
+        Assert.Equal(6, Send(onlyChanged: true));
+        _group.Run(Rename("z", "a"));
+        _group.Run(Put("large", "last=1"));
+        EndMove();
+        _other.CollectGarbage();
+        Assert.Equal(Numbered(100), _other.ReadHash("a"));
+        Assert.Equal(["f00000=x", .. Numbered(3_000)[2..], "last=1"], _other.ReadHash("large"));
+        Assert.Equal(3_100, _other.CountElements());
+    }
+
+    [Fact]
+    public void A_key_that_expires_in_the_new_group_first_can_still_be_renewed()
+    {
+        _group.Run(into => ExpireCommand.Encode(into, "h"u8, Expiry.After(100)));
+        BeginMove();
+        _other.Time += 200;
+        _other.CollectGarbage();
+        _group.Run(into => ExpireCommand.Encode(into, "h"u8, Expiry.None));
+        EndMove();
+        _other.CollectGarbage();
+        Assert.Equal(Numbered(100), _other.ReadHash("h"));
+    }
+
+    [Fact]
+    public void Elements_that_were_sent_before_a_rollback_are_sent_again()
+    {
+        BeginMove();
+        _group.Run(into => CommandSample.EncodeBatch(into, Put("h", "f00000=x"), Rename("absent", "x")));
+        Assert.Equal(2, Send(onlyChanged: true));
+    }
+
+    private (VoteId Vote, byte[] Result) Prepare(params Action<PooledBuffer>[] commands)
+    {
+        var batch = CommandSample.BothPartitions(commands)[0].Batch;
+        var result = _group.Apply(
+            into => PrepareTransactionCommand.Encode(into, new VoteId(8, 3, 4), [], mayWait: false, 1_000, [(Partition, batch)]),
+            _session, ++_sequence);
+        return (new VoteId(1, _session, _sequence), result);
+    }
+
+    private void End(VoteId vote, bool isCommitted) => _group.Run(into =>
+    {
+        EndTransactionsCommand.Encode(into);
+        EndTransactionsCommand.Add(into, vote, isCommitted ? TransactionEnding.Committed : TransactionEnding.Aborted);
+    });
+
+    private void BeginMove()
+    {
+        Assert.True(BeginExportCommand.TryReadResult(_group.Run(into => BeginExportCommand.Encode(into, 2, 1)), out var time, out var transfer));
+        _transfer = transfer.Number;
+        _other.Run(into => BeginImportCommand.Encode(into, 1, _transfer, 1, time));
+        Send(onlyChanged: false);
+    }
+
+    /// <summary>Sends all pages, and returns the number of their records.</summary>
+    private int Send(bool onlyChanged)
+    {
+        var (count, last) = (0, default(RecordName?));
+        for (var hasMore = true; hasMore;)
+        {
+            var maxBytes = onlyChanged ? 1u : 1 << 20;
+            var page = ExportPage.Read(new CommandResult(_group.Query(into => ExportCommand.Encode(into, _transfer, onlyChanged, maxBytes, last))));
+            var (records, index, sent) = (page.Records.ToArray(), page.Index, page.Last);
+            (hasMore, last) = (page.HasMore, onlyChanged ? null : sent);
+            Assert.Equal(ResultStatus.Ok, _other.Run(into => ImportCommand.Encode(into, 1, _transfer, ++_parts, records)).Status);
+            if (onlyChanged)
+                _group.Run(into => ForgetChangesCommand.Encode(into, _transfer, index, sent));
+            for (var read = new TransferredRecords(records); read.MoveNext();)
+                count++;
+            Assert.InRange(count, 0, 10_000);
+        }
+
+        return count;
+    }
+
+    private void EndMove()
+    {
+        var released = _group.Run(into => ReleaseCommand.Encode(into, _transfer, 1 << 20));
+        var (revision, body) = (released.Revision, released.Body.ToArray());
+        Assert.Equal(ResultStatus.Ok, _other.Run(into => ActivateCommand.Encode(into, 1, _transfer, revision, [], body)).Status);
+    }
+}
