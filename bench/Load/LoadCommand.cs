@@ -25,6 +25,7 @@ public static class LoadCommand
             DefaultValueFactory = _ => Mix.Set
         };
         var keys = new Option<int>("--keys") { Description = "number of different keys", DefaultValueFactory = _ => 100_000 };
+        var fields = new Option<int>("--fields") { Description = "use HSET and HGET: so many keys are the fields of one hash" };
         var partitions = new Option<int>(
             "--partitions")
         {
@@ -42,8 +43,9 @@ public static class LoadCommand
         foreach (var atLeastOne in new[] { clients, pipeline, keys, partitions })
             AtLeast(atLeastOne, 1);
         AtLeast(size, 0);
+        AtLeast(fields, 0);
         var command = new Command("load", "load a server that speaks RESP") { endPoints, tenant, clients, pipeline, size, mix, keys, partitions,
-            seconds, warmUp, rate, wait, seed, json };
+            fields, seconds, warmUp, rate, wait, seed, json };
         command.SetAction(async (parsed, cancellation) =>
         {
             var servers = parsed.GetValue(endPoints)!.Split(',').Select(ParseEndPoint).ToList();
@@ -62,6 +64,7 @@ public static class LoadCommand
                 Size = parsed.GetValue(size),
                 Mix = parsed.GetValue(mix),
                 Keys = parsed.GetValue(keys),
+                Fields = parsed.GetValue(fields),
                 Partitions = parsed.GetValue(partitions),
                 Duration = TimeSpan.FromSeconds(parsed.GetValue(seconds)),
                 WarmUp = TimeSpan.FromSeconds(parsed.GetValue(warmUp)),

@@ -45,6 +45,9 @@ public sealed record LoadOptions
     /// <summary>Number of different keys, chosen with equal probability.</summary>
     public int Keys { get; init; } = 100_000;
 
+    /// <summary>Number of keys that are the fields of one hash, for HSET and HGET; 0 for SET and GET.</summary>
+    public int Fields { get; init; }
+
     /// <summary>
     /// For <see cref="Mix.Pair"/>: the number of the tenant's partitions, of which a transaction writes one key each; 1 for two keys in one
     /// partition.

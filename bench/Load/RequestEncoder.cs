@@ -26,9 +26,13 @@ public sealed class RequestEncoder
         _random.NextBytes(_value);
         // Without a time limit: with one, the reply could report fewer replicas.
         var wait = options.WaitReplicas == 0 ? "" : $"*3\r\n$4\r\nWAIT\r\n$1\r\n{options.WaitReplicas}\r\n$1\r\n0\r\n";
-        _set = [.. Encoding.ASCII.GetBytes($"*3\r\n$3\r\nSET\r\n$16\r\n{KeyFormat}\r\n${options.Size}\r\n"), .. _value,
+        // The key of a hash ends with its number, and is followed by the field.
+        var hash = string.Create(CultureInfo.InvariantCulture, $"hash{options.Fields}:000000000000");
+        var (set, get) = options.Fields == 0 ? ("*3\r\n$3\r\nSET", "*2\r\n$3\r\nGET")
+            : ($"*4\r\n$4\r\nHSET\r\n${hash.Length}\r\n{hash}", $"*3\r\n$4\r\nHGET\r\n${hash.Length}\r\n{hash}");
+        _set = [.. Encoding.ASCII.GetBytes($"{set}\r\n$16\r\n{KeyFormat}\r\n${options.Size}\r\n"), .. _value,
             .. Encoding.ASCII.GetBytes($"\r\n{wait}")];
-        _get = Encoding.ASCII.GetBytes($"*2\r\n$3\r\nGET\r\n$16\r\n{KeyFormat}\r\n");
+        _get = Encoding.ASCII.GetBytes($"{get}\r\n$16\r\n{KeyFormat}\r\n");
         _setKeyAt = _set.AsSpan().IndexOf(Encoding.ASCII.GetBytes(KeyFormat));
         _getKeyAt = _get.AsSpan().IndexOf(Encoding.ASCII.GetBytes(KeyFormat));
     }
@@ -89,12 +93,18 @@ public sealed class RequestEncoder
         return 1;
     }
 
-    private static void Append(PooledBuffer into, byte[] template, int keyAt, int key)
+    private void Append(PooledBuffer into, byte[] template, int keyAt, int key)
     {
         var start = into.Length;
         into.Write(template);
-        var digits = into.WritableSpan.Slice(start + keyAt, KeyFormat.Length);
-        for (var i = digits.Length - 1; key > 0; i--, key /= 10)
-            digits[i] = (byte)('0' + (key % 10));
+        WriteLastDigits(into.WritableSpan.Slice(start + keyAt, KeyFormat.Length), key);
+        if (_options.Fields > 0)
+            WriteLastDigits(into.WritableSpan.Slice(start, keyAt - "\r\n$16\r\n".Length), key / _options.Fields);
+    }
+
+    private static void WriteLastDigits(Span<byte> text, int number)
+    {
+        for (var i = text.Length - 1; number > 0; i--, number /= 10)
+            text[i] = (byte)('0' + (number % 10));
     }
 }

@@ -19,12 +19,15 @@ public static class PeersCommand
             DefaultValueFactory = _ => 3
         };
         var only = new Option<string>("--only") { Description = "NAME,... of those that take part, as the table names them [default: all]" };
+        var hashes = new Option<bool>("--hashes") { Description = "measure HSET and HGET, beside Redis only" };
         var json = new Option<bool>("--json") { Description = "print a line of JSON for each figure" };
         var command = new Command("peers", "measure RaftKv beside Redis, etcd, ZooKeeper and libraries for Raft, in turns") { server, previous,
-            rounds, seconds, only, json };
+            rounds, seconds, only, hashes, json };
         command.SetAction(async (parsed, cancellation) =>
         {
             var all = AllPeers(parsed.GetValue(server)!, parsed.GetValue(previous));
+            if (parsed.GetValue(hashes))
+                all.RemoveAll(peer => peer is not (RaftKvPeer or RedisPeer));
             var names = parsed.GetValue(only)?.Split(',') ?? [.. all.Select(peer => peer.Name)];
             if (names.Except(all.Select(peer => peer.Name)).FirstOrDefault() is { } unknown)
                 return Fail($"--only: '{unknown}' is none of {string.Join(", ", all.Select(peer => peer.Name))}");
@@ -38,7 +41,10 @@ public static class PeersCommand
             var directory = Directory.CreateTempSubdirectory("raftkv-peers-").FullName;
             try
             {
-                var run = new PeersRun(peers, directory, parsed.GetValue(rounds), TimeSpan.FromSeconds(parsed.GetValue(seconds)));
+                var run = new PeersRun(peers, directory, parsed.GetValue(rounds), TimeSpan.FromSeconds(parsed.GetValue(seconds)))
+                {
+                    Works = parsed.GetValue(hashes) ? PeerWork.Hashes : PeerWork.All,
+                };
                 await PeersConsole.ShowAsync(run, cancellation);
                 if (parsed.GetValue(json))
                     PeersReport.WriteJson(Console.Out, run, peers);
