@@ -32,6 +32,19 @@ public class FasterStateStoreTests
     }
 
     [Fact]
+    public void The_index_has_the_kind_of_a_value_that_replaces_one_of_its_length()
+    {
+        using var fixture = new StoreFixture();
+        using var key = new PooledBuffer();
+        foreach (var kind in new[] { ValueKind.Bytes, ValueKind.Hash, ValueKind.Bytes })
+        {
+            fixture.Group.Write(Keyspace.User, "k"u8, new RecordHeader(1, 0, kind), "value"u8);
+            Assert.True(fixture.Group.TryListNextKey(Keyspace.User, [], exclusive: false, key, out var listed));
+            Assert.Equal(kind, listed.Kind);
+        }
+    }
+
+    [Fact]
     public void The_longest_key_and_value_survive_a_checkpoint()
     {
         using var fixture = new StoreFixture(new FasterStoreOptions { MemoryBytes = 128 << 20, IsSynchronous = true });

@@ -321,8 +321,8 @@ public sealed class FasterStateStore : IStateStore
         ThrowIfFailed();
         var address = Upsert(space.Incarnation, key, header, value, out var inPlace);
 
-        // The indexes stay valid: key, address and length are the same, and neither the old nor the new record expires. No record
-        // of the space expires now, so the old one did only if hadExpiry is set.
+        // The indexes stay valid: key, address, length and kind are the same, and neither the old nor the new record expires. No
+        // record of the space expires now, so the old one did only if hadExpiry is set.
         if (inPlace && header.ExpireAt == 0 && !hadExpiry && space.Expiries.Count == 0)
             return;
         space.Set(key, new IndexEntry(address, value.Length, header.ExpireAt, header.Kind));

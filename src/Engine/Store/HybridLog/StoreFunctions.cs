@@ -65,7 +65,9 @@ internal sealed class StoreFunctions : FunctionsBase<SpanByte, SpanByte, Empty, 
     public override bool ConcurrentWriter(
         ref SpanByte key, ref Empty input, ref SpanByte src, ref SpanByte dst, ref ReadResult output, ref UpsertInfo upsertInfo)
     {
-        if (src.Length != dst.Length || src.Length > MaxInPlace)
+        // A write in place does not update the index of keys, which has length and kind.
+        if (src.Length != dst.Length || src.Length > MaxInPlace
+            || RecordHeader.Read(src.AsReadOnlySpan()).Kind != RecordHeader.Read(dst.AsReadOnlySpan()).Kind)
             return false;
         src.AsReadOnlySpan().CopyTo(dst.AsSpan());
         return true;
