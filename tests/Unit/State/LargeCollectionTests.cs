@@ -7,6 +7,7 @@ using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Commands.Transactions;
 using RaftKv.Engine.State.Commands.Transfers;
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Execution;
 using RaftKv.Engine.State.Partitions;
 using RaftKv.Engine.State.Transactions;
 using RaftKv.Tests.Harness.State;
@@ -189,6 +190,51 @@ public sealed class LargeCollectionTests : IDisposable
         BeginMove();
         _group.Run(into => CommandSample.EncodeBatch(into, Put("h", "f00000=x"), Rename("absent", "x")));
         Assert.Equal(2, Send(onlyChanged: true));
+    }
+
+    [Fact]
+    public void A_group_that_has_not_risen_yet_refuses_the_key_of_a_large_collection()
+    {
+        using var earlier = new CommandDriver(3);
+        earlier.Apply(into => SetFeatureLevelCommand.Encode(into, 2));
+        earlier.Partition = Partition;
+        BeginMove();
+        var page = _group.Query(into => ExportCommand.Encode(into, _transfer, onlyChanged: false, 1, behind: null));
+        var key = ExportPage.Read(new CommandResult(page)).Records.ToArray();
+        earlier.Run(into => BeginImportCommand.Encode(into, 1, _transfer, 1, 1_000));
+        Assert.Equal(ResultStatus.Malformed, earlier.Run(into => ImportCommand.Encode(into, 1, _transfer, 1, key)).Status);
+    }
+
+    [Fact]
+    public void Work_that_a_command_does_not_name_counts_against_the_ceiling()
+    {
+        _group.Run(Put("small", Numbered(64)));
+        Action<PooledBuffer>[] makeLarge = [Rename("small", "copy", copy: true), Put("copy", "x=1")];
+        var batch = _group.Run(into => CommandSample.EncodeBatch(into, [.. Enumerable.Repeat(makeLarge, 4_000).SelectMany(c => c)]));
+        Assert.Equal(ResultStatus.LimitExceeded, batch.Status);
+
+        // Each page begins with the elements that the transaction has removed.
+        Action<PooledBuffer> first = into => HashScanCommand.Encode(into, "h"u8, ElementPage.All with { MaxCount = 1 });
+        var (_, result) = Prepare([Remove("h", [.. Numbered(99).Select(f => f[..6])]), .. Enumerable.Repeat(first, 3_000)]);
+        Assert.Equal(ResultStatus.LimitExceeded, new CommandResult(result).Status);
+    }
+
+    [Fact]
+    public void The_estimate_of_a_read_includes_the_elements()
+    {
+        _group.Run(Put("h", $"long={new string('v', 100_000)}"));
+        Assert.InRange(Estimate(All("h")), 100_000, 110_000);
+        Assert.InRange(Estimate(into => HashRandomCommand.Encode(into, "h"u8, 101, 1, namesOnly: false)), 100_000, 110_000);
+        Assert.InRange(Estimate(Get("long")), 100_000, 110_000);
+        Assert.InRange(Estimate(Get("f00001")), 1, 100);
+
+        static Action<PooledBuffer> Get(string field) => into =>
+        {
+            HashGetCommand.Encode(into, "h"u8);
+            HashGetCommand.AddField(into, Bytes(field));
+        };
+
+        long Estimate(Action<PooledBuffer> encode) => _group.Machine.EstimateResult(new CommandSample(encode).Encoded(), new FetchedRecords());
     }
 
     private (VoteId Vote, byte[] Result) Prepare(params Action<PooledBuffer>[] commands)

@@ -1,5 +1,7 @@
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Control;
+using RaftKv.Engine.State.Commands.Hashes;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Encoding;
@@ -33,6 +35,28 @@ public sealed class FetchedRecordsTests : IDisposable
         _command.Dispose();
         _result.Dispose();
         _fixture.Dispose();
+    }
+
+    [Fact]
+    public void Random_fields_on_disk_are_read_once_while_others_are_added()
+    {
+        Apply(into => SetFeatureLevelCommand.Encode(into, FeatureLevel.Current));
+        for (var i = 0; i < Keys; i++)
+            Apply(into => HashPutCommand.Encode(into, "h"u8, StoreFixture.Key(i), StoreFixture.Value(i, 200)));
+        _command.Clear();
+        HashRandomCommand.Encode(_command, "h"u8, 20, seed: 1, namesOnly: false);
+        var (query, fetched) = (_command.Span.ToArray(), new FetchedRecords());
+        Assert.False(_machine.TryQuery(query, _result, fetched));
+        foreach (var part in fetched.TakeMissing(_machine.State, 1))
+        {
+            part.Read(() => false);
+            fetched.Add(part);
+        }
+
+        Apply(into => HashPutCommand.Encode(into, "h"u8, [], "first"u8));
+        Assert.True(_machine.TryQuery(query, _result, fetched));
+        Assert.True(ElementList.TryCount(new CollectionResult(new CommandResult(_result.Span)).Items, out var count) && count == 20);
+        fetched.Release();
     }
 
     /// <summary>The records are overwritten, removed and moved by compaction between both runs of the query.</summary>

@@ -384,7 +384,7 @@ internal sealed class ClientReads
     }
 
     private int ResultLengthOf(Operation operation) =>
-        (int)Math.Min(CommandCost.Of(operation.Command.Span, _machine.State), int.MaxValue);
+        (int)Math.Min(_machine.EstimateResult(operation.Command.Span, operation.Fetched ?? _noRecords), int.MaxValue);
 
     /// <summary>
     /// True if the leader may remember changes that a read needs and this node lacks: a node remembers only changes

@@ -76,11 +76,11 @@ public ref struct ByteReader(ReadOnlySpan<byte> bytes)
         return TryReadLength(out var length) && TryReadExactly(length, out bytes);
     }
 
-    /// <summary>True if <see cref="TryReadBytes"/> can read to the end. Does not change the position.</summary>
-    public readonly bool HasOnlyBytes()
+    /// <summary>True if <see cref="TryReadBytes"/> can read to the end. Counts the calls, and does not change the position.</summary>
+    public readonly bool TryCountBytes(out int count)
     {
         var rest = this;
-        while (!rest.AtEnd)
+        for (count = 0; !rest.AtEnd; count++)
         {
             if (!rest.TryReadBytes(out _))
                 return false;

@@ -63,14 +63,15 @@ internal sealed class CollectionGarbage(CommandContext context, StagedState stat
     }
 
     /// <summary>
-    /// Removes as many elements as a command has added. Garbage counts against no quota, and clients must not make it faster than it is removed.
+    /// Removes as many elements as a command has added, up to the bytes of a step in one entry.
+    /// Garbage counts against no quota, and clients must not make it faster than it is removed.
     /// </summary>
     public void MakeRoom(long elements)
     {
         if (state.IsActive || state.Count(SpaceOf(context.PartitionNumber)) == 0)
             return;
         // A collection also has the record of its id.
-        (_records, _bytes) = (elements == 0 ? 0 : elements + 1, StepBytes);
+        _records = elements == 0 ? 0 : elements + 1;
         Collect(context.PartitionNumber);
     }
 
@@ -95,7 +96,7 @@ internal sealed class CollectionGarbage(CommandContext context, StagedState stat
             else
             {
                 context.Records.Remove(SpaceOf(partition), _id.Span, context.Index);
-                context.LargeCollections.Forget();
+                context.LargeCollections.OnCollected();
             }
         }
     }

@@ -110,17 +110,24 @@ internal sealed class CollectionReader(CommandContext context, StagedState state
         return false;
     }
 
-    /// <summary>Appends the element at a position below <see cref="Count"/>. Returns false if a ceiling would be exceeded.</summary>
-    public bool TryWriteAt(long position, bool namesOnly, PooledBuffer into)
+    /// <summary>
+    /// Finds the name of the element at a position below <see cref="Count"/>. It is valid until the next call. Returns false if a ceiling would be
+    /// exceeded.
+    /// </summary>
+    public bool TryGetNameAt(long position, out ReadOnlySpan<byte> name)
     {
         if (Head is not null)
-            return TryMoveTo(position) && TryWriteLarge(namesOnly, into);
+        {
+            var found = TryMoveTo(position);
+            name = found ? _key.Span[CollectionHead.IdSize..] : default;
+            return found && meter.CountAccess() && meter.CountRead(name.Length);
+        }
+
         var small = Small;
         for (var i = 0L; i <= position; i++)
             small.MoveNext();
-        var value = namesOnly ? [] : small.Value;
-        ElementList.Write(into, small.Name, value);
-        return meter.CountAccess() && meter.CountRead(small.Name.Length + (long)value.Length);
+        name = small.Name;
+        return meter.CountAccess() && meter.CountRead(name.Length);
     }
 
     /// <summary>
@@ -207,25 +214,32 @@ internal sealed class CollectionReader(CommandContext context, StagedState state
 
     private bool TryMoveNext(bool exclusive)
     {
-        var found = state.TryGetNextKey(Elements, _key.Span, exclusive, _next);
-        (_key, _next) = (_next, _key);
-        return found && CollectionHead.IdOf(_key.Span) == Head!.Value.Id;
+        for (; state.TryGetNextElement(Elements, _key.Span, exclusive, _next, out var isRemoved); exclusive = true)
+        {
+            (_key, _next) = (_next, _key);
+            if (CollectionHead.IdOf(_key.Span) != Head!.Value.Id || (isRemoved && !(meter.CountAccess() && meter.CountRead(_key.Length))))
+                return false;
+            if (!isRemoved)
+                return true;
+        }
+
+        return false;
     }
 
     private bool TryMoveTo(long position)
     {
         var id = Head!.Value.Id;
-        if (!state.HasStagedElements)
+        SetKey([]);
+        if (!state.HasStagedElements(context.PartitionNumber, _key.Span))
         {
             _first = _first < 0 ? CountBelow(id) : _first;
             return state.TryGetKeyAt(Elements, _first + position, _key) && CollectionHead.IdOf(_key.Span) == id;
         }
 
         // The positions of the index do not count staged elements.
-        SetKey([]);
         for (var i = 0L; i <= position; i++)
         {
-            if (!meter.CountAccess() || !TryMoveNext(exclusive: i > 0))
+            if (!meter.CountAccess() || !TryMoveNext(exclusive: i > 0) || !meter.CountRead(_key.Length))
                 return false;
         }
 

@@ -19,7 +19,7 @@ internal sealed class CollectionWriter(CommandContext context, CollectionReader 
     /// A collection is one record up to these limits, and never becomes one again. Each change of length appends the whole record to the store's
     /// log. Constants of the format: all replicas must decide the same.
     /// </summary>
-    private const int MaxSmallCount = 64, MaxSmallBytes = 1024;
+    public const int MaxSmallCount = 64, MaxSmallBytes = 1024;
 
     private readonly ElementChanges _changes = new();
     private readonly PooledBuffer _merged = new();
@@ -152,7 +152,9 @@ internal sealed class CollectionWriter(CommandContext context, CollectionReader 
         {
             context.Keys.Write(key, _kind, expiry, before, _merged.Span);
         }
-        else if (new CollectionHead(context.LargeCollections.NewId(), count, bytes) is var head && TryWriteHead(key, expiry, before, head))
+        // Each old element gets a record, too.
+        else if (meter.CountAccess((int)(count - Added)) && new CollectionHead(context.LargeCollections.NewId(), count, bytes) is var head
+            && TryWriteHead(key, expiry, before, head))
         {
             for (var list = new ElementList(_merged.Span[1..]); list.MoveNext();)
                 WriteElement(head.Id, list.Name, list.Value);

@@ -34,10 +34,10 @@ internal sealed class CommandMeter
         IsExceeded = true;
     }
 
-    /// <summary>Counts one access to a record, or one command of a batch. Returns false if there are too many.</summary>
-    public bool CountAccess()
+    /// <summary>Counts accesses to records, or one command of a batch. Returns false if there are too many.</summary>
+    public bool CountAccess(int accesses = 1)
     {
-        if (!IsExceeded && ++_accesses > CommandLimits.AccessCeiling)
+        if (!IsExceeded && (_accesses += accesses) > CommandLimits.AccessCeiling)
             Exceed(CeilingKind.Accesses);
         return !IsExceeded;
     }

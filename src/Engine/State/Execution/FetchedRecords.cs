@@ -26,6 +26,12 @@ public sealed class FetchedRecords
     /// <summary>True if records were read for the query.</summary>
     public bool HasAny => _copies.Count > 0;
 
+    /// <summary>
+    /// Names of random elements, by the seed of their command. The next run keeps them: positions change with each new element, and would lead to
+    /// other records on disk again and again.
+    /// </summary>
+    internal Dictionary<long, List<byte[]>> Drawn { get; } = [];
+
     /// <summary>Returns the noted records in parts that different threads can read. Call it before the next entry is applied.</summary>
     public IReadOnlyList<Part> TakeMissing(IGroupState state, int maxParts)
     {
@@ -50,6 +56,7 @@ public sealed class FetchedRecords
         _parts.ForEach(part => part.Dispose());
         _parts.Clear();
         _copies.Clear();
+        Drawn.Clear();
         _missing.Clear();
     }
 

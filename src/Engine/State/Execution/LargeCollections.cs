@@ -15,24 +15,42 @@ namespace RaftKv.Engine.State.Execution;
 /// elements of all keys (8). Records with 0 are removed.
 /// Invariant: the id of each stored element has a count here, or is listed as garbage, and never both (<c>LargeCollectionTests</c>).
 /// </remarks>
-internal sealed class LargeCollections(CommandContext context, IGroupState state) : IDisposable
+internal sealed class LargeCollections(CommandContext context, StagedState state) : IDisposable
 {
     /// <summary>Feature level from which collections can be large.</summary>
     public const int Level = 3;
 
     private readonly PooledBuffer _value = new();
+
+    // Bytes by partition. Each write under a quota needs them, and their record may be on disk.
+    private readonly Dictionary<uint, long> _bytes = [];
     private uint _created;
 
     // An id that has a count or is garbage. Most elements follow their key's record, or another element of it.
     private (uint Partition, ulong Id)? _known;
 
     /// <summary>Bytes of the names and values in a partition's large collections, without garbage.</summary>
-    public long BytesOf(uint partition) => Read(partition, []);
+    public long BytesOf(uint partition)
+    {
+        if (state.Count(new Space(partition, Keyspace.Collections)) == 0)
+            return 0;
+        if (_bytes.TryGetValue(partition, out var bytes))
+            return bytes;
+        // A query may get a placeholder.
+        return state.Fetched is null ? _bytes[partition] = Read(partition, []) : Read(partition, []);
+    }
 
     public void Begin() => (_created, _known) = (0, null);
 
-    /// <summary>Records were restored or cleared.</summary>
-    public void Forget() => _known = null;
+    /// <summary>Call it when records were restored, cleared or installed.</summary>
+    public void Forget()
+    {
+        _known = null;
+        _bytes.Clear();
+    }
+
+    /// <summary>Call it when an id is no longer listed as garbage.</summary>
+    public void OnCollected() => _known = null;
 
     /// <summary>
     /// Returns the id for a new collection. It is a hash, because a restore can put collections of several partitions into one, and their
@@ -65,7 +83,7 @@ internal sealed class LargeCollections(CommandContext context, IGroupState state
         if (had && !(has && before.Id == after.Id))
             AddKeys(partition, before.Id, -1);
         if (after.Bytes != before.Bytes)
-            Write(partition, [], BytesOf(partition) + after.Bytes - before.Bytes);
+            Write(partition, [], _bytes[partition] = Math.Max(0, BytesOf(partition) + after.Bytes - before.Bytes));
         if (has)
             _known = (partition, after.Id);
     }

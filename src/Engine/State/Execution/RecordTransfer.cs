@@ -118,7 +118,8 @@ internal sealed class RecordTransfer(IGroupState state, RecordWriter records, Co
         var read = new TransferredRecords(bytes);
         while (read.MoveNext())
         {
-            if (read.IsElement && level < LargeCollections.Level)
+            // Groups rise one by one, and one that has not risen would not count the key of a large collection.
+            if (level < LargeCollections.Level && (read.IsElement || CollectionHead.TryRead(read.Header.Kind, read.Value, out _)))
                 return false;
         }
 

@@ -168,7 +168,8 @@ internal sealed class RecordWriter(StagedState state, PartitionTable partitions,
                 Clear(space with { Keyspace = keyspace });
         }
 
-        collections.Forget();
+        if (space.Keyspace is Keyspace.Collections or Keyspace.Garbage)
+            collections.Forget();
         if (KeyChanges.IsRecording && space.Keyspace == Keyspace.User)
             KeyChanges.RecordAll(_index);
         if (space.Keyspace == Keyspace.User && partitions.IsExporting(space.Partition) && !_emptied.Contains(space.Partition))
@@ -215,8 +216,9 @@ internal sealed class RecordWriter(StagedState state, PartitionTable partitions,
     {
         Invariant.That(_undo is not null, "rolled back without an undo log");
         var exported = partitions.AnyExporting ? _undo.KeysWhere(IsSent) : [];
+        if (_undo.HasChanged(Keyspace.Collections) || _undo.HasChanged(Keyspace.Garbage))
+            collections.Forget();
         _undo.Restore(state);
-        collections.Forget();
         WrittenHash = 0;
         history.DiscardOpenEntry();
         // The sender may have read the changes that are undone here, so it must read these records again.

@@ -27,8 +27,6 @@ internal sealed class StagedState(IGroupState state) : IGroupState
 
     public bool IsActive { get; private set; }
 
-    public bool HasStagedElements => _elements.Count > 0;
-
     /// <summary>Records on disk that a query has read before; null if the present entry or query waits for the disk.</summary>
     public FetchedRecords? Fetched { get; set; }
 
@@ -138,23 +136,29 @@ internal sealed class StagedState(IGroupState state) : IGroupState
 
     public IPinnedRecords PinRecords() => state.PinRecords();
 
-    public bool TryGetNextKey(Space space, ReadOnlySpan<byte> from, bool exclusive, PooledBuffer key)
+    public bool TryGetNextKey(Space space, ReadOnlySpan<byte> from, bool exclusive, PooledBuffer key) =>
+        state.TryGetNextKey(space, from, exclusive, key);
+
+    /// <summary>
+    /// Like <see cref="TryGetNextKey"/>, with the staged elements. Removed ones are found too, so that the caller can count each step.
+    /// </summary>
+    public bool TryGetNextElement(Space elements, ReadOnlySpan<byte> from, bool exclusive, PooledBuffer key, out bool isRemoved)
     {
-        if (space.Keyspace != Keyspace.Elements || !_elements.TryGetValue(space.Partition, out var staged))
-            return state.TryGetNextKey(space, from, exclusive, key);
+        var isStored = state.TryGetNextKey(elements, from, exclusive, key);
         // No key lies between a key and the same key followed by a zero byte.
-        for (byte[] first = exclusive ? [.. from, 0] : [.. from]; ; first = [.. key.Span, 0])
-        {
-            var isStored = state.TryGetNextKey(space, first, exclusive: false, key);
-            var next = ByteOrder.Compare(first, staged.Max) <= 0 ? staged.GetViewBetween(first, staged.Max).Min : null;
-            if (next is null || (isStored && key.Span.SequenceCompareTo(next) < 0))
-                return isStored;
-            key.Clear();
-            key.Write(next);
-            if (FindStaged(space, next)!.Value is not null)
-                return true;
-        }
+        var next = _elements.Count == 0 ? null : FindStagedElement(elements.Partition, exclusive ? [.. from, 0] : [.. from]);
+        isRemoved = false;
+        if (next is null || (isStored && key.Span.SequenceCompareTo(next) < 0))
+            return isStored;
+        key.Clear();
+        key.Write(next);
+        isRemoved = FindStaged(elements, next)!.Value is null;
+        return true;
     }
+
+    /// <summary>True if the transaction has written or removed an element whose key begins with an id.</summary>
+    public bool HasStagedElements(uint partition, ReadOnlySpan<byte> id) =>
+        _elements.Count > 0 && FindStagedElement(partition, [.. id]).AsSpan().StartsWith(id);
 
     public bool TryListNextKey(Space space, ReadOnlySpan<byte> from, bool exclusive, PooledBuffer key, out ListedKey listed) =>
         state.TryListNextKey(space, from, exclusive, key, out listed);
@@ -208,6 +212,10 @@ internal sealed class StagedState(IGroupState state) : IGroupState
         var place = PlaceOf(_last.GetValueOrDefault(HeldKey.HashOf(space.Partition, key), -1), space, key);
         return place < 0 ? null : _changes[place].Change;
     }
+
+    private byte[]? FindStagedElement(uint partition, byte[] from) =>
+        _elements.TryGetValue(partition, out var staged) && ByteOrder.Compare(from, staged.Max) <= 0
+            ? staged.GetViewBetween(from, staged.Max).Min : null;
 
     private int PlaceOf(int place, Space space, ReadOnlySpan<byte> key)
     {

@@ -1,5 +1,5 @@
+using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Encoding;
-using RaftKv.Engine.State.Transactions;
 using RaftKv.Engine.Store;
 
 namespace RaftKv.Engine.State.Execution;
@@ -7,6 +7,9 @@ namespace RaftKv.Engine.State.Execution;
 /// <summary>Read access to the stored user records of a partition, for code that inspects a command before it is applied.</summary>
 internal readonly struct StoredRecords(IGroupState state, uint partition)
 {
+    /// <summary>Bytes that the record of an element takes in the store beside its name and value.</summary>
+    private const int ElementOverhead = 64;
+
     private readonly Space _users = new(partition, Keyspace.User);
 
     /// <summary>Returns the length of the value at a key; 0 if there is none.</summary>
@@ -14,9 +17,40 @@ internal readonly struct StoredRecords(IGroupState state, uint partition)
 
     /// <summary>Like <see cref="GetLength"/>, with the records of a large collection that is not too large for a copy.</summary>
     public long GetCopiedLength(ReadOnlySpan<byte> key) =>
-        key.Length <= CommandLimits.KeyCeiling && CollectionHead.TryReadStored(state, _users, key, out var head)
-        && head is { Bytes: <= CommandLimits.ValueCeiling, Count: <= CommandLimits.CopiedElementsCeiling }
-            ? head.Bytes + (head.Count * PreparedChange.Overhead) : GetLength(key);
+        FindHead(key) is { Bytes: <= CommandLimits.ValueCeiling, Count: <= CommandLimits.CopiedElementsCeiling } head
+            ? head.Bytes + (head.Count * ElementOverhead) : GetLength(key);
+
+    /// <summary>Returns the cost of changes in a collection. A small one may become large, and an element has at least two bytes.</summary>
+    public long GetChangeCost(ReadOnlySpan<byte> key, long changes) =>
+        GetLength(key) is var length ? length + ((changes + Math.Min(length / 2, CollectionWriter.MaxSmallCount)) * ElementOverhead) : 0;
+
+    /// <summary>Returns the bytes of a number of a collection's elements of average length, at most those of a result.</summary>
+    public long GetAverageLength(ReadOnlySpan<byte> key, long elements) => (long)Math.Min(CommandLimits.ResultCeiling,
+        FindHead(key) is { Count: > 0 } head ? elements * (((double)head.Bytes / head.Count) + 2) : (double)elements * GetLength(key));
+
+    /// <summary>Returns the head of a large collection; null for other keys.</summary>
+    public CollectionHead? FindHead(ReadOnlySpan<byte> key) =>
+        key.Length <= CommandLimits.KeyCeiling && CollectionHead.TryReadStored(state, _users, key, out var head) ? head : null;
+
+    /// <summary>Returns the bytes of the values of a collection's elements. Each one of a small collection counts as the whole.</summary>
+    public long GetElementLengths(ReadOnlySpan<byte> key, ByteReader names)
+    {
+        var (head, length, bytes) = (FindHead(key), GetLength(key), 0L);
+        var element = PooledBuffer.Rent(0);
+        for (var i = 0; i < CommandLimits.AccessCeiling && bytes < CommandLimits.ResultCeiling && names.TryReadBytes(out var name); i++)
+        {
+            if (head is not null && name.Length <= CommandLimits.NameCeiling)
+            {
+                CollectionHead.WriteElementKey(element, head.Value.Id, name);
+                length = Math.Max(0, state.GetValueLength(_users with { Keyspace = Keyspace.Elements }, element.Span));
+            }
+
+            bytes += length;
+        }
+
+        element.Return();
+        return bytes;
+    }
 
     /// <inheritdoc cref="IGroupState.QueuePrefetch"/>
     public void QueuePrefetch(ReadOnlySpan<byte> key, int valueLength) => state.QueuePrefetch(_users, key, valueLength);

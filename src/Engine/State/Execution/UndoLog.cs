@@ -60,6 +60,9 @@ internal sealed class UndoLog : IDisposable
     /// <summary>Saves the removal of all records of a space. Call it after the change.</summary>
     public void RememberClear(Action restore) => _saved.Add(new Saved(default, 0, 0, 0, default, null, restore));
 
+    /// <summary>True if a single record of a keyspace was changed.</summary>
+    public bool HasChanged(Keyspace keyspace) => _saved.Exists(s => s.Restore is null && s.Space.Keyspace == keyspace);
+
     /// <summary>Returns the keys that were changed in the selected spaces.</summary>
     public List<(Space Space, byte[] Key)> KeysWhere(Func<Space, bool> isSelected) =>
         [.. _saved.Where(s => s.Restore is null && isSelected(s.Space))

@@ -64,6 +64,21 @@ public sealed partial class StateMachine
         return false;
     }
 
+    /// <summary>Estimates the length of a query's result. Like <see cref="TryQuery"/>, it never waits for the disk.</summary>
+    public long EstimateResult(ReadOnlySpan<byte> command, FetchedRecords fetched)
+    {
+        _context.Staged.Fetched = fetched;
+        try
+        {
+            return CommandCost.Of(command, _context.Staged);
+        }
+        finally
+        {
+            _context.Staged.Fetched = null;
+            fetched.ForgetMissing();
+        }
+    }
+
     /// <summary>
     /// True if a query may read much from disk. It is answered in two steps: <see cref="PrepareLongQuery"/> on the applying
     /// thread, then <see cref="CompleteLongQuery"/> on any thread.

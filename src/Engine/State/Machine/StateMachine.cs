@@ -283,6 +283,7 @@ public sealed partial class StateMachine : IDisposable
         _partitions.Load(State);
         _context.Locks.Load(State.Applied.Time);
         _context.Guards.Load();
+        _context.LargeCollections.Forget();
         _context.Prepared.Load();
         _context.Records.KeyChanges.StopRecording();
         _sessions.Load(State);

@@ -14,7 +14,11 @@ namespace RaftKv.Engine.State.Commands.Hashes;
 public readonly ref struct HashGetCommand : IRecordCommand<HashGetCommand>
 {
     internal static CommandDefinition Definition { get; } =
-        CommandDefinition.ForRecord<HashGetCommand>(CommandKind.HashGet, CommandTraits.ReadOnly | CommandTraits.Query | CommandTraits.InBatch);
+        CommandDefinition.ForRecord<HashGetCommand>(CommandKind.HashGet, CommandTraits.ReadOnly | CommandTraits.Query | CommandTraits.InBatch) with
+        {
+            EstimateCost = static (records, body) =>
+                TryRead(body, out var command) && !command.LengthsOnly ? records.GetElementLengths(command.Key, command.Fields) : 0,
+        };
 
     public ReadOnlySpan<byte> Key { get; private init; }
 
@@ -53,7 +57,7 @@ public readonly ref struct HashGetCommand : IRecordCommand<HashGetCommand>
         if (!reader.TryReadByte(out var lengthsOnly) || lengthsOnly > 1 || !reader.TryReadBytes(out var key))
             return false;
         command = new HashGetCommand { Key = key, LengthsOnly = lengthsOnly == 1, Fields = reader };
-        return reader.HasOnlyBytes();
+        return reader.TryCountBytes(out _);
     }
 
     void ICommand<HashGetCommand>.Apply(CommandContext context)

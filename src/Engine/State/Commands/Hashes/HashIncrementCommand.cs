@@ -14,7 +14,10 @@ namespace RaftKv.Engine.State.Commands.Hashes;
 public readonly ref struct HashIncrementCommand : IRecordCommand<HashIncrementCommand>
 {
     internal static CommandDefinition Definition { get; } =
-        CommandDefinition.ForRecord<HashIncrementCommand>(CommandKind.HashIncrement, CommandTraits.InBatch | CommandTraits.ChangesSeveral);
+        CommandDefinition.ForRecord<HashIncrementCommand>(CommandKind.HashIncrement, CommandTraits.InBatch | CommandTraits.ChangesSeveral) with
+        {
+            EstimateCost = static (records, body) => TryRead(body, out var command) ? records.GetChangeCost(command.Key, 1) : 0,
+        };
 
     public ReadOnlySpan<byte> Key { get; private init; }
 

@@ -13,7 +13,11 @@ namespace RaftKv.Engine.State.Commands.Hashes;
 public readonly ref struct HashIncrementFloatCommand : IRecordCommand<HashIncrementFloatCommand>
 {
     internal static CommandDefinition Definition { get; } =
-        CommandDefinition.ForRecord<HashIncrementFloatCommand>(CommandKind.HashIncrementFloat, CommandTraits.InBatch | CommandTraits.ChangesSeveral);
+        CommandDefinition.ForRecord<HashIncrementFloatCommand>(
+            CommandKind.HashIncrementFloat, CommandTraits.InBatch | CommandTraits.ChangesSeveral) with
+        {
+            EstimateCost = static (records, body) => TryRead(body, out var command) ? records.GetChangeCost(command.Key, 1) : 0,
+        };
 
     /// <summary>Longest value that is read as a number, as in Redis.</summary>
     private const int MaxLength = 5 << 10;

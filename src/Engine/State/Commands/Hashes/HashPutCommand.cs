@@ -26,7 +26,11 @@ public enum FieldCondition : byte
 public readonly ref struct HashPutCommand : IRecordCommand<HashPutCommand>
 {
     internal static CommandDefinition Definition { get; } =
-        CommandDefinition.ForRecord<HashPutCommand>(CommandKind.HashPut, CommandTraits.InBatch | CommandTraits.ChangesSeveral);
+        CommandDefinition.ForRecord<HashPutCommand>(CommandKind.HashPut, CommandTraits.InBatch | CommandTraits.ChangesSeveral) with
+        {
+            EstimateCost = static (records, body) => TryRead(body, out var command) && ElementList.TryCount(command.Fields, out var count)
+                ? records.GetChangeCost(command.Key, count) : 0,
+        };
 
     public ReadOnlySpan<byte> Key { get; private init; }
 

@@ -16,7 +16,11 @@ namespace RaftKv.Engine.State.Commands.Hashes;
 public readonly ref struct HashRandomCommand : IRecordCommand<HashRandomCommand>
 {
     internal static CommandDefinition Definition { get; } =
-        CommandDefinition.ForRecord<HashRandomCommand>(CommandKind.HashRandom, CommandTraits.ReadOnly | CommandTraits.Query | CommandTraits.InBatch);
+        CommandDefinition.ForRecord<HashRandomCommand>(
+            CommandKind.HashRandom, CommandTraits.ReadOnly | CommandTraits.Query | CommandTraits.InBatch) with
+        {
+            EstimateCost = static (records, body) => TryRead(body, out var command) ? command.EstimateCost(records) : 0,
+        };
 
     public ReadOnlySpan<byte> Key { get; private init; }
 
@@ -54,32 +58,52 @@ public readonly ref struct HashRandomCommand : IRecordCommand<HashRandomCommand>
         var size = hash.Count;
         if (size <= 0)
             return;
-        if (Count <= -CommandLimits.AccessCeiling || Math.Min(Count, size) >= CommandLimits.AccessCeiling)
+        // An element is looked up twice: by its position, and by its name.
+        if (Count <= -CommandLimits.AccessCeiling / 2 || Math.Min(Count, size) >= CommandLimits.AccessCeiling / 2)
         {
             context.Meter.Exceed(CeilingKind.Accesses);
+            return;
         }
-        else if (Count >= size)
+
+        if (Count >= size)
         {
             hash.WritePage(ElementPage.All with { NamesOnly = NamesOnly }, result);
+            return;
         }
-        else if (Count < 0)
+
+        var drawn = context.Staged.Fetched?.Drawn;
+        if (drawn is null || !drawn.Remove(Seed, out var names) || names.Count != Math.Abs(Count) || names.Exists(n => hash.GetLength(n) < 0))
+            names = DrawNames(hash, size);
+        foreach (var name in names)
         {
-            for (var i = 0L; i < -Count && hash.TryWriteAt(Draw(i, size), NamesOnly, result);)
-                i++;
+            var value = ReadOnlySpan<byte>.Empty;
+            if (NamesOnly || hash.TryGet(name, out value))
+                ElementList.Write(result, name, value);
         }
-        else
+
+        if (context.Staged.Fetched is { HasMissing: true } && hash.Head is not null)
+            drawn![Seed] = names;
+    }
+
+    private long EstimateCost(StoredRecords records) => Count < 0 ? records.GetAverageLength(Key, -Math.Max(Count, -CommandLimits.AccessCeiling))
+        : records.GetAverageLength(Key, Math.Min(Count, records.FindHead(Key)?.Count ?? 1));
+
+    private List<byte[]> DrawNames(CollectionReader hash, long size)
+    {
+        var (names, taken) = (new List<byte[]>(), new HashSet<long>());
+        for (var i = 0L; i < Math.Abs(Count); i++)
         {
-            // Floyd's sampling: one draw for each field, and every choice of fields is equally likely.
-            var taken = new HashSet<long>();
-            for (var last = size - Count; last < size; last++)
-            {
-                var position = Draw(last, last + 1);
-                position = taken.Contains(position) ? last : position;
-                taken.Add(position);
-                if (!hash.TryWriteAt(position, NamesOnly, result))
-                    break;
-            }
+            // Different fields by Floyd's sampling: one draw for each, and every choice is equally likely.
+            var last = Count < 0 ? size - 1 : size - Count + i;
+            var position = Draw(i, last + 1);
+            if (Count > 0 && !taken.Add(position))
+                taken.Add(position = last);
+            if (!hash.TryGetNameAt(position, out var name))
+                break;
+            names.Add(name.ToArray());
         }
+
+        return names;
     }
 
     private long Draw(long number, long below)

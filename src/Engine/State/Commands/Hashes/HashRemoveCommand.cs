@@ -13,7 +13,11 @@ namespace RaftKv.Engine.State.Commands.Hashes;
 public readonly ref struct HashRemoveCommand : IRecordCommand<HashRemoveCommand>
 {
     internal static CommandDefinition Definition { get; } = CommandDefinition.ForRecord<HashRemoveCommand>(
-        CommandKind.HashRemove, CommandTraits.InBatch | CommandTraits.ChangesSeveral | CommandTraits.NeedsNoSpace);
+        CommandKind.HashRemove, CommandTraits.InBatch | CommandTraits.ChangesSeveral | CommandTraits.NeedsNoSpace) with
+    {
+        EstimateCost = static (records, body) =>
+            TryRead(body, out var command) && command.Fields.TryCountBytes(out var count) ? records.GetChangeCost(command.Key, count) : 0,
+    };
 
     public ReadOnlySpan<byte> Key { get; private init; }
 
@@ -35,7 +39,7 @@ public readonly ref struct HashRemoveCommand : IRecordCommand<HashRemoveCommand>
         var reader = new ByteReader(body);
         var hasKey = reader.TryReadBytes(out var key);
         command = new HashRemoveCommand { Key = key, Fields = reader };
-        return hasKey && reader.HasOnlyBytes();
+        return hasKey && reader.TryCountBytes(out _);
     }
 
     void ICommand<HashRemoveCommand>.Apply(CommandContext context)

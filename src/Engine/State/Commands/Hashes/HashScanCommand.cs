@@ -14,7 +14,11 @@ namespace RaftKv.Engine.State.Commands.Hashes;
 public readonly ref struct HashScanCommand : IRecordCommand<HashScanCommand>
 {
     internal static CommandDefinition Definition { get; } =
-        CommandDefinition.ForRecord<HashScanCommand>(CommandKind.HashScan, CommandTraits.ReadOnly | CommandTraits.Query | CommandTraits.InBatch);
+        CommandDefinition.ForRecord<HashScanCommand>(
+            CommandKind.HashScan, CommandTraits.ReadOnly | CommandTraits.Query | CommandTraits.InBatch) with
+        {
+            EstimateCost = static (records, body) => TryRead(body, out var command) ? command.EstimateCost(records) : 0,
+        };
 
     private const byte NamesOnlyFlag = 1, ExclusiveFlag = 2;
 
@@ -67,4 +71,9 @@ public readonly ref struct HashScanCommand : IRecordCommand<HashScanCommand>
         else if (hash.WritePage(Page, context.Reply.Buffer))
             CollectionResult.SetHasMore(context.Reply.Buffer.WritableSpan[body..]);
     }
+
+    // The last element of a page may exceed its bytes.
+    private long EstimateCost(StoredRecords records) => records.FindHead(Key) is { } head
+        ? Math.Min(records.GetAverageLength(Key, Math.Min(Page.MaxCount, head.Count)), Page.MaxBytes + records.GetAverageLength(Key, 1))
+        : records.GetLength(Key);
 }

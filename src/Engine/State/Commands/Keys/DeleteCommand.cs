@@ -35,7 +35,7 @@ public readonly ref struct DeleteCommand : ICommand<DeleteCommand>
     public static bool TryRead(ReadOnlySpan<byte> body, out DeleteCommand command)
     {
         command = new DeleteCommand(body);
-        return command.Keys.HasOnlyBytes();
+        return command.Keys.TryCountBytes(out _);
     }
 
     /// <summary>Records that the command looks up or removes: each key counts twice.</summary>

@@ -15,7 +15,9 @@ public readonly ref struct PutAnyCommand : IRecordCommand<PutAnyCommand>
     internal static CommandDefinition Definition { get; } =
         CommandDefinition.ForRecord<PutAnyCommand>(CommandKind.PutAny, CommandTraits.InBatch | CommandTraits.ChangesSeveral) with
         {
-            EstimateCost = null,
+            EstimateCost = static (records, body) =>
+                TryRead(body, out var command) && command.Kind.HasElements() && command.Value is [_, .. var elements]
+                && ElementList.TryCount(elements, out var count) ? records.GetChangeCost(command.Key, count) : 0,
             FindExpiry = static _ => 1,
         };
 
