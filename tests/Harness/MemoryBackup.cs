@@ -13,7 +13,8 @@ namespace RaftKv.Tests.Harness;
 /// <summary>A backup with the records that a test adds.</summary>
 internal sealed class MemoryBackup
 {
-    private readonly SortedDictionary<uint, SortedDictionary<string, (string Value, RecordHeader Header)>> _records = [];
+    private readonly SortedDictionary<uint, SortedDictionary<string, (byte[] Value, RecordHeader Header)>> _records = [];
+    private readonly Dictionary<(uint Partition, ulong Id, string Name), string> _elements = [];
     private readonly List<BackupTenant> _tenants = [];
 
     public DateTimeOffset Time { get; init; } = DateTimeOffset.FromUnixTimeMilliseconds(1_700_000_000_000);
@@ -41,13 +42,30 @@ internal sealed class MemoryBackup
 
     /// <summary>Adds a key to the partition where the tenant has it.</summary>
     /// <param name="timeToLive">Milliseconds that the key has left; 0 if it does not expire.</param>
-    public void Put(BackupTenant tenant, string key, string value, long timeToLive = 0, ulong revision = 1, ValueKind kind = default)
+    public void Put(BackupTenant tenant, string key, string value, long timeToLive = 0, ulong revision = 1, ValueKind kind = default) =>
+        Put(tenant, key, Encoding.UTF8.GetBytes(value), timeToLive, revision, kind);
+
+    /// <summary>Adds a large hash with fields in the form "name=value". Returns the number of its partition.</summary>
+    public uint PutLargeHash(BackupTenant tenant, string key, ulong id, IReadOnlyList<string> fields, long timeToLive = 0)
     {
-        var index = tenant.ReadRecord() is { } record ? new TenantMap(record).IndexOf(KeyPartitioner.HashOf(Encoding.UTF8.GetBytes(key))) : 0;
-        var partition = tenant.Partitions[index];
-        if (!_records.TryGetValue(partition.Number, out var records))
-            _records[partition.Number] = records = new(StringComparer.Ordinal);
-        records[key] = (value, new RecordHeader(revision, timeToLive == 0 ? 0 : partition.LogTime + timeToLive, kind));
+        var head = new byte[CollectionHead.Size];
+        new CollectionHead(id, fields.Count, fields.Sum(f => f.Length - 1L)).Write(head);
+        var partition = Put(tenant, key, head, timeToLive, 1, ValueKind.Hash);
+        PutElements(partition, id, fields);
+        return partition;
+    }
+
+    /// <summary>Adds elements in the form "name=value", whether or not a key refers to them. A name alone removes its element.</summary>
+    public void PutElements(uint partition, ulong id, params IEnumerable<string> fields)
+    {
+        _records.TryAdd(partition, new(StringComparer.Ordinal));
+        foreach (var field in fields.Select(f => f.Split('=')))
+        {
+            if (field is [var name, var value])
+                _elements[(partition, id, name)] = value;
+            else
+                _elements.Remove((partition, id, field[0]));
+        }
     }
 
     /// <summary>Returns the backup's bytes.</summary>
@@ -56,29 +74,46 @@ internal sealed class MemoryBackup
     {
         using var stream = new MemoryStream();
         var header = new BackupHeader { Id = new Guid(7, 0, 0, new byte[8]), Cluster = "0", Time = Time, Needs = 2 };
-        using var writer = await BackupWriter.BeginAsync(stream, header, _tenants, null, CancellationToken.None);
-        foreach (var (partition, records) in _records)
+        var tenants = _tenants.ConvertAll(t => t with
         {
-            foreach (var page in records.Chunk(pageRecords))
-                await writer.WriteAsync(partition, Encode(page), replaces: false, CancellationToken.None);
+            Partitions = [.. t.Partitions.Select(p => p with { Elements = _elements.Keys.Count(e => e.Partition == p.Number) })],
+        });
+        using var writer = await BackupWriter.BeginAsync(stream, header, tenants, null, CancellationToken.None);
+        foreach (var partition in _records.Keys)
+        {
+            foreach (var page in RecordsOf(partition).Chunk(pageRecords))
+            {
+                using var records = new PooledBuffer();
+                foreach (var record in page)
+                    TransferredRecords.Write(records, record.Key, record.Header, record.Value, record.IsElement);
+                await writer.WriteAsync(partition, records.Memory, replaces: false, CancellationToken.None);
+            }
         }
 
         await writer.CompleteAsync(CancellationToken.None);
         return stream.ToArray();
     }
 
-    private static byte[] Encode(IEnumerable<KeyValuePair<string, (string Value, RecordHeader Header)>> records)
+    private uint Put(BackupTenant tenant, string key, byte[] value, long timeToLive, ulong revision, ValueKind kind)
     {
-        using var into = new PooledBuffer();
-        foreach (var (key, (value, header)) in records)
-        {
-            into.WriteBytes(Encoding.UTF8.GetBytes(key));
-            into.WriteByte(1);
-            header.Write(into.GetSpan(RecordHeader.Size));
-            into.Advance(RecordHeader.Size);
-            into.WriteBytes(Encoding.UTF8.GetBytes(value));
-        }
+        var index = tenant.ReadRecord() is { } record ? new TenantMap(record).IndexOf(KeyPartitioner.HashOf(Encoding.UTF8.GetBytes(key))) : 0;
+        var partition = tenant.Partitions[index];
+        if (!_records.TryGetValue(partition.Number, out var records))
+            _records[partition.Number] = records = new(StringComparer.Ordinal);
+        records[key] = (value, new RecordHeader(revision, timeToLive == 0 ? 0 : partition.LogTime + timeToLive, kind));
+        return partition.Number;
+    }
 
-        return into.Span.ToArray();
+    private IEnumerable<(byte[] Key, RecordHeader Header, byte[] Value, bool IsElement)> RecordsOf(uint partition)
+    {
+        foreach (var (key, (value, header)) in _records[partition])
+            yield return (Encoding.UTF8.GetBytes(key), header, value, false);
+        using var element = new PooledBuffer();
+        foreach (var ((_, id, name), value) in
+            _elements.Where(e => e.Key.Partition == partition).OrderBy(e => e.Key.Id).ThenBy(e => e.Key.Name, StringComparer.Ordinal))
+        {
+            CollectionHead.WriteElementKey(element, id, Encoding.UTF8.GetBytes(name));
+            yield return (element.Span.ToArray(), new RecordHeader(1, 0), Encoding.UTF8.GetBytes(value), true);
+        }
     }
 }

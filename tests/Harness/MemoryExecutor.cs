@@ -54,6 +54,9 @@ public sealed class MemoryExecutor : IOperationExecutor, IDisposable
     /// <summary>Number of applied operations.</summary>
     public long Applied { get; private set; }
 
+    /// <summary>The group's records. Use them only while no operation is under way.</summary>
+    public IGroupState State => _machine.State;
+
     /// <summary>Returns the number of records in a space.</summary>
     public long Count(Space space)
     {

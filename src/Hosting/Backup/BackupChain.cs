@@ -102,8 +102,8 @@ internal sealed class BackupChain : IDisposable
     }
 
     /// <summary>
-    /// Compares all moments of the chain with the keys that the cluster had. Reads all files once. Returns the difference of each moment in one
-    /// sentence; null if there is none, or the backup does not say what the cluster had.
+    /// Compares all moments of the chain with the keys that the cluster had, and large collections with their elements. Reads all files once.
+    /// Returns the difference of each moment in one sentence; null if there is none, or the backup does not say what the cluster had.
     /// </summary>
     /// <exception cref="InvalidDataException">A file is damaged. The message is for operators.</exception>
     /// <exception cref="IOException">A file cannot be read.</exception>
@@ -176,29 +176,25 @@ internal sealed class BackupChain : IDisposable
             replaces[i] = i == 0 || (_files[i].HasRecordsOf(number) && _files[i].Reader.Replaces);
             times[i] = described[i]?.Partition.LogTime ?? (i == 0 ? 0 : times[i - 1]);
             if (await _files[i].MoveNextAsync(number, cancellationToken).ConfigureAwait(false))
-                next.Enqueue(_files[i], new(_files[i].Key, i));
+                next.Enqueue(_files[i], new(_files[i].IsElement, _files[i].Key, i));
         }
 
         for (var (i, end) = (_files.Count - 1, _files.Count); i >= 0; i--)
             (ends[i], end) = (end, replaces[i] ? i : end);
         var changes = new KeysDigest[_files.Count + 1];
-        using var last = new PooledBuffer();
-        for (var (isFirst, until) = (true, 0); next.TryDequeue(out var file, out var place); isFirst = false)
+        var collections = new CollectionLedger();
+        using var last = new LastKey();
+        for (var until = 0; next.TryDequeue(out var file, out var place);)
         {
-            if (isFirst || !last.Span.SequenceEqual(file.Key.Span))
-            {
-                last.Clear();
-                last.Write(file.Key.Span);
+            if (last.TryAdvance(place))
                 until = _files.Count;
-            }
-
             Count(file.Record.Span, place.File, Math.Min(until, ends[place.File]));
             until = place.File;
             if (await file.MoveNextAsync(number, cancellationToken).ConfigureAwait(false))
-                next.Enqueue(file, new(file.Key, place.File));
+                next.Enqueue(file, new(file.IsElement, file.Key, place.File));
         }
 
-        var (found, lack) = (default(KeysDigest), default(string));
+        var (found, lack, broken) = (default(KeysDigest), default(string), collections.FindBrokenMoments());
         for (var i = 0; i < _files.Count; i++)
         {
             found += changes[i];
@@ -210,9 +206,11 @@ internal sealed class BackupChain : IDisposable
             else if (described[i - 1] is not { Partition.Revision: > 0 })
                 lack = LacksBegin(_files[i], at.Tenant);
             if (at.Partition.KeysDigest is { } expected)
-                differences[i] ??= expected == found ? null : $"{_files[i].Name} {BackupTally.Describe(at.Tenant, found.Keys, expected.Keys)}";
+                differences[i] ??= expected == found ? null : $"{_files[i].Name} {BackupTally.Describe(at.Tenant, found, expected)}";
             else
                 differences[i] ??= lack;
+            if (broken.Contains(i))
+                differences[i] ??= $"{_files[i].Name} has a collection of tenant {at.Tenant} whose elements differ from what its key says";
         }
 
         void Count(ReadOnlySpan<byte> encoded, int from, int end)
@@ -220,9 +218,12 @@ internal sealed class BackupChain : IDisposable
             var record = new TransferredRecords(encoded);
             if (!record.MoveNext() || !record.Exists || from >= end)
                 return;
-            var digest = KeysDigest.Of(record.Key, record.Header, record.Value.Length, times[from]);
+            var digest = KeysDigest.Of(record.Key, record.Header, record.Value.Length, times[from], record.IsElement);
+            if (record.Header.ExpireAt != 0)
+                end = FindExpiry(times, from, end, record.Header.ExpireAt);
             changes[from] += digest;
-            changes[record.Header.ExpireAt == 0 ? end : FindExpiry(times, from, end, record.Header.ExpireAt)] -= digest;
+            changes[end] -= digest;
+            collections.Add(record, from, end);
         }
     }
 
@@ -268,21 +269,15 @@ internal sealed class BackupChain : IDisposable
             if (i < first)
                 await file.SkipAsync(partition.Number + 1, cancellationToken).ConfigureAwait(false);
             else if (await file.MoveNextAsync(partition.Number, cancellationToken).ConfigureAwait(false))
-                next.Enqueue(file, new(file.Key, i));
+                next.Enqueue(file, new(file.IsElement, file.Key, i));
         }
 
         records.Clear();
-        using var last = new PooledBuffer();
-        for (var isFirst = true; next.TryDequeue(out var file, out var place); isFirst = false)
+        using var last = new LastKey();
+        while (next.TryDequeue(out var file, out var place))
         {
-            if (isFirst || !last.Span.SequenceEqual(file.Key.Span))
-            {
-                last.Clear();
-                last.Write(file.Key.Span);
-                if (IsAlive(file.Record.Span, partition.LogTime))
-                    records.Write(file.Record.Span);
-            }
-
+            if (last.TryAdvance(place) && IsAlive(file.Record.Span, partition.LogTime))
+                records.Write(file.Record.Span);
             if (records.Length >= BackupFormat.PieceBytes)
             {
                 await writer.WriteAsync(partition.Number, records.Memory, replaces: false, cancellationToken).ConfigureAwait(false);
@@ -290,7 +285,7 @@ internal sealed class BackupChain : IDisposable
             }
 
             if (await file.MoveNextAsync(partition.Number, cancellationToken).ConfigureAwait(false))
-                next.Enqueue(file, new(file.Key, place.File));
+                next.Enqueue(file, new(file.IsElement, file.Key, place.File));
         }
 
         await writer.WriteAsync(partition.Number, records.Memory, replaces: false, cancellationToken).ConfigureAwait(false);
@@ -304,10 +299,31 @@ internal sealed class BackupChain : IDisposable
     }
 
     /// <summary>Order of records in a merge.</summary>
-    private readonly record struct ChainKey(ReadOnlyMemory<byte> Key, int File) : IComparable<ChainKey>
+    private readonly record struct ChainKey(bool IsElement, ReadOnlyMemory<byte> Key, int File) : IComparable<ChainKey>
     {
         public int CompareTo(ChainKey other) =>
-            Key.Span.SequenceCompareTo(other.Key.Span) is var order && order != 0 ? order : other.File.CompareTo(File);
+            IsElement != other.IsElement ? IsElement.CompareTo(other.IsElement)
+            : Key.Span.SequenceCompareTo(other.Key.Span) is var order && order != 0 ? order : other.File.CompareTo(File);
+    }
+
+    /// <summary>The last key of a merge. A user key and an element can have the same bytes.</summary>
+    private sealed class LastKey : IDisposable
+    {
+        private readonly PooledBuffer _key = new();
+        private bool? _isElement;
+
+        /// <summary>Moves to the key of the next record. Returns false if it is the same key: the record is an earlier version.</summary>
+        public bool TryAdvance(ChainKey next)
+        {
+            if (_isElement == next.IsElement && _key.Span.SequenceEqual(next.Key.Span))
+                return false;
+            _isElement = next.IsElement;
+            _key.Clear();
+            _key.Write(next.Key.Span);
+            return true;
+        }
+
+        public void Dispose() => _key.Dispose();
     }
 
     /// <summary>Position in a file of the chain.</summary>
@@ -325,6 +341,9 @@ internal sealed class BackupChain : IDisposable
 
         /// <summary>Key of the current record.</summary>
         public ReadOnlyMemory<byte> Key { get; private set; }
+
+        /// <summary>True if the current record is an element of a large collection.</summary>
+        public bool IsElement { get; private set; }
 
         public bool HasRecordsOf(uint partition) => !_isAtEnd && reader.Partition == partition;
 
@@ -354,6 +373,7 @@ internal sealed class BackupChain : IDisposable
             record.MoveNext();
             Record = rest[..record.Encoded.Length];
             Key = rest.Slice(LengthOfLength(record.Key.Length), record.Key.Length);
+            IsElement = record.IsElement;
             _position += Record.Length;
             return true;
         }

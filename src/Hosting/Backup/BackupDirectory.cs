@@ -62,6 +62,7 @@ internal sealed class BackupDirectory
             {
                 Summary = reader.Summary,
                 HasDigests = reader.Tenants.SelectMany(t => t.Partitions).All(p => p.Digest is not null),
+                HasLargeCollections = reader.HasLargeCollections,
             };
         }
         catch (Exception e) when (e is IOException or InvalidDataException or UnauthorizedAccessException)
@@ -79,7 +80,8 @@ internal sealed class BackupDirectory
         var sound = Moments.Where(m => m.Problem is null).ToList();
         var continued = sound.Select(m => m.Header.Previous).ToHashSet();
         var differences = new Dictionary<Guid, string>();
-        foreach (var last in sound.Where(m => m.Before is not null && !continued.Contains(m.Header.Id)))
+        // The reader has compared a full backup with the cluster, but not its collections with their elements.
+        foreach (var last in sound.Where(m => (m.Before is not null || m.Backup.HasLargeCollections) && !continued.Contains(m.Header.Id)))
         {
             try
             {
@@ -217,6 +219,9 @@ internal sealed record StoredBackup(string Path, long Length, BackupHeader? Head
 
     /// <summary>True if all of the backup was read and it says which keys the cluster had. Those of earlier programs do not.</summary>
     public bool HasDigests { get; init; }
+
+    /// <summary>True if all of the backup was read, and a key in it refers to elements.</summary>
+    public bool HasLargeCollections { get; init; }
 
     /// <summary>How the moment of the backup differs from the cluster, in one sentence; null if no difference is known.</summary>
     public string? Difference { get; init; }

@@ -12,7 +12,7 @@ namespace RaftKv.Hosting.Backup;
 /// </code>
 /// A piece is a <see cref="PieceHeader"/>, a body, and the CRC-32C of the body (4), which continues the checksum of the piece's header. In an
 /// encrypted backup (<see cref="BackupEncryption"/>) a seal (28) takes the place of this checksum, with the piece's header as associated data.
-/// Records of a partition follow each other in the order of their keys, and partitions in the order of their numbers.
+/// Partitions follow each other in the order of their numbers. Each has its user keys, then its elements, both in the order of their keys.
 /// Invariant: every program reads the backups of all earlier versions (<c>BackupFormatTests</c>).
 /// Invariant: a missing, repeated, reordered, truncated or changed piece is found (<c>BackupFuzzTests</c>).
 /// </summary>

@@ -134,13 +134,16 @@ internal sealed record BackupPartition : CatalogueObject
     /// </summary>
     public long Keys { get; init; }
 
-    /// <summary>Sum of the <see cref="KeysDigest"/> of these keys, in hexadecimal digits; null in backups of earlier programs.</summary>
+    /// <summary>The same for the elements of large collections, including those to which no key refers.</summary>
+    public long Elements { get; init; }
+
+    /// <summary>Sum of the <see cref="KeysDigest"/> of both, in hexadecimal digits; null in backups of earlier programs.</summary>
     public string? Digest { get; init; }
 
     /// <summary>The digest of the partition's keys; null if it is not known.</summary>
     [JsonIgnore]
     public KeysDigest? KeysDigest =>
-        ulong.TryParse(Digest, NumberStyles.HexNumber, CultureInfo.InvariantCulture, out var sum) ? new(Keys, sum) : null;
+        ulong.TryParse(Digest, NumberStyles.HexNumber, CultureInfo.InvariantCulture, out var sum) ? new(Keys, sum) { Elements = Elements } : null;
 
     /// <summary>The record of keys that are guarded by locks (<see cref="Engine.State.Locks.PartitionGuards"/>); null without guards.</summary>
     public byte[]? Guards { get; init; }
@@ -159,6 +162,9 @@ internal sealed record BackupSummary : CatalogueObject
     [JsonIgnore]
     public long Records => Tenants.Sum(t => t.Records);
 
+    [JsonIgnore]
+    public long Elements => Tenants.Sum(t => t.Elements);
+
     /// <summary>Bytes of keys and values.</summary>
     [JsonIgnore]
     public long Bytes => Tenants.Sum(t => t.Bytes);
@@ -170,6 +176,9 @@ internal sealed record TenantSummary : CatalogueObject
     public required string Name { get; init; }
 
     public long Records { get; init; }
+
+    /// <summary>Number of the records that are elements of large collections.</summary>
+    public long Elements { get; init; }
 
     /// <summary>Bytes of keys and values.</summary>
     public long Bytes { get; init; }

@@ -44,6 +44,9 @@ internal sealed class BackupReader : IDisposable
     /// <summary>Totals, once all records were read.</summary>
     public BackupSummary? Summary { get; private set; }
 
+    /// <inheritdoc cref="BackupTally.HasLargeCollections"/>
+    public bool HasLargeCollections => _tally.HasLargeCollections;
+
     /// <summary>Reads the header and the tenants.</summary>
     /// <param name="stream">The backup.</param>
     /// <param name="name">Name of the backup in error messages, for example its file.</param>
@@ -121,7 +124,7 @@ internal sealed class BackupReader : IDisposable
         Records = default;
         Summary = summary;
 
-        static (string, long, long, string) Totals(TenantSummary t) => (t.Name, t.Records, t.Bytes, t.Digest);
+        static (string, long, long, long, string) Totals(TenantSummary t) => (t.Name, t.Records, t.Elements, t.Bytes, t.Digest);
     }
 
     /// <summary>Reads the next piece of any kind, decrypts and decompresses it.</summary>

@@ -9,6 +9,9 @@ internal sealed class BackupTally
     private readonly Dictionary<uint, Partition> _partitions = [];
     private readonly OrderedDictionary<string, Totals> _tenants = [];
 
+    /// <summary>True if a counted key refers to elements.</summary>
+    public bool HasLargeCollections { get; private set; }
+
     /// <summary>Adds a tenant. Returns false if an earlier tenant has its name or one of its partitions.</summary>
     public bool TryAdd(BackupTenant tenant)
     {
@@ -21,7 +24,9 @@ internal sealed class BackupTally
         return _tenants.TryAdd(tenant.Name, default);
     }
 
-    /// <summary>Counts records of a partition. Returns false if they are malformed or the partition belongs to no tenant.</summary>
+    /// <summary>
+    /// Counts records of a partition. Returns false if they are malformed, a key follows an element, or the partition belongs to no tenant.
+    /// </summary>
     public bool TryCount(uint partition, ReadOnlySpan<byte> records)
     {
         if (!_partitions.TryGetValue(partition, out var place))
@@ -30,11 +35,16 @@ internal sealed class BackupTally
         var record = new TransferredRecords(records);
         while (record.MoveNext())
         {
+            if (place.IsAtElements && !record.IsElement)
+                return false;
+            place.IsAtElements = record.IsElement;
+            HasLargeCollections |= CollectionHead.TryRead(record.Header.Kind, record.Value, out _);
             totals.Records++;
+            totals.Elements += record.IsElement ? 1 : 0;
             totals.Bytes += record.Key.Length + record.Value.Length;
             totals.Digest.Add(record, place.Described.LogTime);
             if (record.Exists)
-                place.Found += KeysDigest.Of(record.Key, record.Header, record.Value.Length, place.Described.LogTime);
+                place.Found += KeysDigest.Of(record.Key, record.Header, record.Value.Length, place.Described.LogTime, record.IsElement);
         }
 
         _tenants.SetAt(place.Tenant, totals);
@@ -47,12 +57,15 @@ internal sealed class BackupTally
     public string? FindDifference()
     {
         var (_, wrong) = _partitions.FirstOrDefault(p => p.Value.Described.KeysDigest is { } expected && expected != p.Value.Found);
-        return wrong is null ? null : Describe(_tenants.GetAt(wrong.Tenant).Key, wrong.Found.Keys, wrong.Described.Keys);
+        return wrong is null ? null : Describe(_tenants.GetAt(wrong.Tenant).Key, wrong.Found, wrong.Described.KeysDigest!.Value);
     }
 
     /// <summary>Describes a tenant whose keys differ from those of the cluster.</summary>
-    public static string Describe(string tenant, long found, long expected) => found == expected
-        ? $"has other keys of tenant {tenant} than the cluster had" : $"has {found} keys of tenant {tenant} where the cluster had {expected}";
+    public static string Describe(string tenant, KeysDigest found, KeysDigest expected) =>
+        found.Keys != expected.Keys ? $"has {found.Keys} keys of tenant {tenant} where the cluster had {expected.Keys}"
+        : found.Elements != expected.Elements
+            ? $"has {found.Elements} elements of collections of tenant {tenant} where the cluster had {expected.Elements}"
+        : $"has other keys of tenant {tenant} than the cluster had";
 
     public BackupSummary Summarize(uint pieces) => new()
     {
@@ -61,7 +74,7 @@ internal sealed class BackupTally
         [
             .. _tenants.Select(t => new TenantSummary
             {
-                Name = t.Key, Records = t.Value.Records, Bytes = t.Value.Bytes, Digest = t.Value.Digest.ToString(),
+                Name = t.Key, Records = t.Value.Records, Elements = t.Value.Elements, Bytes = t.Value.Bytes, Digest = t.Value.Digest.ToString(),
             }),
         ],
     };
@@ -74,11 +87,14 @@ internal sealed class BackupTally
         public BackupPartition Described => described;
 
         public KeysDigest Found { get; set; }
+
+        public bool IsAtElements { get; set; }
     }
 
     private struct Totals
     {
         public long Records;
+        public long Elements;
         public long Bytes;
         public ContentDigest Digest;
     }

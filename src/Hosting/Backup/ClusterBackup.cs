@@ -43,7 +43,7 @@ internal sealed class ClusterBackup(IClusterCuts cuts, ulong cluster, Func<int> 
         var (summary, length) = await writer.WriteAsync(stream, header, master, cancellationToken).ConfigureAwait(false);
         return new()
         {
-            Time = cut.Time, Pause = cut.Pause, Duration = clock.GetElapsedTime(began), Length = length, Keys = summary.Records,
+            Time = cut.Time, Pause = cut.Pause, Duration = clock.GetElapsedTime(began), Length = length, Keys = summary.Records - summary.Elements,
         };
     }
 

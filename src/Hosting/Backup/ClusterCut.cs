@@ -52,15 +52,16 @@ internal sealed class ClusterCut : IClusterCut
             return CutPage.ChangesUnknown;
         for (var length = into.Length; ;)
         {
-            var space = new Space(partition, Keyspace.User);
+            var space = new Space(partition, cursor.IsAtElements ? Keyspace.Elements : Keyspace.User);
             var page = await _state.ReadAsync(place.Group, space, cursor.Behind, cursor.Since?.Id ?? 0, maxBytes, cancellationToken)
                 .ConfigureAwait(false);
             if (page.AreChangesUnknown)
                 return CutPage.ChangesUnknown;
-            _transactions.Write(place.Group, partition, page, cursor.Behind, place.LogTime, areChanges: cursor.Since is not null, into);
-            if (!page.HasMore)
+            _transactions.Write(place.Group, space, page, cursor.Behind, place.LogTime, areChanges: cursor.Since is not null, into);
+            if (!page.HasMore && cursor.IsAtElements)
                 return CutPage.Last;
-            cursor.Behind = page.LastKey.ToArray();
+            cursor.IsAtElements |= !page.HasMore;
+            cursor.Behind = page.HasMore ? page.LastKey.ToArray() : null;
             if (into.Length > length)
                 return CutPage.More;
         }

@@ -1,9 +1,12 @@
 using System.Collections.Concurrent;
 using RaftKv.Consensus.Groups;
+using RaftKv.Consensus.Tenants;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Encryption;
+using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Transfers;
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.Store;
 using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Tenants;
 
@@ -71,6 +74,9 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantDirector
     {
         var plan = RestorePlan.Create(backup.Tenants, options);
         var reporter = new RestoreReporter(options.Progress, backup.Header.ExpectedBytes);
+        // Only the records show a small collection.
+        foreach (var (source, _) in plan.Where(p => p.Source.Partitions.Any(partition => partition.Elements > 0)))
+            await RequireLevelAsync(ValueKindTable.LevelOf(ValueKind.Hash), source, reporter, cancellationToken).ConfigureAwait(false);
         var restore = await RepeatAsync(
             () => tenants.BeginRestoreAsync([.. plan.Select(p => p.Target)], cancellationToken), reporter, cancellationToken).ConfigureAwait(false);
         var renewal = new RestoreRenewal(tenants, restore, _clock, cancellationToken);
@@ -139,14 +145,19 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantDirector
         await ForEachAsync(imports, import => import.BeginAsync(cancellationToken)).ConfigureAwait(false);
 
         var sources = loads.SelectMany(load => load.Source.Partitions.Select(p => (Load: load, Partition: p))).ToDictionary(s => s.Partition.Number);
-        var (latest, read) = (default(TenantLoad), 0L);
+        var (latest, partition, read) = (default(TenantLoad), 0U, 0L);
         while (await backup.ReadAsync(cancellationToken).ConfigureAwait(false))
         {
             if (!sources.TryGetValue(backup.Partition, out var source))
                 continue;
+            if (executor.FeatureLevel < FeatureLevel.Current)
+                await RequireLevelAsync(RestorePlan.LevelOf(backup.Records.Span), source.Load.Source, reporter, cancellationToken)
+                    .ConfigureAwait(false);
+            if (backup.Partition != partition)
+                latest?.EndPartition();
             if (latest is not null && latest != source.Load)
                 await latest.SendAsync(cancellationToken).ConfigureAwait(false);
-            latest = source.Load;
+            (latest, partition) = (source.Load, backup.Partition);
             await latest.AddAsync(backup.Records, source.Partition.LogTime, cancellationToken).ConfigureAwait(false);
             Report(RestoreStep.Loading);
             read += backup.Records.Length;
@@ -155,6 +166,7 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantDirector
                 await ICallerTime.DelayAsync(early, _clock, cancellationToken).ConfigureAwait(false);
         }
 
+        latest?.EndPartition();
         foreach (var import in imports)
             await import.CompleteAsync(cancellationToken).ConfigureAwait(false);
         Report(RestoreStep.Comparing);
@@ -164,6 +176,20 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantDirector
         long Elapsed() => (long)_clock.GetElapsedTime(began).TotalMilliseconds;
 
         void Report(RestoreStep step) => reporter.Report(step, loads.Sum(l => l.Keys), loads.Sum(l => l.Bytes));
+    }
+
+    /// <summary>Refuses values that the cluster cannot serve. Waits for a cluster without a level: a new one gets it within seconds.</summary>
+    private async Task RequireLevelAsync(int level, BackupTenant tenant, RestoreReporter reporter, CancellationToken cancellationToken)
+    {
+        for (var until = executor.Now + (Patience.Ticks * TimeSpan.NanosecondsPerTick); executor.FeatureLevel is var present && present < level;)
+        {
+            var reason = $"Tenant {TenantDatabase.TenantOf(tenant.Name)} has collections such as hashes, which need feature level {level}, and the "
+                + $"cluster has level {present}. {ImportRequests.HowLevelRises}";
+            if (present != FeatureLevel.First || executor.Now >= until)
+                throw new RestoreException($"{reason} Nothing was restored.");
+            reporter.ReportObstacle(reason);
+            await ICallerTime.DelayAsync(RetryInterval, _clock, cancellationToken).ConfigureAwait(false);
+        }
     }
 
     /// <summary>Activates all partitions but the default one. Returns the revision above which the new tenants begin.</summary>

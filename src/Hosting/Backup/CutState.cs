@@ -74,8 +74,8 @@ internal sealed class CutState(ICutNode node, IReadOnlyDictionary<uint, ulong> i
         }.Encode(into);
     }
 
-    /// <summary>Returns the digest of a partition's keys, without some of them.</summary>
-    public async Task<KeysDigest> SummarizeAsync(uint group, uint partition, IReadOnlyCollection<byte[]> except, CancellationToken cancellationToken)
+    /// <summary>Returns the digest of a partition's keys and elements, without some of them.</summary>
+    public async Task<KeysDigest> SummarizeAsync(uint group, uint partition, IReadOnlyList<RecordName> except, CancellationToken cancellationToken)
     {
         await RenewAsync(cancellationToken).ConfigureAwait(false);
         var answer = await AskAsync(group, OperationKind.StaleRead, into => SummarizeCutCommand.Encode(into, indexes[group], partition, except),

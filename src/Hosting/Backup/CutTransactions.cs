@@ -23,8 +23,8 @@ internal sealed class CutTransactions
     /// <summary>Time in which a transaction must end. Its leader recovers it after a second if its coordinator has stopped.</summary>
     private static readonly TimeSpan SettleTimeout = TimeSpan.FromSeconds(10), SettleInterval = TimeSpan.FromMilliseconds(20);
 
-    // By group and partition: keys with the writes of committed transactions.
-    private readonly Dictionary<(uint Group, uint Partition), SortedDictionary<byte[], TransactionRecord>> _writes = [];
+    // By group and space: keys with the writes of committed transactions.
+    private readonly Dictionary<(uint Group, Space Space), SortedDictionary<byte[], TransactionRecord>> _writes = [];
 
     /// <summary>Reads the transactions under way at a cut, and waits for the outcomes that are still open.</summary>
     /// <exception cref="CutException">The outcome of a transaction cannot be found out.</exception>
@@ -46,7 +46,7 @@ internal sealed class CutTransactions
         var loaded = new CutTransactions();
         foreach (var write in prepared.Where(r => r.Transaction is null && homes.TryGetValue(r.Vote, out var home) && committed.Contains(home)))
         {
-            var place = (write.Vote.Group, write.Partition);
+            var place = (write.Vote.Group, new RecordName(write.Key, write.IsElement).SpaceIn(write.Partition));
             if (!loaded._writes.TryGetValue(place, out var writes))
                 loaded._writes.Add(place, writes = new SortedDictionary<byte[], TransactionRecord>(ByteOrder));
             writes[write.Key] = write;
@@ -59,9 +59,9 @@ internal sealed class CutTransactions
     /// Appends the records of a page that begins behind a key, with the writes of committed transactions in the place of earlier records. Pages
     /// of changes include removed keys. <paramref name="time"/> is the group's log time at the cut.
     /// </summary>
-    public void Write(uint group, uint partition, CutRecords page, byte[]? behind, long time, bool areChanges, PooledBuffer into)
+    public void Write(uint group, Space space, CutRecords page, byte[]? behind, long time, bool areChanges, PooledBuffer into)
     {
-        if (!_writes.TryGetValue((group, partition), out var all))
+        if (!_writes.TryGetValue((group, space), out var all))
         {
             into.Write(page.Records);
             return;
@@ -87,21 +87,23 @@ internal sealed class CutTransactions
         void Write(TransactionRecord write)
         {
             if (write.Value is not null && write.Header.IsBackedUp(time))
-                TransferredRecords.Write(into, write.Key, write.Header, write.Value);
+                TransferredRecords.Write(into, write.Key, write.Header, write.Value, write.IsElement);
             else if (areChanges)
-                TransferredRecords.WriteRemoved(into, write.Key);
+                TransferredRecords.WriteRemoved(into, write.Key, write.IsElement);
         }
     }
 
-    /// <summary>Returns the keys of a partition whose records in the group's state do not count, and the digest of their committed writes.</summary>
-    public (IReadOnlyCollection<byte[]> Keys, KeysDigest Digest) Summarize(uint group, uint partition, long time)
+    /// <summary>Returns the records of a partition that do not count in the group's state, and the digest of their committed writes.</summary>
+    public (IReadOnlyList<RecordName> Keys, KeysDigest Digest) Summarize(uint group, uint partition, long time)
     {
-        if (!_writes.TryGetValue((group, partition), out var writes))
-            return ([], default);
+        TransactionRecord[] writes = [.. WritesOf(Keyspace.User), .. WritesOf(Keyspace.Elements)];
         var digest = default(KeysDigest);
-        foreach (var write in writes.Values.Where(w => w.Value is not null))
-            digest += KeysDigest.Of(write.Key, write.Header, write.Value!.Length, time);
-        return (writes.Keys, digest);
+        foreach (var write in writes.Where(w => w.Value is not null))
+            digest += KeysDigest.Of(write.Key, write.Header, write.Value!.Length, time, write.IsElement);
+        return ([.. writes.Select(w => new RecordName(w.Key, w.IsElement))], digest);
+
+        IEnumerable<TransactionRecord> WritesOf(Keyspace keyspace) =>
+            _writes.GetValueOrDefault((group, new Space(partition, keyspace)))?.Values.AsEnumerable() ?? [];
     }
 
     private static async Task<(List<TransactionRecord> Prepared, List<TransactionRecord> Decisions)> ReadGroupAsync(

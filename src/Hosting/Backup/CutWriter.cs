@@ -46,12 +46,13 @@ internal sealed class CutWriter(IClusterCut cut, TimeProvider clock)
     {
         var chosen = cut.Tenants.Where(t => Tenants.Count == 0 || Tenants.Contains(TenantDatabase.TenantOf(t.Name))).ToList();
         var partitions = chosen.SelectMany(t => t.Partitions).OrderBy(p => p.Number).ToList();
+        var described = await DescribeAsync(cut, chosen, cancellationToken).ConfigureAwait(false);
+        var records = partitions.Sum(p => p.Keys) + described.SelectMany(t => t.Partitions).Sum(p => p.Elements);
         header = header with
         {
-            ExpectedBytes = Since is null ? partitions.Sum(p => p.Bytes + (p.Keys * RecordOverhead)) : 0,
+            ExpectedBytes = Since is null ? partitions.Sum(p => p.Bytes) + (records * RecordOverhead) : 0,
             IsPartial = Tenants.Count > 0,
         };
-        var described = await DescribeAsync(cut, chosen, cancellationToken).ConfigureAwait(false);
         using var writer = await BackupWriter.BeginAsync(stream, header, described, master, cancellationToken).ConfigureAwait(false);
         using var ending = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, Stopping);
         var pages = Channel.CreateBounded<Page>(PagesAhead);
@@ -160,6 +161,7 @@ internal sealed class CutWriter(IClusterCut cut, TimeProvider clock)
             .. tenant.Partitions.Select(p => new BackupPartition
             {
                 Number = p.Number, Revision = p.Revision, LogTime = p.LogTime, Keys = digests[p.Number]?.Keys ?? 0,
+                Elements = digests[p.Number]?.Elements ?? 0,
                 Digest = digests[p.Number]?.Sum.ToString("x16", CultureInfo.InvariantCulture), Guards = p.Guards.Length == 0 ? null : p.Guards,
             }),
         ],

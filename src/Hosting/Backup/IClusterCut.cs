@@ -37,7 +37,8 @@ internal interface IClusterCut : IAsyncDisposable
 
     /// <summary>
     /// Appends the next records of a partition to <paramref name="into"/>, in the format of <c>TransferredRecords</c> and in the order of
-    /// their keys. A page has at least one record unless it is the last one, and exceeds <paramref name="maxBytes"/> by at most one record.
+    /// their keys: first the user keys, then the elements of large collections, also those to which no key refers. A page has at least one record
+    /// unless it is the last one, and exceeds <paramref name="maxBytes"/> by at most one record.
     /// </summary>
     /// <param name="partition">A partition of <see cref="Tenants"/>.</param>
     /// <param name="cursor">Position in the partition, which the call moves. A failed call can be repeated.</param>
@@ -48,8 +49,8 @@ internal interface IClusterCut : IAsyncDisposable
     ValueTask<CutPage> ReadAsync(uint partition, CutCursor cursor, PooledBuffer into, int maxBytes, CancellationToken cancellationToken);
 
     /// <summary>
-    /// Returns the digest of the keys that all pages of a partition must have, from the indexes of its group. Null if the cluster's feature level is
-    /// too low.
+    /// Returns the digest of the keys and elements that all pages of a partition must have, from the indexes of its group. Null if the cluster's
+    /// feature level is too low.
     /// </summary>
     /// <exception cref="CutException">The cut has ended.</exception>
     ValueTask<KeysDigest?> SummarizeAsync(uint partition, CancellationToken cancellationToken);
@@ -77,7 +78,7 @@ internal sealed record CutTenant(string Name, TenantRecord? Record, IReadOnlyLis
 /// <param name="Revision">Last revision. All revisions of records, and all fencing tokens, are at most this.</param>
 /// <param name="LogTime">Log time in milliseconds since the Unix epoch. Expiry times are relative to it.</param>
 /// <param name="Keys">Number of keys, including those that <see cref="IClusterCut.ReadAsync"/> leaves out.</param>
-/// <param name="Bytes">Bytes of these keys and their values.</param>
+/// <param name="Bytes">Bytes of these keys, their values, and the elements of large collections.</param>
 /// <param name="Guards">Guards, in the format of <c>PartitionGuards</c>.</param>
 internal sealed record CutPartition(uint Number, ulong Revision, long LogTime, long Keys, long Bytes, byte[] Guards);
 
@@ -101,7 +102,10 @@ internal sealed class CutCursor(EarlierCut? since = null)
 {
     public EarlierCut? Since { get; } = since;
 
-    /// <summary>Last key that was read; null at the beginning.</summary>
+    /// <summary>True once all user keys were read.</summary>
+    public bool IsAtElements { get; set; }
+
+    /// <summary>Last key that was read; null at the beginning of the user keys, and of the elements.</summary>
     public byte[]? Behind { get; set; }
 }
 

@@ -15,6 +15,10 @@ namespace RaftKv.Hosting.Backup;
 /// <param name="reporter">Learns why a command is repeated.</param>
 internal sealed class ImportRequests(IOperationExecutor executor, TimeSpan timeout, TimeSpan patience, RestoreReporter reporter)
 {
+    /// <summary>Follows a sentence that ends with a feature level.</summary>
+    public const string HowLevelRises =
+        "That rises when all nodes run this version of RaftKv; with --manual-upgrade (ManualUpgrade), only after 'raftkv cluster upgrade'.";
+
     /// <summary>Limits the parts under way, so that the restore delays other requests little.</summary>
     private const int MaxParts = 4;
 
@@ -59,9 +63,7 @@ internal sealed class ImportRequests(IOperationExecutor executor, TimeSpan timeo
             TenantChecks.ThrowUnlessCompleted(operation);
             var result = new CommandResult(operation.Result.Span);
             if (result.Status == ResultStatus.Malformed)
-                throw new UnavailableException(
-                    "It has an earlier feature level. That rises when all nodes run this version of RaftKv; with --manual-upgrade "
-                    + "(ManualUpgrade), only after 'raftkv cluster upgrade'.");
+                throw new UnavailableException($"It has an earlier feature level. {HowLevelRises}");
             return result.Status == ResultStatus.Ok
                 ? read(result)
                 : throw new RestoreException(

@@ -30,10 +30,10 @@ internal sealed class PartitionImport(ImportRequests requests, PartitionRoute ro
 
     public PartitionRoute Route => route;
 
-    /// <summary>Number of records.</summary>
+    /// <summary>Number of user keys.</summary>
     public long Keys { get; private set; }
 
-    /// <summary>Bytes of keys and values.</summary>
+    /// <summary>Bytes of keys, values and elements.</summary>
     public long Bytes { get; private set; }
 
     /// <summary>Digest of the records.</summary>
@@ -73,8 +73,8 @@ internal sealed class PartitionImport(ImportRequests requests, PartitionRoute ro
         var step = header.IsExpiring ? (header.ExpireAt - clock) / LifeStep : -1;
         ref var sent = ref CollectionsMarshal.GetValueRefOrAddDefault(_sent, step, out _);
         sent.Count++;
-        sent.Digest.Add(record.Key, header, record.Value, clock);
-        Keys++;
+        sent.Digest.Add(record.Key, header, record.Value, clock, record.IsElement);
+        Keys += record.IsElement ? 0 : 1;
         WaitingKeys++;
         Bytes += record.Key.Length + record.Value.Length;
     }

@@ -2,6 +2,8 @@ using System.Globalization;
 using System.Text.Json;
 using RaftKv.Consensus.Placement;
 using RaftKv.Consensus.Tenants;
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Locks;
 using RaftKv.Hosting.Tenants;
 
@@ -68,6 +70,15 @@ internal static class RestorePlan
         }
 
         return guards;
+    }
+
+    /// <summary>Returns the feature level that a cluster needs for the values of some <see cref="TransferredRecords"/>.</summary>
+    public static int LevelOf(ReadOnlySpan<byte> records)
+    {
+        var level = FeatureLevel.First;
+        for (var read = new TransferredRecords(records); read.MoveNext();)
+            level = Math.Max(level, ValueKindTable.LevelOf(read.Header.Kind));
+        return level;
     }
 
     /// <summary>Describes settings of a tenant that the cluster does not have in the same way.</summary>

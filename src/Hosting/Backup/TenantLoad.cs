@@ -18,11 +18,13 @@ internal sealed class TenantLoad : IDisposable
     private const int MinPartBytes = 16 << 10, MaxPartBytes = 512 << 10;
 
     private readonly TenantMap _map;
+    private readonly ElementRoutes _elements;
     private readonly int _partBytes;
 
     public TenantLoad(BackupTenant source, RestoredTenant target, Func<PartitionRoute, PartitionImport> import)
     {
         (Source, Target, _map) = (source, target, new TenantMap(target.Record));
+        _elements = new ElementRoutes(source.Name);
         Guards = RestorePlan.GuardsOf(source, _map);
         Imports = [.. target.Record.Partitions.Select(p => import(p.Route))];
         _partBytes = Math.Clamp(MaxWaitingBytes / Imports.Count, MinPartBytes, MaxPartBytes);
@@ -53,6 +55,9 @@ internal sealed class TenantLoad : IDisposable
             await full.SendAsync(cancellationToken).ConfigureAwait(false);
     }
 
+    /// <inheritdoc cref="ElementRoutes.EndPartition"/>
+    public void EndPartition() => _elements.EndPartition();
+
     /// <summary>Sends the remaining records of all partitions.</summary>
     public async Task SendAsync(CancellationToken cancellationToken)
     {
@@ -71,13 +76,24 @@ internal sealed class TenantLoad : IDisposable
     {
         for (var read = new TransferredRecords(records.Span); read.MoveNext();)
         {
-            var import = Imports[Imports.Count == 1 ? 0 : _map.IndexOf(KeyPartitioner.HashOf(read.Key))];
-            import.Add(read, logTime);
             records = records[read.Encoded.Length..];
+            if (Route(read) is not { } import)
+                continue;
+            import.Add(read, logTime);
             if (import.WaitingBytes >= _partBytes || import.WaitingKeys == ImportCommand.PartKeys)
                 return import;
         }
 
         return null;
+    }
+
+    /// <summary>Returns the new partition of a record; null if it is not restored.</summary>
+    private PartitionImport? Route(in TransferredRecords record)
+    {
+        if (record.IsElement)
+            return _elements.Route(record);
+        var import = Imports[Imports.Count == 1 ? 0 : _map.IndexOf(KeyPartitioner.HashOf(record.Key))];
+        _elements.AddKey(record, import);
+        return import;
     }
 }

@@ -1,5 +1,4 @@
 using RaftKv.Consensus.Tenants;
-using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
@@ -12,8 +11,8 @@ internal sealed class MemoryCuts(TimeProvider clock) : IClusterCuts
 {
     private readonly Lock _gate = new();
     private readonly SortedDictionary<string, List<uint>> _tenants = new(StringComparer.Ordinal) { ["default"] = [0] };
-    private readonly Dictionary<uint, SortedDictionary<byte[], MemoryRecord>> _partitions = new() { [0] = Empty() };
-    private readonly Dictionary<ulong, Dictionary<uint, SortedDictionary<byte[], MemoryRecord>>> _kept = [];
+    private readonly Dictionary<uint, SortedDictionary<RecordName, MemoryRecord>> _partitions = new() { [0] = Empty() };
+    private readonly Dictionary<ulong, Dictionary<uint, SortedDictionary<RecordName, MemoryRecord>>> _kept = [];
     private readonly DateTimeOffset _began = clock.GetUtcNow();
     private readonly long _beganAt = clock.GetTimestamp();
     private ulong _cuts;
@@ -59,15 +58,43 @@ internal sealed class MemoryCuts(TimeProvider clock) : IClusterCuts
     }
 
     /// <summary>Writes a record; null removes it.</summary>
-    public void Put(uint partition, byte[] key, byte[]? value, long expireAt = 0)
+    public void Put(uint partition, byte[] key, byte[]? value, long expireAt = 0) => Put(partition, new RecordName(key), value, expireAt);
+
+    /// <summary>Writes a user key or an element; null removes it.</summary>
+    public void Put(uint partition, RecordName name, byte[]? value, long expireAt = 0, ValueKind kind = default)
     {
         lock (_gate)
         {
             if (value is null)
-                _partitions[partition].Remove(key);
+                _partitions[partition].Remove(name);
             else
-                _partitions[partition][key] = new(value, new(++_revision, expireAt));
+                _partitions[partition][name] = new(value, new(++_revision, expireAt, kind));
         }
+    }
+
+    /// <summary>Writes a large hash with up to ten fields, whose names are the bytes 0 to 9. Unchanged fields are not written again.</summary>
+    public void PutLargeHash(uint partition, byte[] key, ulong id, IReadOnlyList<byte[]> values, long expireAt = 0)
+    {
+        var head = new byte[CollectionHead.Size];
+        new CollectionHead(id, values.Count, values.Sum(v => 1L + v.Length)).Write(head);
+        lock (_gate)
+        {
+            Put(partition, new RecordName(key), head, expireAt, ValueKind.Hash);
+            for (byte field = 0; field < 10; field++)
+            {
+                var (name, value) = (ElementOf(id, field), values.ElementAtOrDefault(field));
+                if (value is null || _partitions[partition].GetValueOrDefault(name)?.Value.SequenceEqual(value) != true)
+                    Put(partition, name, value);
+            }
+        }
+    }
+
+    /// <summary>Returns the name of a field that <see cref="PutLargeHash"/> writes.</summary>
+    public static RecordName ElementOf(ulong id, byte field)
+    {
+        using var key = new PooledBuffer();
+        CollectionHead.WriteElementKey(key, id, [field]);
+        return new RecordName(key.Span.ToArray(), IsElement: true);
     }
 
     /// <summary>Forgets the keys of earlier cuts, as a restarted node does.</summary>
@@ -87,7 +114,7 @@ internal sealed class MemoryCuts(TimeProvider clock) : IClusterCuts
             throw Failure;
         lock (_gate)
         {
-            var data = _partitions.ToDictionary(p => p.Key, p => new SortedDictionary<byte[], MemoryRecord>(p.Value, KeyOrder.Instance));
+            var data = _partitions.ToDictionary(p => p.Key, p => new SortedDictionary<RecordName, MemoryRecord>(p.Value, KeyOrder.Instance));
             var time = clock.GetUtcNow();
             return Task.FromResult<IClusterCut>(new Cut(
                 this, ++_cuts, time, _began + clock.GetElapsedTime(_beganAt),
@@ -96,7 +123,7 @@ internal sealed class MemoryCuts(TimeProvider clock) : IClusterCuts
     }
 
     private CutTenant Describe(
-        string name, List<uint> partitions, Dictionary<uint, SortedDictionary<byte[], MemoryRecord>> data, long logTime) =>
+        string name, List<uint> partitions, Dictionary<uint, SortedDictionary<RecordName, MemoryRecord>> data, long logTime) =>
         new(
             name,
             name == TenantRecord.Default ? null : new()
@@ -104,22 +131,23 @@ internal sealed class MemoryCuts(TimeProvider clock) : IClusterCuts
                 Id = partitions[0], InitialPartitionCount = partitions.Count, Partitions = [.. partitions.Select(p => new TenantPartition(p, 1))],
             },
             [.. partitions.Select(p => new CutPartition(
-                p, _revision, logTime, data[p].Count, data[p].Sum(r => (long)r.Key.Length + r.Value.Value.Length), []))]);
+                p, _revision, logTime, data[p].Keys.Count(k => !k.IsElement), data[p].Sum(r => (long)r.Key.Key.Length + r.Value.Value.Length), []))]);
 
-    private static SortedDictionary<byte[], MemoryRecord> Empty() => new(KeyOrder.Instance);
+    private static SortedDictionary<RecordName, MemoryRecord> Empty() => new(KeyOrder.Instance);
 
     private sealed record MemoryRecord(byte[] Value, RecordHeader Header);
 
-    private sealed class KeyOrder : IComparer<byte[]>
+    private sealed class KeyOrder : IComparer<RecordName>
     {
         public static readonly KeyOrder Instance = new();
 
-        public int Compare(byte[]? x, byte[]? y) => x.AsSpan().SequenceCompareTo(y);
+        public int Compare(RecordName x, RecordName y) =>
+            x.IsElement != y.IsElement ? x.IsElement.CompareTo(y.IsElement) : x.Key.AsSpan().SequenceCompareTo(y.Key);
     }
 
     private sealed class Cut(
         MemoryCuts cuts, ulong id, DateTimeOffset time, DateTimeOffset clusterTime, IReadOnlyList<CutTenant> tenants,
-        Dictionary<uint, SortedDictionary<byte[], MemoryRecord>> data) : IClusterCut
+        Dictionary<uint, SortedDictionary<RecordName, MemoryRecord>> data) : IClusterCut
     {
         public ulong Id => id;
 
@@ -135,7 +163,7 @@ internal sealed class MemoryCuts(TimeProvider clock) : IClusterCuts
         {
             cancellationToken.ThrowIfCancellationRequested();
             cuts.BeforeRead?.Invoke(partition, cursor.Behind);
-            var before = default(SortedDictionary<byte[], MemoryRecord>);
+            var before = default(SortedDictionary<RecordName, MemoryRecord>);
             lock (cuts._gate)
             {
                 if (cursor.Since is { } since && (!since.Partitions.Contains(partition)
@@ -147,9 +175,9 @@ internal sealed class MemoryCuts(TimeProvider clock) : IClusterCuts
             var start = into.Length;
             var records = data[partition];
             var earlier = before?.Keys.AsEnumerable() ?? [];
-            foreach (var key in records.Keys.Union(earlier, BytesComparer.Instance).Order(KeyOrder.Instance))
+            foreach (var key in new SortedSet<RecordName>(records.Keys.Concat(earlier), KeyOrder.Instance))
             {
-                if (cursor.Behind is { } behind && KeyOrder.Instance.Compare(key, behind) <= 0)
+                if (cursor.Behind is { } behind && KeyOrder.Instance.Compare(key, new(behind, cursor.IsAtElements)) <= 0)
                     continue;
                 if (into.Length - start >= maxBytes)
                     return new(CutPage.More);
@@ -158,9 +186,11 @@ internal sealed class MemoryCuts(TimeProvider clock) : IClusterCuts
                     continue;
                 if (record is { Header.ExpireAt: > 0 and var expireAt } && expireAt < logTime)
                     record = null;
-                if (record is not null || before is not null)
-                    Write(into, key, record);
-                cursor.Behind = key;
+                if (record is not null)
+                    TransferredRecords.Write(into, key.Key, record.Header, record.Value, key.IsElement);
+                else if (before is not null)
+                    TransferredRecords.WriteRemoved(into, key.Key, key.IsElement);
+                (cursor.Behind, cursor.IsAtElements) = (key.Key, key.IsElement);
             }
 
             return new(CutPage.Last);
@@ -170,7 +200,7 @@ internal sealed class MemoryCuts(TimeProvider clock) : IClusterCuts
         {
             var digest = default(KeysDigest);
             foreach (var (key, record) in data[partition])
-                digest += KeysDigest.Of(key, record.Header, record.Value.Length, time.ToUnixTimeMilliseconds());
+                digest += KeysDigest.Of(key.Key, record.Header, record.Value.Length, time.ToUnixTimeMilliseconds(), key.IsElement);
             return new(cuts.HasDigests ? digest : default(KeysDigest?));
         }
 
@@ -184,16 +214,5 @@ internal sealed class MemoryCuts(TimeProvider clock) : IClusterCuts
         }
 
         public ValueTask DisposeAsync() => default;
-
-        private static void Write(PooledBuffer into, byte[] key, MemoryRecord? record)
-        {
-            into.WriteBytes(key);
-            into.WriteByte(record is null ? (byte)0 : (byte)1);
-            if (record is null)
-                return;
-            record.Header.Write(into.GetSpan(RecordHeader.Size));
-            into.Advance(RecordHeader.Size);
-            into.WriteBytes(record.Value);
-        }
     }
 }

@@ -1,5 +1,6 @@
 using System.Text;
 using RaftKv.Engine;
+using RaftKv.Engine.State.Encoding;
 using RaftKv.Hosting.Backup;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.Backup;
@@ -75,7 +76,24 @@ public class BackupChainProperties
             var value = random.Below(4) == 0 ? null : new byte[random.Below(random.Below(20) == 0 ? 100_000 : 100)];
             value?.AsSpan().Fill((byte)random.Below(256));
             var expireAt = random.Below(3) == 0 ? clock.GetUtcNow().ToUnixTimeMilliseconds() + random.Below(1_500) : 0;
-            cuts.Put(partitions[random.Below(partitions.Count)], key, value, expireAt);
+            var (partition, hash) = (partitions[random.Below(partitions.Count)], (byte)random.Below(3));
+            switch (random.Below(8))
+            {
+                case 0 when value is null:
+                    cuts.Put(partition, [hash], null);
+                    break;
+                case 0:
+                    var values = Enumerable.Range(0, random.Between(1, 5)).Select(_ => new byte[random.Below(2)]).ToList();
+                    cuts.PutLargeHash(partition, [hash], hash == 0 ? 0 : ulong.MaxValue - hash, values, expireAt);
+                    break;
+                case 1:
+                    // The last user key and the first element have the same bytes.
+                    cuts.Put(partition, new RecordName("last key"u8.ToArray(), IsElement: random.Below(2) == 0), value);
+                    break;
+                default:
+                    cuts.Put(partition, key, value, expireAt);
+                    break;
+            }
         }
 
         if (random.Below(3) == 0)

@@ -2,7 +2,6 @@ using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Encryption;
 using RaftKv.Engine.State.Encoding;
-using RaftKv.Engine.Store;
 using RaftKv.Hosting.Backup;
 using RaftKv.Tests.Harness;
 using Xunit;
@@ -21,14 +20,15 @@ public class BackupFormatProperties
         var read = SampleBackup.Read(backup, master);
         Assert.Equal(records.Keys, read.Keys);
         Assert.All(records, r => Assert.Equal(r.Value, read[r.Key]));
-        Assert.Equal(records.Values.Sum(Count), summary.Records);
+        Assert.Equal(records.Values.Sum(r => Count(r, onlyElements: false)), summary.Records);
+        Assert.Equal(records.Values.Sum(r => Count(r, onlyElements: true)), summary.Elements);
 
-        static long Count(byte[] bytes)
+        static long Count(byte[] bytes, bool onlyElements)
         {
             var record = new TransferredRecords(bytes);
             var count = 0;
             while (record.MoveNext())
-                count++;
+                count += record.IsElement || !onlyElements ? 1 : 0;
             return count;
         }
     }
@@ -127,12 +127,7 @@ public class BackupFormatProperties
         var record = new TransferredRecords(encoded);
         Assert.True(record.MoveNext());
         using var later = new PooledBuffer();
-        later.WriteBytes(record.Key);
-        later.WriteByte(1);
-        var expireAt = record.Header.ExpireAt;
-        (record.Header with { ExpireAt = expireAt == 0 ? 0 : expireAt + by }).Write(later.GetSpan(RecordHeader.Size));
-        later.Advance(RecordHeader.Size);
-        later.WriteBytes(record.Value);
+        record.WriteWithExpiry(later, record.Header.ExpireAt == 0 ? 0 : record.Header.ExpireAt + by);
         return later.Span.ToArray();
     }
 

@@ -26,6 +26,7 @@ public sealed class RestoreProperties
     {
         var backup = new MemoryBackup();
         var expected = Names.ToDictionary(name => name, _ => new Dictionary<string, (string Value, long Life)>());
+        var hashes = new Dictionary<string, Dictionary<string, string[]>>();
         var partition = 1U;
         foreach (var name in Names)
         {
@@ -39,6 +40,8 @@ public sealed class RestoreProperties
                 backup.Put(tenant, key, value, life);
                 expected[name][key] = (value, life);
             }
+
+            hashes[name] = AddHashes(backup, tenant, random);
         }
 
         var groupCount = random.Between(1, 5);
@@ -58,11 +61,32 @@ public sealed class RestoreProperties
         var report = await restore.RunAsync(
             new MemoryStream(bytes), target is null ? new RestoreOptions() : new RestoreOptions { Tenants = [source], As = target }, default);
         foreach (var (from, to) in target is null ? Names.Select(n => (n, n)) : [(source, target)])
-            await CheckAsync(tenants.Open(to), expected[from], report.Tenants.Single(t => t.Name == to));
+        {
+            await CheckAsync(tenants.Open(to), expected[from]);
+            Assert.Null(await RestoredHashes.CompareAsync(groups, tenants, to, hashes[from], hashes[from].Values.Sum(fields => fields.Length)));
+            Assert.Equal(expected[from].Count + hashes[from].Count, report.Tenants.Single(t => t.Name == to).Keys);
+        }
+
         Assert.Empty(await tenants.ListRestoresAsync(ReadConsistency.Linearizable, default));
     }
 
-    private static async Task CheckAsync(Tenant tenant, Dictionary<string, (string Value, long Life)> expected, RestoredTenantReport report)
+    /// <summary>Adds large hashes, garbage, and outdated copies as a division leaves them. All tenants use the same ids.</summary>
+    private static Dictionary<string, string[]> AddHashes(MemoryBackup backup, BackupTenant tenant, SeededRandom random)
+    {
+        var hashes = new Dictionary<string, string[]>();
+        for (var id = random.Below(8UL); id > 0; id--)
+        {
+            string[] fields = [.. Enumerable.Range(0, random.Between(1, 20)).Select(i => $"f{i:d2}={random.Below(1_000)}")];
+            var own = random.Below(4) == 0 ? uint.MaxValue
+                : backup.PutLargeHash(tenant, $"hash {id}", id, hashes[$"hash {id}"] = fields, random.Below(2) * 9_000_000);
+            foreach (var other in tenant.Partitions.Where(p => p.Number != own && random.Below(2) == 0))
+                backup.PutElements(other.Number, id, "f00=outdated", "removed=1");
+        }
+
+        return hashes;
+    }
+
+    private static async Task CheckAsync(Tenant tenant, Dictionary<string, (string Value, long Life)> expected)
     {
         var found = 0;
         await foreach (var entry in tenant.ScanAsync(""))
@@ -75,7 +99,7 @@ public sealed class RestoreProperties
                 Assert.InRange((expiresAt - DateTimeOffset.UtcNow).TotalMilliseconds, life - 300_000, life + 1_000);
         }
 
-        Assert.Equal((expected.Count, expected.Count), (found, (int)report.Keys));
+        Assert.Equal(expected.Count, found);
     }
 
     /// <summary>Returns a tenant with some partitions, of which one may be divided.</summary>

@@ -44,6 +44,8 @@ internal static class SampleBackup
                 using var buffer = new PooledBuffer();
                 for (var i = random.Below(records + 1); i > 0; i--)
                     WriteRecord(buffer, random, $"{partition}/{3 - page}/{records - i:d8}", valueBytes, isIncrement);
+                for (var i = page > 0 ? 0 : random.Below(records + 1); i > 0; i--)
+                    WriteElement(buffer, random, $"{records - i:d8}", isIncrement);
                 writer.WriteAsync(partition, buffer.Memory, replaces: false, CancellationToken.None).AsTask().Wait();
                 all.Write(buffer.Span);
             }
@@ -75,6 +77,15 @@ internal static class SampleBackup
             for (var i = 0; i < value.Length; i++)
                 value[i] = (byte)random.Next();
         into.WriteBytes(value);
+    }
+
+    private static void WriteElement(PooledBuffer into, SeededRandom random, string key, bool canBeRemoved)
+    {
+        var bytes = System.Text.Encoding.UTF8.GetBytes(key);
+        if (canBeRemoved && random.Below(4) == 0)
+            TransferredRecords.WriteRemoved(into, bytes, isElement: true);
+        else
+            TransferredRecords.Write(into, bytes, new RecordHeader((ulong)random.Below(1_000), 0), new byte[random.Below(20)], isElement: true);
     }
 
     /// <summary>Returns the records of each partition.</summary>

@@ -1,8 +1,10 @@
 using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Batches;
 using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Commands.Cuts;
+using RaftKv.Engine.State.Commands.Hashes;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Transactions;
 using RaftKv.Engine.State.Encoding;
@@ -114,10 +116,23 @@ public sealed class CutChangesProperties
                 case < 140 when _prepared.TryDequeue(out var vote):
                     End(vote);
                     break;
+                case >= 900:
+                    TryApply(Partitions[_random.Below(Partitions.Length)], ChangeHash);
+                    break;
                 default:
                     TryApply(Partitions[_random.Below(Partitions.Length)], _generator.Encode);
                     break;
             }
+        }
+
+        /// <summary>One long value makes a hash large. Some hashes have keys that the other commands use, too.</summary>
+        private void ChangeHash(PooledBuffer into)
+        {
+            byte[] key = _random.Below(3) == 0 ? _generator.Key() : [(byte)_random.Below(2)];
+            if (_random.Below(4) == 0)
+                HashRemoveCommand.Encode(into, key, [(byte)_random.Below(5)]);
+            else
+                HashPutCommand.Encode(into, key, [(byte)_random.Below(5)], new byte[_random.Below(3) == 0 ? 1_100 : _random.Below(4)]);
         }
 
         /// <summary>Half of the transactions commit. Their writes belong to every cut after the last vote.</summary>
@@ -170,27 +185,30 @@ public sealed class CutChangesProperties
         /// <summary>The digest comes from the indexes, and the copy from the records.</summary>
         private void CheckDigest(ulong index, uint partition, Copy copy, long logTime)
         {
-            var (expected, except) = (default(KeysDigest), new List<byte[]>());
-            foreach (var (key, (header, value)) in copy.Of(partition))
+            var (expected, except) = (default(KeysDigest), new List<RecordName>());
+            foreach (var (name, (header, value)) in copy.Of(partition))
             {
                 if (_random.Below(4) == 0)
-                    except.Add(key);
+                    except.Add(name);
                 else
-                    expected += KeysDigest.Of(key, header, value.Length, logTime);
+                    expected += KeysDigest.Of(name.Key, header, value.Length, logTime, name.IsElement);
             }
 
-            Assert.Equal(copy.Of(partition).Count() - except.Count, expected.Keys);
+            Assert.Equal(copy.Of(partition).Count() - except.Count, expected.Keys + expected.Elements);
             Assert.Equal(expected, SummarizeCutCommand.ReadResult(Ask(into => SummarizeCutCommand.Encode(into, index, partition, except))));
         }
 
-        private bool TryRead(ulong index, uint partition, ulong since, Copy copy)
+        private bool TryRead(ulong index, uint partition, ulong since, Copy copy) =>
+            TryRead(index, new Space(partition, Keyspace.User), since, copy) && TryRead(index, new Space(partition, Keyspace.Elements), since, copy);
+
+        private bool TryRead(ulong index, Space space, ulong since, Copy copy)
         {
             var (behind, maxBytes) = (default(byte[]), (uint)_random.Between(1, 2_000));
             for (var more = true; more;)
             {
                 var result = Ask(new ReadCutCommand
                 {
-                    Index = index, Space = new Space(partition, Keyspace.User), MaxBytes = maxBytes, Since = since, Behind = behind,
+                    Index = index, Space = space, MaxBytes = maxBytes, Since = since, Behind = behind,
                 }.Encode);
                 if (result.Status == ResultStatus.Compacted)
                     return false;
@@ -198,7 +216,7 @@ public sealed class CutChangesProperties
                 more = ReadCutCommand.ReadResult(result, out var last, out var records);
                 behind = last.ToArray();
                 for (var read = new TransferredRecords(records); read.MoveNext();)
-                    copy.Set(partition, read.Key, read.Exists ? (read.Header, read.Value.ToArray()) : null);
+                    copy.Set(space.Partition, read.IsElement, read.Key, read.Exists ? (read.Header, read.Value.ToArray()) : null);
             }
 
             return true;
@@ -212,7 +230,7 @@ public sealed class CutChangesProperties
             {
                 var write = TransactionRecord.Read(1, read.Key, read.Header, read.Value);
                 if (write.Transaction is null && IsCommitted(write.Vote) && _complete.Contains(write.Vote))
-                    copy.Set(write.Partition, write.Key, write.Value is null ? null : (write.Header, write.Value));
+                    copy.Set(write.Partition, write.IsElement, write.Key, write.Value is null ? null : (write.Header, write.Value));
             }
 
             copy.RemoveExpired(logTime);
@@ -221,7 +239,17 @@ public sealed class CutChangesProperties
         private void Prepare()
         {
             using var batch = new PooledBuffer();
-            _generator.EncodeBatch(batch, allOrNothing: true);
+            if (_random.Below(2) == 0)
+            {
+                _generator.EncodeBatch(batch, allOrNothing: true);
+            }
+            else
+            {
+                _command.Clear();
+                ChangeHash(_command);
+                new BatchBuilder(batch, allOrNothing: true).Add(_command.Span);
+            }
+
             var vote = new VoteId(1, _session, ++_sequence);
             if (TryApply(0, into => PrepareTransactionCommand.Encode(into, vote, [], mayWait: false, 1_000,
                     [(Partitions[_random.Below(Partitions.Length)], batch.Span[CommandEnvelope.Size..].ToArray())]), vote)
@@ -298,18 +326,18 @@ public sealed class CutChangesProperties
 
         public Copy(Copy? of = null) => _records = new(of?._records ?? [], StringComparer.Ordinal);
 
-        public void Set(uint partition, ReadOnlySpan<byte> key, (RecordHeader Header, byte[] Value)? record)
+        public void Set(uint partition, bool isElement, ReadOnlySpan<byte> key, (RecordHeader Header, byte[] Value)? record)
         {
-            var name = $"{partition} {Convert.ToHexString(key)}";
+            var name = $"{partition} {(isElement ? "element" : "key")} {Convert.ToHexString(key)}";
             if (record is { } found)
                 _records[name] = found;
             else
                 _records.Remove(name);
         }
 
-        public IEnumerable<(byte[] Key, (RecordHeader Header, byte[] Value) Record)> Of(uint partition) =>
+        public IEnumerable<(RecordName Name, (RecordHeader Header, byte[] Value) Record)> Of(uint partition) =>
             _records.Where(r => r.Key.StartsWith($"{partition} ", StringComparison.Ordinal))
-                .Select(r => (Convert.FromHexString(r.Key[$"{partition} ".Length..]), r.Value));
+                .Select(r => (new RecordName(Convert.FromHexString(r.Key.Split(' ')[2]), r.Key.Split(' ')[1] == "element"), r.Value));
 
         public void RemoveExpired(long time)
         {

@@ -199,6 +199,96 @@ public sealed class RestoreTests : IDisposable
         await AssertNothingLeftAsync();
     }
 
+    /// <summary>A field is missing, added, or has another length, in the first or the last partition.</summary>
+    [Theory]
+    [InlineData("a")]
+    [InlineData("=")]
+    [InlineData("a=11")]
+    public async Task A_hash_that_differs_from_its_fields_ends_the_restore(string change)
+    {
+        var partitions = new HashSet<uint>();
+        for (var i = 0; partitions.Count < 2; i++)
+        {
+            var backup = new MemoryBackup();
+            var tenant = backup.Add("orders", RecordOf(2));
+            var partition = backup.PutLargeHash(tenant, $"h{i}", 7, ["a=1", "b=2"]);
+            if (!partitions.Add(partition))
+                continue;
+            backup.PutElements(partition, 7, change);
+            backup.PutElements(partition ^ 1, 8, "garbage=1");
+            var refusal = await Assert.ThrowsAsync<RestoreException>(() => RestoreAsync(backup));
+            Assert.StartsWith("The backup has a collection of tenant orders whose elements differ", refusal.Message, StringComparison.Ordinal);
+        }
+
+        await AssertNothingLeftAsync();
+    }
+
+    [Fact]
+    public async Task Two_keys_of_one_collection_end_the_restore()
+    {
+        var backup = new MemoryBackup();
+        var tenant = backup.Add("orders", RecordOf(2));
+        var first = backup.PutLargeHash(tenant, "h", 7, ["a=1"]);
+        var other = Enumerable.Range(0, 100).Select(i => $"h{i}").First(key => new MemoryBackup().PutLargeHash(tenant, key, 7, []) != first);
+        backup.PutLargeHash(tenant, other, 7, ["b=2"]);
+        var options = new RestoreOptions { Tenants = ["orders"], As = "default" };
+        var refusal = await Assert.ThrowsAsync<RestoreException>(() => RestoreAsync(backup, options));
+        Assert.StartsWith("Two keys of tenant orders in the backup have the same collection.", refusal.Message, StringComparison.Ordinal);
+        await AssertNothingLeftAsync();
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task A_cluster_below_level_3_refuses_hashes_and_restores_other_tenants(bool isLarge)
+    {
+        using var groups = new SeparateGroups(Groups);
+        for (var group = 0u; group <= Groups; group++)
+            groups[group].FeatureLevel = 2;
+        var (tenants, backup) = (DirectoryOf(groups), CreateBackup());
+        var carts = backup.Add("carts", RecordOf(1, 70));
+        if (isLarge)
+            backup.PutLargeHash(carts, "h", 7, ["a=1"]);
+        else
+            backup.Put(carts, "h", "\0\u0001a\u00011", kind: ValueKind.Hash);
+        var refusal = await Assert.ThrowsAsync<RestoreException>(() => RestoreAsync(backup, null, groups, tenants));
+        Assert.Matches("^Tenant carts has .*hashes.* level 3, .* level 2.*'raftkv cluster upgrade'. Nothing was restored.$", refusal.Message);
+        Assert.Equal(isLarge, groups[0].Count(Keyspace.User) == 0);
+        await AssertNothingLeftAsync(groups, tenants);
+        await RestoreAsync(backup, new RestoreOptions { Tenants = ["default", "orders"] }, groups, tenants);
+        await AssertRestoredAsync(tenants);
+    }
+
+    [Fact]
+    public async Task A_restore_of_hashes_waits_until_a_new_cluster_has_its_level()
+    {
+        using var groups = new SeparateGroups(Groups);
+        var (tenants, backup) = (DirectoryOf(groups), new MemoryBackup());
+        backup.PutLargeHash(backup.Add("carts", RecordOf(2)), "h", 7, ["a=1"]);
+        var progress = new Reporter(report =>
+        {
+            for (var group = 0u; group <= Groups && report.Obstacle is not null; group++)
+                groups[group].FeatureLevel = FeatureLevel.Current;
+        });
+        await new ClusterRestore(groups, tenants, TimeSpan.FromSeconds(5))
+            .RunAsync(new MemoryStream(await backup.WriteAsync()), new RestoreOptions { Progress = progress }, default);
+        Assert.Null(await RestoredHashes.CompareAsync(groups, tenants, "carts", new() { ["h"] = ["a=1"] }, elements: 1));
+    }
+
+    /// <summary>The empty default tenant still has the fields of a deleted hash, under the id that the backup has.</summary>
+    [Fact]
+    public async Task Garbage_of_the_default_tenant_does_not_become_part_of_a_restored_hash()
+    {
+        foreach (string[] fields in (string[][])[["a=1", "b=2"], ["a=3"]])
+        {
+            await _tenants.Open("default").DeleteAsync("h");
+            var backup = new MemoryBackup();
+            backup.PutLargeHash(backup.Add("default", null), "h", 7, fields);
+            await RestoreAsync(backup);
+            Assert.Null(await RestoredHashes.CompareAsync(_groups, _tenants, "default", new() { ["h"] = fields }, fields.Length));
+        }
+    }
+
     /// <summary>Its groups refuse requests from some point on, as on a full disk, until the reason is reported.</summary>
     [Theory]
     [InlineData(0)]

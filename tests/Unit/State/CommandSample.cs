@@ -124,7 +124,7 @@ internal sealed record CommandSample(Action<PooledBuffer> Encode)
         [CommandKind.ResumeCut] = new(into => ResumeCutCommand.Encode(into, CutIndex)) { Address = 0, Before = Cut },
         [CommandKind.UpdateCut] = new(new UpdateCutCommand(CutIndex, StaysOpen: false, 0, 0).Encode) { Address = 0, Before = Cut },
         [CommandKind.DescribeCut] = new(into => DescribeCutCommand.Encode(into, CutIndex, from: 0)) { Address = 0, Before = Cut },
-        [CommandKind.SummarizeCut] = new(into => SummarizeCutCommand.Encode(into, CutIndex, Partition, ["text"u8.ToArray()]))
+        [CommandKind.SummarizeCut] = new(into => SummarizeCutCommand.Encode(into, CutIndex, Partition, [new("text"u8.ToArray())]))
         {
             Address = 0, Before = Cut,
         },

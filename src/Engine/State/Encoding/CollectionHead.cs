@@ -32,6 +32,9 @@ public readonly record struct CollectionHead(ulong Id, long Count, long Bytes)
     /// <summary>Returns the id of the collection from the key of an element's record.</summary>
     public static ulong IdOf(ReadOnlySpan<byte> elementKey) => BinaryPrimitives.ReadUInt64BigEndian(elementKey);
 
+    /// <summary>Returns the part of <see cref="Bytes"/> that the record of an element has.</summary>
+    public static long BytesOfElement(in TransferredRecords element) => element.Key.Length - IdSize + (long)element.Value.Length;
+
     /// <summary>Reads a stored head, expired or not. Reads no records of other kinds or lengths, which may be on disk.</summary>
     internal static bool TryReadStored(IGroupState state, Space users, ReadOnlySpan<byte> key, out CollectionHead head)
     {

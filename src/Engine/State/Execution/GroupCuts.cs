@@ -164,7 +164,7 @@ internal sealed record OpenCut(IFrozenState State, IReadOnlyDictionary<uint, Par
 /// <summary>The keys of an ended cut, and what is needed to find changes since then.</summary>
 internal sealed class KeptCut(ulong id, OpenCut cut)
 {
-    // User keys of transactions that were under way. Their later records have the revision of the vote, from before the cut.
+    // Keys and elements of transactions that were under way. Their later records have the revision of the vote, from before the cut.
     private readonly List<(Space Space, byte[] Key)> _prepared = ReadPrepared(cut.State);
 
     public ulong Id => id;

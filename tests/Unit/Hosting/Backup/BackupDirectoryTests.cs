@@ -212,6 +212,37 @@ public sealed class BackupDirectoryTests : IDisposable
         Assert.Equal([1, 2, 3], reader.Records.Span[^3..].ToArray());
     }
 
+    /// <summary>The files equal the cluster, whose state is wrong. A restore would refuse these moments.</summary>
+    [Fact]
+    public async Task Verification_finds_the_moments_at_which_a_hash_differs_from_its_fields()
+    {
+        var cuts = new MemoryCuts(_clock);
+        Action[] changes =
+        [
+            () => cuts.Put(0, MemoryCuts.ElementOf(7, 0), null),
+            () => cuts.PutLargeHash(0, [1], 7, [[1], [2]]),
+            () => cuts.Put(0, MemoryCuts.ElementOf(7, 1), [2, 2]),
+            () => cuts.PutLargeHash(0, [2], 7, [[1], [2]]),
+            () => cuts.Put(0, [1], null),
+        ];
+        cuts.PutLargeHash(0, [1], 7, [[1]]);
+        var last = default((Guid Id, EarlierCut Cut)?);
+        var found = new List<string?>();
+        foreach (var change in changes)
+        {
+            change();
+            last = await AddAsync(cuts, last?.Id, last?.Cut);
+            var directory = await OpenAsync(_home);
+            directory = directory.With(await Task.WhenAll(directory.Backups.Select(b => directory.VerifyAsync(b, null, null, default))));
+            var moments = (await directory.CompareAsync(null, default)).Moments;
+            found.Add(moments[^1].Problem);
+            Assert.Equal(found, moments.Select(m => m.Problem));
+        }
+
+        Assert.Equal([true, false, true, true, false], found.Select(problem => problem is not null));
+        Assert.EndsWith("has a collection of tenant default whose elements differ from what its key says", found[0], StringComparison.Ordinal);
+    }
+
     public void Dispose() => Directory.Delete(_home, recursive: true);
 
     private static Task<BackupDirectory> OpenAsync(string path) => BackupDirectory.OpenAsync(new PhysicalFileSystem(), path, CancellationToken.None);

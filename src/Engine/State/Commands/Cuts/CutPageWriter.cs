@@ -7,8 +7,8 @@ namespace RaftKv.Engine.State.Commands.Cuts;
 
 /// <summary>Writes records of a cut in the format of <see cref="TransferredRecords"/>.</summary>
 /// <param name="time">Log time of the cut.</param>
-/// <param name="areUsers">True for user keys: locks, keys of leases and expired keys are left out.</param>
-internal sealed class CutPageWriter(long time, bool areUsers, uint maxBytes) : IDisposable
+/// <param name="keyspace">Keyspace of the records. Of user keys, locks, keys of leases and expired keys are left out.</param>
+internal sealed class CutPageWriter(long time, Keyspace keyspace, uint maxBytes) : IDisposable
 {
     /// <summary>Maximum number of keys that are read for one page.</summary>
     private const int MaxKeys = 100_000;
@@ -16,6 +16,7 @@ internal sealed class CutPageWriter(long time, bool areUsers, uint maxBytes) : I
     private readonly PooledBuffer _records = new();
     private readonly PooledBuffer _value = new();
     private readonly PooledBuffer _lastKey = new();
+    private readonly bool _areElements = keyspace == Keyspace.Elements;
     private int _keys;
 
     /// <summary>True if the page ended before the last record.</summary>
@@ -33,7 +34,7 @@ internal sealed class CutPageWriter(long time, bool areUsers, uint maxBytes) : I
         {
             BeginKey(records.Key);
             if (TryReadValue(records, out var header))
-                TransferredRecords.Write(_records, records.Key, header, _value.Span);
+                TransferredRecords.Write(_records, records.Key, header, _value.Span, _areElements);
         }
     }
 
@@ -59,9 +60,9 @@ internal sealed class CutPageWriter(long time, bool areUsers, uint maxBytes) : I
             if (wasPrepared)
                 key = Next();
             if (!changes.Exists || !TryReadValue(changes, out var header))
-                TransferredRecords.WriteRemoved(_records, changes.Key);
+                TransferredRecords.WriteRemoved(_records, changes.Key, _areElements);
             else if (wasPrepared || header.Revision > revision)
-                TransferredRecords.Write(_records, changes.Key, header, _value.Span);
+                TransferredRecords.Write(_records, changes.Key, header, _value.Span, _areElements);
         }
 
         for (; key is not null && !IsFull; key = Next())
@@ -73,7 +74,7 @@ internal sealed class CutPageWriter(long time, bool areUsers, uint maxBytes) : I
         {
             BeginKey(key);
             if (!cut.State.Keys.Contains(space, key))
-                TransferredRecords.WriteRemoved(_records, key);
+                TransferredRecords.WriteRemoved(_records, key, _areElements);
         }
     }
 
@@ -96,6 +97,6 @@ internal sealed class CutPageWriter(long time, bool areUsers, uint maxBytes) : I
     {
         _value.Clear();
         header = records.Read(_value);
-        return !areUsers || header.IsBackedUp(time);
+        return keyspace != Keyspace.User || header.IsBackedUp(time);
     }
 }

@@ -78,7 +78,8 @@ public static class DescribeCutCommand
             }
 
             var keys = spaces.GetValueOrDefault(new Space(partition.Number, Keyspace.User));
-            new PartitionAtCut(partition.Number, partition.Transfer.Phase, partition.Transfer.Order, index + partition.Offset, keys.Keys, keys.Bytes,
+            var bytes = keys.Bytes + spaces.GetValueOrDefault(new Space(partition.Number, Keyspace.Elements)).Bytes;
+            new PartitionAtCut(partition.Number, partition.Transfer.Phase, partition.Transfer.Order, index + partition.Offset, keys.Keys, bytes,
                 guards.Span.ToArray()).Write(result);
         }
     }
@@ -105,6 +106,7 @@ public static class DescribeCutCommand
 /// <param name="Phase">State of the partition's move between groups.</param>
 /// <param name="Order">Catalogue revision of the latest decision to move it.</param>
 /// <param name="Revision">Last revision.</param>
+/// <param name="Bytes">Bytes of keys, values and elements.</param>
 /// <param name="Guards">Encoded <c>PartitionGuards</c>.</param>
 public readonly record struct PartitionAtCut(uint Number, PartitionPhase Phase, ulong Order, ulong Revision, long Keys, long Bytes, byte[] Guards)
 {

@@ -128,7 +128,7 @@ public readonly record struct ReadCutCommand
             return;
         }
 
-        using var page = new CutPageWriter(cut.State.Position.Time, Space.Keyspace == Keyspace.User, MaxBytes);
+        using var page = new CutPageWriter(cut.State.Position.Time, Space.Keyspace, MaxBytes);
         if (since is null)
             page.Write(records);
         else

@@ -1,0 +1,168 @@
+using System.Text.Json;
+using RaftKv.Consensus.Groups;
+using RaftKv.Consensus.Placement;
+using RaftKv.Consensus.Tenants;
+using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Keys;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Hosting;
+using RaftKv.Hosting.Backup;
+using RaftKv.Hosting.Requests;
+using RaftKv.Hosting.Tenants;
+using RaftKv.Tests.Harness;
+using RaftKv.Tests.Harness.Io;
+using RaftKv.Tests.Unit.State;
+using Xunit;
+using static RaftKv.Tests.Unit.State.HashDriver;
+using MemoryCluster = RaftKv.Testing.TestCluster;
+
+namespace RaftKv.Tests.Unit.Hosting.Backup;
+
+/// <summary>Hashes on their way from a cluster through a chain of backups into another cluster.</summary>
+public sealed class BackupOfHashesTests
+{
+    private const string Home = "/backups";
+
+    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
+
+    private readonly SimulatedFileSystem _files = new(Home);
+    private (Guid Id, EarlierCut Cut)? _last;
+
+    [Fact]
+    public async Task Every_moment_of_a_chain_has_the_fields_of_its_hashes_in_any_number_of_partitions()
+    {
+        await using var cluster = await MemoryCluster.StartAsync(1, o => o.Groups = 3);
+        var node = cluster.Nodes[0].Node;
+        await node.Tenants.CreateAsync("shop", new TenantSettings { Partitions = 4 });
+        var map = new TenantMap((await node.Tenants.ReadLocalRecordAsync("shop", default))!);
+        var far = Enumerable.Range(0, 100).Select(i => $"far {i}").First(key => RouteOf(key).Group != RouteOf("changed").Group);
+        // The first one needs two pages.
+        string[] wide = [.. Numbered(300).Select(field => field.PadRight(4_000, 'x'))];
+        var hashes = new Dictionary<string, string[]>
+        {
+            ["changed"] = wide, ["small"] = Numbered(3), ["deleted"] = Numbered(70), ["expired"] = Numbered(71), ["{a}old"] = Numbered(72),
+        };
+        foreach (var (key, fields) in hashes)
+            await WriteAsync(key, Put(key, fields));
+        Assert.Equal(hashes.Count, (await node.BackupAsync(Stream.Null)).Keys);
+        List<Dictionary<string, string[]>> moments = [new(hashes)];
+        await AddMomentAsync(node.Cuts);
+
+        await WriteAsync("changed", Put("changed", "f00100=new"));
+        hashes["changed"] = [.. wide[..100], "f00100=new", .. wide[101..]];
+        moments.Add(new(hashes));
+        Assert.Equal(2, (await AddMomentAsync(node.Cuts)).Records);
+
+        await WriteAsync("deleted", Delete("deleted"));
+        await WriteAsync("{a}old", Rename("{a}old", "{a}new"));
+        await WriteAsync("expired", into => ExpireCommand.Encode(into, "expired"u8, Expiry.After(1_000)));
+        await cluster.Clock.AdvanceAsync(TimeSpan.FromSeconds(2));
+        await AddMomentDuringAsync(node, into => CommandSample.EncodeBatch(
+            into, Put("changed", "a=first", "f00299=last"), Remove("changed", "f00000"), Put(far, Numbered(73))));
+        hashes = new()
+        {
+            ["changed"] = ["a=first", .. hashes["changed"][1..^1], "f00299=last"], ["small"] = Numbered(3), ["{a}new"] = Numbered(72),
+            [far] = Numbered(73),
+        };
+        moments.Add(hashes);
+
+        // The transaction has ended since. Its records have the revision of its vote.
+        await WriteAsync(far, Remove(far, "f00072"));
+        moments.Add(new(hashes) { [far] = Numbered(72) });
+        await AddMomentAsync(node.Cuts);
+
+        var directory = await (await BackupDirectory.OpenAsync(_files, Home, default)).CompareAsync(null, default);
+        Assert.Equal(moments.Select(_ => default(string)), directory.Moments.Select(m => m.Problem));
+        foreach (var (moment, partitions) in new[] { (0, 4), (1, 2), (2, 1), (2, 7), (3, 3) })
+            await AssertRestoredAsync(await MergeAsync(directory, directory.Moments[moment], partitions), moments[moment]);
+
+        PartitionRoute RouteOf(string key) => map.RouteOf(KeyPartitioner.HashOf(Bytes(key)));
+
+        async Task WriteAsync(string key, Action<PooledBuffer> encode) => Assert.Equal(
+            ResultStatus.Ok,
+            await PendingOperation<ResultStatus>.SendAsync(node.Runtime, RouteOf(key), OperationKind.Write, Patience, encode, StatusOf, default));
+    }
+
+    private static ResultStatus StatusOf(Operation operation) => new CommandResult(operation.Result.Span).Status;
+
+    /// <summary>Returns a full backup of a moment, in which the record of the tenant asks for a number of partitions.</summary>
+    private static async Task<MemoryStream> MergeAsync(BackupDirectory directory, BackupMoment moment, int partitions)
+    {
+        using var merged = new MemoryStream();
+        using (var chain = await directory.OpenAsync(moment, null, default))
+            await chain.CopyToAsync(merged, ["shop"], null, default);
+        merged.Position = 0;
+        using var reader = await BackupReader.OpenAsync(merged, "the backup", null, default);
+        var record = new TenantRecord
+        {
+            Id = 1, InitialPartitionCount = partitions,
+            Partitions = [.. Enumerable.Range(1, partitions).Select(p => new TenantPartition((uint)p, 1))],
+        };
+        var tenant = reader.Tenants[0] with { Record = JsonSerializer.Deserialize<JsonElement>(record.Write()) };
+        Assert.InRange(reader.Header.ExpectedBytes, 1_200_000, 1_250_000);
+        var backup = new MemoryStream();
+        using var writer = await BackupWriter.BeginAsync(backup, reader.Header, [tenant], null, default);
+        while (await reader.ReadAsync(default))
+            await writer.WriteAsync(reader.Partition, reader.Records, replaces: false, default);
+        await writer.CompleteAsync(default);
+        backup.Position = 0;
+        return backup;
+    }
+
+    private static async Task AssertRestoredAsync(Stream backup, Dictionary<string, string[]> hashes)
+    {
+        using var groups = new SeparateGroups(2);
+        for (var group = 0u; group <= 2; group++)
+            groups[group].FeatureLevel = FeatureLevel.Current;
+        var tenants = new TenantDirectory(groups, () => new HashRing([new(1), new(2)], virtualNodes: 16), new CommandLimits(), Patience);
+        var report = (await new ClusterRestore(groups, tenants, Patience).RunAsync(backup, new RestoreOptions(), default)).Tenants[0];
+        Assert.Equal(hashes.Count, report.Keys);
+        Assert.Equal(hashes.Count, (await tenants.DescribeAsync("shop")).Keys);
+        Assert.InRange(report.Bytes, 1_150_000, 1_250_000);
+        Assert.Null(await RestoredHashes.CompareAsync(groups, tenants, "shop", hashes, hashes.Where(h => h.Key != "small").Sum(h => h.Value.Length)));
+    }
+
+    /// <summary>Adds a moment at which all groups of a transaction have voted for it, and none has learned the outcome.</summary>
+    private async Task AddMomentDuringAsync(RaftKvNode node, Action<PooledBuffer> batch)
+    {
+        var (hasVoted, isCut) = (new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously), new TaskCompletionSource());
+        var coordinator = new HeldUpExecutor(node.Runtime)
+        {
+            Before = operation => CommandEnvelope.Kind(operation.Command.Span) != CommandKind.EndTransactions ? null : () =>
+            {
+                hasVoted.TrySetResult();
+                return isCut.Task;
+            },
+        };
+        var transaction = PendingOperation<ResultStatus>.Rent();
+        (transaction.Kind, transaction.Deadline) = (OperationKind.Write, node.Runtime.Now + (Patience.Ticks * TimeSpan.NanosecondsPerTick));
+        batch(transaction.Command);
+        transaction.AddressTransaction(new TenantRoutes(node.Runtime, "shop"));
+        var ended = transaction.RunAsync(coordinator, StatusOf, default).AsTask();
+        await hasVoted.Task.WaitAsync(Patience);
+        // The outcome is sent at the first read of the cut.
+        var isResumed = false;
+        await AddMomentAsync(new ClusterCuts(new InterposedCutNode(node, () => Task.FromResult(isResumed = true))
+        {
+            BeforeRead = _ => Task.FromResult(isResumed && isCut.TrySetResult()),
+        }));
+        Assert.Equal(ResultStatus.Ok, await ended);
+    }
+
+    /// <summary>Writes a full backup, or the changes since the last one.</summary>
+    private async Task<BackupSummary> AddMomentAsync(IClusterCuts cuts)
+    {
+        await using var cut = await cuts.OpenAsync(default);
+        var header = new BackupHeader { Id = Guid.NewGuid(), Previous = _last?.Id, Cluster = "1", Time = cut.Time, Needs = FeatureLevel.Current };
+        var summary = default(BackupSummary);
+        await BackupFile.CreateAsync(_files, Home, "test", 0, async stream =>
+        {
+            (summary, _) = await new CutWriter(cut, TimeProvider.System) { Since = _last?.Cut }.WriteAsync(stream, header, null, default);
+            return header;
+        });
+        cut.KeepKeys(instead: 0);
+        _last = (header.Id, new(cut));
+        return summary!;
+    }
+}
