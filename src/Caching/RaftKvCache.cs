@@ -200,7 +200,9 @@ internal sealed class RaftKvCache(Tenant tenant, string keyPrefix, TimeProvider 
         {
             await foreach (var entry in tenant.ScanPartitionAsync(key, from, end, options, token).ConfigureAwait(false))
             {
-                sample.Add(entry);
+                // The cache writes no collections, so they belong to other code.
+                if (entry.Entry.Kind == EntryKind.Value)
+                    sample.Add(entry);
                 if (sample.Count == SampleSize)
                     break;
             }

@@ -10,6 +10,9 @@ namespace RaftKv.Hosting;
 /// <param name="ExpiresAt">Time at which the key expires, by the wall clocks of a majority of the nodes; null for never.</param>
 public readonly record struct Entry(ReadOnlyMemory<byte> Value, ulong Revision, DateTimeOffset? ExpiresAt)
 {
+    /// <summary>Kind of the key. Scans and watches return collections, too, with an empty value.</summary>
+    public EntryKind Kind { get; init; }
+
     /// <summary>The value as UTF-8 text.</summary>
     public string Text => Encoding.UTF8.GetString(Value.Span);
 }

@@ -16,7 +16,7 @@ public sealed partial class Tenant
     /// <summary>Lists the keys with a prefix in byte order. An empty prefix lists all keys.</summary>
     /// <remarks>
     /// The scan reads pages. Each page is a consistent read. A key that exists during the whole scan is listed exactly
-    /// once.
+    /// once. A collection is listed with its <see cref="Entry.Kind"/> and an empty value.
     /// </remarks>
     public IAsyncEnumerable<KeyEntry> ScanAsync(
         ReadOnlyMemory<byte> prefix, ScanOptions options = default, CancellationToken cancellationToken = default) =>
@@ -135,7 +135,7 @@ public sealed partial class Tenant
         var scan = ReadOk(operation).Scan;
         var entries = new List<KeyEntry>();
         while (scan.MoveNext())
-            entries.Add(new KeyEntry(scan.Key.ToArray(), ToEntry(operation, scan.Value, scan.Revision, scan.ExpireAt)));
+            entries.Add(new KeyEntry(scan.Key.ToArray(), ToEntry(operation, scan.Value, scan.Revision, scan.ExpireAt, scan.Kind)));
         return new Page(entries, scan.Cursor.ToArray(), scan.HasMore) { Partition = operation.Route.Partition };
     }
 

@@ -159,6 +159,6 @@ public sealed partial class Tenant
             return new ChangePage([], WatchCommand.StartRevisionOf(operation.Command.Span));
         return operation.IsPartitionDivided
             ? ChangePage.Nothing
-            : ChangePage.Read(ReadResult(operation), (value, header) => ToEntry(operation, value, header.Revision, header.ExpireAt));
+            : ChangePage.Read(ReadResult(operation), (value, header) => ToEntry(operation, value, header.Revision, header.ExpireAt, header.Kind));
     }
 }

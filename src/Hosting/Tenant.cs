@@ -323,8 +323,8 @@ public sealed partial class Tenant
         };
     }
 
-    private Entry ToEntry(Operation operation, ReadOnlySpan<byte> value, ulong revision, long expireAt) =>
-        ToEntry(operation.Group, value, revision, expireAt);
+    private Entry ToEntry(Operation operation, ReadOnlySpan<byte> value, ulong revision, long expireAt, ValueKind kind = ValueKind.Bytes) =>
+        ToEntry(operation.Group, value, revision, expireAt) with { Kind = kind == ValueKind.Hash ? EntryKind.Hash : EntryKind.Value };
 
     private Entry ToEntry(uint group, ReadOnlySpan<byte> value, ulong revision, long expireAt) =>
         new(value.ToArray(), revision, ToTime(group, expireAt));

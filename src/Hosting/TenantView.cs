@@ -5,7 +5,7 @@ namespace RaftKv.Hosting;
 
 /// <summary>
 /// The keys of a tenant that begin with a prefix, as typed values. <see cref="Tenant.View{T}(string, IValueSerializer{T})"/>
-/// returns it. Keys have no prefix here. Thread-safe.
+/// returns it. Keys have no prefix here, and scans skip collections. Thread-safe.
 /// </summary>
 /// <typeparam name="T">Type of the values.</typeparam>
 public sealed class TenantView<T>
@@ -60,6 +60,8 @@ public sealed class TenantView<T>
     {
         await foreach (var entry in _tenant.ScanAsync(_prefix, cancellationToken: cancellationToken).ConfigureAwait(false))
         {
+            if (entry.Entry.Kind != EntryKind.Value)
+                continue;
             var name = entry.Name;
             Entry<T> typed;
             try

@@ -5,7 +5,7 @@ namespace RaftKv.Hosting.Watches;
 /// <summary>Change of a key.</summary>
 /// <param name="Type">Kind of the change.</param>
 /// <param name="Key">The key.</param>
-/// <param name="Entry">New value, revision and expiry of a put; null for other changes.</param>
+/// <param name="Entry">New value, revision and expiry of a put; null for other changes. The value of a collection is empty.</param>
 public readonly record struct Change(ChangeType Type, ReadOnlyMemory<byte> Key, Entry? Entry)
 {
     /// <summary>The key as UTF-8 text.</summary>

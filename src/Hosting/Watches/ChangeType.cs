@@ -3,7 +3,7 @@ namespace RaftKv.Hosting.Watches;
 /// <summary>Kind of a change.</summary>
 public enum ChangeType
 {
-    /// <summary>The key got a value, or another expiry.</summary>
+    /// <summary>The key got a value or another expiry, or elements of its collection changed.</summary>
     Put = 0,
 
     /// <summary>The key was removed.</summary>

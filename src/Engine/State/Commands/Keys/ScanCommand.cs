@@ -8,7 +8,7 @@ namespace RaftKv.Engine.State.Commands.Keys;
 
 /// <summary>
 /// Lists the live keys with a prefix and in a range, in ordinal byte order, one page at a time. A scan with values
-/// skips the keys that have no plain value.
+/// lists a collection with an empty value, from the feature level of its kind on, and skips other keys without a plain value.
 /// Result: Ok, the applied index, then flags (1; bit 0: there may be more, bit 1: keys only), number of items (4), cursor
 /// (length, bytes: exclusive start of the next page), and the items: key (length, bytes), header (16), value
 /// (length, bytes; not if keys only). A page ends after MaxCount items (at least one), when its items exceed MaxBytes (not before
@@ -194,10 +194,10 @@ public readonly ref struct ScanCommand : ICommand<ScanCommand>
         var value = context.ValueScratch;
         value.Clear();
         if (!(Locks ? context.Keys.TryReadStored(key, value, out var record)
-            : context.Keys.TryReadAny(key, value, out record) && record.Kind == ValueKind.Bytes))
+            : context.Keys.TryReadAny(key, value, out record) && (record.Kind == ValueKind.Bytes || record.Kind.HasElements())))
             return false;
         AddHead(context, items, key, record);
-        items.WriteBytes(value.Span);
+        items.WriteBytes(record.Kind.HasElements() ? [] : value.Span);
         return true;
     }
 
