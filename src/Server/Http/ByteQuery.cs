@@ -34,8 +34,9 @@ internal sealed class ByteQuery
     }
 
     /// <summary>Returns the key in the path of a request. It may contain slashes, escaped or not.</summary>
+    /// <param name="segment">The part of the route before the key.</param>
     /// <exception cref="ArgumentException">The path has no key.</exception>
-    public static byte[] KeyOf(HttpContext context)
+    public static byte[] KeyOf(HttpContext context, string segment = "keys")
     {
         // In route values, a slash and an escaped slash look the same.
         var target = context.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget.Split('?')[0];
@@ -44,7 +45,7 @@ internal sealed class ByteQuery
         for (var slashes = 1; slashes < SlashesBeforeKey && start >= 0; slashes++)
             start = target.IndexOf('/', start + 1);
         return start >= 0 && start + 1 < target.Length ? Unescape(target[(start + 1)..])
-            : throw new ArgumentException("The path must end with a key: /v1/tenants/NAME/keys/KEY.");
+            : throw new ArgumentException($"The path must end with a key: /v1/tenants/NAME/{segment}/KEY.");
     }
 
     /// <summary>Returns a parameter; null if the request does not have it.</summary>

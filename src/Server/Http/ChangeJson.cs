@@ -7,8 +7,8 @@ namespace RaftKv.Server.Http;
 
 /// <summary>
 /// Writes changes as one line of JSON:
-/// <c>{"changes":[{"type":"put","key":"a","value":"1","revision":7,"expiresAt":"..."}]}</c>. Keys and values that are
-/// not UTF-8 text are Base64 in <c>keyBase64</c> and <c>valueBase64</c>.
+/// <c>{"changes":[{"type":"put","key":"a","kind":"string","value":"1","revision":7,"expiresAt":"..."}]}</c>. Keys and values that are
+/// not UTF-8 text are Base64 in <c>keyBase64</c> and <c>valueBase64</c>. The value of a collection is empty.
 /// </summary>
 internal static class ChangeJson
 {
@@ -37,6 +37,7 @@ internal static class ChangeJson
             WriteBytes(json, "key", "keyBase64", change.Key.Span);
         if (change.Entry is { } entry)
         {
+            json.WriteString("kind"u8, KeyKinds.NameOf(entry.Kind));
             WriteBytes(json, "value", "valueBase64", entry.Value.Span);
             json.WriteNumber("revision"u8, entry.Revision);
             if (entry.ExpiresAt is { } expiresAt)
@@ -46,7 +47,8 @@ internal static class ChangeJson
         json.WriteEndObject();
     }
 
-    private static void WriteBytes(Utf8JsonWriter json, string asText, string asBase64, ReadOnlySpan<byte> bytes)
+    /// <summary>Writes a field with UTF-8 text, or another field with Base64.</summary>
+    public static void WriteBytes(Utf8JsonWriter json, string asText, string asBase64, ReadOnlySpan<byte> bytes)
     {
         if (Utf8.IsValid(bytes))
             json.WriteString(asText, bytes);

@@ -48,6 +48,7 @@ namespace RaftKv.Server.Http;
 [JsonSerializable(typeof(EncryptionDescription))]
 [JsonSerializable(typeof(UpgradeResponse))]
 [JsonSerializable(typeof(KeyList))]
+[JsonSerializable(typeof(ElementResponse))]
 [JsonSerializable(typeof(Problem))]
 [JsonSerializable(typeof(LiveStatus))]
 [JsonSerializable(typeof(NodeLoad))]
@@ -73,6 +74,7 @@ internal sealed partial class ClusterJson : JsonSerializerContext
             IList list => list.Contains(null),
             ClusterDescription cluster => cluster.Nodes.Contains(null!) || cluster.Groups.Contains(null!),
             KeyList keys => keys.Keys.Contains(null!),
+            ElementResponse page => page.Elements.Contains(null!),
             _ => false,
         };
         return hasNull ? throw new JsonException("A required value is null.") : value!;

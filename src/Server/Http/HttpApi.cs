@@ -59,6 +59,7 @@ internal static class HttpApi
             MoveApi.Map(app, tenants);
             var keys = app.MapGroup("").WithMetadata(new RouteRights(RouteAccess.WriteTenant));
             KeyApi.Map(keys, tenants);
+            ElementApi.Map(keys, tenants);
             LockApi.Map(keys, tenants);
             GuardApi.Map(keys, tenants);
             LeaseApi.Map(keys, tenants);

@@ -9,8 +9,8 @@ namespace RaftKv.Server.Http;
 /// <summary>
 /// Keys: GET, PUT and DELETE /v1/tenants/NAME/keys/KEY, with the bytes of the value as the body and the revision as the
 /// <c>ETag</c>; GET /v1/tenants/NAME/keys?prefix=P&amp;after=KEY&amp;limit=N lists keys without their values.
-/// Errors: 404 for a key that does not exist, 412 if the condition in <c>If-Match</c> or <c>If-None-Match</c> does not
-/// hold, 413 for a long value, 429 for a quota, 503 if it had no effect, 504 if the outcome is unknown.
+/// Errors: 404 for a key that does not exist, 409 for the value of a collection, 412 if the condition in <c>If-Match</c> or
+/// <c>If-None-Match</c> does not hold, 413 for a long value, 429 for a quota, 503 if it had no effect, 504 if the outcome is unknown.
 /// </summary>
 internal static class KeyApi
 {
@@ -24,21 +24,21 @@ internal static class KeyApi
     private const int MaxAttempts = 16;
 
     /// <summary>Estimated memory for each byte of a long value: the body and the command.</summary>
-    private const int CostOfByte = 2;
+    public const int CostOfByte = 2;
 
-    private const int DefaultLimit = 100;
-    private const int MaxLimit = 1_000;
+    public const int DefaultLimit = 100;
+    public const int MaxLimit = 1_000;
 
     /// <summary>Length of all keys at which a list ends before its limit.</summary>
     private const int MaxKeyBytes = 1 << 20;
 
-    private static readonly BodyMemory Memory = new(BodyMemory.DefaultLimit);
+    public static readonly BodyMemory Memory = new(BodyMemory.DefaultLimit);
 
     public static void Map(IEndpointRouteBuilder routes, TenantDirectory tenants)
     {
         routes.MapGet("/v1/tenants/{name}/keys", (HttpContext context, string name) =>
             ApiResponse.WriteAsync(context, () => ListAsync(context, tenants.Open(name))))
-            .WithMetadata(new RouteDescription("listKeys", "Returns keys in byte order, without values.", typeof(KeyList))
+            .WithMetadata(new RouteDescription("listKeys", "Returns keys in byte order, with their kinds and without values.", typeof(KeyList))
             {
                 Parameters =
                 [
@@ -51,7 +51,15 @@ internal static class KeyApi
         async () =>
         {
             using var memory = Memory.Begin(name);
-            await ReadAsync(context, tenants.Open(name), memory);
+            try
+            {
+                await ReadAsync(context, tenants.Open(name), memory);
+            }
+            catch (WrongValueException e)
+            {
+                throw new WrongValueException($"{e.Message} For a hash, use GET /v1/tenants/{name}/elements/KEY.");
+            }
+
             return (StatusCodes.Status200OK, []);
         },
         begins: true)).WithMetadata(new RouteDescription("getKey", "Returns the value of a key.")
@@ -147,7 +155,7 @@ internal static class KeyApi
         context.Response.ContentType = HttpApi.Bytes;
         context.Response.ContentLength = entry.Value.Length;
         if (context.Features.Get<IHttpMinResponseDataRateFeature>() is { } rate)
-            rate.MinDataRate = TransactionResponseWriter.Slowest;
+            rate.MinDataRate = JsonPieces.Slowest;
         ConnectionWait.SetWaitsForClient(context);
         await context.Response.Body.WriteAsync(entry.Value, context.RequestAborted);
     }
@@ -230,12 +238,12 @@ internal static class KeyApi
         throw new UnavailableException("Other clients change the key faster than the condition can be checked; nothing was changed.");
     }
 
-    private static void SetRevision(HttpContext context, ulong revision) =>
+    public static void SetRevision(HttpContext context, ulong revision) =>
         context.Response.Headers.ETag = string.Create(CultureInfo.InvariantCulture, $"\"{revision}\"");
 
-    private static ProblemException IsMissing() => new(ProblemCode.UnknownKey, "The key does not exist.");
+    public static ProblemException IsMissing() => new(ProblemCode.UnknownKey, "The key does not exist.");
 
-    private static async ValueTask HoldAsync(BodyMemory.Share memory, long bytes, CancellationToken cancellationToken)
+    public static async ValueTask HoldAsync(BodyMemory.Share memory, long bytes, CancellationToken cancellationToken)
     {
         if (bytes > ApiResponse.MaxBody && !await memory.TryResizeAsync(bytes, cancellationToken))
             throw new UnavailableException("The node has no memory for this long value; nothing was changed.");

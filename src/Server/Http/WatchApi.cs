@@ -29,7 +29,7 @@ internal static class WatchApi
     private const int MaxTextPerByte = 6;
 
     /// <summary>Length of the JSON beside key and value.</summary>
-    private const int TextBesides = 128;
+    private const int TextBesides = 160;
 
     private static readonly BodyMemory Memory = new(BodyMemory.DefaultLimit);
 
@@ -132,7 +132,7 @@ internal static class WatchApi
         HttpContext context, Tenant tenant, BodyMemory.Share memory, ChangeFeed changes, bool isLost, CancellationToken ending)
     {
         if (context.Features.Get<IHttpMinResponseDataRateFeature>() is { } rate)
-            rate.MinDataRate = TransactionResponseWriter.Slowest;
+            rate.MinDataRate = JsonPieces.Slowest;
         var text = EventStream.Begin(context);
         if (isLost)
             WriteCompacted(text, "The tenant does not know the position of the watch; it may have been dropped and created again.",

@@ -30,6 +30,7 @@ public sealed class OpenApiDocumentTests : IAsyncLifetime
         _cluster = cluster;
         var node = await cluster.StartAsync(0);
         await node.FirstReady;
+        await TestHashes.PutAsync(node.Executor, node.Tenants.Open("default"), "cart", ("tea", "2"), ("\xFF", "\xFF"));
         var server = new RespServer(new ServerContext(node.Executor, node.DefaultKeys, node.Describe, NullLogger.Instance)
         {
             Administration = new AdministrationLog(NullLogger.Instance, TimeProvider.System) { Trail = node.Audit },
@@ -89,6 +90,7 @@ public sealed class OpenApiDocumentTests : IAsyncLifetime
             ("POST", "/v1/tenants/{name}/partitions/{partition}/move", "/v1/tenants/orders/partitions/0/move?dryRun=true&group=2", null),
             ("PUT", "/v1/tenants/{name}/keys/{key}", "/v1/tenants/orders/keys/a?ttlMs=60000", "1"),
             ("GET", "/v1/tenants/{name}/keys", "/v1/tenants/orders/keys", null),
+            ("GET", "/v1/tenants/{name}/elements/{key}", "/v1/tenants/default/elements/cart", null),
             ("POST", "/v1/tenants/{name}/locks/{lock}", "/v1/tenants/orders/locks/a", """{"owner":"me"}"""),
             ("POST", "/v1/tenants/{name}/locks/{lock}", "/v1/tenants/orders/locks/a", """{"owner":"you"}"""),
             ("PUT", "/v1/tenants/{name}/locks/{lock}", "/v1/tenants/orders/locks/a", """{"owner":"me"}"""),

@@ -1,0 +1,55 @@
+using RaftKv.Consensus.Groups;
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Hashes;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.Store;
+using RaftKv.Hosting.Requests;
+
+namespace RaftKv.Hosting;
+
+/// <content>Pages of collections as bytes, for HTTP.</content>
+public sealed partial class Tenant
+{
+    /// <summary>
+    /// Reads up to <paramref name="limit"/> elements whose names have a prefix, behind the name <paramref name="after"/> unless that is null.
+    /// <paramref name="hasRoomFor"/> is used as in <see cref="TryGetAsync"/>.
+    /// </summary>
+    /// <returns>False without room. The page is null if the key does not exist.</returns>
+    /// <exception cref="WrongValueException">The key holds no collection.</exception>
+    internal ValueTask<(bool HadRoom, ListedElements? Page)> TryListElementsAsync(
+        byte[] key, byte[] prefix, byte[]? after, int limit, Func<int, bool> hasRoomFor, CancellationToken cancellationToken)
+    {
+        CheckKey(key);
+        if (_limits.CheckName(Math.Max(prefix.Length, after?.Length ?? 0)) is { } sentence)
+            throw new TooLongException(sentence);
+        if (FeatureLevel.Of(CommandKind.HashScan) is var level && _executor.FeatureLevel < level)
+            throw new UnavailableException($"Hashes need feature level {level}, and the cluster has level {_executor.FeatureLevel}.");
+        var operation = Rent<(bool, ListedElements?)>(key, OperationKind.Read, null);
+        operation.HasRoomFor = hasRoomFor;
+        HashScanCommand.Encode(operation.Command, key, new ElementPage
+        {
+            Prefix = prefix, From = after, Exclusive = after is not null, MaxCount = (uint)limit, MaxBytes = ListedElements.PageBytes,
+        });
+        return operation.RunAsync(_executor, done => LacksRoom(done) ? (false, null) : (true, ReadListedElements(done, limit)), cancellationToken);
+    }
+
+    private ListedElements? ReadListedElements<T>(PendingOperation<T> operation, int limit)
+    {
+        var result = ReadOk(operation);
+        if (result.Revision == 0)
+            return null;
+        var collection = new CollectionResult(result);
+        var (elements, hasMore) = (new List<(byte[], byte[])>(), collection.HasMore);
+        for (var items = new ElementList(collection.Items); items.MoveNext();)
+        {
+            // The group returns all elements of a small collection.
+            if (elements.Count < limit)
+                elements.Add((items.Name.ToArray(), items.Value.ToArray()));
+            else
+                hasMore = true;
+        }
+
+        return new ListedElements(
+            ToEntry(operation, [], result.Revision, collection.ExpireAt, ValueKind.Hash), collection.Count, collection.Bytes, elements, hasMore);
+    }
+}
