@@ -15,7 +15,10 @@ internal sealed class ConsolePage
 
     /// <summary>Parts of the script, in their order.</summary>
     private static readonly string[] Scripts =
-        ["elements.js", "requests.js", "charts.js", "cluster.js", "failovers.js", "locks.js", "keys.js", "changes.js", "access.js", "start.js"];
+    [
+        "elements.js", "requests.js", "charts.js", "cluster.js", "failovers.js", "locks.js", "keys.js", "collections.js", "changes.js", "access.js",
+        "start.js",
+    ];
 
     private readonly NodeView _node;
     private readonly (string Before, string After) _page;

@@ -58,7 +58,7 @@ function addChanges(added) {
   watchState = ''
   const time = timeOf(Date.now() + clockAhead).slice(11)
   for (const change of added.slice(-maxChanges)) {
-    const value = change.value === undefined ? '' : ` = ${change.value.slice(0, 500)}`
+    const value = isCollection(change) ? ` (${change.kind})` : change.value === undefined ? '' : ` = ${change.value.slice(0, 500)}`
     changes.push([time, change.type === 'compacted' ? 'gap' : change.type, eventTexts[change.type] ?? nameOf(change) + value])
   }
   changes = changes.slice(-maxChanges)

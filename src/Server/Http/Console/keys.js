@@ -19,9 +19,11 @@ const keysPath = () => `${tenantPath()}/keys`
 function pathOf({ key, keyBase64 }) {
   if (key === '.' || key === '..')
     throw new Error(`A URL cannot contain the key "${key}". Use a Redis client.`)
-  return key !== undefined ? encodeURIComponent(key)
-    : [...atob(keyBase64)].map(c => `%${c.charCodeAt(0).toString(16).padStart(2, '0')}`).join('')
+  return escapeBytes(key, keyBase64)
 }
+
+const escapeBytes = (text, base64) => text !== undefined ? encodeURIComponent(text)
+  : [...atob(base64)].map(c => `%${c.charCodeAt(0).toString(16).padStart(2, '0')}`).join('')
 
 const nameOf = ({ key, keyBase64 }) => key ?? `base64:${keyBase64}`
 
@@ -60,7 +62,8 @@ function showKeys() {
   const items = listed.map((entry, i) => make('li', {}, make('button', {
     type: 'button', title: nameOf(entry), onclick: () => load(entry), 'aria-current': String(current?.name === nameOf(entry)),
     tabIndex: i === visited ? 0 : -1,
-  }, quote(nameOf(entry)), make('span', {}, entry.expiresAt ? left(entry.expiresAt) : ''))))
+  }, quote(nameOf(entry)), isCollection(entry) ? make('small', {}, entry.kind) : '',
+  make('span', {}, entry.expiresAt ? left(entry.expiresAt) : ''))))
   if (hasMore)
     items.push(make('li', {}, make('button', { type: 'button', tabIndex: -1, onclick: () => list(true) }, 'More keys')))
   if (items.length === 0)
@@ -96,7 +99,10 @@ function edit(entry) {
   editor.value.readOnly = !canWrite() || (entry !== null && !entry.isText)
   editor.ttl.value = ''
   showExpiry()
-  $('facts').textContent = entry ? `${size(entry.length)} · revision ${entry.revision}${entry.isText ? '' : ' · not editable text'}` : ''
+  showElements(entry ?? {})
+  $('facts').textContent = !entry ? ''
+    : entry.page ? `${entry.page.kind} · ${plural(entry.page.count, 'field')} · ${size(entry.length)} · revision ${entry.revision}`
+    : `${size(entry.length)} · revision ${entry.revision}${entry.isText ? '' : ' · not editable text'}`
   $('save').disabled = editor.value.readOnly
   $('delete').disabled = entry === null
   showKeys()
@@ -108,23 +114,42 @@ function showExpiry() {
 
 const isEdited = () => editor.value.value !== (current?.text ?? '') || editor.ttl.value !== ''
 
-async function read(key) {
+/* Reads a value, or a page of a collection. The key can have got another kind since it was listed. */
+async function read(key, place) {
+  const [expected, other] = isCollection(key) ? [readElements, readValue] : [readValue, readElements]
+  try {
+    return await expected(key, place)
+  } catch (error) {
+    if (error.status !== 409)
+      throw error
+    return other(key)
+  }
+}
+
+async function readValue(key) {
   const path = `${keysPath()}/${pathOf(key)}`
   const answer = await send(path)
   const bytes = new Uint8Array(await answer.arrayBuffer())
   const [text, isText] = decode(bytes)
+  return { ...identify(key, 'string', answer), path, text, isText, length: bytes.length, expiresAt: answer.headers.get('RaftKv-Expires-At') }
+}
+
+/* Returns the properties that an open key of any kind has. */
+function identify(key, kind, answer) {
   // A proxy that compresses changes the tag "17" to W/"17" or "17-gzip".
-  return { path, name: nameOf(key), text, isText, length: bytes.length, revision: answer.headers.get('ETag').match(/\d+/)[0],
-    expiresAt: answer.headers.get('RaftKv-Expires-At'), key }
+  const revision = answer.headers.get('ETag').match(/\d+/)[0]
+  return { key: { ...key, kind }, name: nameOf(key), revision }
 }
 
 /* Opens a key. Of several clicks, the last one counts. */
-async function load(key) {
+async function load(key, place) {
   chosen = key
   try {
-    const entry = await read(key)
+    const entry = await read(key, place)
     if (chosen !== key)
       return
+    if (!place)
+      editor.find.value = ''
     edit(entry)
     say('')
   } catch (error) {
@@ -190,7 +215,7 @@ async function refreshKey() {
   if (!before)
     return
   try {
-    const entry = await read(before.key)
+    const entry = await read(before.key, before.place)
     if (current !== before || (entry.revision === before.revision && entry.expiresAt === before.expiresAt))
       return
     if (isEdited())

@@ -97,7 +97,7 @@ public sealed class ConsoleKeysTests(Browser browser) : IClassFixture<Browser>
     }
 
     [BrowserFact]
-    public async Task A_failed_read_of_the_open_key_is_repeated()
+    public async Task A_failed_read_of_the_open_key_is_repeated_and_a_hash_in_its_place_has_pages()
     {
         await using var node = await StartAsync();
         var page = await OpenKeyAsync(await browser.OpenAsync(node.Address));
@@ -105,6 +105,30 @@ public sealed class ConsoleKeysTests(Browser browser) : IClassFixture<Browser>
         await page.RouteAsync("**/keys/k", route => route.FulfillAsync(new() { Status = 503, Body = "no leader is known" }), new() { Times = 1 });
         await page.EvaluateAsync("void refresh(true)");
         await Expect(ValueOf(page)).ToHaveValueAsync("meanwhile");
+
+        await node.Tenants.Open("orders").DeleteAsync("k");
+        // The first page ends with a name that is not text.
+        await node.PutHashAsync("k", [("<b>", "<img src=x>"), .. TestHashes.Numbered(98), ("g\xFF", "\xFF"), ("h", new string('v', 600))]);
+        await WatchAsync(page);
+        var cells = page.Locator("#fields td");
+        await Expect(cells.Nth(1)).ToHaveTextAsync("<img src=x>");
+        await Expect(cells.Last).ToHaveTextAsync("base64:/w==");
+        await Expect(page.Locator("#keys small")).ToHaveTextAsync("hash");
+        await Expect(page.GetByRole(AriaRole.Button, new() { Name = "Save" })).ToBeDisabledAsync();
+        await page.GetByRole(AriaRole.Button, new() { Name = "Next" }).ClickAsync();
+        await Expect(cells).ToHaveTextAsync(["h", $"{new string('v', 500)} … 100 more characters"]);
+        await node.PutHashAsync("k", ("h", "short"));
+        await Expect(page.GetByText("k (hash)")).ToBeVisibleAsync();
+        await Expect(cells).ToHaveTextAsync(["h", "short"]);
+        await page.GetByRole(AriaRole.Button, new() { Name = "Previous" }).ClickAsync();
+        await Expect(cells).ToHaveCountAsync(200);
+        await page.GetByLabel("Find fields").FillAsync("f0042");
+        await Expect(cells).ToHaveTextAsync(["f0042", "v42"]);
+        page.Dialog += (_, dialog) => dialog.AcceptAsync();
+        await page.GetByRole(AriaRole.Button, new() { Name = "Delete" }).ClickAsync();
+        await Expect(page.GetByText("This tenant has no keys yet.")).ToBeVisibleAsync();
+        await Expect(ValueOf(page)).ToBeVisibleAsync();
+        Assert.Empty(browser.Errors);
     }
 
     [BrowserFact]
