@@ -8,5 +8,8 @@ internal sealed class CommandLineException(int exitCode, string message, Excepti
     /// <summary>True if the same request may succeed later: the node does not answer, or its cluster has no majority.</summary>
     public bool IsTransient { get; init; }
 
+    /// <summary>HTTP status with which a node has refused the request; 0 for other errors.</summary>
+    public int Status { get; init; }
+
     public static CommandLineException Usage(string message) => new(Cli.ExitCode.Usage, message);
 }

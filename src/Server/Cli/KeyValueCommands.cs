@@ -1,5 +1,7 @@
+using System.Buffers;
 using System.CommandLine;
 using System.Text;
+using System.Text.Json;
 using RaftKv.Engine;
 using RaftKv.Server.Http;
 
@@ -14,11 +16,31 @@ internal static class KeyValueCommands
     public static Command CreateGet()
     {
         var (key, tenant, endpoint) = (Key(), LockCommand.Tenant(), NodeClient.EndpointOption());
-        var command = new Command("get", "Prints the value of a key. A file or pipe gets its bytes.") { key, tenant, endpoint };
+        var json = new Option<bool>("--json") { Description = "Prints a line of JSON with the kind and the value, or one for each page of a hash" };
+        var command = new Command("get", """
+            Prints the value of a key. A file or pipe gets its bytes.
+            A hash has a line for each field: name, tab, value. Bytes that do not fit into such a line are printed as base64:...
+            """)
+        {
+            key, tenant, json, endpoint,
+        };
         command.SetAction(async (parsed, cancellation) =>
         {
-            Terminal.WriteValue(await NodeClient.SendBytesAsync(
-                parsed.GetValue(endpoint)!, HttpMethod.Get, PathOf(parsed.GetValue(tenant)!, parsed.GetValue(key)!), null, cancellation));
+            var (at, name, read, isJson) = (parsed.GetValue(endpoint)!, parsed.GetValue(tenant)!, parsed.GetValue(key)!, parsed.GetValue(json));
+            try
+            {
+                var value = await NodeClient.SendBytesAsync(at, HttpMethod.Get, PathOf(name, read), null, cancellation);
+                if (isJson)
+                    Console.Out.WriteLine(JsonOf(value));
+                else
+                    Terminal.WriteValue(value);
+            }
+            catch (CommandLineException e) when (e.Status == StatusCodes.Status409Conflict)
+            {
+                if (!await CollectionPrinter.TryPrintAsync(at, PathOf(name, read, "elements"), isJson, cancellation))
+                    throw;
+            }
+
             return ExitCode.Ok;
         });
         return command;
@@ -61,9 +83,13 @@ internal static class KeyValueCommands
     {
         var prefix = new Argument<string>("PREFIX") { Description = "Prefix of the keys; all keys without it", Arity = ArgumentArity.ZeroOrOne };
         var (tenant, endpoint) = (LockCommand.Tenant(), NodeClient.EndpointOption());
-        var command = new Command("scan", "Prints keys in byte order, one a line. A key that is not text is printed as base64:...")
+        var json = new Option<bool>("--json") { Description = "Prints a line of JSON for each key, with its kind, revision and expiry" };
+        var command = new Command("scan", """
+            Prints keys in byte order, one a line. A key that is not text is printed as base64:...
+            A terminal also shows the kind of a key that is no string.
+            """)
         {
-            prefix, tenant, endpoint,
+            prefix, tenant, json, endpoint,
         };
         command.SetAction(async (parsed, cancellation) =>
         {
@@ -77,15 +103,32 @@ internal static class KeyValueCommands
                 foreach (var entry in list.Keys)
                 {
                     var key = entry.KeyBase64 ?? Encoding.UTF8.GetBytes(entry.Key ?? throw EndpointError.NotANode(at));
-                    after = $"&after={string.Concat(key.Select(b => $"%{b:X2}"))}";
+                    after = NodeClient.After(key);
                     Terminal.RequireReader();
-                    Console.Out.WriteLine(entry.Key is { } text ? PrintableText.Of(text) : $"base64:{Convert.ToBase64String(key)}");
+                    var shown = entry.Key is { } text ? PrintableText.Of(text) : $"base64:{Convert.ToBase64String(key)}";
+                    // Scripts take each line for a key.
+                    var kind = entry.Kind == KeyKinds.Value || Console.IsOutputRedirected ? "" : $" ({PrintableText.Of(entry.Kind)})";
+                    Console.Out.WriteLine(parsed.GetValue(json) ? ClusterJson.ToText(entry) : shown + kind);
                 }
             }
             while (list is { HasMore: true, Keys.Count: > 0 });
             return ExitCode.Ok;
         });
         return command;
+    }
+
+    private static string JsonOf(byte[] value)
+    {
+        var text = new ArrayBufferWriter<byte>();
+        using (var json = new Utf8JsonWriter(text))
+        {
+            json.WriteStartObject();
+            json.WriteString("kind", KeyKinds.Value);
+            ChangeJson.WriteBytes(json, "value", "valueBase64", value);
+            json.WriteEndObject();
+        }
+
+        return Encoding.UTF8.GetString(text.WrittenSpan);
     }
 
     /// <summary>Reads standard input to its end. It may be slow, and a node ends a request whose body arrives slowly.</summary>
@@ -109,7 +152,7 @@ internal static class KeyValueCommands
 
     private static Argument<string> Key() => new("KEY") { Description = "The key" };
 
-    private static string PathOf(string tenant, string key) => key is not ("" or "." or "..")
-        ? $"{LockCommand.PathOf(tenant, "keys")}/{Uri.EscapeDataString(key)}"
+    private static string PathOf(string tenant, string key, string segment = "keys") => key is not ("" or "." or "..")
+        ? $"{LockCommand.PathOf(tenant, segment)}/{Uri.EscapeDataString(key)}"
         : throw CommandLineException.Usage($"KEY is '{key}', which the path of a request cannot contain; use a Redis client");
 }

@@ -139,7 +139,8 @@ internal static class KeysCommand
             foreach (var change in changes.EnumerateArray())
             {
                 var (key, value) = (Text(change, "key") ?? Text(change, "keyBase64"), Text(change, "value") ?? Text(change, "valueBase64"));
-                Console.Out.WriteLine($"{Text(change, "type"),-7} {key}{(value is null ? "" : $" = {value}")}");
+                var content = Text(change, "kind") is { } kind and not KeyKinds.Value ? $" ({kind})" : value is null ? "" : $" = {value}";
+                Console.Out.WriteLine($"{Text(change, "type"),-7} {key}{content}");
             }
         }
 

@@ -44,6 +44,9 @@ internal static class NodeClient
     public static Uri UriOf(string endpoint, string path) =>
         new(endpoint.StartsWith(ListenAddress.Https, StringComparison.Ordinal) ? $"{endpoint}{path}" : $"http://{endpoint}{path}");
 
+    /// <summary>Returns the parameter with which a list continues behind a key or a name.</summary>
+    public static string After(byte[] last) => $"&after={string.Concat(last.Select(b => $"%{b:X2}"))}";
+
     /// <summary>
     /// Sends a request and returns the body of the response. The statuses in <paramref name="alsoAccepted"/> also count as
     /// success.
@@ -84,7 +87,8 @@ internal static class NodeClient
             if (text == FirstUnknownPath)
                 throw EndpointError.UnknownPath(endpoint);
             var problem = text.Length > 0 ? text : $"{endpoint} answered with status {(int)answer.StatusCode} ({answer.ReasonPhrase})";
-            throw new CommandLineException(ExitCode.Failed, problem) { IsTransient = (int)answer.StatusCode is 429 or 502 or 503 or 504 };
+            var status = (int)answer.StatusCode;
+            throw new CommandLineException(ExitCode.Failed, problem) { Status = status, IsTransient = status is 429 or 502 or 503 or 504 };
         }
         catch (Exception e) when (e is HttpRequestException || (e is TaskCanceledException && !cancellation.IsCancellationRequested))
         {

@@ -1,4 +1,6 @@
+using System.Text.Json;
 using RaftKv.Server.Cli;
+using RaftKv.Tests.Unit.Server.Http;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Server.Cli;
@@ -12,6 +14,35 @@ public class KeyValueCommandTests
         await using var node = new FakeNode(_ => FakeNode.Answer("200 OK", ""));
         Assert.Equal((ExitCode.Ok, ""), await BuiltProgram.RunAsync($"printf value | $0 kv put k --endpoint {node.Endpoint}"));
         Assert.Contains("Content-Length: 5\r\n", Assert.Single(node.Requests), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task Get_prints_all_pages_of_a_hash_and_scan_its_kind()
+    {
+        await using var node = await HttpNode.StartAsync();
+        // The first page ends with a name that is not text.
+        var numbered = TestHashes.Numbered(998);
+        await node.PutHashAsync("h", [.. numbered, ("g\t", "base64:"), ("h\xFF", "a\nb"), ("i", "")]);
+        var at = $"--tenant orders --endpoint 127.0.0.1:{node.Port}";
+        var lines = string.Concat(numbered.Select(f => $"{f.Name}\t{f.Value}\n"))
+            + "base64:Zwk=\tbase64:YmFzZTY0Og==\nbase64:aP8=\tbase64:YQpi\ni\t\n";
+        Assert.Equal((ExitCode.Ok, lines), await BuiltProgram.RunAsync($"$0 kv get h {at}"));
+        var (exit, text) = await BuiltProgram.RunAsync($"$0 kv scan --json {at} && $0 kv get h --json {at}");
+        var printed = text.TrimEnd().Split('\n').Select(line => JsonElement.Parse(line)).ToList();
+        Assert.Equal((ExitCode.Ok, "hash"), (exit, printed[0].GetProperty("kind").GetString()));
+        Assert.Equal([1000, 1], printed.Skip(1).Select(page => page.GetProperty("elements").GetArrayLength()));
+    }
+
+    [Fact]
+    public async Task Get_fails_if_a_hash_is_deleted_between_its_pages()
+    {
+        await using var node = new FakeNode(request =>
+            request.Contains("/keys/", StringComparison.Ordinal) ? FakeNode.Answer("409 Conflict", "another kind")
+            : request.Contains("&after=", StringComparison.Ordinal) ? FakeNode.Answer("404 Not Found", "gone")
+            : FakeNode.Answer("200 OK", """{"kind":"hash","revision":1,"count":2,"bytes":9,"elements":[{"name":"a","value":""}],"hasMore":true}"""));
+        var error = new StringWriter();
+        Assert.Equal(ExitCode.Failed, await CommandLineRoot.RunAsync(["kv", "get", "h", "--endpoint", node.Endpoint], error));
+        Assert.Equal($"raftkv: gone{Environment.NewLine}", error.ToString());
     }
 
     [Fact]
