@@ -99,6 +99,16 @@ public interface IGroupState
     /// <summary>Returns the number of records, including expired ones that were not removed yet.</summary>
     long Count(Space space);
 
+    /// <summary>Like <see cref="Count"/>, for the records of one kind. The store of a node takes constant time.</summary>
+    long CountOfKind(Space space, ValueKind kind)
+    {
+        using var key = new PooledBuffer();
+        var count = 0L;
+        for (var position = 0L; TryGetKeyAt(space, position, key); position++)
+            count += TryGetListed(space, key.Span, out var listed) && listed.Kind == kind ? 1 : 0;
+        return count;
+    }
+
     /// <summary>
     /// Returns the bytes of all keys and values of a space, including expired ones that were not removed yet. Equal on
     /// all replicas.

@@ -70,6 +70,13 @@ internal sealed class NodeMetrics : IDisposable
             "raftkv.transactions.in_doubt", "{transaction}",
             "Transactions over several groups whose outcome a group that this node leads has not known for a second.",
             () => [new(usage.Latest.InDoubt)]);
+        Observe(
+            "raftkv.keys", "{key}", "Keys of this kind in the groups that this node leads.",
+            () => usage.Latest.Counts.Keys.Select(k => new Measurement<long>(k.Count, Tag("raftkv.kind", k.Kind))));
+        Observe(
+            "raftkv.elements", "{element}",
+            "Elements of large collections in the groups that this node leads. Those of a deleted key count until they are removed.",
+            () => [new(usage.Latest.Counts.Elements)]);
         ObserveTenants("raftkv.tenant.keys", "{key}", "Keys of the tenant in the groups that this node leads.", t => [new(t.Keys, NameOf(t))]);
         ObserveTenants("raftkv.tenant.bytes", "By", "Bytes of its keys and values in these groups.", t => [new(t.Bytes, NameOf(t))]);
         ObserveTenants(

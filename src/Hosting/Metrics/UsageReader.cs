@@ -1,5 +1,6 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Node;
+using RaftKv.Consensus.Groups.Status;
 using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Hosting.Transactions;
@@ -7,7 +8,7 @@ using RaftKv.Hosting.Transactions;
 namespace RaftKv.Hosting.Metrics;
 
 /// <summary>
-/// Reads the values that need operations: the usage of tenants and the transactions in doubt, in the groups that this node leads.
+/// Reads the values that need operations: usage of tenants, numbers of keys and transactions in doubt, in the groups that this node leads.
 /// Instruments cannot wait for operations. So <see cref="Latest"/> returns the values of the last read, and starts another one if they are
 /// old. Thread-safe.
 /// </summary>
@@ -17,10 +18,13 @@ internal sealed class UsageReader(
     /// <summary>Age in nanoseconds at which values are old.</summary>
     private const long Lifetime = 1_000_000_000;
 
+    /// <summary>Time for the shards to count their keys. After it, the numbers of the last read stay.</summary>
+    private static readonly TimeSpan CountTime = TimeSpan.FromSeconds(5);
+
     private readonly Lock _gate = new();
     private Task _reading = Task.CompletedTask;
     private long _readAt = long.MinValue / 2;
-    private volatile NodeUsage _latest = new([], 0);
+    private volatile NodeUsage _latest = new([], 0, new KeyCounts());
 
     /// <summary>Values of the last read.</summary>
     public NodeUsage Latest
@@ -67,10 +71,10 @@ internal sealed class UsageReader(
         {
             var led = runtime.Views.Where(v => v.Leader == self).Select(v => v.Group).ToHashSet();
             var usage = await tenants.ReadLocalUsageAsync(led.Contains, stopping).ConfigureAwait(false);
-            var inDoubt = await Task.WhenAll(
-                led.Where(group => group != NodeConfiguration.MetaGroup).Select(group => transactions.CountInDoubtAsync(group, stopping)))
-                .ConfigureAwait(false);
-            _latest = new NodeUsage(Summarize(usage), inDoubt.Sum());
+            var data = led.Where(group => group != NodeConfiguration.MetaGroup).ToHashSet();
+            var inDoubt = await Task.WhenAll(data.Select(group => transactions.CountInDoubtAsync(group, stopping))).ConfigureAwait(false);
+            var counts = await runtime.CountKeysAsync(data, CountTime).WaitAsync(stopping).ConfigureAwait(false);
+            _latest = new NodeUsage(Summarize(usage), inDoubt.Sum(), counts ?? _latest.Counts);
         }
         catch (Exception e) when (e is RaftKvException or OperationCanceledException)
         {
@@ -79,5 +83,5 @@ internal sealed class UsageReader(
     }
 }
 
-/// <summary>Usage in the groups that a node leads, and the number of their transactions in doubt.</summary>
-internal sealed record NodeUsage(IReadOnlyList<TenantUsage> Tenants, int InDoubt);
+/// <summary>Usage in the groups that a node leads, and the numbers of their transactions in doubt and their keys.</summary>
+internal sealed record NodeUsage(IReadOnlyList<TenantUsage> Tenants, int InDoubt, KeyCounts Counts);

@@ -27,6 +27,8 @@ internal static class GroupComparison
     private static void AssertSpaceEqual(Space space, IGroupState expected, IGroupState actual, SeededRandom random)
     {
         Expect.Equal(expected.Count(space), actual.Count(space));
+        foreach (var kind in Enum.GetValues<ValueKind>())
+            Expect.Equal(expected.CountOfKind(space, kind), actual.CountOfKind(space, kind));
         Expect.Equal(expected.DataBytes(space), actual.DataBytes(space));
         using var key = new PooledBuffer();
         using var next = new PooledBuffer();

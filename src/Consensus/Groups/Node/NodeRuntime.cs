@@ -448,6 +448,19 @@ public sealed partial class NodeRuntime : IOperationExecutor, ITransportHandler,
         return isComplete && !Volatile.Read(ref isRefused);
     }
 
+    /// <summary>Counts the keys in this node's replicas of some groups; null after the time limit.</summary>
+    internal async Task<KeyCounts?> CountKeysAsync(IReadOnlySet<uint> groups, TimeSpan atMost)
+    {
+        var counts = new KeyCounts();
+        var isComplete = await EachShardAsync((shard, done) =>
+        {
+            foreach (var replica in shard.Context.Replicas.Where(r => groups.Contains(r.Group)))
+                counts.Add(replica.Machine.State);
+            done();
+        }, atMost).ConfigureAwait(false);
+        return isComplete ? counts : null;
+    }
+
     /// <summary>Stops everything, ends all waiting requests and closes the files.</summary>
     public async ValueTask DisposeAsync()
     {

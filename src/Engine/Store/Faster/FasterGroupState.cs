@@ -188,6 +188,8 @@ internal sealed class FasterGroupState : IGroupState, IDisposable
 
     public long Count(Space space) => GetSpace(space)?.Keys.Count ?? 0;
 
+    public long CountOfKind(Space space, ValueKind kind) => GetSpace(space)?.CountOfKind(kind) ?? 0;
+
     public long DataBytes(Space space) => GetSpace(space)?.DataBytes ?? 0;
 
     public IReadOnlyList<uint> Partitions =>

@@ -13,6 +13,8 @@ namespace RaftKv.Engine.Store.HybridLog;
 /// </remarks>
 internal sealed class StoreSpace(Incarnation incarnation, uint group, Space name, LogUsage log)
 {
+    // By kind, which has 4 bits.
+    private readonly long[] _counts = new long[16];
     private byte[] _expiryKey = new byte[64];
 
     /// <summary>Prefix of the keys in FASTER.</summary>
@@ -36,6 +38,9 @@ internal sealed class StoreSpace(Incarnation incarnation, uint group, Space name
     /// <summary>Returns the bytes of a record in FASTER's log: header, key and value, padded to multiples of 8.</summary>
     public static long RecordSize(int keyLength, int valueLength) =>
         8 + ((4 + Incarnation.Size + keyLength + 7) & ~7) + ((4 + RecordHeader.Size + valueLength + 7) & ~7);
+
+    /// <summary>Returns the number of keys with a kind of value.</summary>
+    public long CountOfKind(ValueKind kind) => _counts[(int)kind];
 
     /// <summary>Adds a key or replaces its entry.</summary>
     public void Set(ReadOnlySpan<byte> key, IndexEntry entry)
@@ -95,6 +100,7 @@ internal sealed class StoreSpace(Incarnation incarnation, uint group, Space name
         Usage.Add(entry.Address, size);
         log.Add(entry.Address, size);
         DataBytes += times * ((long)keyLength + entry.ValueLength);
+        _counts[(int)entry.Kind] += times;
     }
 
     private const ulong SignBit = 1UL << 63;

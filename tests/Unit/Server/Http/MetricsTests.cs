@@ -52,6 +52,8 @@ public sealed partial class MetricsTests
         await small.PutAsync("a", "1");
         await small.GetAsync("a");
         await Assert.ThrowsAsync<QuotaExceededException>(() => small.PutAsync("b", "1").AsTask());
+        await TestHashes.PutAsync(node.Executor, await node.Tenants.CreateAsync("carts"), "large", TestHashes.Numbered(100));
+        await TestHashes.PutAsync(node.Executor, node.Tenants.Open("carts"), "small", TestHashes.Numbered(3));
         using var missing = await http.GetAsync(new Uri("/v1/tenants/nobody", UriKind.Relative));
         await http.GetStringAsync(new Uri("/v1/tenants/small", UriKind.Relative));
         using var missingKey = await http.GetAsync(new Uri("/v1/tenants/small/keys/b", UriKind.Relative));
@@ -83,6 +85,10 @@ public sealed partial class MetricsTests
             """raftkv_tenant_refused_total{db_namespace="small"} 1""",
             """raftkv_tenant_keys{db_namespace="small"} 1""",
             """raftkv_tenant_keys{db_namespace="default"} 1""",
+            """raftkv_keys{raftkv_kind="string"} 2""",
+            """raftkv_keys{raftkv_kind="hash"} 2""",
+            """raftkv_keys{raftkv_kind="lock"} 0""",
+            """raftkv_elements 100""",
             """raftkv_tenant_bytes{db_namespace="small"} 2""",
             """raftkv_tenant_limit{db_namespace="small",raftkv_quota="keys"} 1""",
             """raftkv_group_has_leader{raftkv_group="2"} 1""",

@@ -1,0 +1,34 @@
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.Store;
+
+namespace RaftKv.Consensus.Groups.Status;
+
+/// <summary>
+/// Numbers of keys and elements in some groups. They include records that have expired or lost their key, until these are removed. Thread-safe.
+/// </summary>
+internal sealed class KeyCounts
+{
+    // Without the kinds that are only reserved.
+    private static readonly ValueKind[] Kinds = [.. Enum.GetValues<ValueKind>().Where(k => ValueKindTable.Find(ValueKindTable.NameOf(k)) == k)];
+
+    private readonly long[] _keys = new long[Kinds.Length];
+    private long _elements;
+
+    /// <summary>Number of keys for each kind, with the name of the kind.</summary>
+    public IEnumerable<(string Kind, long Count)> Keys =>
+        Kinds.Select((kind, i) => (System.Text.Encoding.ASCII.GetString(ValueKindTable.NameOf(kind)), Volatile.Read(ref _keys[i])));
+
+    /// <summary>Number of elements in large collections.</summary>
+    public long Elements => Volatile.Read(ref _elements);
+
+    /// <summary>Adds a group, in constant time for each partition. Called by the thread of its shard.</summary>
+    public void Add(IGroupState state)
+    {
+        foreach (var partition in state.Partitions)
+        {
+            for (var i = 0; i < Kinds.Length; i++)
+                Interlocked.Add(ref _keys[i], state.CountOfKind(new Space(partition, Keyspace.User), Kinds[i]));
+            Interlocked.Add(ref _elements, state.Count(new Space(partition, Keyspace.Elements)));
+        }
+    }
+}
