@@ -67,12 +67,14 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
         {
             Metrics = Metrics.Requests,
             Commands = Commands,
+            Level = new ClusterLevel(_link),
         };
         Audit = new AuditTrail(_starting, Options.NodeName, Options.RequestTimeout, _stopping.Token);
         Tenants = new TenantDirectory(_starting, _link.FindRing, limits, Options.RequestTimeout, Limiters, Renewer, Metrics.Requests)
         {
             Audit = Audit,
             Commands = Commands,
+            Level = DefaultTenant.Level,
             Stopping = _stopping.Token,
         };
         Members = new MemberDirectory(_starting, _link, Options.RequestTimeout, Audit);

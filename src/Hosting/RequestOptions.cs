@@ -10,6 +10,9 @@ public readonly record struct RequestOptions
     /// <summary>Timeout, above zero. Defaults to the node's <see cref="RaftKvOptions.RequestTimeout"/>.</summary>
     public TimeSpan? Timeout { get; init => field = Allowed.If(value is null || value > TimeSpan.Zero, value, "above 0"); }
 
-    /// <summary>Lock that the caller must hold, for deletes only. See <see cref="WriteOptions.Lock"/>.</summary>
+    /// <summary>
+    /// Lock that the caller must hold, for deletes, changes of collections, and the writes of a transaction with a delegate. See
+    /// <see cref="WriteOptions.Lock"/>.
+    /// </summary>
     public LockToken Lock { get; init => field = TenantChecks.Token(value); }
 }

@@ -225,6 +225,8 @@ public sealed partial class Tenant
             throw;
         }
 
+        if (batch.HasCollections)
+            return RunAtLevelAsync(operation, read, cancellationToken);
         return isAnnounced
             ? operation.RunAsync(_executor, read, cancellationToken)
             : RunWhenAnnouncedAsync(operation, [.. batch.CustomCommands], read, cancellationToken);

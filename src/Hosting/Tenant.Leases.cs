@@ -63,16 +63,17 @@ public sealed partial class Tenant
 
     /// <summary>
     /// Adds a required lock and a lease to a write: the command becomes a batch of one write with these conditions. The
-    /// result is read as for a single write.
+    /// result is read as for a single write. With <paramref name="check"/>, that query precedes the write, and the batch fails as a whole.
     /// </summary>
-    private void AddConditions<T>(PendingOperation<T> operation, ReadOnlySpan<byte> key, LockToken held, LockToken lease = default)
+    private void AddConditions<T>(
+        PendingOperation<T> operation, ReadOnlySpan<byte> key, LockToken held, LockToken lease = default, byte[]? check = null)
     {
-        if (held == default && lease == default)
+        if (held == default && lease == default && check is null)
             return;
         using var write = new PooledBuffer();
         write.Write(operation.Command.Span);
         operation.Command.Clear();
-        var batch = new BatchBuilder(operation.Command);
+        var batch = new BatchBuilder(operation.Command, allOrNothing: check is not null);
         var found = new RequestKeys(_keys);
         var areTogether = found.TryAdd(key);
         foreach (var shown in held == lease ? [held] : new[] { held, lease })
@@ -84,6 +85,8 @@ public sealed partial class Tenant
             areTogether &= found.TryAdd(name);
         }
 
+        if (check is not null)
+            batch.Add(check);
         batch.Add(write.Span);
         operation.Wrapped = CommandEnvelope.Kind(write.Span);
         if (areTogether)

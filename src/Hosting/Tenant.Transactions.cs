@@ -23,8 +23,8 @@ public sealed partial class Tenant
     /// serializable.</para>
     /// <para>The delegate can run several times, so its other effects must be repeatable. In one run, its reads can be of
     /// different moments. Such a run is always repeated, even if it ends with an exception.</para>
-    /// <para>Other operations of the tenant inside the delegate, such as scans, are not part of the transaction.
-    /// Transactions cannot be nested.</para>
+    /// <para>Other operations of the tenant inside the delegate, such as scans, are not part of the transaction. A collection takes part
+    /// through <see cref="Collections.TenantHash{T}.In"/>. Transactions cannot be nested.</para>
     /// <para>An exception of the delegate cancels the transaction and reaches the caller. A transaction without writes
     /// returns a consistent view of one moment.</para>
     /// <para>Transactions that change the same key delay each other. Use
@@ -32,13 +32,14 @@ public sealed partial class Tenant
     /// <see cref="BatchAsync"/> for writes without reads.</para>
     /// </remarks>
     /// <param name="action">Delegate that reads and writes. It must not use the transaction after it has ended.</param>
-    /// <param name="options">Timeout of all attempts together.</param>
+    /// <param name="options">Timeout of all attempts together, and a lock that the writes require.</param>
     /// <param name="cancellationToken">Cancels the transaction. Writes that are under way can still take effect.</param>
     /// <returns>Result of the delegate's last run.</returns>
     /// <exception cref="TransactionConflictException">A key that the delegate read changed during each attempt. The
     /// message names the key.</exception>
     /// <exception cref="UnavailableException">The delegate did not end in time, or the cluster did not answer. Nothing
     /// was changed.</exception>
+    /// <exception cref="Locks.StaleFencingTokenException">The lock is no longer held. Nothing was changed.</exception>
     /// <exception cref="OutcomeUnknownException">The writes may have taken effect, or can still do so.</exception>
     /// <exception cref="InvalidOperationException">The delegate used the transaction concurrently or after its end, or
     /// started another one.</exception>
@@ -50,20 +51,20 @@ public sealed partial class Tenant
             throw new InvalidOperationException(
                 "Transactions cannot be nested: the inner one would take effect even if the outer one failed. Use the delegate's own transaction.");
         var retry = new TransactionRetry(_executor, TenantChecks.Nanoseconds(options.Timeout, _timeout));
-        IReadOnlyDictionary<ReadOnlyMemory<byte>, Entry?>? snapshot = null;
+        TransactionSnapshot? snapshot = null;
         while (true)
         {
             cancellationToken.ThrowIfCancellationRequested();
             var transaction = new TenantTransaction(this, _limits, retry, snapshot, cancellationToken);
             var (result, failure) = await AttemptAsync(action, transaction, retry, cancellationToken).ConfigureAwait(false);
-            var commits = failure is null && transaction.Writes.Count > 0;
+            var commits = failure is null && transaction.HasWrites;
             ReadOnlyMemory<byte>? changed = null;
             if (commits)
-                changed = await CommitAsync(transaction, retry, cancellationToken).ConfigureAwait(false);
+                changed = await CommitAsync(transaction, options, retry, cancellationToken).ConfigureAwait(false);
             else if (!transaction.IsOfOneMoment)
             {
                 // The delegate's result or exception can come from reads of different moments. The next run starts with a consistent view.
-                snapshot = await ReadTogetherAsync(transaction.Reads.Keys, retry, cancellationToken).ConfigureAwait(false);
+                snapshot = await ReadTogetherAsync(transaction, retry, cancellationToken).ConfigureAwait(false);
                 changed = transaction.FindChange(snapshot);
             }
 
@@ -76,9 +77,7 @@ public sealed partial class Tenant
             await retry.PauseAsync(key, cancellationToken).ConfigureAwait(false);
             if (commits)
                 // Reads all keys at once, which leaves little time for another change.
-                snapshot = transaction.Reads.Count > 1
-                    ? await ReadTogetherAsync(transaction.Reads.Keys, retry, cancellationToken).ConfigureAwait(false)
-                    : null;
+                snapshot = transaction.ReadCount > 1 ? await ReadTogetherAsync(transaction, retry, cancellationToken).ConfigureAwait(false) : null;
         }
     }
 
@@ -168,8 +167,10 @@ public sealed partial class Tenant
             }
 
             result = await running.ConfigureAwait(false);
+            if (transaction.FailedQuery is { } caught)
+                failure = ExceptionDispatchInfo.Capture(caught);
         }
-        catch (Exception e) when (e is not (OperationCanceledException or RaftKvException))
+        catch (Exception e) when (e is WrongValueException or not (OperationCanceledException or RaftKvException))
         {
             failure = ExceptionDispatchInfo.Capture(e);
         }
@@ -186,13 +187,20 @@ public sealed partial class Tenant
 
     /// <summary>Applies the writes if no key that was read has changed. Otherwise returns the changed key.</summary>
     private async ValueTask<ReadOnlyMemory<byte>?> CommitAsync(
-        TenantTransaction transaction, TransactionRetry retry, CancellationToken cancellationToken)
+        TenantTransaction transaction, RequestOptions options, TransactionRetry retry, CancellationToken cancellationToken)
     {
         using var batch = CreateBatch();
         foreach (var (key, entry) in transaction.Reads)
             batch.Require(key, entry?.Revision ?? 0);
-        foreach (var lease in transaction.Writes.Select(w => w.Value.Options.Lease).Where(l => l != default).Distinct())
-            batch.RequireLock(lease.Lock, lease.FencingToken);
+        foreach (var (key, revision) in transaction.Queries.Values.Where(q => !q.IsOfElement).Select(q => (q.Key, q.Answer.Revision)).Distinct())
+            batch.Require(key, revision);
+        var locks = transaction.Writes.Select(w => w.Value.Options.Lease).Concat(transaction.RequiredLocks).Append(options.Lock);
+        foreach (var held in locks.Where(l => l != default).Distinct())
+            batch.RequireLock(held.Lock, held.FencingToken);
+        foreach (var collection in transaction.Collections)
+            collection.AddConditions(batch);
+        foreach (var collection in transaction.Collections)
+            collection.AddWrites(batch);
         foreach (var (key, write) in transaction.Writes)
         {
             if (write.Value is { } value)
@@ -201,31 +209,63 @@ public sealed partial class Tenant
                 batch.Delete(key);
         }
 
-        var outcome = await BatchAsync(batch, new RequestOptions { Timeout = retry.Left }, cancellationToken).ConfigureAwait(false);
-        if (outcome.Succeeded)
-            return null;
-        return batch.ConditionAt(outcome.FailedCondition).Key;
+        try
+        {
+            var (outcome, changed) = await SendAsync<(BatchOutcome, byte[]?)>(batch, OperationKind.Write, retry.Left, ReadCommit, cancellationToken)
+                .ConfigureAwait(false);
+            if (outcome.Succeeded)
+                return null;
+            return changed is null ? batch.ConditionAt(outcome.FailedCondition).Key : changed;
+        }
+        catch (WrongValueException) when (transaction.ReadCount > 0)
+        {
+            // One partition can refuse a write while a condition fails in another. The write then came from outdated reads.
+            if (transaction.FindChange(await ReadTogetherAsync(transaction, retry, cancellationToken).ConfigureAwait(false)) is { } changed)
+                return changed;
+            throw;
+        }
     }
 
-    /// <summary>Reads records of one moment, from any partitions and groups.</summary>
-    private async ValueTask<IReadOnlyDictionary<ReadOnlyMemory<byte>, Entry?>> ReadTogetherAsync(
-        IEnumerable<ReadOnlyMemory<byte>> keys, TransactionRetry retry, CancellationToken cancellationToken)
+    /// <summary>Also returns the key of a changed element. Its condition is a command of the batch, and no other command has one.</summary>
+    private static (BatchOutcome, byte[]?) ReadCommit(PendingOperation<(BatchOutcome, byte[]?)> operation) =>
+        ReadResult(operation) is { Status: ResultStatus.ConditionFailed, FailedOnCondition: false }
+            ? (new BatchOutcome(false, 0, -1), TenantChecks.FindFailedKey(operation))
+            : (ReadBatch(operation), null);
+
+    /// <summary>Repeats the reads of an attempt at one moment, in any partitions and groups.</summary>
+    private async ValueTask<TransactionSnapshot> ReadTogetherAsync(
+        TenantTransaction transaction, TransactionRetry retry, CancellationToken cancellationToken)
     {
         using var batch = CreateBatch();
-        foreach (var key in keys)
+        foreach (var key in transaction.Reads.Keys)
             batch.Get(key);
-        var entries = await SendAsync<Entry?[]>(batch, OperationKind.Read, retry.Left, ReadEntries, cancellationToken).ConfigureAwait(false);
-        return keys.Zip(entries).ToDictionary(read => read.First, read => read.Second, KeyComparer.Instance);
+        foreach (var (query, read) in transaction.Queries)
+            batch.AddForCollection(read.Key, into => into.Write(query.Span), isWrite: false);
+        return await SendAsync<TransactionSnapshot>(batch, OperationKind.Read, retry.Left, o => ReadSnapshot(o, transaction), cancellationToken)
+            .ConfigureAwait(false);
     }
 
-    private Entry?[] ReadEntries(PendingOperation<Entry?[]> operation)
+    private TransactionSnapshot ReadSnapshot(PendingOperation<TransactionSnapshot> operation, TenantTransaction transaction)
     {
+        if (ReadResult(operation).Status == ResultStatus.WrongKind && TenantChecks.FindFailedKey(operation) is { } other)
+            return new TransactionSnapshot { KeyOfOtherKind = other };
         var results = ReadOk(operation).Batch;
-        var entries = new Entry?[results.Count];
-        for (var i = 0; results.MoveNext(); i++)
-            entries[i] = results.Current is { Status: ResultStatus.Ok } record
-                ? ToEntry(operation.GroupOf(i), record.Value, record.Revision, record.ExpireAt)
+        var (snapshot, number) = (new TransactionSnapshot(), 0);
+        foreach (var key in transaction.Reads.Keys)
+        {
+            results.MoveNext();
+            var group = operation.GroupOf(number++);
+            snapshot.Entries[key] = results.Current is { Status: ResultStatus.Ok } record
+                ? ToEntry(group, record.Value, record.Revision, record.ExpireAt)
                 : null;
-        return entries;
+        }
+
+        foreach (var query in transaction.Queries.Keys)
+        {
+            results.MoveNext();
+            snapshot.Answers[query] = ToAnswer(operation.GroupOf(number++), results.Current);
+        }
+
+        return snapshot;
     }
 }

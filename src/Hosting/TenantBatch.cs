@@ -64,6 +64,9 @@ public sealed class TenantBatch : IDisposable
     /// <summary>Names of the custom commands in the batch.</summary>
     internal IReadOnlyList<string> CustomCommands => _customCommands;
 
+    /// <summary>True if the batch has commands of collections, which need a feature level.</summary>
+    internal bool HasCollections { get; private set; }
+
     /// <summary>True if the batch was created for the tenant with these routes.</summary>
     internal bool IsFor(IKeyRouter keys) => _keys.IsSameTenant(keys);
 
@@ -278,7 +281,7 @@ public sealed class TenantBatch : IDisposable
         _buffer.Clear();
         _builder = new BatchBuilder(_buffer, allOrNothing: true);
         _conditions = 0;
-        _hasWrites = false;
+        (_hasWrites, HasCollections) = (false, false);
         _hashes.Clear();
         _locks.Clear();
         _customCommands.Clear();
@@ -295,6 +298,17 @@ public sealed class TenantBatch : IDisposable
             return;
         _buffer.Dispose();
         _command.Dispose();
+    }
+
+    /// <summary>Adds a command for the collection of a key.</summary>
+    internal void AddForCollection(byte[] key, Action<PooledBuffer> encode, bool isWrite)
+    {
+        using var use = new Use(this);
+        AddKeyHash(key);
+        _command.Clear();
+        encode(_command);
+        AddCommand(isWrite);
+        HasCollections = true;
     }
 
     /// <summary>Appends the encoded batch to a buffer.</summary>

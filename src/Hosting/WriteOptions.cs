@@ -13,8 +13,8 @@ public readonly record struct WriteOptions
 {
     /// <summary>
     /// Condition of the write. Only puts support it:
-    /// <see cref="Tenant.PutAsync(ReadOnlyMemory{byte}, ReadOnlyMemory{byte}, WriteOptions, CancellationToken)"/> and
-    /// puts of a batch.
+    /// <see cref="Tenant.PutAsync(ReadOnlyMemory{byte}, ReadOnlyMemory{byte}, WriteOptions, CancellationToken)"/>, puts of a
+    /// batch, and puts of a field.
     /// </summary>
     public WriteCondition Condition { get; init => field = Allowed.If(Enum.IsDefined(value), value, "None, IfAbsent or IfPresent"); }
 

@@ -17,6 +17,9 @@ internal sealed class NodeLink
     /// <summary>Call it before operations are forwarded to the node.</summary>
     public void Connect(OpenNode node) => _node = node;
 
+    /// <summary>Returns the open node; null before the start.</summary>
+    public OpenNode? FindNode() => _node;
+
     /// <summary>Returns <see cref="OpenNode.Ring"/>; null before the start.</summary>
     public HashRing? FindRing() => _node?.Ring;
 }

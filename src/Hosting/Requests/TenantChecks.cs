@@ -89,7 +89,7 @@ internal static class TenantChecks
     public static void NoLock(in RequestOptions options)
     {
         if (options.Lock != default)
-            throw new ArgumentException("Lock is set, but only deletes support it. For a batch, call RequireLock.", nameof(options));
+            throw new ArgumentException("Lock is set, but this operation does not support it. For a batch, call RequireLock.", nameof(options));
     }
 
     /// <summary>Checks the lock token of a write.</summary>
@@ -130,9 +130,16 @@ internal static class TenantChecks
         result.Status is ResultStatus.QuotaExceeded or ResultStatus.Refused or ResultStatus.CodeFailed ? result.FailedResult : result, request);
 
     /// <summary>Returns the exception with the key of the operation's failed command, if that is known.</summary>
-    public static WrongValueException WithKey(WrongValueException error, Operation operation) => FindFailedKey(operation) is { } key
-        ? new($"{error.Message} Key: '{Engine.PrintableText.OfKey(key)}'.") { Key = key }
-        : error;
+    public static WrongValueException WithKey(WrongValueException error, Operation operation) =>
+        FindFailedKey(operation) is { } key ? WithKey(error, key) : error;
+
+    /// <summary>Returns the exception that a group's refusal would cause, for a transaction that finds the wrong value itself.</summary>
+    public static WrongValueException WrongValue(ResultStatus status, byte[] key)
+    {
+        var result = new byte[CommandResult.HeadSize];
+        result[0] = (byte)status;
+        return WithKey(ErrorOf(new CommandResult(result), default), key.ToArray());
+    }
 
     /// <summary>Returns the exception for a call of a disposed node.</summary>
     public static ObjectDisposedException NodeDisposed() => new("RaftKvNode", "The node is disposed. The request had no effect.");
@@ -179,7 +186,7 @@ internal static class TenantChecks
     };
 
     /// <summary>Returns the key of the command that has failed, alone or in a batch; null unless that command has exactly one key.</summary>
-    private static byte[]? FindFailedKey(Operation operation)
+    public static byte[]? FindFailedKey(Operation operation)
     {
         var kind = CommandEnvelope.Kind(operation.Command.Span);
         var body = operation.Command.Span[CommandEnvelope.Size..];
@@ -199,6 +206,9 @@ internal static class TenantChecks
 
         return null;
     }
+
+    private static WrongValueException WithKey(Exception error, byte[] key) =>
+        new($"{error.Message} Key: '{Engine.PrintableText.OfKey(key)}'.") { Key = key };
 
     private static byte[]? OnlyKeyOf(CommandKind kind, ReadOnlySpan<byte> body)
     {

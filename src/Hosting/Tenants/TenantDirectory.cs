@@ -78,6 +78,9 @@ public sealed partial class TenantDirectory
     /// <summary>Custom commands for the tenants.</summary>
     internal AnnouncedCommands? Commands { get; init; }
 
+    /// <summary>Feature level of the cluster, for the tenants.</summary>
+    internal ClusterLevel? Level { get; init; }
+
     /// <summary>True if a text can be the name of a tenant.</summary>
     public static bool IsName(string? name) => RaftKvOptions.IsName(name);
 
@@ -95,7 +98,7 @@ public sealed partial class TenantDirectory
         var user = _limiters?.AcquireUntilCollected(name, out limiter);
         return new Tenant(_executor, keys, _limits, _timeout, limiter, _renewer)
         {
-            LimiterUser = user, Metrics = _metrics, Commands = Commands,
+            LimiterUser = user, Metrics = _metrics, Commands = Commands, Level = Level,
         };
     }
 
@@ -143,7 +146,7 @@ public sealed partial class TenantDirectory
         });
         return new Tenant(waiting, new TenantRoutes(_executor, name), _limits, _timeout, _limiters?.Acquire(name), _renewer)
         {
-            Metrics = _metrics, Commands = Commands,
+            Metrics = _metrics, Commands = Commands, Level = Level,
         };
     }
 

@@ -9,11 +9,12 @@ namespace RaftKv.Hosting.Transactions;
 /// </summary>
 /// <remarks>
 /// Writes are buffered, and later reads of the transaction see them. After the delegate has ended, all of them take effect, or none.
+/// A collection takes part through the method <c>In</c> of its handle.
 /// <para>All methods throw an <see cref="ArgumentException"/> if a key, a value or an option is not allowed, a
 /// <see cref="LimitExceededException"/> if the transaction would be too long, and an
 /// <see cref="InvalidOperationException"/> after the end of the delegate or during a read.</para>
 /// </remarks>
-public sealed class TenantTransaction
+public sealed partial class TenantTransaction
 {
     private const int Free = 0;
     private const int InUse = 1;
@@ -27,11 +28,12 @@ public sealed class TenantTransaction
     private readonly Dictionary<ReadOnlyMemory<byte>, Entry?> _reads = new(KeyComparer.Instance);
     private readonly Dictionary<ReadOnlyMemory<byte>, BufferedWrite> _writes = new(KeyComparer.Instance);
 
-    // Records of one moment, read after a failed attempt; null in the first attempt.
-    private readonly IReadOnlyDictionary<ReadOnlyMemory<byte>, Entry?>? _snapshot;
+    // Read after a failed attempt; null in the first attempt.
+    private readonly TransactionSnapshot? _snapshot;
     private readonly TransactionRetry _retry;
     private readonly CancellationToken _cancellation;
     private int _ownReads;
+    private bool _hasSeenOtherKind;
     private long _readBytes;
     private long _commandBytes;
     private int _state;
@@ -40,7 +42,7 @@ public sealed class TenantTransaction
         Tenant tenant,
         CommandLimits limits,
         TransactionRetry retry,
-        IReadOnlyDictionary<ReadOnlyMemory<byte>, Entry?>? snapshot,
+        TransactionSnapshot? snapshot,
         CancellationToken cancellation) =>
         (_tenant, _limits, _retry, _snapshot, _cancellation) = (tenant, limits, retry, snapshot, cancellation);
 
@@ -49,8 +51,14 @@ public sealed class TenantTransaction
 
     internal IReadOnlyDictionary<ReadOnlyMemory<byte>, BufferedWrite> Writes => _writes;
 
-    /// <summary>True if all reads saw the same moment: there is one record, or all come from the snapshot.</summary>
-    internal bool IsOfOneMoment => _ownReads == 0 || _reads.Count == 1;
+    internal bool HasWrites => _writes.Count > 0 || Collections.Any(collection => collection.IsChanged);
+
+    /// <summary>Number of reads that a <see cref="TransactionSnapshot"/> repeats.</summary>
+    internal int ReadCount => _reads.Count + _queries.Count;
+
+    /// <summary>True if all reads saw the same moment: they saw one revision of one key, or all come from the snapshot.</summary>
+    internal bool IsOfOneMoment => _ownReads == 0
+        || _reads.Count + _queries.Values.DistinctBy(q => (q.Key, q.Answer.Revision)).Count() + (_hasSeenOtherKind ? 1 : 0) <= 1;
 
     /// <summary>True if the delegate has ended.</summary>
     internal bool HasEnded => Volatile.Read(ref _state) == Ended;
@@ -60,6 +68,7 @@ public sealed class TenantTransaction
     /// written has revision 0 and no expiry.
     /// </summary>
     /// <returns>The record; null if the key does not exist or has expired.</returns>
+    /// <exception cref="WrongValueException">The key holds a collection or a lock. Such a read adds no condition to the commit.</exception>
     public ValueTask<Entry?> GetAsync(ReadOnlyMemory<byte> key)
     {
         TenantChecks.Key(_limits, key.Length);
@@ -70,6 +79,8 @@ public sealed class TenantTransaction
             return new(written.Value is { } value ? new Entry(value, 0, null) : null);
         }
 
+        if (_collections.TryGetValue(key, out var collection) && collection.IsChanged)
+            return ReadChangedAsync(collection, key.ToArray());
         if (_reads.TryGetValue(key, out var known))
         {
             Leave();
@@ -110,13 +121,21 @@ public sealed class TenantTransaction
     /// <summary>Ends the attempt after its delegate. Returns false if one of its reads is still under way.</summary>
     internal bool TryEnd() => Interlocked.Exchange(ref _state, Ended) != InUse;
 
-    /// <summary>Returns the first key whose revision has changed since it was read; null if there is none.</summary>
-    internal ReadOnlyMemory<byte>? FindChange(IReadOnlyDictionary<ReadOnlyMemory<byte>, Entry?> snapshot)
+    /// <summary>Returns the first key that has changed since it was read; null if there is none.</summary>
+    internal ReadOnlyMemory<byte>? FindChange(TransactionSnapshot snapshot)
     {
+        if (snapshot.KeyOfOtherKind is { } other)
+            return other;
         foreach (var (key, entry) in _reads)
         {
-            if (snapshot[key]?.Revision != entry?.Revision)
+            if (snapshot.Entries[key]?.Revision != entry?.Revision)
                 return key;
+        }
+
+        foreach (var (query, read) in _queries)
+        {
+            if (!read.Matches(snapshot.Answers[query]))
+                return read.Key.ToArray();
         }
 
         return null;
@@ -127,22 +146,22 @@ public sealed class TenantTransaction
         try
         {
             Entry? entry;
-            if (_snapshot is not null && _snapshot.TryGetValue(key, out var known))
+            if (_snapshot is not null && _snapshot.Entries.TryGetValue(key, out var known))
                 entry = known;
             else
             {
-                entry = await _tenant.GetAsync(key, new ReadOptions { Timeout = _retry.Left }, _cancellation).ConfigureAwait(false);
                 _ownReads++;
+                entry = await _tenant.GetAsync(key, new ReadOptions { Timeout = _retry.Left }, _cancellation).ConfigureAwait(false);
             }
 
-            var bytes = _readBytes + (entry?.Value.Length ?? 0) + Overhead;
-            if (bytes > CommandLimits.ResultCeiling)
-                throw new LimitExceededException(
-                    $"The transaction would read more than the limit of {CommandLimits.ResultCeiling} bytes. Nothing was changed.");
-            CountCommandBytes(key.Length + Overhead);
-            _readBytes = bytes;
+            CountRead(key.Length, entry?.Value.Length ?? 0);
             _reads.Add(key, entry);
             return entry;
+        }
+        catch (WrongValueException)
+        {
+            _hasSeenOtherKind = true;
+            throw;
         }
         finally
         {
@@ -170,8 +189,19 @@ public sealed class TenantTransaction
         }
     }
 
+    /// <summary>Counts a read, which the transaction repeats or checks at its end.</summary>
+    private void CountRead(int commandBytes, int resultBytes)
+    {
+        var bytes = _readBytes + resultBytes + Overhead;
+        if (bytes > CommandLimits.ResultCeiling)
+            throw new LimitExceededException(
+                $"The transaction would read more than the limit of {CommandLimits.ResultCeiling} bytes. Nothing was changed.");
+        CountCommand(commandBytes);
+        _readBytes = bytes;
+    }
+
     /// <summary>Adds to the length of the command that the transaction sends at its end.</summary>
-    private void CountCommandBytes(int bytes)
+    internal void CountCommandBytes(int bytes)
     {
         TenantChecks.Command((int)Math.Min(_commandBytes + bytes, int.MaxValue));
         _commandBytes += bytes;

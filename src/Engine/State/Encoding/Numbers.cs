@@ -6,7 +6,7 @@ namespace RaftKv.Engine.State.Encoding;
 /// <summary>
 /// Reads and writes numbers as text, by the rules of Redis. The bytes are the same on every platform and for every culture.
 /// </summary>
-internal static class Numbers
+public static class Numbers
 {
     public const int MaxIntegerLength = 20;
 

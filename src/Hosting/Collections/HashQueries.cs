@@ -1,0 +1,64 @@
+using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State.Commands.Hashes;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Hosting.Requests;
+
+namespace RaftKv.Hosting.Collections;
+
+/// <summary>Encodes the queries of a hash, and reads their answers.</summary>
+internal static class HashQueries
+{
+    private const int PageBytes = 1 << 20;
+
+    /// <summary>Asks for the number of fields, and which of some fields exist. Like each query, it fails for a key of another kind.</summary>
+    public static byte[] Count(byte[] key, params IEnumerable<byte[]> fields)
+    {
+        using var query = new PooledBuffer();
+        HashGetCommand.Encode(query, key, lengthsOnly: true);
+        foreach (var field in fields)
+            HashGetCommand.AddField(query, field);
+        return query.Span.ToArray();
+    }
+
+    /// <summary>Returns whether each field of a <see cref="Count"/> exists.</summary>
+    public static List<bool> ReadExistence(CollectionAnswer answer)
+    {
+        var exists = new List<bool>();
+        for (var items = new ByteReader(answer.Items); !items.AtEnd;)
+            exists.Add(HashGetCommand.ReadLength(ref items) >= 0);
+        return exists;
+    }
+
+    public static byte[] Value(byte[] key, byte[] field)
+    {
+        using var query = new PooledBuffer();
+        HashGetCommand.Encode(query, key);
+        HashGetCommand.AddField(query, field);
+        return query.Span.ToArray();
+    }
+
+    /// <summary>Returns null for an absent field.</summary>
+    public static byte[]? ReadValue(CollectionAnswer answer)
+    {
+        var items = new ByteReader(answer.Items);
+        return HashGetCommand.ReadValue(ref items, out var value) ? value.ToArray() : null;
+    }
+
+    public static byte[] Page(byte[] key, byte[] prefix, byte[]? cursor)
+    {
+        using var query = new PooledBuffer();
+        HashScanCommand.Encode(query, key, new ElementPage
+        {
+            Prefix = prefix, From = cursor, Exclusive = cursor is not null, MaxCount = ScanOptions.DefaultPageSize, MaxBytes = PageBytes,
+        });
+        return query.Span.ToArray();
+    }
+
+    public static FieldPage ReadPage(CollectionAnswer answer)
+    {
+        var fields = new List<(byte[] Field, byte[] Value)>();
+        for (var list = new ElementList(answer.Items); list.MoveNext();)
+            fields.Add((list.Name.ToArray(), list.Value.ToArray()));
+        return new FieldPage(fields, answer.HasMore ? fields[^1].Field : null);
+    }
+}

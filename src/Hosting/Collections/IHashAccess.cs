@@ -1,0 +1,21 @@
+namespace RaftKv.Hosting.Collections;
+
+/// <summary>Executes the calls of a <see cref="TenantHash{T}"/> on bytes. It may keep the arguments.</summary>
+internal interface IHashAccess : ICollectionAccess
+{
+    ValueTask<Entry?> GetAsync(byte[] field, ReadOptions options, CancellationToken cancellationToken);
+
+    ValueTask<PutResult> PutAsync(byte[] field, byte[] value, WriteCondition condition, RequestOptions options, CancellationToken cancellationToken);
+
+    ValueTask<long> IncrementAsync(byte[] field, long delta, RequestOptions options, CancellationToken cancellationToken);
+
+    ValueTask<bool> RemoveAsync(byte[] field, RequestOptions options, CancellationToken cancellationToken);
+
+    /// <summary>Reads the first page of the fields with a prefix, or the one that follows <see cref="FieldPage.Cursor"/>.</summary>
+    ValueTask<FieldPage> ReadPageAsync(byte[] prefix, byte[]? cursor, CancellationToken cancellationToken);
+}
+
+/// <summary>Fields with their values, in byte order.</summary>
+/// <param name="Fields">The fields. A page before the last one can be empty.</param>
+/// <param name="Cursor">Inclusive end of the range that the page covers; null for the last page.</param>
+internal sealed record FieldPage(List<(byte[] Field, byte[] Value)> Fields, byte[]? Cursor);

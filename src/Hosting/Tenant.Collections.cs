@@ -1,0 +1,111 @@
+using System.Text.Json.Serialization.Metadata;
+using RaftKv.Consensus.Groups;
+using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Hosting.Collections;
+using RaftKv.Hosting.Node;
+using RaftKv.Hosting.Requests;
+
+namespace RaftKv.Hosting;
+
+/// <content>Handles of collections, and their requests.</content>
+public sealed partial class Tenant
+{
+    private static readonly TimeSpan LevelInterval = TimeSpan.FromMilliseconds(5);
+
+    /// <summary>Feature level of the cluster; null for the node's own use.</summary>
+    internal ClusterLevel? Level { get; init; }
+
+    internal CommandLimits Limits => _limits;
+
+    /// <summary>Returns a hash: fields with texts as values. Sends no request.</summary>
+    /// <exception cref="ArgumentException">The key is too long, or no valid UTF-16.</exception>
+    public TenantHash<string> Hash(string key) => Hash(key, TextValueSerializer.Instance);
+
+    /// <summary>Returns a hash with values that are stored as JSON. Sends no request.</summary>
+    /// <param name="key">Key of the hash.</param>
+    /// <param name="type">Type of the values, from a <c>JsonSerializerContext</c>.</param>
+    public TenantHash<T> Hash<T>(string key, JsonTypeInfo<T> type) => Hash(key, new JsonValueSerializer<T>(type));
+
+    /// <summary>Returns a hash with values that a serializer of the application stores. Sends no request.</summary>
+    /// <param name="key">Key of the hash.</param>
+    /// <param name="serializer">Serializer of the values.</param>
+    public TenantHash<T> Hash<T>(string key, IValueSerializer<T> serializer)
+    {
+        ArgumentNullException.ThrowIfNull(serializer);
+        var encoded = StrictText.Encode(key, nameof(key));
+        CheckKey(encoded);
+        return new TenantHash<T>(this, key, serializer, new StoredHash(this, encoded));
+    }
+
+    /// <summary>True if the other object stands for the same tenant.</summary>
+    internal bool IsSameTenant(Tenant other) => _keys.IsSameTenant(other._keys);
+
+    /// <summary>Sends an encoded query of a collection.</summary>
+    internal ValueTask<CollectionAnswer> QueryAsync(byte[] key, byte[] query, ReadOptions options, CancellationToken cancellationToken)
+    {
+        var operation = Rent<CollectionAnswer>(key, TenantChecks.Kind(options.Consistency), options.Timeout);
+        operation.Command.Write(query);
+        return RunAtLevelAsync(operation, o => ToAnswer(o.Group, ReadOk(o)), cancellationToken);
+    }
+
+    /// <summary>Sends a write of a collection whose result is a number. With <paramref name="check"/>, that query must succeed first.</summary>
+    /// <returns>The number, or 0 with a check; and the result of the write's condition.</returns>
+    internal ValueTask<(long Number, PutResult Result)> ChangeAsync(
+        byte[] key, Action<PooledBuffer> encode, RequestOptions options, CancellationToken cancellationToken, byte[]? check = null)
+    {
+        var operation = Rent<(long, PutResult)>(key, OperationKind.Write, options.Timeout);
+        encode(operation.Command);
+        AddConditions(operation, key, options.Lock, check: check);
+        return RunAtLevelAsync(operation, check is null ? ReadChanged : ReadChecked, cancellationToken);
+    }
+
+    private static (long, PutResult) ReadChanged(PendingOperation<(long, PutResult)> operation) =>
+        ReadResult(operation) is { Status: ResultStatus.ConditionFailed } failed
+            ? (0, new PutResult(false, failed.Revision))
+            : (ReadOk(operation).Number, new PutResult(true, ReadOk(operation).Revision));
+
+    private static (long, PutResult) ReadChecked(PendingOperation<(long, PutResult)> operation) =>
+        ReadResult(operation) is { Status: not ResultStatus.Ok } failed ? throw TenantChecks.ErrorOfBatch(failed, operation.Request) : default;
+
+    private CollectionAnswer ToAnswer(uint group, CommandResult result)
+    {
+        var collection = new CollectionResult(result);
+        return new(result.Revision, ToTime(group, collection.ExpireAt), collection.Count, collection.HasMore, collection.Items.ToArray());
+    }
+
+    /// <summary>Runs an operation on collections if the cluster has the feature level of its command.</summary>
+    private ValueTask<T> RunAtLevelAsync<T>(PendingOperation<T> operation, Func<PendingOperation<T>, T> read, CancellationToken cancellationToken)
+    {
+        var level = CommandEnvelope.Level(operation.Command.Span);
+        return _executor.FeatureLevel >= level || cancellationToken.IsCancellationRequested
+            ? operation.RunAsync(_executor, read, cancellationToken)
+            : RunWhenRaisedAsync(operation, level, read, cancellationToken);
+    }
+
+    /// <summary>Waits only if the level can come by itself, because a new cluster begins at the first level.</summary>
+    private async ValueTask<T> RunWhenRaisedAsync<T>(
+        PendingOperation<T> operation, int level, Func<PendingOperation<T>, T> read, CancellationToken cancellationToken)
+    {
+        try
+        {
+            // RunAsync refuses the operation of a disposed node.
+            while (!_executor.IsDisposed && Level?.IsReached(level) != true)
+            {
+                if (Level is null || Level.IsBlocked(level) || _executor.Now >= operation.Deadline)
+                    throw new UnavailableException(
+                        $"Collections need feature level {level}, which the cluster does not have: "
+                        + $"{Level?.DescribeObstacle(level) ?? "upgrade all nodes"}. Nothing was changed.");
+                await Task.Delay(LevelInterval, cancellationToken).ConfigureAwait(false);
+            }
+        }
+        catch
+        {
+            operation.Return();
+            throw;
+        }
+
+        return await operation.RunAsync(_executor, read, cancellationToken).ConfigureAwait(false);
+    }
+}

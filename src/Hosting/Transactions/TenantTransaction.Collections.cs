@@ -1,0 +1,118 @@
+using RaftKv.Engine.State;
+using RaftKv.Hosting.Locks;
+using RaftKv.Hosting.Requests;
+
+namespace RaftKv.Hosting.Transactions;
+
+/// <content>What the handles of collections need of a transaction.</content>
+/// <remarks>
+/// Invariant: a key's entry in <see cref="Writes"/> is later than all writes of its collection, so the commit sends it last
+/// (<c>HashModelTests</c>).
+/// </remarks>
+public sealed partial class TenantTransaction
+{
+    private readonly Dictionary<ReadOnlyMemory<byte>, IBufferedCollection> _collections = new(KeyComparer.Instance);
+    private readonly Dictionary<ReadOnlyMemory<byte>, CollectionRead> _queries = new(KeyComparer.Instance);
+    private readonly HashSet<LockToken> _locks = [];
+
+    internal IEnumerable<IBufferedCollection> Collections => _collections.Values;
+
+    /// <summary>Reads of collections, by their encoded queries.</summary>
+    internal IReadOnlyDictionary<ReadOnlyMemory<byte>, CollectionRead> Queries => _queries;
+
+    /// <summary>Locks in the options of calls.</summary>
+    internal IEnumerable<LockToken> RequiredLocks => _locks;
+
+    /// <summary>Exception of a query that found a key of another kind; null if there is none. No condition could keep that answer true.</summary>
+    internal WrongValueException? FailedQuery { get; private set; }
+
+    internal bool IsFor(Tenant tenant) => _tenant.IsSameTenant(tenant);
+
+    /// <summary>Returns the only buffer of a key's collection.</summary>
+    internal T Open<T>(byte[] key, Func<T> create)
+        where T : IBufferedCollection
+    {
+        Enter();
+        using var call = new Call(this);
+        if (!_collections.TryGetValue(key, out var collection))
+            _collections.Add(key, collection = create());
+        return (T)collection;
+    }
+
+    /// <summary>Marks the transaction as in use for a call of an opened collection. The commit will require the lock.</summary>
+    /// <exception cref="WrongValueException">The transaction has read or written a plain value at the key.</exception>
+    internal Call BeginCall(byte[] key, LockToken held, CancellationToken cancellationToken)
+    {
+        cancellationToken.ThrowIfCancellationRequested();
+        Enter();
+        var collection = _collections[key];
+        var isValue = _writes.TryGetValue(key, out var written)
+            ? written.Value is not null
+            : !collection.IsChanged && _reads.GetValueOrDefault(key) is not null;
+        if (isValue)
+        {
+            Leave();
+            throw TenantChecks.WrongValue(ResultStatus.WrongKind, key);
+        }
+
+        if (_writes.Remove(key))
+            collection.Delete();
+        if (held != default)
+            _locks.Add(held);
+        return new Call(this);
+    }
+
+    /// <summary>Reads from a collection during a call. The same query always gets the same answer.</summary>
+    internal async ValueTask<CollectionAnswer> QueryAsync(byte[] key, byte[] query, bool isOfElement, CancellationToken cancellationToken)
+    {
+        if (_queries.TryGetValue(query, out var known))
+            return known.Answer;
+        if (_snapshot is null || !_snapshot.Answers.TryGetValue(query, out var answer))
+        {
+            using var either = cancellationToken.CanBeCanceled
+                ? CancellationTokenSource.CreateLinkedTokenSource(_cancellation, cancellationToken)
+                : null;
+            _ownReads++;
+            try
+            {
+                answer = await _tenant.QueryAsync(key, query, new ReadOptions { Timeout = _retry.Left }, either?.Token ?? _cancellation)
+                    .ConfigureAwait(false);
+            }
+            catch (WrongValueException e)
+            {
+                (FailedQuery, _hasSeenOtherKind) = (e, true);
+                throw;
+            }
+        }
+
+        CountRead(query.Length, answer.Items.Length);
+        _queries.Add(query, new CollectionRead(key, answer, isOfElement));
+        return answer;
+    }
+
+    /// <summary>Adds a command or an element to the length of the commit.</summary>
+    internal void CountCommand(int bytes) => CountCommandBytes(bytes + Overhead);
+
+    /// <summary>Reads a key as a plain value after writes to its collection.</summary>
+    private async ValueTask<Entry?> ReadChangedAsync(IBufferedCollection collection, byte[] key)
+    {
+        using var call = new Call(this);
+        return await collection.ExistsAsync().ConfigureAwait(false) ? throw TenantChecks.WrongValue(ResultStatus.WrongKind, key) : null;
+    }
+
+    /// <summary>Frees the transaction at the end of a call.</summary>
+    internal readonly struct Call(TenantTransaction transaction) : IDisposable
+    {
+        public void Dispose() => transaction.Leave();
+    }
+}
+
+/// <summary>A query of a transaction with its answer.</summary>
+/// <param name="Key">Key of the collection.</param>
+/// <param name="Answer">The answer that the delegate got.</param>
+/// <param name="IsOfElement">True if the transaction depends on the items only. Otherwise it depends on the revision of the key.</param>
+internal sealed record CollectionRead(byte[] Key, CollectionAnswer Answer, bool IsOfElement)
+{
+    /// <summary>True if a later answer to the same query would lead the delegate to the same result.</summary>
+    public bool Matches(CollectionAnswer later) => IsOfElement ? later.Items.AsSpan().SequenceEqual(Answer.Items) : later.Revision == Answer.Revision;
+}

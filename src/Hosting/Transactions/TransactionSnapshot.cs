@@ -1,0 +1,16 @@
+using RaftKv.Hosting.Requests;
+
+namespace RaftKv.Hosting.Transactions;
+
+/// <summary>The reads of an attempt, repeated at one moment. They show whether the attempt was consistent, and serve the next attempt.</summary>
+internal sealed class TransactionSnapshot
+{
+    /// <summary>Records by their keys; null for an absent key.</summary>
+    public Dictionary<ReadOnlyMemory<byte>, Entry?> Entries { get; } = new(KeyComparer.Instance);
+
+    /// <summary>Answers of collections, by their encoded queries.</summary>
+    public Dictionary<ReadOnlyMemory<byte>, CollectionAnswer> Answers { get; } = new(KeyComparer.Instance);
+
+    /// <summary>A key that has become one of another kind; null if there is none. With such a key, the snapshot is empty.</summary>
+    public byte[]? KeyOfOtherKind { get; init; }
+}
