@@ -1,0 +1,151 @@
+using System.Text.Json;
+using System.Text.Json.Serialization;
+using RaftKv.Hosting;
+using RaftKv.Hosting.Locks;
+using RaftKv.Hosting.Tenants;
+using RaftKv.Testing;
+using Xunit;
+
+namespace RaftKv.Tests.Unit.Collections;
+
+/// <summary>Hashes together with the other features of a tenant.</summary>
+public sealed partial class TenantHashTests
+{
+    [Fact]
+    public async Task A_typed_hash_survives_its_leader_and_expires_as_a_whole()
+    {
+        await using var cluster = await TestCluster.StartAsync(3);
+        var leader = cluster.Leader;
+        var tenant = cluster.Nodes.First(n => n != leader).Tenant;
+        var points = tenant.Hash("points", PointJson.Default.Point);
+        await points.PutAsync("a", new Point(1, 2));
+        await points.ExpireAsync(TimeSpan.FromHours(1));
+        await leader.KillAsync();
+        var put = await points.PutAsync("b", new Point(3, 4));
+        var entry = (await points.GetAsync("a"))!;
+        Assert.Equal((new Point(1, 2), put.Revision, true), (entry.Value, entry.Revision, entry.ExpiresAt is not null));
+
+        await tenant.Hash("points").PutAsync("c", "no JSON");
+        var thrown = await Assert.ThrowsAsync<JsonException>(async () => await points.ScanAsync().ToListAsync());
+        Assert.StartsWith("The value of field 'c' of key 'points' is no JSON", thrown.Message, StringComparison.Ordinal);
+        await cluster.Clock.AdvanceAsync(TimeSpan.FromHours(1));
+        Assert.Equal(0, await points.CountAsync());
+    }
+
+    [Fact]
+    public async Task A_stale_read_needs_no_leader_even_after_a_restart()
+    {
+        await using var cluster = await TestCluster.StartAsync(3);
+        await cluster.Tenant.Hash("h").PutAsync("a", "1");
+        var stale = new ReadOptions { Consistency = ReadConsistency.Stale };
+        using var patience = new CancellationTokenSource(TimeSpan.FromMinutes(1));
+        while (await cluster.Tenant.Hash("h").CountAsync(stale, patience.Token) == 0)
+            await Task.Yield();
+        await Task.WhenAll(cluster.Nodes.Skip(1).Select(n => n.KillAsync()));
+        Assert.Equal("1", (await cluster.Tenant.Hash("h").GetAsync("a", stale))?.Value);
+        await cluster.Nodes[0].KillAsync();
+        await cluster.Nodes[0].RestartAsync();
+        Assert.InRange(await cluster.Tenant.Hash("h").CountAsync(stale), 0, 1);
+    }
+
+    [Fact]
+    public async Task Scans_and_watches_show_the_kind_and_a_view_skips_hashes()
+    {
+        await using var cluster = await TestCluster.StartAsync();
+        var tenant = cluster.Tenant;
+        await using var watch = tenant.WatchAsync("p:").GetAsyncEnumerator();
+        await watch.MoveNextAsync();
+        await tenant.Hash("p:1").PutAsync("a", "1");
+        while (watch.Current.Changes.Count == 0)
+            await watch.MoveNextAsync();
+        Assert.True(watch.Current.Changes is [{ Name: "p:1", Entry: { Kind: EntryKind.Hash, Text: "" } }]);
+
+        var view = tenant.View("p:", PointJson.Default.Point);
+        await view.PutAsync("2", new Point(1, 2));
+        Assert.Equal([(EntryKind.Hash, 0), (EntryKind.Value, 13)],
+            await tenant.ScanAsync("p:").Select(e => (e.Entry.Kind, e.Entry.Value.Length)).ToListAsync());
+        Assert.Equal(EntryKind.Hash, (await tenant.ScanAsync("p:", new ScanOptions { KeysOnly = true }).FirstAsync()).Entry.Kind);
+        Assert.Equal("2", (await view.ScanAsync().SingleAsync()).Key);
+    }
+
+    [Fact]
+    public async Task Each_change_of_a_guarded_hash_needs_the_current_token()
+    {
+        await using var cluster = await TestCluster.StartAsync();
+        var tenant = cluster.Tenant;
+        var hash = tenant.Hash("guarded");
+        await tenant.GuardAsync("guarded", "job");
+        var lost = await tenant.LockAsync("job");
+        await lost.DisposeAsync();
+        await using var held = await tenant.LockAsync("job");
+        Func<RequestOptions, Task>[] changes =
+        [
+            o => hash.PutAsync("a", "1", new WriteOptions { Lock = o.Lock }).AsTask(),
+            o => hash.IncrementAsync("b", 1, o).AsTask(),
+            o => hash.UpdateAsync("b", _ => "2", o),
+            o => tenant.TransactAsync(tx => hash.In(tx).IncrementAsync("b").AsTask(), o),
+            o => tenant.TransactAsync(tx => hash.In(tx).IncrementAsync("b", 1, o).AsTask()),
+            o => hash.ExpireAsync(TimeSpan.FromDays(1), o).AsTask(),
+            o => hash.RemoveAsync("a", o).AsTask(),
+            o => hash.ClearAsync(o).AsTask(),
+        ];
+        foreach (var change in changes)
+        {
+            var before = await RevisionAsync();
+            await Assert.ThrowsAsync<StaleFencingTokenException>(() => change(default));
+            await Assert.ThrowsAsync<StaleFencingTokenException>(() => change(new RequestOptions { Lock = new LockToken("job", lost.FencingToken) }));
+            Assert.Equal(before, await RevisionAsync());
+            await change(new RequestOptions { Lock = held });
+            Assert.NotEqual(before, await RevisionAsync());
+        }
+
+        await Assert.ThrowsAsync<WrongValueException>(() => tenant.Hash("job").ClearAsync().AsTask());
+
+        async Task<ulong> RevisionAsync() => (await tenant.ScanAsync("guarded").FirstOrDefaultAsync()).Entry.Revision;
+    }
+
+    [Fact]
+    public async Task Bad_arguments_a_cancelled_token_and_a_quota_change_nothing()
+    {
+        await using var cluster = await TestCluster.StartAsync(1, o => (o.MaxKeyBytes, o.MaxValueBytes) = (4_096, 65_536));
+        var tenant = await cluster.Nodes[0].Node.Tenants.CreateAsync("small", new TenantSettings { MaxValueBytes = 10 });
+        var hash = tenant.Hash("h");
+        Assert.Throws<TooLongException>(() => tenant.Hash(new string('k', 4_097)));
+        await Assert.ThrowsAsync<TooLongException>(async () => await hash.GetAsync(new string('f', 4_097)));
+        await Assert.ThrowsAsync<TooLongException>(async () => await hash.PutAsync("a", new string('v', 65_537)));
+        await Assert.ThrowsAsync<ArgumentNullException>(async () => await hash.PutAsync("a", null!));
+        await Assert.ThrowsAsync<ArgumentException>(async () => await hash.PutAsync("\ud800", "1"));
+        await Assert.ThrowsAsync<ArgumentException>(async () => await hash.PutAsync("a", "1", new() { ExpiresAfter = TimeSpan.FromDays(1) }));
+        await Assert.ThrowsAsync<ArgumentOutOfRangeException>(async () => await hash.ExpireAsync(TimeSpan.Zero));
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(async () => await hash.PutAsync("a", "1", default, new(canceled: true)));
+        await Assert.ThrowsAsync<QuotaExceededException>(async () => await hash.PutAsync("a", "eleven long"));
+        await Assert.ThrowsAsync<QuotaExceededException>(() => hash.UpdateAsync("a", _ => "eleven long"));
+        Assert.Equal(0, await hash.CountAsync());
+    }
+
+    [Fact]
+    public async Task Calls_are_refused_at_once_until_the_feature_level_is_raised()
+    {
+        await using var cluster = await TestCluster.StartAsync(1, o => (o.ManualUpgrade, o.RequestTimeout) = (true, TimeSpan.FromHours(1)));
+        var (tenant, hash) = (cluster.Tenant, cluster.Tenant.Hash("h"));
+        Func<Task>[] calls =
+        [
+            () => hash.CountAsync().AsTask(), () => hash.PutAsync("a", "1").AsTask(), () => hash.ExpireAsync(null).AsTask(),
+            () => tenant.TransactAsync(tx => hash.In(tx).ClearAsync().AsTask()),
+        ];
+        foreach (var call in calls)
+        {
+            var thrown = await Assert.ThrowsAsync<UnavailableException>(() => call().WaitAsync(TimeSpan.FromMinutes(1)));
+            Assert.Matches("^Collections need feature level 3.*raftkv cluster upgrade", thrown.Message);
+        }
+
+        await cluster.Nodes[0].Node.Members.UpgradeAsync();
+        foreach (var call in calls)
+            await call();
+    }
+
+    private sealed record Point(int X, int Y);
+
+    [JsonSerializable(typeof(Point))]
+    private sealed partial class PointJson : JsonSerializerContext;
+}
