@@ -1,5 +1,6 @@
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Server.Resp.Execution;
+using RaftKv.Server.Resp.Protocol;
 
 namespace RaftKv.Server.Resp.Commands;
 
@@ -81,12 +82,33 @@ internal static class CommandTable
             ReadsBeforeWriting = true,
         },
 
+        // Hashes.
+        OnHash("hset", -4, FastGrow, "Sets fields of a hash.", HashCommands.HSet),
+        OnHash("hmset", -4, FastGrow, "Sets fields of a hash.", HashCommands.HMSet),
+        OnHash("hsetnx", 4, FastGrow, "Sets a field if it does not exist.", HashCommands.HSetNx, "RW insert"),
+        OnHash("hdel", -3, FastWrite, "Removes fields, and the key with its last field.", HashCommands.HDel, "RW delete"),
+        OnHash("hincrby", 4, FastGrow, "Adds to an integer in a field.", HashCommands.HIncrBy, "RW access update"),
+        OnHash("hincrbyfloat", 4, FastGrow, "Adds to a decimal number in a field.", HashCommands.HIncrByFloat, "RW access update"),
+        OnHash("hget", 3, FastRead, "Gets the value of a field.", HashCommands.HGet),
+        OnHash("hmget", -3, FastRead, "Gets the values of several fields.", HashCommands.HMGet),
+        OnHash("hlen", 2, FastRead, "Counts the fields of a hash.", HashCommands.HLen, "RO"),
+        OnHash("hexists", 3, FastRead, "Returns whether a field exists.", HashCommands.HExists, "RO"),
+        OnHash("hstrlen", 3, FastRead, "Returns the length of a field's value.", HashCommands.HStrLen, "RO"),
+        OnHash("hgetall", 2, Read, "Lists all fields with their values.", HashCommands.HGetAll),
+        OnHash("hkeys", 2, Read, "Lists all fields.", HashCommands.HKeys),
+        OnHash("hvals", 2, Read, "Lists the values of all fields.", HashCommands.HVals),
+        OnHash("hrandfield", -2, Read, "Returns random fields.", HashCommands.HRandField),
+        OnHash("hscan", -3, Read, "Lists fields with their values a page at a time.", HashScan.Encode) with
+        {
+            TryPrepare = HashScan.TryFetchCursor,
+        },
+
         // Keys.
         OnGroup("del", -2, Write, AllKeys, "generic", "Deletes keys.", KeyCommands.Del, "RM delete"),
         OnGroup("unlink", -2, FastWrite, AllKeys, "generic", "Deletes keys.", KeyCommands.Del, "RM delete"),
         Exists("exists"),
         Exists("touch"),
-        OnHeader("type", "Returns the type of a key: string, lock or none.", KeyCommands.Type, "RO"),
+        OnHeader("type", "Returns the type of a key: string, hash, lock or none.", KeyCommands.Type, "RO"),
         OnGroup("rename", 3, Write, TwoKeys, "generic", "Renames a key.", KeyCommands.Rename, "RW access delete, OW update"),
         OnGroup("renamenx", 3, FastWrite, TwoKeys, "generic",
             "Renames a key if the new name does not exist.", KeyCommands.RenameNx, "RW access delete, OW insert"),
@@ -351,6 +373,18 @@ internal static class CommandTable
     /// <summary>A command that reads the header of a key of any kind.</summary>
     private static RespCommand OnHeader(string name, string summary, ReadPreparer prepare, string? keyUse = null) =>
         OnGroup(name, 2, FastRead, OneKey, "generic", summary, prepare, keyUse, KeyCommands.ReadHeader);
+
+    /// <summary>A command for a hash. A refusal that Redis does not have discards a whole MULTI, as a key that is too long does.</summary>
+    private static RespCommand OnHash(string name, int arity, CommandFlags flags, string summary, CommandEncoder encode, string? keyUse = null)
+    {
+        Func<RespSession, RespArguments, string?> check = flags == FastGrow ? HashCommands.CheckLevelAndFields : HashCommands.CheckLevel;
+        return new(name, arity, flags, OneKey, "hash", summary)
+        {
+            KeyUse = keyUse,
+            RefusalInMulti = check,
+            Encode = (session, arguments, sink) => check(session, arguments) is { } error ? ReplyPlan.Fail(error) : encode(session, arguments, sink),
+        };
+    }
 
     private static RespCommand OnNode(string name, int arity, CommandFlags flags, string group, string summary, LocalHandler handler) =>
         new(name, arity, flags, NoKeys, group, summary) { Handle = handler };

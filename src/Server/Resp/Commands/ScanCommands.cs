@@ -1,11 +1,9 @@
-using System.Buffers.Text;
 using System.Globalization;
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Encoding;
-using RaftKv.Engine.Store;
 using RaftKv.Server.Resp.Execution;
 using RaftKv.Server.Resp.Protocol;
 
@@ -18,8 +16,7 @@ namespace RaftKv.Server.Resp.Commands;
 /// </summary>
 internal static class ScanCommands
 {
-    private const uint PageCount = 5_000;
-    private const uint PageBytes = 1 << 20;
+    private const uint PageCount = ScanOptions.PageCount, PageBytes = ScanOptions.PageBytes;
 
     /// <summary>Bytes of the shortest key in a reply: "$0" and an empty line.</summary>
     private const int MinKeyBytes = 6;
@@ -38,9 +35,7 @@ internal static class ScanCommands
         public long Counted { get; set; }
     }
 
-    private const string UnknownCursor = "ERR the cursor is unknown to this node; begin again with cursor 0";
-
-    private sealed record ScanState(ulong Cursor, ScanPlace? From, GlobPattern? Pattern, bool HasType, ValueKind? Kind);
+    private sealed record ScanState(ulong Cursor, ScanPlace? From, ScanOptions Options);
 
     private static readonly ReplyFormat KeysReply = static (RespSession s, RespOperation operation, in ReplyPlan plan, ref ResultCursor results) =>
     {
@@ -120,7 +115,7 @@ internal static class ScanCommands
         // request.
         if (state.From is { } from && from.Partition != operation.Route.Partition)
         {
-            s.Writer.Error(UnknownCursor);
+            s.Writer.Error(ScanOptions.UnknownCursor);
             return true;
         }
 
@@ -135,7 +130,7 @@ internal static class ScanCommands
         var count = 0;
         while (page.MoveNext())
         {
-            if ((state.HasType && page.Kind != state.Kind) || (state.Pattern is not null && !state.Pattern.Matches(page.Key)))
+            if ((state.Options.HasType && page.Kind != state.Options.Kind) || !state.Options.Matches(page.Key))
                 continue;
             collector.Bulk(page.Key);
             count++;
@@ -188,7 +183,7 @@ internal static class ScanCommands
     /// </summary>
     public static bool TryFetchCursor(RespSession session, RespArguments a)
     {
-        if (!TryParseCursor(a[1], out var cursor) || cursor == 0)
+        if (!ScanOptions.TryParseCursor(a[1], out var cursor) || cursor == 0)
             return true;
         if (!session.TryFetchCursor(cursor))
             return false;
@@ -202,45 +197,24 @@ internal static class ScanCommands
     /// <summary>SCAN cursor [MATCH pattern] [COUNT n] [TYPE type]</summary>
     public static ReplyPlan Scan(RespSession session, RespArguments a, CommandSink sink)
     {
-        if (!TryParseCursor(a[1], out var cursor))
-            return ReplyPlan.Fail("ERR invalid cursor");
-        GlobPattern? pattern = null;
-        var (count, hasType, kind) = (10L, false, default(ValueKind?));
-        for (var i = 2; i < a.Count; i += 2)
-        {
-            if (i + 1 >= a.Count)
-                return ReplyPlan.Fail(Replies.Syntax);
-            if (a.Is(i, "COUNT"u8))
-            {
-                if (!RespNumbers.TryParse(a[i + 1], out count))
-                    return ReplyPlan.Fail(Replies.NotAnInteger);
-                if (count < 1)
-                    return ReplyPlan.Fail(Replies.Syntax);
-            }
-            else if (a.Is(i, "MATCH"u8))
-            {
-                if (a[i + 1].Length > GlobPattern.MaxBytes)
-                    return ReplyPlan.Fail(Replies.PatternTooLong(a[i + 1].Length));
-                pattern = new GlobPattern(a[i + 1]);
-            }
-            else if (a.Is(i, "TYPE"u8))
-                (hasType, kind) = (true, ValueKindTable.Find(a[i + 1]));
-            else
-                return ReplyPlan.Fail(Replies.Syntax);
-        }
+        if (!ScanOptions.TryParseCursor(a[1], out var cursor))
+            return ReplyPlan.Fail(ScanOptions.InvalidCursor);
+        var options = ScanOptions.Read(a, 2, allowsType: true);
+        if (options.Error is { } error)
+            return ReplyPlan.Fail(error);
         var place = cursor == 0 ? null : session.Server.Cursors.FindPlace(session.ChannelScope, session.Database, cursor);
-        if (place is null && cursor != 0)
-            return ReplyPlan.Fail(UnknownCursor);
+        if (place is not { IsOfElement: false } && cursor != 0)
+            return ReplyPlan.Fail(ScanOptions.UnknownCursor);
         var from = place?.Key ?? [];
         // The index in memory has no kinds, so a scan that must tell them apart reads the headers.
-        ScanCommand.Encode(sink.BeginCommand(), pattern is null ? [] : pattern.LiteralPrefix, from, from.Length > 0, [],
-            (uint)Math.Min(count, PageCount), PageBytes, keysOnly: true, namesOnly: kind is null || !ValueKindTable.HasCollections);
+        ScanCommand.Encode(sink.BeginCommand(), options.Prefix, from, from.Length > 0, [],
+            options.Count, PageBytes, keysOnly: true, namesOnly: options.Kind is null || !ValueKindTable.HasCollections);
         return new()
         {
             Write = ScanReply,
             ResultCount = 1,
             PartitionIndex = place is null ? 0 : IndexOf(session.Keys, place.Partition) ?? place.Index,
-            State = new ScanState(cursor, place, pattern, hasType, kind),
+            State = new ScanState(cursor, place, options),
         };
     }
 
@@ -272,7 +246,4 @@ internal static class ScanCommands
 
         return null;
     }
-
-    private static bool TryParseCursor(ReadOnlySpan<byte> text, out ulong cursor) =>
-        Utf8Parser.TryParse(text, out cursor, out var used) && used == text.Length;
 }

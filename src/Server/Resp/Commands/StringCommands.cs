@@ -8,8 +8,6 @@ namespace RaftKv.Server.Resp.Commands;
 
 internal static class StringCommands
 {
-    private const string NotFinite = "ERR increment would produce NaN or Infinity";
-
     private static readonly ReplyFormat AllSet = static (RespSession s, RespOperation _, in ReplyPlan plan, ref ResultCursor results) =>
     {
         if (results.Overall.Status != ResultStatus.Ok)
@@ -37,7 +35,7 @@ internal static class StringCommands
     {
         var result = results.Next();
         if (result.Status == ResultStatus.Overflow)
-            s.Writer.Error(NotFinite);
+            s.Writer.Error(Replies.NotFinite);
         else if (!Replies.TryWriteError(s, result))
             s.Writer.Bulk(result.Body);
         return true;
@@ -230,7 +228,7 @@ internal static class StringCommands
         if (!RespNumbers.TryParseFloat(a[2], out var delta))
             return ReplyPlan.Fail(Replies.NotAFloat);
         if (double.IsInfinity(delta))
-            return ReplyPlan.Fail(NotFinite);
+            return ReplyPlan.Fail(Replies.NotFinite);
         IncrementFloatCommand.Encode(sink.BeginCommand(), a[1], a[2]);
         return ReplyPlan.Of(FloatReply);
     }

@@ -16,6 +16,7 @@ internal static class Replies
 
     public const string NotAnInteger = "ERR value is not an integer or out of range";
     public const string NotAFloat = "ERR value is not a valid float";
+    public const string NotFinite = "ERR increment would produce NaN or Infinity";
     public const string Syntax = "ERR syntax error";
     public const string SameObjects = "ERR source and destination objects are the same";
     public const string NoSuchKey = "ERR no such key";
@@ -190,6 +191,15 @@ internal static class Replies
             return Record(s, o, plan, ref results);
         results = ahead;
         s.Writer.Error(WrongType);
+        return true;
+    };
+
+    /// <summary>Creates the format of a command that reads a collection. An absent key is an empty collection.</summary>
+    public static ReplyFormat OfCollection(CollectionFormat write) => (RespSession s, RespOperation _, in ReplyPlan plan, ref ResultCursor results) =>
+    {
+        var result = results.Next();
+        if (!TryWriteError(s, result))
+            write(s, plan, new CollectionResult(result));
         return true;
     };
 

@@ -1,3 +1,5 @@
+using RaftKv.Engine.State.Encoding;
+
 namespace RaftKv.Server.Resp.Execution;
 
 /// <summary>
@@ -8,6 +10,9 @@ internal delegate bool ReplyFormat(RespSession session, RespOperation operation,
 
 /// <summary>Writes the reply of a command that reads one record.</summary>
 internal delegate void RecordFormat(RespSession session, in ReplyPlan plan, RecordView record);
+
+/// <summary>Writes the reply of a command that reads a collection.</summary>
+internal delegate void CollectionFormat(RespSession session, in ReplyPlan plan, CollectionResult collection);
 
 /// <summary>Describes how an encoded command will be answered, or the error if it was refused.</summary>
 internal readonly struct ReplyPlan

@@ -116,9 +116,22 @@ internal sealed class ScanCursors(ulong first, int maxCursors = 4096, long maxBy
     }
 }
 
-/// <summary>Position at which a SCAN continues.</summary>
+/// <summary>Position at which a SCAN or an HSCAN continues.</summary>
 /// <param name="Tenant">The tenant, as in <see cref="RespSession.ChannelScope"/>.</param>
 /// <param name="Index">Index of the partition in the routes of the connection that gave the cursor.</param>
 /// <param name="Key">Last key of the previous page; empty for the beginning of the partition.</param>
 /// <param name="Previous">Cursor of the previous page; 0 for the first page, and for a position from another node.</param>
-internal sealed record ScanPlace(string Tenant, int Database, uint Partition, int Index, byte[] Key, ulong Previous);
+internal sealed record ScanPlace(string Tenant, int Database, uint Partition, int Index, byte[] Key, ulong Previous)
+{
+    /// <summary>
+    /// True for a position in a collection. <see cref="Key"/> is then its key followed by the last name of the previous page, and
+    /// <see cref="Index"/> is the complement of the key's length.
+    /// </summary>
+    public bool IsOfElement => Index < 0;
+
+    public static ScanPlace OfElement(string tenant, int database, ReadOnlySpan<byte> key, ReadOnlySpan<byte> name, ulong previous) =>
+        new(tenant, database, 0, ~key.Length, [.. key, .. name], previous);
+
+    /// <summary>Returns the last name of the previous page; null if this is no position in the collection of the key.</summary>
+    public byte[]? FindElement(ReadOnlySpan<byte> key) => Index == ~key.Length && Key.AsSpan().StartsWith(key) ? Key[key.Length..] : null;
+}

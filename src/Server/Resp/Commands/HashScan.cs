@@ -1,0 +1,75 @@
+using System.Globalization;
+using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State.Commands.Hashes;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Server.Resp.Execution;
+using RaftKv.Server.Resp.Protocol;
+
+namespace RaftKv.Server.Resp.Commands;
+
+/// <summary>
+/// HSCAN. A small hash is one page. The cursors of a large one are in <see cref="ScanCursors"/>, and stay valid when its partition moves or
+/// is divided.
+/// Invariant: a field that exists throughout the scan is returned exactly once, and a cursor is valid only for its key (RespHashTests).
+/// </summary>
+internal static class HashScan
+{
+    private sealed record ScanState(byte[] Key, ulong Cursor, bool IsKnown, ScanOptions Options);
+
+    private static readonly ReplyFormat Page = Replies.OfCollection(static (s, in plan, hash) =>
+    {
+        var state = (ScanState)plan.State!;
+        // As in Redis, the options matter only if the key exists, and the cursor only if the hash is large.
+        if (hash.Count > 0 && state.Options.Error is { } error)
+            s.Writer.Error(error);
+        else if (hash.IsLarge && !state.IsKnown)
+            s.Writer.Error(ScanOptions.UnknownCursor);
+        else
+            WritePage(s, state, hash);
+    });
+
+    /// <summary>Fetches a cursor of another node. False while the command has to wait for it.</summary>
+    public static bool TryFetchCursor(RespSession session, RespArguments a) =>
+        !ScanOptions.TryParseCursor(a[2], out var cursor) || cursor == 0 || session.TryFetchCursor(cursor);
+
+    /// <summary>HSCAN key cursor [MATCH pattern] [COUNT n]</summary>
+    public static ReplyPlan Encode(RespSession session, RespArguments a, CommandSink sink)
+    {
+        if (!ScanOptions.TryParseCursor(a[2], out var cursor))
+            return ReplyPlan.Fail(ScanOptions.InvalidCursor);
+        var options = ScanOptions.Read(a, 3, allowsType: false);
+        var last = cursor == 0 ? null : session.Server.Cursors.FindPlace(session.ChannelScope, session.Database, cursor)?.FindElement(a[1]);
+        HashScanCommand.Encode(sink.BeginCommand(), a[1], new ElementPage
+        {
+            Prefix = options.Prefix,
+            From = last,
+            Exclusive = last is not null,
+            MaxCount = options.Count,
+            MaxBytes = ScanOptions.PageBytes,
+        });
+        return ReplyPlan.Of(Page) with { State = new ScanState(a[1].ToArray(), cursor, cursor == 0 || last is not null, options) };
+    }
+
+    private static void WritePage(RespSession session, ScanState state, CollectionResult hash)
+    {
+        using var found = new PooledBuffer();
+        var collector = new RespWriter(found);
+        var count = 0;
+        var page = new ElementList(hash.Items);
+        while (page.MoveNext())
+        {
+            if (!state.Options.Matches(page.Name))
+                continue;
+            collector.Bulk(page.Name);
+            collector.Bulk(page.Value);
+            count += 2;
+        }
+
+        var cursor = !hash.HasMore ? 0
+            : session.Server.Cursors.Add(ScanPlace.OfElement(session.ChannelScope, session.Database, state.Key, page.Name, state.Cursor));
+        session.Writer.Array(2);
+        session.Writer.Bulk(cursor.ToString(CultureInfo.InvariantCulture));
+        session.Writer.Array(count);
+        session.Writer.Raw(found.Span);
+    }
+}
