@@ -7,7 +7,7 @@ namespace RaftKv.Server.Resp.Channels;
 /// <summary>
 /// Redis keyspace notifications for one database of a tenant.
 /// Subscribers of <c>__keyspace@0__:KEY</c> receive the event, and subscribers of <c>__keyevent@0__:EVENT</c> the key.
-/// Events are set, del and expired, whatever command caused them. They come from the change feed, on every node, in
+/// Events are set (hset for a hash), del and expired, whatever command caused them. They come from the change feed, on every node, in
 /// order for each key, while any client is subscribed to a channel or pattern that begins with <c>__key</c>
 /// (KeyEventsTests).
 /// </summary>
@@ -127,7 +127,7 @@ internal sealed partial class KeyEvents : IThreadPoolWorkItem, IDisposable
     {
         var name = change.Type switch
         {
-            ChangeType.Put => "set"u8,
+            ChangeType.Put => change.Entry?.Kind == EntryKind.Hash ? "hset"u8 : "set"u8,
             ChangeType.Deleted => "del"u8,
             ChangeType.Expired => "expired"u8,
             _ => default,

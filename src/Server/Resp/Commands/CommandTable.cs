@@ -133,12 +133,17 @@ internal static class CommandTable
         OnNode("swapdb", 3, AlwaysNoScript | CommandFlags.Fast, "server", "Not supported.", DatabaseCommands.SwapDb),
         Container("object", "generic", "Describes the representation of a value.",
         [
-            ObjectSubcommand("encoding", "Returns the encoding that Redis would use: int, embstr or raw.", KeyCommands.ObjectEncoding,
-                KeyCommands.ReadAny),
+            ObjectSubcommand("encoding", "Returns the encoding that Redis would use: int, embstr, raw, listpack or hashtable.",
+                KeyDescription.ObjectEncoding, KeyDescription.Read),
             ObjectSubcommand("refcount", "Returns 1.", KeyCommands.ObjectRefCount),
             ObjectSubcommand("idletime", "Returns 0, because the last use is not recorded.", KeyCommands.ObjectIdleTime),
             ObjectSubcommand("freq", "Returns an error, like Redis without an LFU policy.", KeyCommands.ObjectFreq),
         ]) with { Flags = Read, Keys = new(2, 2, 1) },
+        Container("memory", "server", "Describes the size of a key.",
+        [
+            OnGroup("memory|usage", -3, Read, new(2, 2, 1), "", "Returns the bytes of a key and its value.", KeyDescription.MemoryUsage, "RO",
+                KeyDescription.Read) with { Usage = "<key> [SAMPLES <count>]" },
+        ]),
 
         // Expiry.
         OnGroup("expire", -3, FastWrite, OneKey, "generic", "Sets the time to live of a key in seconds.", KeyCommands.Expire),

@@ -43,6 +43,10 @@ internal static class ConfigCommands
         ("latency-monitor-threshold", static _ => "0"),
         ("latency-tracking", static _ => "no"),
         (Notifications, static _ => "AKE"),
+        ("hash-max-listpack-entries", static _ => "64"),
+        ("hash-max-listpack-value", static _ => "1024"),
+        ("hash-max-ziplist-entries", static _ => "64"),
+        ("hash-max-ziplist-value", static _ => "1024"),
         ("proto-max-bulk-len", static s => Text(s.Server.Limits.MaxValueBytes)),
         ("client-query-buffer-limit", static s => Text(s.Server.Limits.MaxCommandBytes)),
     ];
@@ -114,6 +118,9 @@ internal static class ConfigCommands
 
     private static string? RefusalOf(string name, string current, string value)
     {
+        // These settings only tune the memory of Redis. No data depends on them.
+        if (name.StartsWith("hash-max-", StringComparison.Ordinal))
+            return BytesOf(value) >= 0 ? null : Refuse(name, "argument couldn't be parsed into an integer");
         var isTrue = name == Notifications ? value.All(EventClasses.Contains) : value.Equals(current, StringComparison.OrdinalIgnoreCase)
             || (BytesOf(value) is { } bytes && bytes == BytesOf(current));
         var reason = name == Notifications ? $"allowed event classes are {EventClasses}" : $"the value is '{current}', and clients cannot change it";

@@ -65,8 +65,8 @@ internal static class HashScan
             count += 2;
         }
 
-        var cursor = !hash.HasMore ? 0
-            : session.Server.Cursors.Add(ScanPlace.OfElement(session.ChannelScope, session.Database, state.Key, page.Name, state.Cursor));
+        var cursor = hash.HasMore
+            ? session.Server.Cursors.Add(ScanPlace.OfElement(session.ChannelScope, session.Database, state.Key, page.Name, state.Cursor)) : 0;
         session.Writer.Array(2);
         session.Writer.Bulk(cursor.ToString(CultureInfo.InvariantCulture));
         session.Writer.Array(count);

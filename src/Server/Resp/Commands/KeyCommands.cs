@@ -2,7 +2,6 @@ using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Encoding;
-using RaftKv.Engine.Store;
 using RaftKv.Server.Resp.Execution;
 using RaftKv.Server.Resp.Protocol;
 
@@ -15,6 +14,8 @@ internal static class KeyCommands
         var result = results.Next();
         if (result.Status == ResultStatus.NotFound)
             s.Writer.Integer(0);
+        else if (result.Status == ResultStatus.TooLarge)
+            s.Writer.Error(KeyTransfer.TooLarge);
         else if (!Replies.TryWriteError(s, result))
             s.Writer.Integer(result.Number);
         return true;
@@ -46,16 +47,6 @@ internal static class KeyCommands
 
     private static readonly RecordFormat TypeName = static (RespSession s, in ReplyPlan _, RecordView record) =>
         s.Writer.Simple(record.Found ? ValueKindTable.NameOf(record.Kind) : "none"u8);
-
-    private static readonly RecordFormat Encoding = static (RespSession s, in ReplyPlan plan, RecordView record) =>
-    {
-        if (!record.Found)
-            s.Writer.Null();
-        else if (record.Kind != ValueKind.Bytes)
-            s.Writer.Bulk("raw"u8);
-        else
-            s.Writer.Bulk(RespNumbers.TryParse(record.Value, out _) ? "int"u8 : record.Value.Length <= 44 ? "embstr"u8 : "raw"u8);
-    };
 
     private static readonly RecordFormat NumberIfFound = static (RespSession s, in ReplyPlan plan, RecordView record) =>
     {
@@ -138,8 +129,6 @@ internal static class KeyCommands
     public static ReplyPlan ExpireTime(RespArguments a) => new() { Write = Replies.Header, Record = TimeLeft, FirstNumber = 1000, SecondNumber = 1 };
 
     public static ReplyPlan PExpireTime(RespArguments a) => new() { Write = Replies.Header, Record = TimeLeft, FirstNumber = 1, SecondNumber = 1 };
-
-    public static ReplyPlan ObjectEncoding(RespArguments a) => new() { Write = Replies.Record, Record = Encoding };
 
     public static ReplyPlan ObjectRefCount(RespArguments a) => new() { Write = Replies.Header, Record = NumberIfFound, FirstNumber = 1 };
 

@@ -19,6 +19,10 @@ internal sealed class KeyTransfer(RespSession session, byte[] from, int database
     /// <summary>Index of the condition that the target does not exist.</summary>
     private const int TargetCondition = 1;
 
+    /// <summary>Error for a source that is longer than a value may be. Only a collection can be.</summary>
+    public static readonly string TooLarge =
+        $"ERR The collection is longer than {CommandLimits.ValueCeiling} bytes, the limit for a copy or a move to another partition or database.";
+
     private readonly RespSession _client = session;
     private readonly IKeyRouter _source = session.Keys;
     private readonly IKeyRouter _target = session.KeysOf(database);
@@ -57,7 +61,7 @@ internal sealed class KeyTransfer(RespSession session, byte[] from, int database
         if (source.Status == ResultStatus.NotFound && !RequiresSource)
             return null;
         if (source.Status != ResultStatus.Ok)
-            return Replies.Describe(source);
+            return source.Status == ResultStatus.TooLarge ? TooLarge : Replies.Describe(source);
         if (RecordHeader.IsLeaseMark(source.ExpireAt))
             return Replies.ApartFromLease;
         sink.AddCondition(from, source.Revision);

@@ -206,7 +206,7 @@ internal static class ScanCommands
         if (place is not { IsOfElement: false } && cursor != 0)
             return ReplyPlan.Fail(ScanOptions.UnknownCursor);
         var from = place?.Key ?? [];
-        // The index in memory has no kinds, so a scan that must tell them apart reads the headers.
+        // A page of names has no kinds, so a scan that must tell them apart reads the headers.
         ScanCommand.Encode(sink.BeginCommand(), options.Prefix, from, from.Length > 0, [],
             options.Count, PageBytes, keysOnly: true, namesOnly: options.Kind is null || !ValueKindTable.HasCollections);
         return new()

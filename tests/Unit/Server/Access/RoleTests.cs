@@ -32,9 +32,9 @@ public sealed class RoleTests
         "auth", "client|getname", "client|help", "client|id", "client|info", "client|list", "client|no-evict", "client|no-touch", "client|reply",
         "client|setinfo", "client|setname", "command", "command|count", "command|docs", "command|getkeys", "command|getkeysandflags", "command|help",
         "command|info", "command|list", "config|get", "config|help", "config|resetstat", "config|set", "discard", "echo", "exec", "function|dump",
-        "function|flush", "function|help", "function|list", "function|stats", "hello", "info", "multi", "object|help", "ping", "psubscribe",
-        "pubsub|channels", "pubsub|help", "pubsub|numpat", "pubsub|numsub", "punsubscribe", "quit", "reset", "save", "select", "shutdown",
-        "subscribe", "swapdb", "time", "unsubscribe", "unwatch", "wait", "watch",
+        "function|flush", "function|help", "function|list", "function|stats", "hello", "info", "memory|help", "multi", "object|help", "ping",
+        "psubscribe", "pubsub|channels", "pubsub|help", "pubsub|numpat", "pubsub|numsub", "punsubscribe", "quit", "reset", "save", "select",
+        "shutdown", "subscribe", "swapdb", "time", "unsubscribe", "unwatch", "wait", "watch",
     ];
 
     /// <summary>The least rights of each route. A new route needs a decision.</summary>

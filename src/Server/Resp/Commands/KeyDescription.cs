@@ -1,0 +1,85 @@
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Hashes;
+using RaftKv.Engine.State.Commands.Strings;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.Store;
+using RaftKv.Server.Resp.Execution;
+using RaftKv.Server.Resp.Protocol;
+
+namespace RaftKv.Server.Resp.Commands;
+
+/// <summary>
+/// OBJECT ENCODING and MEMORY USAGE. One batch reads the key's header, and the key as each kind; the header selects the result. No element of a
+/// collection is read, so its size does not matter.
+/// </summary>
+internal static class KeyDescription
+{
+    private static readonly RecordFormat StringEncoding = static (RespSession s, in ReplyPlan _, RecordView record) =>
+    {
+        if (!record.Found)
+            s.Writer.Null();
+        else if (record.Kind != ValueKind.Bytes)
+            s.Writer.Bulk("raw"u8);
+        else
+            s.Writer.Bulk(RespNumbers.TryParse(record.Value, out var _) ? "int"u8 : record.Value.Length <= 44 ? "embstr"u8 : "raw"u8);
+    };
+
+    // FirstNumber is the length of the key.
+    private static readonly RecordFormat StringUsage = static (RespSession s, in ReplyPlan plan, RecordView record) =>
+    {
+        if (record.Found)
+            s.Writer.Integer(plan.FirstNumber + record.Value.Length);
+        else
+            s.Writer.Null();
+    };
+
+    private static readonly ReplyFormat EncodingReply = ByKind(static (s, in _, hash) => s.Writer.Bulk(hash.IsLarge ? "hashtable"u8 : "listpack"u8));
+
+    private static readonly ReplyFormat UsageReply = ByKind(static (s, in plan, hash) => s.Writer.Integer(plan.FirstNumber + hash.Bytes));
+
+    public static ReplyPlan ObjectEncoding(RespArguments a) => new() { Write = EncodingReply, Record = StringEncoding };
+
+    /// <summary>MEMORY USAGE key [SAMPLES count]: the bytes that the key counts against a quota. They are exact, so SAMPLES has no effect.</summary>
+    public static ReplyPlan MemoryUsage(RespArguments a)
+    {
+        for (var i = 3; i < a.Count; i += 2)
+        {
+            if (i + 1 == a.Count || !a.Is(i, "SAMPLES"u8))
+                return ReplyPlan.Fail(Replies.Syntax);
+            if (!RespNumbers.TryParse(a[i + 1], out var samples))
+                return ReplyPlan.Fail(Replies.NotAnInteger);
+            if (samples < 0)
+                return ReplyPlan.Fail(Replies.Syntax);
+        }
+
+        return new() { Write = UsageReply, Record = StringUsage, FirstNumber = a[2].Length };
+    }
+
+    /// <summary>Encodes the three reads. Below the level of hashes the third is that of a string, which refuses a restored hash.</summary>
+    public static void Read(RespSession session, CommandSink sink, ReadOnlySpan<byte> key)
+    {
+        KeyCommands.ReadHeader(session, sink, key);
+        GetCommand.Encode(sink.BeginCommand(), key);
+        if (session.Server.Executor.FeatureLevel >= HashCommands.Level)
+            HashGetCommand.Encode(sink.BeginCommand(), key);
+        else
+            GetCommand.Encode(sink.BeginCommand(), key);
+    }
+
+    private static ReplyFormat ByKind(CollectionFormat writeHash) => (RespSession s, RespOperation _, in ReplyPlan plan, ref ResultCursor results) =>
+    {
+        var header = results.Next();
+        var text = results.Next();
+        var hash = results.Next();
+        if (header.Status != ResultStatus.NotFound && Replies.TryWriteError(s, header))
+            return true;
+        var kind = header.Status == ResultStatus.Ok ? header.ValueKind : ValueKind.Bytes;
+        if (!kind.AllowsKeyCommands(FeatureLevel.Current))
+            s.Writer.Error(Replies.WrongType);
+        else if (kind != ValueKind.Hash)
+            plan.Record!(s, plan, RecordView.Of(results.Group, kind == ValueKind.Bytes ? text : header));
+        else if (!Replies.TryWriteError(s, hash))
+            writeHash(s, plan, new CollectionResult(hash));
+        return true;
+    };
+}
