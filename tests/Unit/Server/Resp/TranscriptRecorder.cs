@@ -41,7 +41,8 @@ internal static class TranscriptRecorder
         File.WriteAllLines(path, recorded);
     }
 
-    private static string Call(Stream stream, List<string> words)
+    /// <summary>Sends a command and returns its reply.</summary>
+    public static string Call(Stream stream, List<string> words)
     {
         var request = new StringBuilder($"*{words.Count}\r\n");
         foreach (var word in words)

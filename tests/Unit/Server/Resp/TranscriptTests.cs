@@ -1,4 +1,5 @@
 using System.Text;
+using RaftKv.Engine.State;
 using RaftKv.Tests.Harness.DataDriven;
 using Xunit;
 
@@ -23,6 +24,14 @@ public sealed class TranscriptTests
     public void Replies_equal_those_of_Redis(string name)
     {
         Replay(name, NewFixture());
+    }
+
+    [Fact]
+    public void Replies_for_hashes_equal_those_of_Redis()
+    {
+        var fixture = NewFixture();
+        fixture.Executor.FeatureLevel = FeatureLevel.Current;
+        Replay("hashes", fixture);
     }
 
     /// <summary>Without a lease, reads go through the shard.</summary>

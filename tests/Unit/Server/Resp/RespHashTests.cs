@@ -1,0 +1,116 @@
+using System.Net;
+using Microsoft.Extensions.Caching.Distributed;
+using Microsoft.Extensions.Caching.StackExchangeRedis;
+using RaftKv.Engine.State;
+using RaftKv.Server.Http;
+using RaftKv.Server.Listeners;
+using RaftKv.Server.Resp.Protocol;
+using StackExchange.Redis;
+using Xunit;
+
+namespace RaftKv.Tests.Unit.Server.Resp;
+
+/// <summary>The parts of hashes that cannot be compared with Redis, and clients that need hashes.</summary>
+public sealed class RespHashTests : IDisposable
+{
+    private readonly RespFixture _fixture = new(limits: new RespLimits { MaxKeyBytes = 20 }, schedule: static item => item.Execute());
+    private readonly RespFixture.Client _client;
+
+    public RespHashTests()
+    {
+        _fixture.Executor.FeatureLevel = FeatureLevel.Current;
+        _client = _fixture.Connect();
+    }
+
+    public void Dispose() => _fixture.Dispose();
+
+    [Theory]
+    [InlineData(2, "f", "-ERR hashes need feature level 3, and the cluster has level 2: finish the upgrade of all nodes\r\n")]
+    [InlineData(3, "a-field-with-21-bytes", "-ERR the field has 21 bytes; the limit is 20 bytes\r\n")]
+    public void A_refusal_that_Redis_lacks_discards_the_transaction(int level, string field, string error)
+    {
+        using var fixture = new RespFixture(limits: new RespLimits { MaxKeyBytes = 20 });
+        fixture.Executor.FeatureLevel = level;
+        var client = fixture.Connect();
+        Assert.Equal(error, client.Do("HSET", "h", "a", "1", field, "2"));
+        Assert.StartsWith($"+OK\r\n+QUEUED\r\n{error}-EXECABORT", client.Send($"MULTI\r\nSET k v\r\nHINCRBY h {field} 1\r\nEXEC\r\n"),
+            StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void HSCAN_returns_each_field_once_and_its_cursors_are_valid_only_for_its_key()
+    {
+        Fill("h", 100);
+        Fill("g", 100);
+        var (cursor, seen) = ("0", new List<string>());
+        do
+        {
+            var page = _client.Do("HSCAN", "h", cursor, "COUNT", "7", "MATCH", "f*").Split("\r\n");
+            seen.AddRange(page.Where(line => line.StartsWith('f')));
+            _client.Do("HDEL", "h", seen[^1]);
+            cursor = page[2];
+            if (cursor != "0")
+                Assert.Equal(2, _client.Send($"HSCAN g {cursor}\r\nSCAN {cursor}\r\n").Split("-ERR the cursor is unknown").Length - 1);
+        }
+        while (cursor != "0");
+        Assert.Equal(Enumerable.Range(0, 100).Select(i => $"f{i:d5}"), seen);
+    }
+
+    [Fact]
+    public async Task A_hash_above_the_limits_of_a_copy_is_described_and_stays_in_its_place()
+    {
+        Fill("many", CommandLimits.CopiedElementsCeiling + 1);
+        _client.Do("HSET", "long", "a", new string('a', CommandLimits.ValueCeiling));
+        foreach (var (key, error) in new[] { ("many", "has more than 65536 elements"), ("long", "is longer than 16777216 bytes") })
+        {
+            Assert.Equal("$9\r\nhashtable\r\n", _client.Do("OBJECT", "ENCODING", key));
+            Assert.StartsWith($"-ERR The collection {error}", _client.Do("COPY", key, "other"), StringComparison.Ordinal);
+            var moved = _client.Do("MOVE", key, "1") is { Length: > 0 } reply ? reply : await _client.ReceiveAsync(1);
+            Assert.StartsWith($"-ERR The collection {error}", moved, StringComparison.Ordinal);
+        }
+
+        Assert.Equal($":{4 + 25 + 1 + CommandLimits.ValueCeiling}\r\n", _client.Do("MEMORY", "USAGE", "long"));
+    }
+
+    [Fact]
+    public async Task A_change_of_a_hash_is_announced_as_hset()
+    {
+        using var node = new RespFixture();
+        node.Executor.FeatureLevel = FeatureLevel.Current;
+        var (subscriber, writer) = (node.Connect(), node.Connect());
+        Assert.NotEqual("", subscriber.Do("SUBSCRIBE", "__keyspace@0__:h"));
+        writer.Do("HSET", "h", "f", "v");
+        const string Message = "*3\r\n$7\r\nmessage\r\n$16\r\n__keyspace@0__:h\r\n$4\r\nhset\r\n";
+        Assert.Equal(Message, await subscriber.ReceiveAsync(Message.Length - 1).WaitAsync(TimeSpan.FromSeconds(20)));
+    }
+
+    [Fact]
+    public async Task StackExchange_Redis_and_the_cache_of_ASP_NET_Core_work_unchanged()
+    {
+        using var node = new RespFixture(clock: TimeProvider.System);
+        node.Executor.FeatureLevel = FeatureLevel.Current;
+        var view = new NodeView(node.Server.Context.Describe, () => new("n1", true, null, []), (_, _, _) => Task.FromResult(false));
+        await using var app = ServerHost.Build(node.Server, view, new IPEndPoint(IPAddress.Loopback, 0), new IPEndPoint(IPAddress.Loopback, 0));
+        await app.StartAsync();
+        var address = $"127.0.0.1:{new Uri(app.Urls.First()).Port},connectTimeout=60000,asyncTimeout=60000";
+        using var cache = new RedisCache(new RedisCacheOptions { Configuration = address });
+        await cache.SetAsync("session", new byte[2_000], new DistributedCacheEntryOptions { SlidingExpiration = TimeSpan.FromHours(1) });
+        await cache.RefreshAsync("session");
+        Assert.Equal(new byte[2_000], await cache.GetAsync("session"));
+
+        await using var redis = await ConnectionMultiplexer.ConnectAsync(address);
+        var database = redis.GetDatabase();
+        Assert.InRange((await database.KeyTimeToLiveAsync("session"))!.Value.TotalMinutes, 50, 61);
+        await cache.RemoveAsync("session");
+        Assert.Null(await cache.GetAsync("session"));
+
+        await database.HashSetAsync("cart", [.. Enumerable.Range(0, 100).Select(i => new HashEntry($"f{i}", i))]);
+        Assert.Equal(7.5, await database.HashIncrementAsync("cart", "f7", 0.5));
+        Assert.Equal(100, await database.HashScanAsync("cart", pageSize: 9).CountAsync());
+        Assert.Equal(5, (await database.HashRandomFieldsWithValuesAsync("cart", 5)).Distinct().Count());
+        Assert.Equal(100, (await database.HashGetAllAsync("cart")).Length);
+    }
+
+    private void Fill(string key, int count) =>
+        Assert.Equal($":{count}\r\n", _client.Do(["HSET", key, .. Enumerable.Range(0, count).SelectMany(i => new[] { $"f{i:d5}", "v" })]));
+}
