@@ -3,6 +3,7 @@ using System.Text;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Commands.Batches;
 using RaftKv.Engine.State.Commands.Custom;
+using RaftKv.Engine.State.Commands.Hashes;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Encoding;
@@ -23,7 +24,7 @@ public sealed class CommandGenerator(int seed)
     /// <summary>True to use conditions on revisions, which differ between a batch and the same commands one by one.</summary>
     public bool UsesRevisions { get; init; } = true;
 
-    /// <summary>True to include commands that need a feature level, such as calls of <see cref="TestCommands"/>.</summary>
+    /// <summary>True to include commands that need a feature level, such as those of hashes and calls of <see cref="TestCommands"/>.</summary>
     public bool UsesCurrentLevel { get; init; }
 
     /// <summary>Highest revision for conditions.</summary>
@@ -92,6 +93,12 @@ public sealed class CommandGenerator(int seed)
         if (UsesCurrentLevel && _random.Next(6) == 0)
         {
             EncodeOfLaterLevel(into);
+            return;
+        }
+
+        if (UsesCurrentLevel && _random.Next(4) == 0)
+        {
+            EncodeOfHash(into);
             return;
         }
 
@@ -166,6 +173,57 @@ public sealed class CommandGenerator(int seed)
                 break;
         }
     }
+
+    /// <summary>Values serve as the names of fields.</summary>
+    private void EncodeOfHash(PooledBuffer into)
+    {
+        switch (_random.Next(12))
+        {
+            case 0:
+                HashRemoveCommand.Encode(into, Key(), Value());
+                HashRemoveCommand.AddField(into, Value());
+                break;
+            case 1:
+                HashIncrementCommand.Encode(into, Key(), Value(), _random.NextInt64(-10, 10));
+                break;
+            case 2:
+                HashIncrementFloatCommand.Encode(into, Key(), Value(), Value());
+                break;
+            case 3:
+                HashGetCommand.Encode(into, Key(), _random.Next(2) == 0);
+                HashGetCommand.AddField(into, Value());
+                break;
+            case 4:
+                HashScanCommand.Encode(into, Key(), new ElementPage
+                {
+                    Prefix = _random.Next(2) == 0 ? [] : Value(), From = Value(), Exclusive = _random.Next(2) == 0, NamesOnly = _random.Next(2) == 0,
+                    MaxCount = (uint)_random.Next(5), MaxBytes = (uint)_random.Next(100),
+                });
+                break;
+            case 5:
+                HashRandomCommand.Encode(into, Key(), _random.Next(-2, 4), _random.NextInt64(), _random.Next(2) == 0);
+                break;
+            case 6:
+                HashRequireCommand.Encode(into, Key(), Value(), _random.Next(2) == 0, Value());
+                break;
+            case 7:
+                using (var whole = new PooledBuffer())
+                {
+                    whole.WriteByte(CollectionHead.SmallForm);
+                    ElementList.Write(whole, Value(), FieldValue());
+                    PutAnyCommand.Encode(into, Key(), ValueKind.Hash, whole.Span);
+                }
+
+                break;
+            default:
+                HashPutCommand.Encode(into, Key(), Value(), FieldValue(), (FieldCondition)Math.Max(0, _random.Next(-5, 3)));
+                HashPutCommand.AddField(into, Value(), Value());
+                break;
+        }
+    }
+
+    /// <summary>Every third value makes its hash a large one.</summary>
+    private byte[] FieldValue() => _random.Next(3) == 0 ? new byte[1_024] : Value();
 
     private void EncodeRead(PooledBuffer into)
     {

@@ -2,6 +2,7 @@ using System.Buffers.Binary;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Control;
+using RaftKv.Engine.State.Commands.Hashes;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Machine;
@@ -40,7 +41,7 @@ public class CommandFuzzTests
         Prepare(machine, result);
         try
         {
-            machine.Apply(new AppliedPosition(5, 1, 0), 2_000, command, result);
+            machine.Apply(new AppliedPosition(8, 1, 0), 2_000, command, result);
         }
         catch (ApplyDefectException e) when (e.InnerException is UnknownCommandException)
         {
@@ -55,7 +56,8 @@ public class CommandFuzzTests
         // The state after the entry can be saved and loaded.
         machine.Save();
         machine.Reload();
-        machine.Apply(new AppliedPosition(6, 1, 0), 3_000, command, result);
+        machine.Apply(new AppliedPosition(9, 1, 0), 3_000, command, result);
+        Assert.Null(CollectionCheck.FindProblem(machine.State, 0, machine.IsServed(0)));
         return status == ResultStatus.Ok;
     }
 
@@ -73,6 +75,14 @@ public class CommandFuzzTests
         command.Clear();
         SetFeatureLevelCommand.Encode(command, FeatureLevel.Current);
         machine.Apply(new AppliedPosition(4, 1, 0), 1_000, command.Span, result);
+        // k3 is a small hash. k4 stays a large one when its long value is replaced.
+        foreach (var (key, length) in new[] { ('3', 1), ('4', 1_024), ('4', 1) })
+        {
+            command.Clear();
+            HashPutCommand.Encode(command, [(byte)'k', (byte)key], "abc"u8, new byte[length]);
+            HashPutCommand.AddField(command, "1"u8, "42"u8);
+            machine.Apply(new AppliedPosition(machine.Applied.Index + 1, 1, 0), 1_000, command.Span, result);
+        }
     }
 
     private static bool HasLargeNumber(ReadOnlySpan<byte> command)
@@ -90,7 +100,7 @@ public class CommandFuzzTests
     {
         var result = new CommandResult(bytes);
         long read = result.Body.Length;
-        switch (bytes[0] % 5)
+        switch (bytes.Sum(b => b) % 7)
         {
             case 0:
                 var page = result.Scan;
@@ -107,6 +117,14 @@ public class CommandFuzzTests
                 break;
             case 3:
                 read += result.OldValue.Length + (long)result.CurrentRevision;
+                break;
+            case 4:
+                for (var elements = new ElementList(new CollectionResult(result).Items); elements.MoveNext();)
+                    read += elements.Name.Length + elements.Value.Length;
+                break;
+            case 5:
+                for (var items = new ByteReader(new CollectionResult(result).Items); !items.AtEnd;)
+                    read += HashGetCommand.ReadValue(ref items, out var value) ? value.Length : 0;
                 break;
             default:
                 read += result.Number + (int)result.Outcome + (long)result.OutcomeRevision;
@@ -138,6 +156,8 @@ public class CommandFuzzTests
     private static List<byte[]> Results(int count)
     {
         using var driver = new CommandDriver();
+        driver.OpenSession();
+        driver.Apply(into => SetFeatureLevelCommand.Encode(into, FeatureLevel.Current));
         var results = new List<byte[]>();
         foreach (var command in Commands(count))
             results.Add([.. driver.ApplyRaw(command)]);

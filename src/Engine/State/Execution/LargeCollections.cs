@@ -78,6 +78,8 @@ internal sealed class LargeCollections(CommandContext context, StagedState state
         if (!has && state.Count(new Space(partition, Keyspace.Collections)) == 0)
             return;
         var had = CollectionHead.TryReadStored(state, users, key, out var before);
+        if (has || had)
+            context.Records.EnsureUndo();
         if (has && !(had && before.Id == after.Id))
             AddKeys(partition, after.Id, 1);
         if (had && !(has && before.Id == after.Id))

@@ -45,6 +45,9 @@ internal sealed class RecordWriter(StagedState state, PartitionTable partitions,
 
     public bool HasUndo => _undo is not null;
 
+    /// <summary>The log for <see cref="EnsureUndo"/>.</summary>
+    public UndoLog? SpareUndo { get; set; }
+
     /// <summary>Partitions whose settings the entry has changed.</summary>
     public List<uint> ChangedPartitions { get; } = [];
 
@@ -199,6 +202,13 @@ internal sealed class RecordWriter(StagedState state, PartitionTable partitions,
     {
         undo.Clear();
         _undo = undo;
+    }
+
+    /// <summary>Like <see cref="BeginUndo"/>, for a command on one key that turns out to change further records.</summary>
+    public void EnsureUndo()
+    {
+        if (_undo is null && SpareUndo is { } spare)
+            BeginUndo(spare);
     }
 
     /// <summary>Makes the changes final.</summary>

@@ -54,6 +54,7 @@ public sealed partial class StateMachine : IDisposable
         {
             CustomCommands = customCommands ?? FrozenDictionary<string, CustomCode>.Empty,
         };
+        _context.Records.SpareUndo = _undo;
         Reader = new StateReader(this, _partitions, _context.Holds);
         Reload();
     }
@@ -447,7 +448,7 @@ public sealed partial class StateMachine : IDisposable
             // A command that changes a single record cannot exceed a ceiling after the change.
             Invariant.That(!_context.Records.HasIrreversibleChange,
                 $"group {State.Group}: a {kind} passed the ceiling on its {_context.Meter.Exceeded} after it had changed something");
-            if (changesSeveral)
+            if (_context.Records.HasUndo)
             {
                 _context.Records.RollBack();
                 _context.Prepared.RollBack();
@@ -457,11 +458,9 @@ public sealed partial class StateMachine : IDisposable
             Sometimes.Reached(Sometimes.LimitExceeded);
         }
 
+        _context.Records.EndUndo();
         if (changesSeveral)
-        {
-            _context.Records.EndUndo();
             Reader.EndChange();
-        }
     }
 
     /// <summary>
