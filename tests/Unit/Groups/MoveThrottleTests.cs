@@ -6,6 +6,7 @@ using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Batches;
 using RaftKv.Engine.State.Commands.Control;
+using RaftKv.Engine.State.Commands.Hashes;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
@@ -57,6 +58,23 @@ public sealed class MoveThrottleTests : IDisposable
         Assert.InRange(quiet.LongestWait, 0, 5);
     }
 
+    /// <summary>A page has 2,000 records, and the clients change more than these in each millisecond.</summary>
+    [Fact]
+    public void The_partition_arrives_although_each_write_changes_a_thousand_fields()
+    {
+        _node.FeatureLevel = FeatureLevel.Current;
+        _node.Run(10);
+        var clients = StartClients(Busy, 3, 1_000, 12_000);
+        clients.ForEach(client => client.WritesFields = true);
+        Run(2);
+        StartMove(longestCommand: 64 << 20);
+        for (var passed = 0; passed < 500 && _outcome is null; passed++)
+            Run(1);
+        Assert.Equal(MoveOutcome.Moved, _outcome);
+        Assert.Equal(12_000, _target.Machine.State.Count(new Space(Busy, Keyspace.Elements)));
+        Assert.InRange(clients.Max(client => client.LongestWait), 0, 200);
+    }
+
     /// <summary>The node of the mover stops while the writes wait for the mover.</summary>
     [Fact]
     public void Writes_wait_for_a_mover_that_has_stopped_for_about_a_second()
@@ -74,8 +92,8 @@ public sealed class MoveThrottleTests : IDisposable
         Assert.InRange(clients.Max(client => client.LongestWait), 1, 5);
     }
 
-    private void StartMove() => new PartitionMover(_executor, new PartitionMoveRecord("orders", Busy, Busy, 0, 1, 2), order: 1,
-        longestCommand: 40_000, (_, ended) => _outcome = ended).Start();
+    private void StartMove(int longestCommand = 40_000) => new PartitionMover(
+        _executor, new PartitionMoveRecord("orders", Busy, Busy, 0, 1, 2), order: 1, longestCommand, (_, ended) => _outcome = ended).Start();
 
     private List<Client> StartClients(uint partition, int count, int keysPerWrite, int keys)
     {
@@ -142,8 +160,19 @@ public sealed class MoveThrottleTests : IDisposable
         /// <summary>Milliseconds that its slowest write has taken.</summary>
         public long LongestWait { get; set; }
 
+        /// <summary>True if its keys are the fields of one hash.</summary>
+        public bool WritesFields { get; set; }
+
         public void Encode(PooledBuffer into)
         {
+            if (WritesFields)
+            {
+                HashPutCommand.Encode(into, "hash"u8, Encoding.UTF8.GetBytes(Keys[0]), "v"u8);
+                foreach (var field in Keys[1..])
+                    HashPutCommand.AddField(into, Encoding.UTF8.GetBytes(field), "v"u8);
+                return;
+            }
+
             var batch = new BatchBuilder(into);
             foreach (var key in Keys)
             {
