@@ -3,6 +3,7 @@ using RaftKv.Consensus.Raft;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Tests.Jepsenish.Simulation.Clients;
 using RaftKv.Tests.Jepsenish.Simulation.Machines;
+using RaftKv.Tests.Jepsenish.Simulation.Oracles;
 using static RaftKv.Tests.Jepsenish.Simulation.SimulatedTime;
 
 namespace RaftKv.Tests.Jepsenish.Simulation;
@@ -50,6 +51,10 @@ internal sealed class Recovery(Cluster cluster, Action<long> runUntil)
         Await(() => cluster.Places.IsAtRest, TimeToMove,
             () => $"groups do not come to where they are to be: {cluster.Places.Describe()}: {string.Join("; ", Groups().Select(Describe))}");
 
+    /// <summary>Waits until the elements of deleted collections are removed.</summary>
+    public void AwaitNoGarbage() =>
+        Await(() => !Groups().Any(HasGarbage), 10 * Second, () => $"garbage stays: {string.Join("; ", Groups().Where(HasGarbage).Select(Describe))}");
+
     /// <summary>Waits until the replicas of each group are equal.</summary>
     public void AwaitEqualReplicas()
     {
@@ -90,6 +95,8 @@ internal sealed class Recovery(Cluster cluster, Action<long> runUntil)
         if (Groups().Where(HasWrongState).ToList() is { Count: > 0 } wrong)
             throw new SimulationViolationException($"a wrong state is not replaced in groups {string.Join(", ", wrong)}: {Describe(wrong[0])}");
     }
+
+    private bool HasGarbage(uint group) => Members(group).Any(p => CollectionSafety.HasGarbage(p.Replica(group).Machine.State));
 
     private bool HasWrongState(uint group) => Members(group).Any(p => p.Machine.WrongStates.Contains(group));
 

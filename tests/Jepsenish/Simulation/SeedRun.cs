@@ -1,3 +1,5 @@
+using RaftKv.Tests.Jepsenish.Simulation.Clients;
+
 namespace RaftKv.Tests.Jepsenish.Simulation;
 
 /// <summary>Runs seeds on several threads until the number or the time is reached. Each run uses one thread.</summary>
@@ -21,6 +23,10 @@ internal sealed class SeedRun(SimulationTally tally, IEnumerable<ulong> seeds, T
         for (var i = 0; i < count; i++)
             yield return from + (ulong)i;
     }
+
+    /// <summary>Returns the next seeds that have a workload.</summary>
+    public static IEnumerable<ulong> With(WorkloadKinds workload, ulong from, int count) =>
+        Range(from, int.MaxValue).Where(seed => SimulationOptions.Draw(seed).Workloads.HasFlag(workload)).Take(count);
 
     /// <summary>Runs all seeds.</summary>
     public void Run()

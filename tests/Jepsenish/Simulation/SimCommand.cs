@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.Diagnostics;
 using System.Globalization;
 using System.Reflection;
+using RaftKv.Tests.Jepsenish.Simulation.Clients;
 using Spectre.Console;
 
 namespace RaftKv.Tests.Jepsenish.Simulation;
@@ -12,6 +13,7 @@ internal static class SimCommand
     private static readonly Option<ulong?> Seed = new("--seed") { Description = "Runs this one only." };
     private static readonly Option<int?> Seeds = new("--seeds") { Description = "How many; default 200." };
     private static readonly Option<ulong> From = new("--from") { Description = "The first of them.", DefaultValueFactory = _ => 1 };
+    private static readonly Option<WorkloadKinds> With = new("--with") { Description = "Skips seeds that lack this workload." };
     private static readonly Option<double?> Minutes = new("--minutes") { Description = "Instead of a number: for how long." };
     private static readonly Option<int> Threads =
         new("--threads") { Description = "Runs at a time, each on one thread.", DefaultValueFactory = _ => Math.Max(1, Environment.ProcessorCount) };
@@ -39,7 +41,7 @@ internal static class SimCommand
               sim --seed 42 --log          one seed with its full event log
               sim --seed 42 --shrink       the smallest scenario file that still fails
             """)
-        { Seed, Seeds, From, Minutes, Threads, Log, Shrink, Scenario, StopAtFirst, MarkersMustBeReached, Json };
+        { Seed, Seeds, From, With, Minutes, Threads, Log, Shrink, Scenario, StopAtFirst, MarkersMustBeReached, Json };
         command.SetAction(Run);
         return command;
     }
@@ -107,7 +109,7 @@ internal static class SimCommand
         }
 
         void RunAll(Action onProgress) =>
-            new SeedRun(tally, SeedRun.Range(parsed.GetValue(From), seeds), time, threads,
+            new SeedRun(tally, SeedRun.With(parsed.GetValue(With), parsed.GetValue(From), seeds), time, threads,
                 parsed.GetValue(StopAtFirst) || parsed.GetValue(Shrink), result =>
         {
             OnResult(result);

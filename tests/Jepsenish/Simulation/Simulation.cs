@@ -34,6 +34,7 @@ internal sealed class Simulation
             (WorkloadKinds.Locks, () => new LockWorkload(_cluster)), (WorkloadKinds.Watches, () => new WatchWorkload(_cluster)),
             (WorkloadKinds.Notifications, () => new NotificationWorkload(_cluster)), (WorkloadKinds.Tenants, () => new TenantWorkload(_cluster)),
             (WorkloadKinds.Cuts, () => new CutWorkload(_cluster)), (WorkloadKinds.Restores, () => new RestoreWorkload(_cluster, backup)),
+            (WorkloadKinds.Hashes, () => new HashWorkload(_cluster)),
         ];
         _workloads = [.. all.Where(w => options.Workloads.HasFlag(w.Kind)).Select(w => w.Make())];
     }
@@ -128,6 +129,7 @@ internal sealed class Simulation
         // Short-lived keys have expired by now, whatever the nodes' clocks showed.
         RunUntil(_cluster.StandsSince + ExpiryWorkload.LongestShortLife + (2 * Second));
         ReadEverything();
+        new Recovery(_cluster, RunUntil).AwaitNoGarbage();
         new Recovery(_cluster, RunUntil).AwaitEqualReplicas();
         Await(() => Unready().FirstOrDefault() is null, 10 * Second, () => $"{Unready().First()} when all is mended");
         foreach (var workload in _workloads)

@@ -15,6 +15,9 @@ namespace RaftKv.Tests.Jepsenish.Simulation;
 /// </summary>
 internal sealed record SimulationOptions
 {
+    /// <summary>Number of a stream that gives hashes to none of the seeds that were kept before the workload existed.</summary>
+    private const ulong HashStream = 4386;
+
     /// <summary>Seed of all random choices.</summary>
     public required ulong Seed { get; init; }
 
@@ -253,6 +256,7 @@ internal sealed record SimulationOptions
         options = DrawCuts(options, Randomness.Fork(seed, "cuts"));
         if (options.Workloads.HasFlag(WorkloadKinds.Cuts) && Randomness.Fork(seed, "restores").Chance(500))
             options = WithRestores(options);
+        options = DrawHashes(options, Randomness.Fork(seed, "hashes", HashStream));
         options = options with { UsesCustomCommands = Randomness.Fork(seed, "custom commands").Chance(300) };
         options = options with { EncryptedPerMille = Randomness.Fork(seed, "encryption").Pick([0, 0, 0, 500, 1000]) };
         options = options with { HasTlsRoundTrips = Randomness.Fork(seed, "TLS").Chance(200) };
@@ -332,6 +336,20 @@ internal sealed record SimulationOptions
             Workloads = WorkloadKinds.Cuts | random.Pick<WorkloadKinds>([0, 0, WorkloadKinds.Bank, WorkloadKinds.Lists]),
             UpgradedAt = 0,
         };
+
+    /// <summary>Makes a run with hashes in the place of the other workloads. In most of them partitions move, and some have backups.</summary>
+    private static SimulationOptions DrawHashes(SimulationOptions options, SeededRandom random)
+    {
+        if (!random.Chance(100))
+            return options;
+        var share = random.Below(1000);
+        options = options with { Workloads = WorkloadKinds.Hashes, UpgradedAt = random.Pick([0, 0, 0, Second]) };
+        if (share < 200)
+            return options;
+        options = options with { Groups = Math.Clamp(options.Groups, 2, 3), MovesPartitions = true };
+        options = options with { Faults = FaultPlan.Draw(options, random) };
+        return share < 750 ? options : WithRestores(options with { UpgradedAt = 0 });
+    }
 
     /// <summary>Adds restores. Their commands have up to 128 KiB, so frames have their real limits.</summary>
     private static SimulationOptions WithRestores(SimulationOptions options)

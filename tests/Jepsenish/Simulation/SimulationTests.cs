@@ -32,8 +32,7 @@ public sealed class SimulationTests(ITestOutputHelper output)
     /// <summary>Few seeds make cuts, so these are run in addition.</summary>
     [Fact]
     public void Every_cut_is_the_state_of_all_groups_at_one_moment() =>
-        RunAll([.. SeedRun.Range((ulong)Number("RAFTKV_SEED_FROM", 1), int.MaxValue)
-            .Where(seed => SimulationOptions.Draw(seed).Workloads.HasFlag(WorkloadKinds.Cuts)).Take((int)Number("RAFTKV_CUT_SEEDS", 30))]);
+        RunAll([.. SeedRun.With(WorkloadKinds.Cuts, (ulong)Number("RAFTKV_SEED_FROM", 1), (int)Number("RAFTKV_CUT_SEEDS", 30))]);
 
     [Fact]
     public void Every_promise_holds_in_seeds_that_failed_once() => RunAll([.. SeedList.Read(SeedList.File).Select(s => s.Seed)]);

@@ -43,6 +43,8 @@ internal sealed record CutContent(IReadOnlyDictionary<string, TenantContent> Ten
             }
         }
 
+        foreach (var (name, content) in tenants)
+            HashWorkload.Check($"tenant {name} at cut {cut.Id}", content.Hashes);
         if (writer.FindDifference() is { } difference)
             throw new SimulationViolationException($"the backup of cut {cut.Id} {difference}");
         var summary = await writer.CompleteAsync(CancellationToken.None);
@@ -55,7 +57,13 @@ internal sealed class TenantContent(CutTenant tenant)
 {
     private readonly Dictionary<string, Record> _records = new(StringComparer.Ordinal);
 
+    // The lists of Hashes that large hashes have.
+    private readonly Dictionary<(uint Partition, ulong Id), List<(string Name, string Value)>> _large = [];
+
     public CutTenant Tenant => tenant;
+
+    /// <summary>The fields of all hashes, by key. Elements without a key are left out.</summary>
+    public Dictionary<string, List<(string Name, string Value)>> Hashes { get; } = new(StringComparer.Ordinal);
 
     /// <summary>Highest revision and fencing token that the tenant has given.</summary>
     public ulong Revision => tenant.Partitions.Max(p => p.Revision);
@@ -71,10 +79,32 @@ internal sealed class TenantContent(CutTenant tenant)
         for (var records = new TransferredRecords(page); records.MoveNext();)
         {
             var header = records.Header;
+            if (records.IsElement)
+            {
+                _large.GetValueOrDefault((partition.Number, CollectionHead.IdOf(records.Key)))
+                    ?.Add((Encoding.UTF8.GetString(records.Key[CollectionHead.IdSize..]), Encoding.UTF8.GetString(records.Value)));
+                continue;
+            }
+
+            if (header.Kind == ValueKind.Hash)
+                AddHash(partition.Number, Encoding.UTF8.GetString(records.Key), records.Value);
             _records.Add(Encoding.UTF8.GetString(records.Key), new Record(
                 Convert.ToBase64String(records.Value), header.Kind, header.Revision,
                 header.IsExpiring ? header.ExpireAt - partition.LogTime : null, partition.Number));
         }
+    }
+
+    private void AddHash(uint partition, string key, ReadOnlySpan<byte> value)
+    {
+        var fields = Hashes[key] = [];
+        if (CollectionHead.TryRead(ValueKind.Hash, value, out var head))
+        {
+            _large.Add((partition, head.Id), fields);
+            return;
+        }
+
+        for (var small = new ElementList(value[1..]); small.MoveNext();)
+            fields.Add((Encoding.UTF8.GetString(small.Name), Encoding.UTF8.GetString(small.Value)));
     }
 
     /// <summary>A record.</summary>

@@ -105,8 +105,8 @@ internal sealed class RestoreWorkload(Cluster cluster, CutContent? source) : IWo
         foreach (var replica in cluster.Running.SelectMany(p => p.Replicas))
         {
             var state = replica.Machine.State;
-            if (state.Partitions.FirstOrDefault(n => n > FirstPartition && !known.Contains(n) && state.Count(new Space(n, Keyspace.User)) > 0)
-                is var left and not 0)
+            if (state.Partitions.FirstOrDefault(n => n > FirstPartition && !known.Contains(n)
+                && state.Count(new Space(n, Keyspace.User)) + state.Count(new Space(n, Keyspace.Elements)) > 0) is var left and not 0)
                 throw new SimulationViolationException($"group {replica.Group} still has records of partition {left}, which no tenant has");
         }
     }

@@ -96,7 +96,10 @@ internal sealed class SimulatedArchive
             while (await reader.ReadAsync(CancellationToken.None))
             {
                 for (var records = new TransferredRecords(reader.Records.Span); records.MoveNext();)
-                    found.Add($"{reader.Partition}/{Encoding.UTF8.GetString(records.Key)}", $"{records.Header} with {records.Value.Length} bytes");
+                {
+                    var key = records.IsElement ? $"element {Convert.ToHexString(records.Key)}" : Encoding.UTF8.GetString(records.Key);
+                    found.Add($"{reader.Partition}/{key}", $"{records.Header} with {records.Value.Length} bytes");
+                }
             }
         }
         catch (InvalidDataException)

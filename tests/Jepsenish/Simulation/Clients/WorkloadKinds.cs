@@ -36,6 +36,9 @@ internal enum WorkloadKinds
     /// <summary>Backups, and restores of them.</summary>
     Restores = 512,
 
-    /// <summary>All workloads except watches, notifications, tenants, cuts and restores, which are chosen separately.</summary>
+    /// <summary>Small and large hashes.</summary>
+    Hashes = 1024,
+
+    /// <summary>All workloads except watches, notifications, tenants, cuts, restores and hashes, which are chosen separately.</summary>
     All = Registers | Bank | Lists | Expiry | Locks,
 }

@@ -11,6 +11,14 @@ namespace RaftKv.Tests.Jepsenish.Simulation.Oracles;
 /// </summary>
 internal sealed class ObservedGroup : IGroupState
 {
+    /// <summary>Keyspaces that entries write. The others are written with checkpoints and snapshots.</summary>
+    private static readonly Keyspace[] OfEntries =
+    [
+        Keyspace.User, Keyspace.Partition, Keyspace.Changes, Keyspace.Guards, Keyspace.Waits,
+        Keyspace.Elements, Keyspace.ChangedElements, Keyspace.Collections, Keyspace.Garbage,
+    ];
+
+    private readonly SortedSet<uint> _changedPartitions = [];
     private readonly IGroupState _state;
     private readonly Machine _machine;
     private readonly ulong _node;
@@ -117,6 +125,14 @@ internal sealed class ObservedGroup : IGroupState
         _state.CompleteEntry(position);
         _chain = Mix(Mix(Mix(_chain, _entry), position.Index), position.Term);
         _entry = 0;
+        // The chain shows that later replicas have made the same changes.
+        if (!IsWrong && position.Index > _chains.LastApplied(Group))
+        {
+            foreach (var partition in _changedPartitions)
+                CollectionSafety.Check(_state, partition);
+        }
+
+        _changedPartitions.Clear();
         if (!IsWrong)
             _chains.OnApplied(_node, Group, position, _chain);
     }
@@ -171,7 +187,11 @@ internal sealed class ObservedGroup : IGroupState
     {
         var hash = 0UL;
         foreach (var partition in _state.Partitions)
-            hash = HashOf(new Space(partition, Keyspace.User), HashOf(new Space(partition, Keyspace.Partition), hash));
+        {
+            foreach (var keyspace in OfEntries)
+                hash = HashOf(new Space(partition, keyspace), hash);
+        }
+
         return hash;
     }
 
@@ -198,9 +218,10 @@ internal sealed class ObservedGroup : IGroupState
     private void Note(Space space, ulong what, ReadOnlySpan<byte> key, ulong header, ReadOnlySpan<byte> value)
     {
         _work.OnAccess(_node, Group, key);
-        // The other keyspaces are written with checkpoints and snapshots.
-        if (space.Keyspace is Keyspace.User or Keyspace.Partition or Keyspace.Changes or Keyspace.Guards or Keyspace.Waits)
-            _entry = Mix(Mix(Mix(Mix(_entry ^ space.Partition, what), Crc32C.Compute(key)), header), Crc32C.Compute(value));
+        if (!OfEntries.Contains(space.Keyspace))
+            return;
+        _changedPartitions.Add(space.Partition);
+        _entry = Mix(Mix(Mix(Mix(_entry ^ space.Partition, what), Crc32C.Compute(key)), header), Crc32C.Compute(value));
     }
 
     private sealed class Installation(ObservedGroup group, ISnapshotWriter writer) : ISnapshotWriter
