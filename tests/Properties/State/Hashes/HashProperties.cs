@@ -148,7 +148,7 @@ public sealed class HashProperties
         private void Prepare()
         {
             string[] keys = [.. FreeKeys.OrderBy(_ => _random.Next()).Take(2)];
-            var steps = Enumerable.Range(0, _random.Between(1, 6)).Select(_ => _steps.Next(keys, _model.Time)).ToList();
+            var steps = _steps.NextTransaction(keys, _model.Time);
             using var batch = new PooledBuffer();
             Encode(batch, steps, _random.Chance(300));
             var (body, vote) = (batch.Span[CommandEnvelope.Size..].ToArray(), new VoteId(1, _session, ++_sequence));

@@ -43,6 +43,14 @@ internal sealed class HashSteps(SeededRandom random)
         };
     }
 
+    /// <summary>Draws commands on two keys. They end with reads of both, which must see the transaction's own writes.</summary>
+    public List<HashStep> NextTransaction(string[] keys, long time) =>
+    [
+        .. Enumerable.Range(0, random.Below(4)).Select(_ => Next(keys, time)),
+        random.Chance(500) ? Remove(keys[0]) : Rename(keys[0], keys[1]),
+        .. keys.Select(All),
+    ];
+
     public HashStep NextRead(string key) => random.Below(6) switch
     {
         0 => Get(key),
