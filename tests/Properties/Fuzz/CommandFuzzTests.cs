@@ -22,7 +22,7 @@ public class CommandFuzzTests
     [Fact]
     public void Entries_and_queries_are_answered() => Fuzzer.Run(
         new FuzzTarget { Corpus = Commands(300), Read = Apply, FixedBytes = 32 << 20 },
-        12_000);
+        16_000);
 
     [Fact]
     public void Results_are_read_or_refused() => Fuzzer.Run(

@@ -24,7 +24,7 @@ public sealed class PartitionMoveProperties
     private const uint Partition = 9;
     private const int Groups = 3;
 
-    [SeededProperty(200)]
+    [SeededProperty(300)]
     public void A_partition_keeps_all_writes_while_it_moves(Seed seed)
     {
         var random = new SeededRandom(seed);
