@@ -15,7 +15,7 @@ public sealed partial class Tenant
     /// <paramref name="hasRoomFor"/> is used as in <see cref="TryGetAsync"/>.
     /// </summary>
     /// <returns>False without room. The page is null if the key does not exist.</returns>
-    /// <exception cref="WrongValueException">The key holds no collection.</exception>
+    /// <exception cref="WrongValueException">The key holds no collection, or no key can hold one at the cluster's feature level.</exception>
     internal ValueTask<(bool HadRoom, ListedElements? Page)> TryListElementsAsync(
         byte[] key, byte[] prefix, byte[]? after, int limit, Func<int, bool> hasRoomFor, CancellationToken cancellationToken)
     {
@@ -23,7 +23,7 @@ public sealed partial class Tenant
         if (_limits.CheckName(Math.Max(prefix.Length, after?.Length ?? 0)) is { } sentence)
             throw new TooLongException(sentence);
         if (FeatureLevel.Of(CommandKind.HashScan) is var level && _executor.FeatureLevel < level)
-            throw new UnavailableException($"Hashes need feature level {level}, and the cluster has level {_executor.FeatureLevel}.");
+            throw new WrongValueException($"Hashes need feature level {level}, and the cluster has level {_executor.FeatureLevel}.");
         var operation = Rent<(bool, ListedElements?)>(key, OperationKind.Read, null);
         operation.HasRoomFor = hasRoomFor;
         HashScanCommand.Encode(operation.Command, key, new ElementPage
@@ -31,6 +31,17 @@ public sealed partial class Tenant
             Prefix = prefix, From = after, Exclusive = after is not null, MaxCount = (uint)limit, MaxBytes = ListedElements.PageBytes,
         });
         return operation.RunAsync(_executor, done => LacksRoom(done) ? (false, null) : (true, ReadListedElements(done, limit)), cancellationToken);
+    }
+
+    /// <summary>True if the key holds a hash. Called after a refused read, so the quota does not count another operation.</summary>
+    internal ValueTask<bool> IsHashAsync(byte[] key, CancellationToken cancellationToken)
+    {
+        if (_executor.FeatureLevel < FeatureLevel.Of(CommandKind.HashGet))
+            return new(false);
+        var operation = Rent<bool>(OperationKind.Read, null, continues: true);
+        operation.Address(_keys, _keys.HashOf(key));
+        HashGetCommand.Encode(operation.Command, key);
+        return operation.RunAsync(_executor, static done => ReadResult(done) is { Status: ResultStatus.Ok, Revision: not 0 }, cancellationToken);
     }
 
     private ListedElements? ReadListedElements<T>(PendingOperation<T> operation, int limit)

@@ -8,10 +8,13 @@ namespace RaftKv.Server.Http;
 
 /// <summary>
 /// GET /v1/tenants/NAME/elements/KEY?prefix=P&amp;after=NAME&amp;limit=N: one page of a collection, with the key's revision as the <c>ETag</c>.
-/// Errors: 404 for a key that does not exist, 409 if it holds no collection, 429 for a quota, 503 if the read failed.
+/// Errors: 404 for a key that does not exist, 409 if it holds no collection, 412 for <c>If-Match</c>, 429 for a quota, 503 if the read failed.
 /// </summary>
 internal static class ElementApi
 {
+    /// <summary>End of the error that refers a client from the value of a key to this route. The command line looks for it.</summary>
+    public const string EndOfHint = "/elements/KEY.";
+
     public static void Map(IEndpointRouteBuilder routes, TenantDirectory tenants) =>
         routes.MapGet("/v1/tenants/{name}/elements/{**key}", (HttpContext context, string name) => ApiResponse.WriteAsync(context,
         async () =>
@@ -26,40 +29,53 @@ internal static class ElementApi
         },
         begins: true)).WithMetadata(new RouteDescription("listElements", "Returns elements of a collection: the fields of a hash, in byte order.")
         {
-            Answers = [new(StatusCodes.Status200OK, typeof(ElementResponse)) { Headers = [HeaderNames.ETag] }],
+            Answers =
+            [
+                new(StatusCodes.Status200OK, typeof(ElementResponse)) { Headers = [HeaderNames.ETag] },
+                new(StatusCodes.Status304NotModified) { Headers = [HeaderNames.ETag] },
+            ],
             Parameters =
             [
                 new("prefix", typeof(string), "First bytes of the names."),
                 new("after", typeof(string), "Name behind which the page begins."),
                 new("limit", typeof(int), "Maximum number of elements, 1 to 1,000. Defaults to 100. A page also ends near 256 KiB."),
+                KeyCondition.Match,
+                KeyCondition.NoneMatch,
             ],
         });
 
-    /// <summary>
-    /// Reads a page with the memory for a full one. If a long value makes it longer, the request drops it, waits for more memory, and reads again.
-    /// </summary>
+    /// <summary>Reads a page. Without the memory for a long page, the request drops the page, waits for the memory, and reads again.</summary>
     internal static async Task<ListedElements?> ReadAsync(
         Tenant tenant, byte[] key, byte[] prefix, byte[]? after, int limit, BodyMemory.Share memory, CancellationToken cancellationToken)
     {
-        long needed = KeyApi.CostOfByte * ListedElements.PageBytes;
+        var needed = 0L;
         while (true)
         {
-            await KeyApi.HoldAsync(memory, needed, cancellationToken);
             var (hadRoom, page) = await tenant.TryListElementsAsync(key, prefix, after, limit, HasRoomFor, cancellationToken);
             if (hadRoom)
                 return page;
             // Otherwise the shares of all waiting requests could keep each of them from its memory.
             await memory.TryResizeAsync(0, cancellationToken);
+            await KeyApi.HoldAsync(memory, needed, cancellationToken);
         }
 
-        bool HasRoomFor(int bytes) => memory.TryGrow(needed = Math.Max(needed, KeyApi.CostOfByte * (long)bytes));
+        bool HasRoomFor(int bytes) => !KeyApi.NeedsMemory(bytes) || memory.TryGrow(needed = Math.Max(needed, KeyApi.CostOfByte * (long)bytes));
     }
 
-    /// <summary>Writes an <see cref="ElementResponse"/>.</summary>
+    /// <summary>Writes an <see cref="ElementResponse"/>, if the conditions of the request hold.</summary>
     private static async Task WriteAsync(HttpContext context, ListedElements page)
     {
+        var condition = KeyCondition.ReadForGet(context);
+        if (!condition.HasRequired(page.Entry.Revision))
+            throw condition.Refuse(page.Entry.Revision);
         KeyApi.SetRevision(context, page.Entry.Revision);
         context.Response.Headers.CacheControl = "no-store";
+        if (!condition.Holds(page.Entry.Revision))
+        {
+            context.Response.StatusCode = StatusCodes.Status304NotModified;
+            return;
+        }
+
         await using var json = JsonPieces.Begin(context);
         json.WriteStartObject();
         json.WriteString("kind", KeyKinds.NameOf(page.Entry.Kind));

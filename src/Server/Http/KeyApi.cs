@@ -57,7 +57,10 @@ internal static class KeyApi
             }
             catch (WrongValueException e)
             {
-                throw new WrongValueException($"{e.Message} For a hash, use GET /v1/tenants/{name}/elements/KEY.");
+                // The key can also be a lock.
+                if (!await tenants.Open(name).IsHashAsync(ByteQuery.KeyOf(context), context.RequestAborted))
+                    throw;
+                throw new WrongValueException($"{e.Message} For a hash, use GET /v1/tenants/{name}{ElementApi.EndOfHint}");
             }
 
             return (StatusCodes.Status200OK, []);
@@ -174,7 +177,7 @@ internal static class KeyApi
 
             bool HasRoomFor(int bytes)
             {
-                if (bytes is <= ApiResponse.MaxBody or int.MaxValue)
+                if (!NeedsMemory(bytes))
                     return true;
                 needed = CostOfByte * (long)bytes;
                 return memory.TryGrow(needed);
@@ -242,6 +245,9 @@ internal static class KeyApi
         context.Response.Headers.ETag = string.Create(CultureInfo.InvariantCulture, $"\"{revision}\"");
 
     public static ProblemException IsMissing() => new(ProblemCode.UnknownKey, "The key does not exist.");
+
+    /// <summary>False for a short result, and for a length that is not known yet: see <see cref="Tenant.TryGetAsync"/>.</summary>
+    public static bool NeedsMemory(int bytes) => bytes is > ApiResponse.MaxBody and not int.MaxValue;
 
     public static async ValueTask HoldAsync(BodyMemory.Share memory, long bytes, CancellationToken cancellationToken)
     {

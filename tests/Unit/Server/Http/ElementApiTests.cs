@@ -76,6 +76,10 @@ public sealed class ElementApiTests : IAsyncLifetime
         Assert.Equal(HttpStatusCode.PreconditionFailed,
             await _node.StatusAsync("DELETE", $"{Orders}/keys/h", ("If-Match", before.Headers.ETag!.Tag)));
         var tag = $"\"{(await ReadAsync("h")).Revision}\"";
+        Assert.Equal(HttpStatusCode.PreconditionFailed,
+            await _node.StatusAsync("GET", $"{Orders}/elements/h", ("If-Match", before.Headers.ETag!.Tag)));
+        Assert.Equal(HttpStatusCode.OK, await _node.StatusAsync("GET", $"{Orders}/elements/h", ("If-Match", tag)));
+        Assert.Equal(HttpStatusCode.NotModified, await _node.StatusAsync("GET", $"{Orders}/elements/h", ("If-None-Match", tag)));
         Assert.Equal(HttpStatusCode.Conflict, await _node.StatusAsync("PUT", $"{Orders}/keys/h", ("If-Match", tag)));
         Assert.Equal(HttpStatusCode.NoContent, await _node.StatusAsync("DELETE", $"{Orders}/keys/h", ("If-Match", tag)));
         Assert.Equal((HttpStatusCode.NotFound, "The key does not exist.\n"), await GetAsync("elements/h"));
@@ -84,11 +88,13 @@ public sealed class ElementApiTests : IAsyncLifetime
     [Fact]
     public async Task Refusals_name_their_reason()
     {
-        Assert.Equal((HttpStatusCode.ServiceUnavailable, "Hashes need feature level 3, and the cluster has level 0.\n"),
-            await GetAsync("elements/h"));
+        const string OtherKind = "The key holds another kind of value than the operation works on.";
+        await _node.Tenants.Open("orders").AcquireLockAsync("lock", "me");
+        Assert.Equal((HttpStatusCode.Conflict, $"{OtherKind} Key: 'lock'.\n"), await GetAsync("keys/lock"));
+        Assert.Equal((HttpStatusCode.Conflict, "Hashes need feature level 3, and the cluster has level 0.\n"), await GetAsync("elements/h"));
         await _node.PutHashAsync("h", ("a", "1"));
         await _node.Tenants.Open("orders").PutAsync("s", "1");
-        const string OtherKind = "The key holds another kind of value than the operation works on.";
+        Assert.Equal((HttpStatusCode.Conflict, $"{OtherKind} Key: 'lock'.\n"), await GetAsync("keys/lock"));
         Assert.Equal((HttpStatusCode.Conflict, $"{OtherKind} Key: 'h'. For a hash, use GET {Orders}/elements/KEY.\n"), await GetAsync("keys/h"));
         Assert.Equal((HttpStatusCode.Conflict, $"{OtherKind} Key: 's'.\n"), await GetAsync("elements/s"));
         Assert.Equal((HttpStatusCode.BadRequest, "The path must end with a key: /v1/tenants/NAME/elements/KEY.\n"), await GetAsync("elements/"));
@@ -96,23 +102,22 @@ public sealed class ElementApiTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_page_is_read_only_with_its_memory()
+    public async Task A_long_page_is_read_only_with_its_memory_and_a_short_one_needs_none()
     {
         await _node.PutHashAsync("h", ("long", new string('v', 1 << 20)), ("short", "v"));
+        var orders = _node.Tenants.Open("orders");
         var memory = new BodyMemory(6 << 20) { WaitTimeout = TimeSpan.Zero };
         using var first = memory.Begin("orders");
         using var second = memory.Begin("orders");
-        using var third = memory.Begin("orders");
         Assert.Equal(1 << 20, await LengthAsync("long"u8.ToArray(), first));
-        await Assert.ThrowsAsync<UnavailableException>(() => LengthAsync("long"u8.ToArray(), second));
-        Assert.Equal(0, second.Bytes);
-        Assert.Equal(1, await LengthAsync("short"u8.ToArray(), second));
         var reads = _node.Executor.Applied;
-        await Assert.ThrowsAsync<UnavailableException>(() => LengthAsync("short"u8.ToArray(), third));
+        await Assert.ThrowsAsync<UnavailableException>(() => LengthAsync("long"u8.ToArray(), second));
         Assert.Equal(reads, _node.Executor.Applied);
+        Assert.Equal(1, await LengthAsync("short"u8.ToArray(), second));
+        Assert.Equal(0, second.Bytes);
 
         async Task<int> LengthAsync(byte[] name, BodyMemory.Share share) =>
-            (await ElementApi.ReadAsync(_node.Tenants.Open("orders"), "h"u8.ToArray(), name, null, 1, share, default))!.Elements[0].Value.Length;
+            (await ElementApi.ReadAsync(orders, "h"u8.ToArray(), name, null, 1, share, default))!.Elements[0].Value.Length;
     }
 
     private async Task<(HttpStatusCode Status, string Text)> GetAsync(string path)
