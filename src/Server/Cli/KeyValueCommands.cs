@@ -35,10 +35,11 @@ internal static class KeyValueCommands
                 else
                     Terminal.WriteValue(value);
             }
-            catch (CommandLineException e) when (e.Status == StatusCodes.Status409Conflict)
+            // A lock has this status too, and a node of an earlier version does not know the path of elements.
+            catch (CommandLineException e)
+                when (e.Status == StatusCodes.Status409Conflict && e.Message.EndsWith(ElementApi.EndOfHint, StringComparison.Ordinal))
             {
-                if (!await CollectionPrinter.TryPrintAsync(at, PathOf(name, read, "elements"), isJson, cancellation))
-                    throw;
+                await CollectionPrinter.PrintAsync(at, PathOf(name, read, "elements"), isJson, cancellation);
             }
 
             return ExitCode.Ok;

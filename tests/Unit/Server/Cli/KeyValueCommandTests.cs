@@ -22,27 +22,40 @@ public class KeyValueCommandTests
         await using var node = await HttpNode.StartAsync();
         // The first page ends with a name that is not text.
         var numbered = TestHashes.Numbered(998);
-        await node.PutHashAsync("h", [.. numbered, ("g\t", "base64:"), ("h\xFF", "a\nb"), ("i", "")]);
+        await node.PutHashAsync("h", [.. numbered, ("g\t", "base64:"), ("h\xFF", "a\nb"), ("i", "\xE2\x82\xAC")]);
         var at = $"--tenant orders --endpoint 127.0.0.1:{node.Port}";
         var lines = string.Concat(numbered.Select(f => $"{f.Name}\t{f.Value}\n"))
-            + "base64:Zwk=\tbase64:YmFzZTY0Og==\nbase64:aP8=\tbase64:YQpi\ni\t\n";
-        Assert.Equal((ExitCode.Ok, lines), await BuiltProgram.RunAsync($"$0 kv get h {at}"));
-        var (exit, text) = await BuiltProgram.RunAsync($"$0 kv scan --json {at} && $0 kv get h --json {at}");
+            + "base64:Zwk=\tbase64:YmFzZTY0Og==\nbase64:aP8=\tbase64:YQpi\ni\t\u20AC\n";
+        Assert.Equal((ExitCode.Ok, lines), await BuiltProgram.RunAsync($"$0 kv get h {at}", ("LC_ALL", "en_US.ISO-8859-1")));
+        await node.Tenants.Open("orders").PutAsync("s", "1");
+        var (exit, text) = await BuiltProgram.RunAsync($"$0 kv scan h --json {at} && $0 kv get h --json {at} && $0 kv get s --json {at}");
         var printed = text.TrimEnd().Split('\n').Select(line => JsonElement.Parse(line)).ToList();
         Assert.Equal((ExitCode.Ok, "hash"), (exit, printed[0].GetProperty("kind").GetString()));
-        Assert.Equal([1000, 1], printed.Skip(1).Select(page => page.GetProperty("elements").GetArrayLength()));
+        Assert.Equal([1000, 1], printed[1..^1].Select(page => page.GetProperty("elements").GetArrayLength()));
+        Assert.Equal("""{"kind":"string","value":"1"}""", printed[^1].GetRawText());
     }
 
     [Fact]
     public async Task Get_fails_if_a_hash_is_deleted_between_its_pages()
     {
         await using var node = new FakeNode(request =>
-            request.Contains("/keys/", StringComparison.Ordinal) ? FakeNode.Answer("409 Conflict", "another kind")
+            request.Contains("/keys/", StringComparison.Ordinal) ? FakeNode.Answer("409 Conflict", "Use GET /v1/tenants/default/elements/KEY.")
             : request.Contains("&after=", StringComparison.Ordinal) ? FakeNode.Answer("404 Not Found", "gone")
             : FakeNode.Answer("200 OK", """{"kind":"hash","revision":1,"count":2,"bytes":9,"elements":[{"name":"a","value":""}],"hasMore":true}"""));
         var error = new StringWriter();
         Assert.Equal(ExitCode.Failed, await CommandLineRoot.RunAsync(["kv", "get", "h", "--endpoint", node.Endpoint], error));
         Assert.Equal($"raftkv: gone{Environment.NewLine}", error.ToString());
+    }
+
+    /// <summary>A node of an earlier version refuses a tenant's token at a path that it does not know.</summary>
+    [Fact]
+    public async Task Get_does_not_ask_for_the_elements_of_a_lock()
+    {
+        await using var node = new FakeNode(request => request.Contains("/keys/", StringComparison.Ordinal)
+            ? FakeNode.Answer("409 Conflict", "another kind") : FakeNode.Answer("403 Forbidden", "refused"));
+        var error = new StringWriter();
+        Assert.Equal(ExitCode.Failed, await CommandLineRoot.RunAsync(["kv", "get", "lock", "--endpoint", node.Endpoint], error));
+        Assert.Equal(($"raftkv: another kind{Environment.NewLine}", 1), (error.ToString(), node.Requests.Count));
     }
 
     [Fact]
