@@ -12,6 +12,8 @@ let hasMore = false
 // True if the last read of the list has failed for a reason that can pass, such as an election.
 let shouldRetry = false
 
+const changedText = 'Another client has changed this key. Select it again to see its value.'
+
 const tenantPath = () => `/v1/tenants/${encodeURIComponent(filter.tenant.value.trim())}`
 const keysPath = () => `${tenantPath()}/keys`
 
@@ -143,6 +145,7 @@ function identify(key, kind, answer) {
 
 /* Opens a key. Of several clicks, the last one counts. */
 async function load(key, place) {
+  const opened = current
   chosen = key
   try {
     const entry = await read(key, place)
@@ -150,13 +153,18 @@ async function load(key, place) {
       return
     if (!place)
       editor.find.value = ''
-    edit(entry)
-    say('')
+    // Another page does not show what has changed in a collection, so Delete still expects the revision that was opened.
+    const isChanged = Boolean(entry.page && place) && entry.revision !== opened.revision
+    edit(isChanged ? { ...entry, revision: opened.revision } : entry)
+    say(isChanged ? changedText : '', isChanged)
   } catch (error) {
     if (chosen === key)
       say(error.message, true)
   }
 }
+
+/* Shows the error of Save or Delete. Status 409 means that the open key has got another kind. */
+const sayFailure = error => say(current && [409, 412].includes(error.status) ? changedText : error.message, true)
 
 async function save() {
   const query = editor.ttl.value ? `?ttlMs=${Math.round(1000 * editor.ttl.value)}` : current ? '?keepExpiry=true' : ''
@@ -168,7 +176,7 @@ async function save() {
     say('Saved.')
     list()
   } catch (error) {
-    say(error.status === 412 && current ? 'Another client has changed this key. Select it again to see its value.' : error.message, true)
+    sayFailure(error)
   }
 }
 
@@ -181,7 +189,7 @@ async function remove() {
     say('Deleted.')
     list()
   } catch (error) {
-    say(error.status === 412 ? 'Another client has changed this key. Select it again to see its value.' : error.message, true)
+    sayFailure(error)
   }
 }
 
@@ -218,7 +226,8 @@ async function refreshKey() {
     const entry = await read(before.key, before.place)
     if (current !== before || (entry.revision === before.revision && entry.expiresAt === before.expiresAt))
       return
-    if (isEdited())
+    // Without the list of changes, a change in another page of a collection would stay unnoticed.
+    if (isEdited() || (before.page && entry.page && !filter.watch.checked))
       return say('Another client has changed this key.', true)
     edit(entry)
     say('')

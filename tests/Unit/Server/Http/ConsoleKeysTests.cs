@@ -109,6 +109,9 @@ public sealed class ConsoleKeysTests(Browser browser) : IClassFixture<Browser>
         await node.Tenants.Open("orders").DeleteAsync("k");
         // The first page ends with a name that is not text.
         await node.PutHashAsync("k", [("<b>", "<img src=x>"), .. TestHashes.Numbered(98), ("g\xFF", "\xFF"), ("h", new string('v', 600))]);
+        await page.GetByRole(AriaRole.Button, new() { Name = "Save" }).ClickAsync();
+        var changed = page.GetByText("Another client has changed this key. Select it again to see its value.");
+        await Expect(changed).ToBeVisibleAsync();
         await WatchAsync(page);
         var cells = page.Locator("#fields td");
         await Expect(cells.Nth(1)).ToHaveTextAsync("<img src=x>");
@@ -122,9 +125,17 @@ public sealed class ConsoleKeysTests(Browser browser) : IClassFixture<Browser>
         await Expect(cells).ToHaveTextAsync(["h", "short"]);
         await page.GetByRole(AriaRole.Button, new() { Name = "Previous" }).ClickAsync();
         await Expect(cells).ToHaveCountAsync(200);
+        await page.GetByLabel("Watch changes").UncheckAsync();
+        await node.PutHashAsync("k", ("unseen", "1"));
         await page.GetByLabel("Find fields").FillAsync("f0042");
         await Expect(cells).ToHaveTextAsync(["f0042", "v42"]);
+        await Expect(changed).ToBeVisibleAsync();
         page.Dialog += (_, dialog) => dialog.AcceptAsync();
+        var refused = await page.RunAndWaitForResponseAsync(
+            () => page.GetByRole(AriaRole.Button, new() { Name = "Delete" }).ClickAsync(), answer => answer.Request.Method == "DELETE");
+        Assert.Equal(412, refused.Status);
+        await page.Locator("#keys button").ClickAsync();
+        await Expect(cells).ToHaveCountAsync(200);
         await page.GetByRole(AriaRole.Button, new() { Name = "Delete" }).ClickAsync();
         await Expect(page.GetByText("This tenant has no keys yet.")).ToBeVisibleAsync();
         await Expect(ValueOf(page)).ToBeVisibleAsync();
