@@ -73,8 +73,10 @@ internal sealed class UsageReader(
             var usage = await tenants.ReadLocalUsageAsync(led.Contains, stopping).ConfigureAwait(false);
             var data = led.Where(group => group != NodeConfiguration.MetaGroup).ToHashSet();
             var inDoubt = await Task.WhenAll(data.Select(group => transactions.CountInDoubtAsync(group, stopping))).ConfigureAwait(false);
-            var counts = await runtime.CountKeysAsync(data, CountTime).WaitAsync(stopping).ConfigureAwait(false);
-            _latest = new NodeUsage(Summarize(usage), inDoubt.Sum(), counts ?? _latest.Counts);
+            // Published before the count, which waits for every shard.
+            _latest = new NodeUsage(Summarize(usage), inDoubt.Sum(), _latest.Counts);
+            if (await runtime.CountKeysAsync(data, CountTime).WaitAsync(stopping).ConfigureAwait(false) is { } counts)
+                _latest = _latest with { Counts = counts };
         }
         catch (Exception e) when (e is RaftKvException or OperationCanceledException)
         {

@@ -1,3 +1,4 @@
+using RaftKv.Consensus.Groups.Status;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Control;
@@ -190,6 +191,23 @@ public sealed class LargeCollectionTests : IDisposable
         BeginMove();
         _group.Run(into => CommandSample.EncodeBatch(into, Put("h", "f00000=x"), Rename("absent", "x")));
         Assert.Equal(2, Send(onlyChanged: true));
+    }
+
+    [Fact]
+    public void Metrics_count_a_moving_hash_once()
+    {
+        BeginMove();
+        Assert.Equal((1, 100), Count());
+        EndMove();
+        Assert.Equal((1, 100), Count());
+
+        (long Hashes, long Elements) Count()
+        {
+            var counts = new KeyCounts();
+            counts.Add(_group.Machine);
+            counts.Add(_other.Machine);
+            return (counts.Keys.Single(k => k.Kind == "hash").Count, counts.Elements);
+        }
     }
 
     [Fact]

@@ -1,4 +1,5 @@
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Machine;
 using RaftKv.Engine.Store;
 
 namespace RaftKv.Consensus.Groups.Status;
@@ -21,10 +22,11 @@ internal sealed class KeyCounts
     /// <summary>Number of elements in large collections.</summary>
     public long Elements => Volatile.Read(ref _elements);
 
-    /// <summary>Adds a group, in constant time for each partition. Called by the thread of its shard.</summary>
-    public void Add(IGroupState state)
+    /// <summary>Adds the partitions that a group serves, in constant time for each. Called by the thread of its shard.</summary>
+    public void Add(StateMachine machine)
     {
-        foreach (var partition in state.Partitions)
+        var state = machine.State;
+        foreach (var partition in state.Partitions.Where(machine.IsServed))
         {
             for (var i = 0; i < Kinds.Length; i++)
                 Interlocked.Add(ref _keys[i], state.CountOfKind(new Space(partition, Keyspace.User), Kinds[i]));
