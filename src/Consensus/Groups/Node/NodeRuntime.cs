@@ -455,7 +455,11 @@ public sealed partial class NodeRuntime : IOperationExecutor, ITransportHandler,
         var isComplete = await EachShardAsync((shard, done) =>
         {
             foreach (var replica in shard.Context.Replicas.Where(r => groups.Contains(r.Group)))
-                counts.Add(replica.Machine);
+            {
+                lock (counts)
+                    counts.Add(replica.Machine);
+            }
+
             done();
         }, atMost).ConfigureAwait(false);
         return isComplete ? counts : null;
