@@ -17,6 +17,9 @@ public static class FeatureLevel
 
     private static readonly byte[] Levels = ReadLevels();
 
+    /// <summary>Key of the record in <see cref="Store.Keyspace.System"/> that has the level of a group (4 bytes).</summary>
+    public static ReadOnlySpan<byte> RecordKey => "feature-level"u8;
+
     /// <summary>
     /// Level that a group must have before a command of this kind may stand in its log: see <see cref="SinceLevelAttribute"/>.
     /// </summary>

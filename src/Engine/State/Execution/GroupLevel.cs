@@ -17,7 +17,7 @@ internal sealed class GroupLevel(CommandContext context, IGroupState state)
 
     private static Space Space { get; } = new(0, Keyspace.System);
 
-    private static ReadOnlySpan<byte> Key => "feature-level"u8;
+    private static ReadOnlySpan<byte> Key => FeatureLevel.RecordKey;
 
     /// <summary>Loads the level from the state.</summary>
     /// <exception cref="LaterFeatureLevelException">This program does not support the level.</exception>
