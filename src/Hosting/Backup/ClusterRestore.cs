@@ -6,7 +6,6 @@ using RaftKv.Engine.Encryption;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Transfers;
 using RaftKv.Engine.State.Encoding;
-using RaftKv.Engine.Store;
 using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Tenants;
 
@@ -74,9 +73,6 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantDirector
     {
         var plan = RestorePlan.Create(backup.Tenants, options);
         var reporter = new RestoreReporter(options.Progress, backup.Header.ExpectedBytes);
-        // Only the records show a small collection.
-        foreach (var (source, _) in plan.Where(p => p.Source.Partitions.Any(partition => partition.Elements > 0)))
-            await RequireLevelAsync(ValueKindTable.LevelOf(ValueKind.Hash), source, reporter, cancellationToken).ConfigureAwait(false);
         var restore = await RepeatAsync(
             () => tenants.BeginRestoreAsync([.. plan.Select(p => p.Target)], cancellationToken), reporter, cancellationToken).ConfigureAwait(false);
         var renewal = new RestoreRenewal(tenants, restore, _clock, cancellationToken);
@@ -241,8 +237,8 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantDirector
     private static ContentDigest DigestOf(IEnumerable<TenantLoad> loads)
     {
         var sum = default(ContentDigest);
-        foreach (var import in loads.SelectMany(load => load.Imports))
-            sum.Add(import.Digest);
+        foreach (var load in loads)
+            sum.Add(load.Digest);
         return sum;
     }
 

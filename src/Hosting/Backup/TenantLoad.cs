@@ -20,6 +20,7 @@ internal sealed class TenantLoad : IDisposable
     private readonly TenantMap _map;
     private readonly ElementRoutes _elements;
     private readonly int _partBytes;
+    private ContentDigest _dropped;
 
     public TenantLoad(BackupTenant source, RestoredTenant target, Func<PartitionRoute, PartitionImport> import)
     {
@@ -43,6 +44,18 @@ internal sealed class TenantLoad : IDisposable
     public long Keys => Imports.Sum(i => i.Keys);
 
     public long Bytes => Imports.Sum(i => i.Bytes);
+
+    /// <summary>Digest of the tenant's records in the backup, with the elements that were dropped because no key refers to them.</summary>
+    public ContentDigest Digest
+    {
+        get
+        {
+            var sum = _dropped;
+            foreach (var import in Imports)
+                sum.Add(import.Digest);
+            return sum;
+        }
+    }
 
     public PartitionQuota QuotaOf(int partition) => Target.Record.QuotaOf(Target.Record.Partitions[partition]);
 
@@ -78,7 +91,11 @@ internal sealed class TenantLoad : IDisposable
         {
             records = records[read.Encoded.Length..];
             if (Route(read) is not { } import)
+            {
+                _dropped.Add(read, logTime);
                 continue;
+            }
+
             import.Add(read, logTime);
             if (import.WaitingBytes >= _partBytes || import.WaitingKeys == ImportCommand.PartKeys)
                 return import;

@@ -253,10 +253,29 @@ public sealed class RestoreTests : IDisposable
             backup.Put(carts, "h", "\0\u0001a\u00011", kind: ValueKind.Hash);
         var refusal = await Assert.ThrowsAsync<RestoreException>(() => RestoreAsync(backup, null, groups, tenants));
         Assert.Matches("^Tenant carts has .*hashes.* level 3, .* level 2.*'raftkv cluster upgrade'. Nothing was restored.$", refusal.Message);
-        Assert.Equal(isLarge, groups[0].Count(Keyspace.User) == 0);
         await AssertNothingLeftAsync(groups, tenants);
         await RestoreAsync(backup, new RestoreOptions { Tenants = ["default", "orders"] }, groups, tenants);
         await AssertRestoredAsync(tenants);
+    }
+
+    [Fact]
+    public async Task Elements_without_a_key_need_no_level_and_count_for_the_digest()
+    {
+        using var groups = new SeparateGroups(Groups);
+        for (var group = 0u; group <= Groups; group++)
+            groups[group].FeatureLevel = 2;
+        var backup = new MemoryBackup();
+        var carts = backup.Add("carts", RecordOf(1));
+        backup.Put(carts, "k", "1");
+        backup.PutElements(carts.Partitions[0].Number, 7, "garbage=1");
+        var bytes = await backup.WriteAsync();
+        using var reader = await BackupReader.OpenAsync(new MemoryStream(bytes), "the backup", null, default);
+        while (await reader.ReadAsync(default))
+        {
+        }
+
+        var report = Assert.Single((await RestoreAsync(bytes, null, groups, DirectoryOf(groups))).Tenants);
+        Assert.Equal((1, reader.Summary!.Tenants[0].Digest), ((int)report.Keys, report.Digest));
     }
 
     [Fact]
