@@ -107,7 +107,7 @@ internal sealed class RunningNode : IAsyncDisposable
     public async Task<ClusterBackup> OpenBackupsAsync(CancellationToken cancellationToken)
     {
         var cluster = await _node.Tenants.FindBackupClusterAsync(cancellationToken).ConfigureAwait(false);
-        return new ClusterBackup(Cuts, cluster, () => Runtime.FeatureLevel, Master, TimeProvider.System);
+        return new ClusterBackup(Cuts, cluster, Master, TimeProvider.System);
     }
 
     /// <summary>Returns the cluster as this node sees it.</summary>

@@ -8,10 +8,9 @@ namespace RaftKv.Hosting.Backup;
 /// <summary>Makes backups of the cluster through one node. Thread-safe.</summary>
 /// <param name="cuts">Opens the data of one moment.</param>
 /// <param name="cluster">Number of the cluster.</param>
-/// <param name="level">Returns the feature level of the cluster.</param>
 /// <param name="master">Encrypts the backups; null for plain ones.</param>
 /// <param name="clock">Measures and delays.</param>
-internal sealed class ClusterBackup(IClusterCuts cuts, ulong cluster, Func<int> level, MasterKey? master, TimeProvider clock)
+internal sealed class ClusterBackup(IClusterCuts cuts, ulong cluster, MasterKey? master, TimeProvider clock)
 {
     public string Cluster { get; } = cluster.ToString("x16", CultureInfo.InvariantCulture);
 
@@ -53,7 +52,7 @@ internal sealed class ClusterBackup(IClusterCuts cuts, ulong cluster, Func<int> 
     /// <summary>Returns the header of a new backup.</summary>
     public BackupHeader Describe(IClusterCut cut) => new()
     {
-        Id = Guid.NewGuid(), Cluster = Cluster, Time = cut.Time, ClusterTime = cut.ClusterTime, Needs = Math.Max(BackupFormat.FirstLevel, level()),
-        PauseMs = cut.Pause.TotalMilliseconds,
+        Id = Guid.NewGuid(), Cluster = Cluster, Time = cut.Time, ClusterTime = cut.ClusterTime,
+        Needs = Math.Max(BackupFormat.FirstLevel, cut.Level), PauseMs = cut.Pause.TotalMilliseconds,
     };
 }

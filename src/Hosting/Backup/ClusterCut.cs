@@ -1,12 +1,19 @@
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
+using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
 
 namespace RaftKv.Hosting.Backup;
 
 /// <summary>An open cut through all groups.</summary>
+/// <remarks>
+/// Invariant: a group gets only the requests of its feature level at the cut. An earlier program may serve a lower group, and the level of this node
+/// can lag behind that of a group (<c>BackupDuringUpgradeTests</c>).
+/// </remarks>
 internal sealed class ClusterCut : IClusterCut
 {
+    private static readonly int ElementsLevel = ValueKindTable.LevelOf(ValueKind.Hash), DigestLevel = FeatureLevel.Of(CommandKind.SummarizeCut);
+
     private readonly CutState _state;
     private readonly CutCatalogue _catalogue;
     private readonly CutTransactions _transactions;
@@ -29,6 +36,9 @@ internal sealed class ClusterCut : IClusterCut
     public TimeSpan Pause => _state.Pause;
 
     /// <inheritdoc/>
+    public int Level => _catalogue.Level;
+
+    /// <inheritdoc/>
     public IReadOnlyList<CutTenant> Tenants => _catalogue.Tenants;
 
     /// <summary>Reads the tenants and the transactions of a cut.</summary>
@@ -46,19 +56,22 @@ internal sealed class ClusterCut : IClusterCut
     {
         ObjectDisposedException.ThrowIf(_isDisposed != 0, this);
         // No group serves an empty partition that a restore has taken. It can have had keys at the earlier cut.
-        if (_catalogue.PlaceOf(partition) is not { } place)
+        if (_catalogue.GroupOf(partition) is not { } group)
             return cursor.Since is null ? CutPage.Last : CutPage.ChangesUnknown;
         if (cursor.Since is { } since && !since.Partitions.Contains(partition))
             return CutPage.ChangesUnknown;
         for (var length = into.Length; ;)
         {
             var space = new Space(partition, cursor.IsAtElements ? Keyspace.Elements : Keyspace.User);
-            var page = await _state.ReadAsync(place.Group, space, cursor.Behind, cursor.Since?.Id ?? 0, maxBytes, cancellationToken)
+            var page = await _state.ReadAsync(group.Number, space, cursor.Behind, cursor.Since?.Id ?? 0, maxBytes, cancellationToken)
                 .ConfigureAwait(false);
             if (page.AreChangesUnknown)
                 return CutPage.ChangesUnknown;
-            _transactions.Write(place.Group, space, page, cursor.Behind, place.LogTime, areChanges: cursor.Since is not null, into);
-            if (!page.HasMore && cursor.IsAtElements)
+            // Verification cannot find a misplaced record in a backup without digests.
+            if (!page.IsInOrder(cursor.IsAtElements, cursor.Behind))
+                throw new CutException($"Group {group.Number} has sent malformed or misplaced records of partition {partition}.");
+            _transactions.Write(group.Number, space, page, cursor.Behind, group.LogTime, areChanges: cursor.Since is not null, into);
+            if (!page.HasMore && (cursor.IsAtElements || group.Level < ElementsLevel))
                 return CutPage.Last;
             cursor.IsAtElements |= !page.HasMore;
             cursor.Behind = page.HasMore ? page.LastKey.ToArray() : null;
@@ -71,12 +84,12 @@ internal sealed class ClusterCut : IClusterCut
     public async ValueTask<KeysDigest?> SummarizeAsync(uint partition, CancellationToken cancellationToken)
     {
         ObjectDisposedException.ThrowIf(_isDisposed != 0, this);
-        if (_state.Node.FeatureLevel < FeatureLevel.Of(CommandKind.SummarizeCut))
+        if (_catalogue.GroupOf(partition) is not { } group)
+            return Level < DigestLevel ? null : default(KeysDigest);
+        if (group.Level < DigestLevel)
             return null;
-        if (_catalogue.PlaceOf(partition) is not { } place)
-            return default(KeysDigest);
-        var (keys, written) = _transactions.Summarize(place.Group, partition, place.LogTime);
-        return written + await _state.SummarizeAsync(place.Group, partition, keys, cancellationToken).ConfigureAwait(false);
+        var (keys, written) = _transactions.Summarize(group.Number, partition, group.LogTime);
+        return written + await _state.SummarizeAsync(group.Number, partition, keys, cancellationToken).ConfigureAwait(false);
     }
 
     /// <inheritdoc/>

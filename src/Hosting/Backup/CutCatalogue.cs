@@ -25,7 +25,7 @@ internal sealed class CutCatalogue(IReadOnlyList<GroupAtCut> groups)
     private readonly ILookup<uint, (GroupAtCut Group, PartitionAtCut Partition)> _found =
         groups.SelectMany(g => g.Partitions.Select(p => (g, p))).ToLookup(f => f.p.Number);
 
-    private readonly Dictionary<uint, (uint Group, long LogTime)> _places = [];
+    private readonly Dictionary<uint, GroupAtCut> _places = [];
     private readonly Dictionary<uint, PartitionMoveRecord> _moves = [];
 
     public IReadOnlyList<CutTenant> Tenants { get; private set; } = [];
@@ -34,8 +34,11 @@ internal sealed class CutCatalogue(IReadOnlyList<GroupAtCut> groups)
     public DateTimeOffset Time { get; } =
         DateTimeOffset.FromUnixTimeMilliseconds(groups.First(g => g.Number == NodeConfiguration.MetaGroup).LogTime);
 
-    /// <summary>Returns the group and its log time for a partition; null if no group had the partition yet.</summary>
-    public (uint Group, long LogTime)? PlaceOf(uint partition) => _places.TryGetValue(partition, out var place) ? place : null;
+    /// <summary>Highest feature level of the groups.</summary>
+    public int Level { get; } = groups.Max(g => g.Level);
+
+    /// <summary>Returns the group that has the records of a partition; null if no group had the partition yet.</summary>
+    public GroupAtCut? GroupOf(uint partition) => _places.GetValueOrDefault(partition);
 
     /// <exception cref="CutException">The cut has to be repeated.</exception>
     public static async Task<CutCatalogue> LoadAsync(CutState cut, IReadOnlyList<GroupAtCut> groups, CancellationToken cancellationToken)
@@ -111,7 +114,7 @@ internal sealed class CutCatalogue(IReadOnlyList<GroupAtCut> groups)
 
     private CutPartition Place(GroupAtCut group, PartitionAtCut partition)
     {
-        _places[partition.Number] = (group.Number, group.LogTime);
+        _places[partition.Number] = group;
         return new CutPartition(partition.Number, partition.Revision, group.LogTime, partition.Keys, partition.Bytes, partition.Guards);
     }
 }

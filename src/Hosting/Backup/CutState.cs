@@ -1,3 +1,4 @@
+using System.Buffers.Binary;
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
@@ -49,9 +50,21 @@ internal sealed class CutState(ICutNode node, IReadOnlyDictionary<uint, ulong> i
             var (logTime, transactions, hasMore, partitions) = DescribeCutCommand.ReadResult(answer.Result);
             found.AddRange(partitions);
             if (!hasMore)
-                return new GroupAtCut(group, logTime, transactions > 0, found);
+                return new GroupAtCut(group, await ReadLevelAsync(group, cancellationToken).ConfigureAwait(false), logTime, transactions > 0, found);
             from = found[^1].Number + 1;
         }
+    }
+
+    /// <summary>Returns the feature level of a group at the cut. Every program that makes cuts can answer this read.</summary>
+    private async Task<int> ReadLevelAsync(uint group, CancellationToken cancellationToken)
+    {
+        // The record is the first one behind a prefix of its key.
+        var page = await ReadAsync(group, Keyspace.System, FeatureLevel.RecordKey[..^1].ToArray(), since: 0, maxBytes: 1, cancellationToken)
+            .ConfigureAwait(false);
+        var record = new TransferredRecords(page.Records);
+        return record.MoveNext() && record.Key.SequenceEqual(FeatureLevel.RecordKey) && record.Value.Length == sizeof(int)
+            ? BinaryPrimitives.ReadInt32LittleEndian(record.Value)
+            : throw new CutException($"Group {group} has not sent its feature level.");
     }
 
     /// <summary>
@@ -140,8 +153,8 @@ internal sealed class CutState(ICutNode node, IReadOnlyDictionary<uint, ulong> i
     }
 }
 
-/// <summary>A group at a cut: its log time, whether any transaction was under way, and its partitions.</summary>
-internal sealed record GroupAtCut(uint Number, long LogTime, bool HasTransactions, IReadOnlyList<PartitionAtCut> Partitions);
+/// <summary>A group at a cut: its feature level, its log time, whether any transaction was under way, and its partitions.</summary>
+internal sealed record GroupAtCut(uint Number, int Level, long LogTime, bool HasTransactions, IReadOnlyList<PartitionAtCut> Partitions);
 
 /// <summary>A page of records of a cut. It is empty if the changes since the earlier cut are not known.</summary>
 internal sealed record CutRecords(CutAnswer Answer, bool HasMore, bool AreChangesUnknown)
@@ -164,5 +177,22 @@ internal sealed record CutRecords(CutAnswer Answer, bool HasMore, bool AreChange
             ReadCutCommand.ReadResult(Answer.Result, out _, out var records);
             return records;
         }
+    }
+
+    /// <summary>True if the records are all elements or all keys, as requested, and follow <paramref name="behind"/> in order.</summary>
+    public bool IsInOrder(bool areElements, byte[]? behind)
+    {
+        var hasLast = behind is not null;
+        ReadOnlySpan<byte> last = behind;
+        var records = new TransferredRecords(Records);
+        while (records.MoveNext())
+        {
+            if (records.IsElement != areElements || (hasLast && records.Key.SequenceCompareTo(last) <= 0))
+                return false;
+            last = records.Key;
+            hasLast = true;
+        }
+
+        return records.AtEnd;
     }
 }

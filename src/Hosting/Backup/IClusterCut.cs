@@ -32,6 +32,9 @@ internal interface IClusterCut : IAsyncDisposable
     /// <summary>Time for which clients' writes waited at most, without the last message to the leaders.</summary>
     TimeSpan Pause { get; }
 
+    /// <summary>Highest feature level that a group had at the cut.</summary>
+    int Level { get; }
+
     /// <summary>The default tenant first, then all tenants and databases, by name.</summary>
     IReadOnlyList<CutTenant> Tenants { get; }
 
@@ -49,7 +52,7 @@ internal interface IClusterCut : IAsyncDisposable
     ValueTask<CutPage> ReadAsync(uint partition, CutCursor cursor, PooledBuffer into, int maxBytes, CancellationToken cancellationToken);
 
     /// <summary>
-    /// Returns the digest of the keys and elements that all pages of a partition must have, from the indexes of its group. Null if the cluster's
+    /// Returns the digest of the keys and elements that all pages of a partition must have, from the indexes of its group. Null if that group's
     /// feature level is too low.
     /// </summary>
     /// <exception cref="CutException">The cut has ended.</exception>

@@ -1,5 +1,6 @@
 using RaftKv.Consensus.Tenants;
 using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
 using RaftKv.Hosting.Backup;
@@ -156,6 +157,8 @@ internal sealed class MemoryCuts(TimeProvider clock) : IClusterCuts
         public DateTimeOffset ClusterTime => clusterTime;
 
         public TimeSpan Pause => TimeSpan.FromMilliseconds(3);
+
+        public int Level => cuts.HasDigests ? FeatureLevel.Current : BackupFormat.FirstLevel;
 
         public IReadOnlyList<CutTenant> Tenants => tenants;
 

@@ -332,7 +332,7 @@ public sealed class ArchiveKeeperTests
         Assert.Equal(TimeSpan.Zero, keeper.Age);
     }
 
-    private ClusterBackup Backup(ulong cluster) => new(_cuts, cluster, () => 2, null, _clock);
+    private ClusterBackup Backup(ulong cluster) => new(_cuts, cluster, null, _clock);
 
     private ArchiveKeeper Keeper(string node, string directory = Home, TimeSpan? keep = null, ulong cluster = 1) =>
         new(new(directory, TimeSpan.FromMinutes(1), keep ?? TimeSpan.FromDays(7)), _files, node, Backup(cluster), _log);

@@ -200,7 +200,7 @@ public sealed class BackupDirectoryTests : IDisposable
         var cuts = new MemoryCuts(_clock);
         cuts.Put(0, "key"u8.ToArray(), [1, 2, 3]);
         using var encrypted = new MemoryStream();
-        await new ClusterBackup(cuts, 1, () => 2, master, _clock).WriteAsync(encrypted, new(), null, default, default);
+        await new ClusterBackup(cuts, 1, master, _clock).WriteAsync(encrypted, new(), null, default, default);
         foreach (var other in new[] { null, MasterKey.Parse(MasterKey.CreateText(), "another test") })
             await Assert.ThrowsAsync<MasterKeyException>(() => BackupChain.OpenAsync(new MemoryStream(encrypted.ToArray()), "it", other, default));
         using var chain = await BackupChain.OpenAsync(new MemoryStream(encrypted.ToArray()), "it", master, default);
@@ -270,7 +270,7 @@ public sealed class BackupDirectoryTests : IDisposable
     {
         var cuts = new MemoryCuts(_clock);
         cuts.Put(0, "key"u8.ToArray(), [1, 2, 3]);
-        var backup = new ClusterBackup(cuts, cluster, () => 2, null, _clock);
+        var backup = new ClusterBackup(cuts, cluster, null, _clock);
         var header = default(BackupHeader);
         var (path, _) = await BackupFile.CreateAsync(new PhysicalFileSystem(), _home, "test", 0, async stream =>
         {

@@ -21,11 +21,17 @@ internal sealed class InterposedCutNode(RaftKvNode node, Func<Task> beforeResume
     /// <summary>Runs before a group gets a read.</summary>
     public Func<uint, Task> BeforeRead { get; init; } = static _ => Task.CompletedTask;
 
+    /// <summary>Runs with each command and its result, which it can change.</summary>
+    public Action<PooledBuffer, PooledBuffer>? AfterAnswer { get; init; }
+
+    /// <summary>Feature level that the node believes the cluster to have; null for the true one.</summary>
+    public int? KnownLevel { get; init; }
+
     public ulong Number => _inner.Number;
 
     public GroupMap Groups => _inner.Groups;
 
-    public int FeatureLevel => _inner.FeatureLevel;
+    public int FeatureLevel => KnownLevel ?? _inner.FeatureLevel;
 
     public DateTimeOffset Time => _inner.Time;
 
@@ -40,7 +46,9 @@ internal sealed class InterposedCutNode(RaftKvNode node, Func<Task> beforeResume
             await _beforeResume.Value;
         if (kind == OperationKind.Read)
             await BeforeRead(group);
-        return await _inner.SendAsync(group, kind, encode, timeout, cancellationToken);
+        var operation = await _inner.SendAsync(group, kind, encode, timeout, cancellationToken);
+        AfterAnswer?.Invoke(command, operation.Result);
+        return operation;
     }
 
     public Task DelayAsync(TimeSpan time, CancellationToken cancellationToken) => _inner.DelayAsync(time, cancellationToken);

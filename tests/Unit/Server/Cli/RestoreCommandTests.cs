@@ -168,7 +168,7 @@ public sealed class RestoreCommandTests : IDisposable
     {
         _clock.Advance(TimeSpan.FromMinutes(1));
         await using var file = File.Create(Path.Combine(_home, $"{cluster}-{tenant}-{number}.raftkv"));
-        var backup = await new ClusterBackup(_cuts, cluster, () => 2, null, _clock)
+        var backup = await new ClusterBackup(_cuts, cluster, null, _clock)
             .WriteAsync(file, new BackupOptions { Tenants = tenant is null ? [] : [tenant] }, null, default, default);
         return backup.Time;
     }

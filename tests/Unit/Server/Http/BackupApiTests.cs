@@ -22,7 +22,7 @@ public sealed class BackupApiTests : IDisposable
 
     private string Backups => Path.Combine(_home, "backups");
 
-    private ClusterBackup Backup => new(_cuts, 7, () => 2, null, TimeProvider.System);
+    private ClusterBackup Backup => new(_cuts, 7, null, TimeProvider.System);
 
     [Fact]
     public async Task The_command_writes_a_file_that_can_be_verified()
