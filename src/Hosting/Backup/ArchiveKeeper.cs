@@ -179,7 +179,8 @@ internal sealed partial class ArchiveKeeper(ArchiveOptions options, IFileSystem 
         if (old.Count > 0)
         {
             var verified = await directory.VerifyAsync(own[first].Backup, backup.Master, null, cancellationToken).ConfigureAwait(false);
-            if (verified.Problem is { } problem)
+            var compared = await directory.With([verified]).CompareAsync(backup.Master, cancellationToken).ConfigureAwait(false);
+            if ((compared.Moments is [var full] ? full.Problem : $"{verified.Name} is missing") is { } problem)
                 throw new InvalidDataException($"older backups are kept, because {problem}");
             foreach (var moment in old)
                 files.DeleteFile(moment.Backup.Path);

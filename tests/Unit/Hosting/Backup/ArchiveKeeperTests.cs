@@ -265,6 +265,21 @@ public sealed class ArchiveKeeperTests
     }
 
     [Fact]
+    public async Task Older_backups_stay_while_a_hash_of_the_next_full_one_lacks_a_field()
+    {
+        _cuts.PutLargeHash(0, [1], 7, [[1], [2]]);
+        await AddAsync(Keeper("n1"));
+        _cuts.Put(0, MemoryCuts.ElementOf(7, 0), null);
+        await AddAsync(Keeper("n1"));
+        _cuts.PutLargeHash(0, [1], 7, [[1], [2]]);
+        await AddAsync(Keeper("n1", keep: TimeSpan.FromMinutes(1)));
+        Assert.Equal(3, (await OpenAsync()).Moments.Count);
+        Assert.Matches("older backups are kept, because .* whose elements differ", Assert.Single(_log.Lines));
+        await AddAsync(Keeper("n1", keep: TimeSpan.FromMinutes(1)));
+        Assert.Equal(2, (await OpenAsync()).Moments.Count);
+    }
+
+    [Fact]
     public async Task The_first_backup_in_a_new_directory_survives_a_power_cut()
     {
         for (var seed = 1ul; seed <= 20; seed++)
