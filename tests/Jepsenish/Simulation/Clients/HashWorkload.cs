@@ -76,7 +76,7 @@ internal sealed class HashWorkload(Cluster cluster) : IWorkload
         return _keys[^1];
     }
 
-    private Task RewriteAsync(Client client, OwnedKey[] keys)
+    private Task<EventType> RewriteAsync(Client client, OwnedKey[] keys)
     {
         var version = new HashVersion(++_versions, client.Random.Pick([2, 2, 3, 5, 5, 66]), IsPadded: client.Random.Chance(400));
         var commands = new List<string[]>();
@@ -92,7 +92,7 @@ internal sealed class HashWorkload(Cluster cluster) : IWorkload
         return WriteAsync(client, "hash write", commands, [.. keys.Select(key => (key, (HashVersion?)version))]);
     }
 
-    private Task RenameAsync(Client client, OwnedKey from, OwnedKey to, bool isCopy) => WriteAsync(client, isCopy ? "hash copy" : "hash rename",
+    private Task<EventType> RenameAsync(Client client, OwnedKey from, OwnedKey to, bool isCopy) => WriteAsync(client, isCopy ? "hash copy" : "hash rename",
         [isCopy ? ["COPY", from.Name, to.Name, "REPLACE"] : ["RENAME", from.Name, to.Name]],
         (to, from.Content), (from, isCopy ? from.Content : null));
 
