@@ -139,6 +139,14 @@ public sealed class LargeCollectionTests : IDisposable
     }
 
     [Fact]
+    public void Random_fields_of_a_changed_hash_are_found_in_one_walk()
+    {
+        _group.Run(Put("h", Numbered(5_000)));
+        var (_, result) = Prepare(Put("h", "a=1"), into => HashRandomCommand.Encode(into, "h"u8, 500, 1, namesOnly: false));
+        Assert.Equal(ResultStatus.Ok, new CommandResult(result).Status);
+    }
+
+    [Fact]
     public void Prepared_elements_count_against_the_quota()
     {
         var used = _group.Run(UsageCommand.Encode).UsedBytes;

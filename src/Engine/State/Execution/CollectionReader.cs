@@ -19,9 +19,6 @@ internal sealed class CollectionReader(CommandContext context, StagedState state
     private PooledBuffer _key = new();
     private PooledBuffer _next = new();
 
-    // Position of the first element among those of the partition; -1 until it is needed.
-    private long _first;
-
     /// <summary>Header of the key; all 0 if the key is absent.</summary>
     public RecordHeader Header { get; private set; }
 
@@ -110,24 +107,27 @@ internal sealed class CollectionReader(CommandContext context, StagedState state
         return false;
     }
 
-    /// <summary>
-    /// Finds the name of the element at a position below <see cref="Count"/>. It is valid until the next call. Returns false if a ceiling would be
-    /// exceeded.
-    /// </summary>
-    public bool TryGetNameAt(long position, out ReadOnlySpan<byte> name)
+    /// <summary>Returns the names of the elements at positions below <see cref="Count"/>; none if a ceiling would be exceeded.</summary>
+    public List<byte[]> GetNamesAt(long[] positions)
     {
-        if (Head is not null)
+        var names = new byte[positions.Length][];
+        var (isRanked, first, reached) = (false, 0L, -1L);
+        if (Head is { } head && SetKey([]) && !state.HasStagedElements(context.PartitionNumber, _key.Span))
+            (isRanked, first) = (true, CountBelow(head.Id));
+        // The positions of the index count neither staged elements nor those of a small collection. One walk finds all of these.
+        var small = Small;
+        foreach (var i in Enumerable.Range(0, positions.Length).OrderBy(i => positions[i]))
         {
-            var found = TryMoveTo(position);
-            name = found ? _key.Span[CollectionHead.IdSize..] : default;
-            return found && meter.CountAccess() && meter.CountRead(name.Length);
+            var found = !isRanked || (state.TryGetKeyAt(Elements, first + positions[i], _key) && CollectionHead.IdOf(_key.Span) == Head!.Value.Id);
+            for (; !isRanked && found && reached < positions[i]; reached++)
+                found = Head is null ? small.MoveNext() : meter.CountAccess() && TryMoveNext(exclusive: reached >= 0) && meter.CountRead(_key.Length);
+            var name = Head is null ? small.Name : found ? _key.Span[CollectionHead.IdSize..] : [];
+            if (!found || !meter.CountAccess() || !meter.CountRead(name.Length))
+                return [];
+            names[i] = name.ToArray();
         }
 
-        var small = Small;
-        for (var i = 0L; i <= position; i++)
-            small.MoveNext();
-        name = small.Name;
-        return meter.CountAccess() && meter.CountRead(name.Length);
+        return [.. names];
     }
 
     /// <summary>
@@ -163,7 +163,7 @@ internal sealed class CollectionReader(CommandContext context, StagedState state
     }
 
     private void Begin(in RecordHeader header) =>
-        (Header, Head, _first) = (header, CollectionHead.TryRead(header.Kind, _record.Span, out var head) ? head : null, -1);
+        (Header, Head) = (header, CollectionHead.TryRead(header.Kind, _record.Span, out var head) ? head : null);
 
     private int CountSmall()
     {
@@ -224,26 +224,6 @@ internal sealed class CollectionReader(CommandContext context, StagedState state
         }
 
         return false;
-    }
-
-    private bool TryMoveTo(long position)
-    {
-        var id = Head!.Value.Id;
-        SetKey([]);
-        if (!state.HasStagedElements(context.PartitionNumber, _key.Span))
-        {
-            _first = _first < 0 ? CountBelow(id) : _first;
-            return state.TryGetKeyAt(Elements, _first + position, _key) && CollectionHead.IdOf(_key.Span) == id;
-        }
-
-        // The positions of the index do not count staged elements.
-        for (var i = 0L; i <= position; i++)
-        {
-            if (!meter.CountAccess() || !TryMoveNext(exclusive: i > 0) || !meter.CountRead(_key.Length))
-                return false;
-        }
-
-        return true;
     }
 
     /// <summary>Returns the number of the partition's elements that belong to collections with lower ids.</summary>

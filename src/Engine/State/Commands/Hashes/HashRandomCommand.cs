@@ -73,7 +73,7 @@ public readonly ref struct HashRandomCommand : IRecordCommand<HashRandomCommand>
 
         var drawn = context.Staged.Fetched?.Drawn;
         if (drawn is null || !drawn.Remove(Seed, out var names) || names.Count != Math.Abs(Count) || names.Exists(n => hash.GetLength(n) < 0))
-            names = DrawNames(hash, size);
+            names = hash.GetNamesAt(DrawPositions(size));
         foreach (var name in names)
         {
             var value = ReadOnlySpan<byte>.Empty;
@@ -88,22 +88,20 @@ public readonly ref struct HashRandomCommand : IRecordCommand<HashRandomCommand>
     private long EstimateCost(StoredRecords records) => Count < 0 ? records.GetAverageLength(Key, -Math.Max(Count, -CommandLimits.AccessCeiling))
         : records.GetAverageLength(Key, Math.Min(Count, records.FindHead(Key)?.Count ?? 1));
 
-    private List<byte[]> DrawNames(CollectionReader hash, long size)
+    private long[] DrawPositions(long size)
     {
-        var (names, taken) = (new List<byte[]>(), new HashSet<long>());
-        for (var i = 0L; i < Math.Abs(Count); i++)
+        var (positions, taken) = (new long[Math.Abs(Count)], new HashSet<long>());
+        for (var i = 0L; i < positions.Length; i++)
         {
             // Different fields by Floyd's sampling: one draw for each, and every choice is equally likely.
             var last = Count < 0 ? size - 1 : size - Count + i;
             var position = Draw(i, last + 1);
             if (Count > 0 && !taken.Add(position))
                 taken.Add(position = last);
-            if (!hash.TryGetNameAt(position, out var name))
-                break;
-            names.Add(name.ToArray());
+            positions[i] = position;
         }
 
-        return names;
+        return positions;
     }
 
     private long Draw(long number, long below)
