@@ -201,7 +201,7 @@ internal sealed class RaftKvCache(Tenant tenant, string keyPrefix, TimeProvider 
             await foreach (var entry in tenant.ScanPartitionAsync(key, from, end, options, token).ConfigureAwait(false))
             {
                 // The cache writes no collections, so they belong to other code.
-                if (entry.Entry.Kind == EntryKind.Value)
+                if (entry.Entry.Kind == KeyKind.Value)
                     sample.Add(entry);
                 if (sample.Count == SampleSize)
                     break;

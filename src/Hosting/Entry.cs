@@ -11,7 +11,7 @@ namespace RaftKv.Hosting;
 public readonly record struct Entry(ReadOnlyMemory<byte> Value, ulong Revision, DateTimeOffset? ExpiresAt)
 {
     /// <summary>Kind of the key. Scans and watches return collections, too, with an empty value.</summary>
-    public EntryKind Kind { get; init; }
+    public KeyKind Kind { get; init; }
 
     /// <summary>The value as UTF-8 text.</summary>
     public string Text => Encoding.UTF8.GetString(Value.Span);

@@ -324,7 +324,7 @@ public sealed partial class Tenant
     }
 
     private Entry ToEntry(Operation operation, ReadOnlySpan<byte> value, ulong revision, long expireAt, ValueKind kind = ValueKind.Bytes) =>
-        ToEntry(operation.Group, value, revision, expireAt) with { Kind = kind == ValueKind.Hash ? EntryKind.Hash : EntryKind.Value };
+        ToEntry(operation.Group, value, revision, expireAt) with { Kind = kind == ValueKind.Hash ? KeyKind.Hash : KeyKind.Value };
 
     private Entry ToEntry(uint group, ReadOnlySpan<byte> value, ulong revision, long expireAt) =>
         new(value.ToArray(), revision, ToTime(group, expireAt));

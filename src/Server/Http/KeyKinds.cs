@@ -7,10 +7,10 @@ internal static class KeyKinds
 {
     public const string Value = "string";
 
-    public static string NameOf(EntryKind kind) => kind switch
+    public static string NameOf(KeyKind kind) => kind switch
     {
-        EntryKind.Value => Value,
-        EntryKind.Hash => "hash",
+        KeyKind.Value => Value,
+        KeyKind.Hash => "hash",
         _ => "unknown",
     };
 }

@@ -35,7 +35,7 @@ public sealed class HashModelTests
             var listed = await tenant.ScanAsync("").ToListAsync();
             Assert.Equal(
                 $"{trace} {string.Join(' ', model.Where(m => m.Value.Exists).Select(m => (m.Key, m.Value.Text is null, m.Value.Expires)))}",
-                $"{trace} {string.Join(' ', listed.Select(e => (e.Name, e.Entry.Kind == EntryKind.Hash, e.Entry.ExpiresAt is not null)))}");
+                $"{trace} {string.Join(' ', listed.Select(e => (e.Name, e.Entry.Kind == KeyKind.Hash, e.Entry.ExpiresAt is not null)))}");
             foreach (var (key, expected) in model.Where(m => m.Value.Fields.Count > 0))
                 Assert.Equal($"{trace} {Join(expected.Fields)}", $"{trace} {Join(await tenant.Hash(key).ScanAsync().ToListAsync())}");
 

@@ -58,13 +58,13 @@ public sealed partial class TenantHashTests
         await tenant.Hash("p:1").PutAsync("a", "1");
         while (watch.Current.Changes.Count == 0)
             await watch.MoveNextAsync();
-        Assert.True(watch.Current.Changes is [{ Name: "p:1", Entry: { Kind: EntryKind.Hash, Text: "" } }]);
+        Assert.True(watch.Current.Changes is [{ Name: "p:1", Entry: { Kind: KeyKind.Hash, Text: "" } }]);
 
         var view = tenant.View("p:", PointJson.Default.Point);
         await view.PutAsync("2", new Point(1, 2));
-        Assert.Equal([(EntryKind.Hash, 0), (EntryKind.Value, 13)],
+        Assert.Equal([(KeyKind.Hash, 0), (KeyKind.Value, 13)],
             await tenant.ScanAsync("p:").Select(e => (e.Entry.Kind, e.Entry.Value.Length)).ToListAsync());
-        Assert.Equal(EntryKind.Hash, (await tenant.ScanAsync("p:", new ScanOptions { KeysOnly = true }).FirstAsync()).Entry.Kind);
+        Assert.Equal(KeyKind.Hash, (await tenant.ScanAsync("p:", new ScanOptions { KeysOnly = true }).FirstAsync()).Entry.Kind);
         Assert.Equal("2", (await view.ScanAsync().SingleAsync()).Key);
     }
 

@@ -1,7 +1,7 @@
 namespace RaftKv.Hosting;
 
 /// <summary>Kind of a key. Later versions add further collections.</summary>
-public enum EntryKind
+public enum KeyKind
 {
     /// <summary>One value.</summary>
     Value = 0,
