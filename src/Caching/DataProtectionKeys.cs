@@ -58,7 +58,7 @@ internal sealed class DataProtectionKeys(Tenant tenant) : IDeletableXmlRepositor
     private async Task<List<StoredElement>> ReadAllAsync()
     {
         var stored = new List<StoredElement>();
-        await foreach (var key in tenant.ScanAsync(Prefix).Where(k => k.Entry.Kind == KeyKind.Value).ConfigureAwait(false))
+        await foreach (var key in tenant.ScanAsync(Prefix).ConfigureAwait(false))
             stored.Add(new StoredElement(key.Key, XElement.Parse(key.Entry.Text)));
         return stored;
     }

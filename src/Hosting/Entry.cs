@@ -10,7 +10,7 @@ namespace RaftKv.Hosting;
 /// <param name="ExpiresAt">Time at which the key expires, by the wall clocks of a majority of the nodes; null for never.</param>
 public readonly record struct Entry(ReadOnlyMemory<byte> Value, ulong Revision, DateTimeOffset? ExpiresAt)
 {
-    /// <summary>Kind of the key. Scans and watches return collections, too, with an empty value.</summary>
+    /// <summary>Kind of the key. A collection has an empty value. Watches return collections, and scans do if their options say so.</summary>
     public KeyKind Kind { get; init; }
 
     /// <summary>The value as UTF-8 text.</summary>

@@ -8,8 +8,11 @@ public readonly record struct ScanOptions
     internal const int DefaultPageSize = 1_000;
     private const int MaxPageSize = 100_000;
 
-    /// <summary>True to return keys without their values.</summary>
+    /// <summary>True to return keys without their values. Such a scan lists collections too, with their <see cref="Entry.Kind"/>.</summary>
     public bool KeysOnly { get; init; }
+
+    /// <summary>True if a scan with values also lists collections, with their <see cref="Entry.Kind"/> and an empty value.</summary>
+    public bool IncludeCollections { get; init; }
 
     /// <summary>Consistency of each page. Defaults to linearizable.</summary>
     public ReadConsistency Consistency { get; init => field = Allowed.If(Enum.IsDefined(value), value, "Linearizable or Stale"); }
@@ -26,4 +29,7 @@ public readonly record struct ScanOptions
         get;
         init => field = Allowed.If(value is >= 0 and <= MaxPageSize, value, $"1 to {MaxPageSize}, or 0 for {DefaultPageSize}");
     }
+
+    /// <summary>True if the scan lists the entry. A caller that expects values would take a collection for an empty one.</summary>
+    internal bool Includes(KeyEntry entry) => KeysOnly || IncludeCollections || entry.Entry.Kind == KeyKind.Value;
 }

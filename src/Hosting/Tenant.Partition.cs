@@ -40,7 +40,7 @@ public sealed partial class Tenant
             var operation = Rent<Page>(key, TenantChecks.Kind(options.Consistency), options.Timeout);
             ScanCommand.Encode(operation.Command, [], page.Cursor.Span, isExclusive, end, count, PageBytes, options.KeysOnly);
             page = await operation.RunAsync(_executor, _readPage, cancellationToken).ConfigureAwait(false);
-            foreach (var entry in page.Entries)
+            foreach (var entry in page.Entries.Where(options.Includes))
                 yield return entry;
         }
     }

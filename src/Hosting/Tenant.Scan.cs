@@ -16,7 +16,7 @@ public sealed partial class Tenant
     /// <summary>Lists the keys with a prefix in byte order. An empty prefix lists all keys.</summary>
     /// <remarks>
     /// The scan reads pages. Each page is a consistent read. A key that exists during the whole scan is listed exactly
-    /// once. A collection is listed with its <see cref="Entry.Kind"/> and an empty value.
+    /// once. A scan with values skips collections, unless <see cref="ScanOptions.IncludeCollections"/> is set.
     /// </remarks>
     public IAsyncEnumerable<KeyEntry> ScanAsync(
         ReadOnlyMemory<byte> prefix, ScanOptions options = default, CancellationToken cancellationToken = default) =>
@@ -76,7 +76,8 @@ public sealed partial class Tenant
             while (isWhole && next.TryDequeue(out var first, out _))
             {
                 var entry = first.Page.Entries[first.Position++];
-                yield return entry;
+                if (options.Includes(entry))
+                    yield return entry;
                 (last, isExclusive) = (entry.Key, true);
                 isWhole = await TryReadNextAsync(first, next).ConfigureAwait(false);
             }

@@ -60,8 +60,6 @@ public sealed class TenantView<T>
     {
         await foreach (var entry in _tenant.ScanAsync(_prefix, cancellationToken: cancellationToken).ConfigureAwait(false))
         {
-            if (entry.Entry.Kind != KeyKind.Value)
-                continue;
             var name = entry.Name;
             Entry<T> typed;
             try

@@ -32,7 +32,7 @@ public sealed class HashModelTests
         {
             var trace = $"seed {seed}, round {round}:";
             await (inTransactions ? tenant.TransactAsync(RunAsync, new RequestOptions { Timeout = TimeSpan.FromMinutes(1) }) : RunAsync(null));
-            var listed = await tenant.ScanAsync("").ToListAsync();
+            var listed = await tenant.ScanAsync("", new ScanOptions { IncludeCollections = true }).ToListAsync();
             Assert.Equal(
                 $"{trace} {string.Join(' ', model.Where(m => m.Value.Exists).Select(m => (m.Key, m.Value.Text is null, m.Value.Expires)))}",
                 $"{trace} {string.Join(' ', listed.Select(e => (e.Name, e.Entry.Kind == KeyKind.Hash, e.Entry.ExpiresAt is not null)))}");

@@ -49,7 +49,7 @@ public sealed partial class TenantHashTests
     }
 
     [Fact]
-    public async Task Scans_and_watches_show_the_kind_and_a_view_skips_hashes()
+    public async Task Watches_show_the_kind_and_scans_with_values_skip_hashes_by_default()
     {
         await using var cluster = await TestCluster.StartAsync();
         var tenant = cluster.Tenant;
@@ -63,8 +63,11 @@ public sealed partial class TenantHashTests
         var view = tenant.View("p:", PointJson.Default.Point);
         await view.PutAsync("2", new Point(1, 2));
         Assert.Equal([(KeyKind.Hash, 0), (KeyKind.Value, 13)],
-            await tenant.ScanAsync("p:").Select(e => (e.Entry.Kind, e.Entry.Value.Length)).ToListAsync());
+            await tenant.ScanAsync("p:", new ScanOptions { IncludeCollections = true })
+                .Select(e => (e.Entry.Kind, e.Entry.Value.Length)).ToListAsync());
         Assert.Equal(KeyKind.Hash, (await tenant.ScanAsync("p:", new ScanOptions { KeysOnly = true }).FirstAsync()).Entry.Kind);
+        Assert.Equal("p:2", (await tenant.ScanAsync("p:", new ScanOptions { PageSize = 1 }).SingleAsync()).Name);
+        Assert.Equal("p:2", (await tenant.ScanPartitionAsync("p:2"u8.ToArray(), default, default).SingleAsync()).Name);
         Assert.Equal("2", (await view.ScanAsync().SingleAsync()).Key);
     }
 
@@ -101,7 +104,8 @@ public sealed partial class TenantHashTests
 
         await Assert.ThrowsAsync<WrongValueException>(() => tenant.Hash("job").ClearAsync().AsTask());
 
-        async Task<ulong> RevisionAsync() => (await tenant.ScanAsync("guarded").FirstOrDefaultAsync()).Entry.Revision;
+        async Task<ulong> RevisionAsync() =>
+            (await tenant.ScanAsync("guarded", new ScanOptions { KeysOnly = true }).FirstOrDefaultAsync()).Entry.Revision;
     }
 
     [Fact]
