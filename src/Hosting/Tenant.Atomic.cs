@@ -182,8 +182,7 @@ public sealed partial class Tenant
         else
             CompareAndSetCommand.EncodeDelete(operation.Command, key.Span, expected);
         TenantChecks.Command(operation.Command.Length);
-        AddConditions(operation, key.Span, options.Lock, options.Lease);
-        return operation.RunAsync(_executor, ReadCompared, cancellationToken);
+        return RunWriteAsync(operation, AddConditions(operation, key.Span, options.Lock, options.Lease), ReadCompared, cancellationToken);
     }
 
     private static CompareAndSetResult ReadCompared(PendingOperation<CompareAndSetResult> operation)

@@ -57,8 +57,10 @@ public sealed partial class Tenant
     {
         var operation = Rent<(long, PutResult)>(key, OperationKind.Write, options.Timeout);
         encode(operation.Command);
-        AddConditions(operation, key, options.Lock, check: check);
-        return RunAtLevelAsync(operation, check is null ? ReadChanged : ReadChecked, cancellationToken);
+        Func<PendingOperation<(long, PutResult)>, (long, PutResult)> read = check is null ? ReadChanged : ReadChecked;
+        return AddConditions(operation, key, options.Lock, check: check) is { } locksApart
+            ? RunAcrossPartitionsAsync(operation, locksApart, read, cancellationToken)
+            : RunAtLevelAsync(operation, read, cancellationToken);
     }
 
     private static (long, PutResult) ReadChanged(PendingOperation<(long, PutResult)> operation) =>
@@ -67,7 +69,7 @@ public sealed partial class Tenant
             : (ReadOk(operation).Number, new PutResult(true, ReadOk(operation).Revision));
 
     private static (long, PutResult) ReadChecked(PendingOperation<(long, PutResult)> operation) =>
-        ReadResult(operation) is { Status: not ResultStatus.Ok } failed ? throw TenantChecks.ErrorOfBatch(failed, operation.Request) : default;
+        ReadResult(operation) is { Status: not ResultStatus.Ok } failed ? throw TenantChecks.ErrorOf(failed, operation.Request) : default;
 
     private CollectionAnswer ToAnswer(uint group, CommandResult result)
     {

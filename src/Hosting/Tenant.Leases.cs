@@ -1,6 +1,7 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Placement;
 using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Batches;
 using RaftKv.Engine.State.Commands.Locks;
 using RaftKv.Engine.State.Encoding;
@@ -63,20 +64,23 @@ public sealed partial class Tenant
 
     /// <summary>
     /// Adds a required lock and a lease to a write: the command becomes a batch of one write with these conditions. The
-    /// result is read as for a single write. With <paramref name="check"/>, that query precedes the write, and the batch fails as a whole.
+    /// result is read as for a single write. With <paramref name="check"/>, that query precedes the write. The batch fails as a whole, so that
+    /// <see cref="GetOutcomeAsync"/> finds the status of a refused write.
     /// </summary>
-    private void AddConditions<T>(
+    /// <returns>The locks, if the batch concerns several partitions; otherwise null.</returns>
+    private LockToken[]? AddConditions<T>(
         PendingOperation<T> operation, ReadOnlySpan<byte> key, LockToken held, LockToken lease = default, byte[]? check = null)
     {
         if (held == default && lease == default && check is null)
-            return;
+            return null;
         using var write = new PooledBuffer();
         write.Write(operation.Command.Span);
         operation.Command.Clear();
-        var batch = new BatchBuilder(operation.Command, allOrNothing: check is not null);
+        var batch = new BatchBuilder(operation.Command, allOrNothing: true);
         var found = new RequestKeys(_keys);
         var areTogether = found.TryAdd(key);
-        foreach (var shown in held == lease ? [held] : new[] { held, lease })
+        LockToken[] locks = held == lease ? [held] : [held, lease];
+        foreach (var shown in locks)
         {
             if (shown == default)
                 continue;
@@ -93,5 +97,59 @@ public sealed partial class Tenant
             operation.Address(found);
         else
             operation.AddressTransaction(_keys);
+        return areTogether ? null : Array.FindAll(locks, shown => shown != default);
     }
+
+    /// <summary>Runs a write of a plain key. <paramref name="locksApart"/> is the result of <see cref="AddConditions"/>.</summary>
+    private ValueTask<T> RunWriteAsync<T>(
+        PendingOperation<T> operation, LockToken[]? locksApart, Func<PendingOperation<T>, T> read, CancellationToken cancellationToken) =>
+        locksApart is null
+            ? operation.RunAsync(_executor, read, cancellationToken)
+            : RunAcrossPartitionsAsync(operation, locksApart, read, cancellationToken);
+
+    /// <summary>
+    /// Runs a write whose locks are in other partitions. A lost lock takes precedence over a refusal, as within one partition. The key's partition
+    /// can refuse the write before the others answer, so the locks are read after a refusal.
+    /// </summary>
+    private async ValueTask<T> RunAcrossPartitionsAsync<T>(
+        PendingOperation<T> operation, LockToken[] locks, Func<PendingOperation<T>, T> read, CancellationToken cancellationToken)
+    {
+        var (deadline, isRefused) = (operation.Deadline, false);
+        try
+        {
+            return await RunAtLevelAsync(operation, ReadAndNote, cancellationToken).ConfigureAwait(false);
+        }
+        finally
+        {
+            foreach (var held in isRefused ? locks : [])
+                await RequireLockAsync(held, deadline, cancellationToken).ConfigureAwait(false);
+        }
+
+        T ReadAndNote(PendingOperation<T> done)
+        {
+            TenantChecks.ThrowUnlessCompleted(done);
+            isRefused = HasFailedCommand(new CommandResult(done.Result.Span));
+            return read(done);
+        }
+    }
+
+    /// <summary>Throws a <see cref="StaleFencingTokenException"/> unless the lock is held. Changes nothing.</summary>
+    private ValueTask<BatchOutcome> RequireLockAsync(LockToken held, long deadline, CancellationToken cancellationToken)
+    {
+        var name = StrictText.Encode(held.Lock, nameof(held));
+        var operation = Rent<BatchOutcome>(OperationKind.Read, null, continues: true);
+        operation.Deadline = deadline;
+        operation.Address(_keys, _keys.HashOf(name));
+        var batch = new BatchBuilder(operation.Command);
+        batch.AddCondition(name, held.FencingToken | BatchCommand.LockFlag);
+        return operation.RunAsync(_executor, ReadBatch, cancellationToken);
+    }
+
+    /// <summary>Returns the result of a write from that of the batch around it.</summary>
+    private static CommandResult Unwrap(CommandResult batch) =>
+        batch.Status == ResultStatus.Ok ? batch.Batch.First : HasFailedCommand(batch) ? batch.FailedResult : batch;
+
+    /// <summary>True if a command has failed its batch. False for a failed condition, and for a refusal of the whole batch.</summary>
+    private static bool HasFailedCommand(CommandResult batch) =>
+        batch is { Status: not (ResultStatus.Ok or ResultStatus.Conflict), Body.Length: > CommandResult.HeadSize, FailedOnCondition: false };
 }

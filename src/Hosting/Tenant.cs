@@ -92,8 +92,7 @@ public sealed partial class Tenant
         var (condition, expiry) = (TenantChecks.Condition(options), TenantChecks.Expiry(options));
         var operation = Rent<PutResult>(key.Span, OperationKind.Write, options.Timeout);
         PutCommand.Encode(operation.Command, key.Span, value.Span, condition, expiry: expiry);
-        AddConditions(operation, key.Span, options.Lock, options.Lease);
-        return operation.RunAsync(_executor, ReadPut, cancellationToken);
+        return RunWriteAsync(operation, AddConditions(operation, key.Span, options.Lock, options.Lease), ReadPut, cancellationToken);
     }
 
     /// <inheritdoc cref="PutAsync(ReadOnlyMemory{byte}, ReadOnlyMemory{byte}, WriteOptions, CancellationToken)"/>
@@ -182,8 +181,7 @@ public sealed partial class Tenant
         CheckKey(key);
         var operation = Rent<bool>(key.Span, OperationKind.Write, options.Timeout);
         DeleteCommand.Encode(operation.Command, key.Span);
-        AddConditions(operation, key.Span, options.Lock);
-        return operation.RunAsync(_executor, ReadDeleted, cancellationToken);
+        return RunWriteAsync(operation, AddConditions(operation, key.Span, options.Lock), ReadDeleted, cancellationToken);
     }
 
     /// <inheritdoc cref="DeleteAsync(ReadOnlyMemory{byte}, RequestOptions, CancellationToken)"/>
@@ -204,8 +202,7 @@ public sealed partial class Tenant
         var expiry = TenantChecks.ExpiryOrKeep(options);
         var operation = Rent<long>(key.Span, OperationKind.Write, options.Timeout);
         IncrementCommand.Encode(operation.Command, key.Span, delta, expiry);
-        AddConditions(operation, key.Span, options.Lock, options.Lease);
-        return operation.RunAsync(_executor, ReadNumber, cancellationToken);
+        return RunWriteAsync(operation, AddConditions(operation, key.Span, options.Lock, options.Lease), ReadNumber, cancellationToken);
     }
 
     /// <inheritdoc cref="IncrementAsync(ReadOnlyMemory{byte}, long, WriteOptions, CancellationToken)"/>
@@ -267,7 +264,7 @@ public sealed partial class Tenant
     {
         TenantChecks.ThrowUnlessCompleted(operation);
         var result = new CommandResult(operation.Result.Span);
-        return operation.Wrapped is not null && result.Status == ResultStatus.Ok ? result.Batch.First : result;
+        return operation.Wrapped is null ? result : Unwrap(result);
     }
 
     private static CommandResult ReadOk<T>(PendingOperation<T> operation)

@@ -193,14 +193,12 @@ internal static class TenantChecks
         if (kind != CommandKind.Batch || !BatchCommand.TryRead(body, out var batch))
             return OnlyKeyOf(kind, body);
         var result = new CommandResult(operation.Result.Span);
-        if (result.Status != ResultStatus.Ok && (result.Body.IsEmpty || result.FailedOnCondition))
+        if (result.Status == ResultStatus.Ok || result.Body.IsEmpty || result.FailedOnCondition)
             return null;
-        // A single write with a lock is a batch that succeeds although its only command fails.
-        var failed = result.Status == ResultStatus.Ok ? 0 : result.FailedNumber;
         var commands = batch.Commands;
         for (var i = 0u; BatchCommand.TryReadCommand(ref commands, out var partKind, out var part); i++)
         {
-            if (i == failed)
+            if (i == result.FailedNumber)
                 return OnlyKeyOf(partKind, part);
         }
 

@@ -1,3 +1,4 @@
+using System.Text;
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using RaftKv.Hosting;
@@ -106,6 +107,34 @@ public sealed partial class TenantHashTests
 
         async Task<ulong> RevisionAsync() =>
             (await tenant.ScanAsync("guarded", new ScanOptions { KeysOnly = true }).FirstOrDefaultAsync()).Entry.Revision;
+    }
+
+    [Fact]
+    public async Task A_lost_lock_takes_precedence_over_a_refusal_in_any_partition()
+    {
+        await using var cluster = await TestCluster.StartAsync();
+        var tenant = await cluster.Nodes[0].Node.Tenants.CreateAsync("wide", new TenantSettings { Partitions = 4, MaxValueBytes = 1_000 });
+        // The first request loads the routes.
+        await tenant.GetAsync("any");
+        var keys = Enumerable.Range(0, 100).Select(i => $"{{{i}}}").DistinctBy(key => tenant.RouteOf(Encoding.UTF8.GetBytes(key))).ToList();
+        Assert.Equal(4, keys.Count);
+        foreach (var tag in keys)
+        {
+            await using var held = await tenant.LockAsync($"{tag}job");
+            var (current, lost) = (new WriteOptions { Lock = held }, new WriteOptions { Lock = new LockToken($"{tag}job", held.FencingToken + 1) });
+            foreach (var key in keys)
+            {
+                var put = await tenant.PutAsync(key, "text");
+                var (isSet, revision, value) = await tenant.CompareAndSetAsync(key, "other", "new", current);
+                Assert.Equal((false, put.Revision, "text"), (isSet, revision, Encoding.UTF8.GetString(value.Span)));
+                await Assert.ThrowsAsync<StaleFencingTokenException>(() => tenant.CompareAndSetAsync(key, "other", "new", lost).AsTask());
+                var wrong = await Assert.ThrowsAsync<WrongValueException>(() => tenant.Hash(key).PutAsync("a", "1", current).AsTask());
+                Assert.Equal(key, Encoding.UTF8.GetString(wrong.Key.Span));
+                await Assert.ThrowsAsync<StaleFencingTokenException>(() => tenant.Hash(key).PutAsync("a", "1", lost).AsTask());
+                var full = await Assert.ThrowsAsync<QuotaExceededException>(() => tenant.PutAsync(key, new string('v', 1_001), current).AsTask());
+                Assert.Equal((TenantQuota.ValueBytes, 1_000), (full.Quota, full.Limit));
+            }
+        }
     }
 
     [Fact]

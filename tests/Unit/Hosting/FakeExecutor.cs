@@ -31,6 +31,8 @@ internal sealed class FakeExecutor : IOperationExecutor, IDisposable
 
     public long LastDeadline { get; private set; }
 
+    public RequestId LastWrite { get; private set; }
+
     /// <summary>True to throw an exception instead of returning the time.</summary>
     public bool HasDefect { get; set; }
 
@@ -116,7 +118,7 @@ internal sealed class FakeExecutor : IOperationExecutor, IDisposable
             _machine.Apply(new AppliedPosition(_machine.Applied.Index + 1, 1, 0), Time, operation.Result.Span, _opening);
             _session = new CommandResult(_opening.Span).Revision;
         }
-        operation.Request = new RequestId(operation.Group, _session, ++_sequence);
+        LastWrite = operation.Request = new RequestId(operation.Group, _session, ++_sequence);
         CommandEnvelope.SetIdentity(operation.Command.WritableSpan, _session, _sequence, 0);
     }
 }

@@ -214,6 +214,32 @@ public sealed class TenantTests : IDisposable
     }
 
     [Fact]
+    public async Task A_write_with_a_lock_has_the_result_and_the_outcome_of_one_without()
+    {
+        await using var held = await _tenant.LockAsync("job");
+        var text = await _tenant.PutAsync("text", "v");
+        foreach (var options in new[] { default, new WriteOptions { Lock = held } })
+        {
+            await Assert.ThrowsAsync<WrongValueException>(() => _tenant.IncrementAsync("text", 1, options).AsTask());
+            Assert.Equal((OutcomeKind.NeverApplied, false), await GetLastOutcomeAsync());
+            Assert.False((await _tenant.PutAsync("text", "w", options with { Condition = WriteCondition.IfAbsent })).Written);
+            Assert.Equal((OutcomeKind.Committed, false), await GetLastOutcomeAsync());
+            var (isSet, revision, current) = await _tenant.CompareAndSetAsync("text", "other", "w", options);
+            Assert.Equal((false, text.Revision, "v"), (isSet, revision, Encoding.UTF8.GetString(current.Span)));
+            Assert.Equal((OutcomeKind.Committed, false), await GetLastOutcomeAsync());
+            Assert.False(await _tenant.DeleteAsync("absent", new RequestOptions { Lock = options.Lock }));
+            await _tenant.IncrementAsync("n", 1, options);
+            Assert.Equal((OutcomeKind.Committed, true), await GetLastOutcomeAsync());
+        }
+
+        async Task<(OutcomeKind, bool)> GetLastOutcomeAsync()
+        {
+            var outcome = await _tenant.GetOutcomeAsync(_executor.LastWrite);
+            return (outcome.Kind, outcome.TookEffect);
+        }
+    }
+
+    [Fact]
     public async Task A_cancelled_wait_does_not_cancel_the_write()
     {
         _executor.Hold = true;
