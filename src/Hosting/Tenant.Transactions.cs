@@ -1,7 +1,11 @@
 using System.Runtime.ExceptionServices;
 using System.Text;
 using RaftKv.Consensus.Groups;
+using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Strings;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.Store;
 using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Transactions;
 
@@ -146,6 +150,29 @@ public sealed partial class Tenant
         }
     }
 
+    /// <summary>Encodes a query for the kind and the revision of a key. It accepts every kind.</summary>
+    internal static byte[] HeaderQuery(byte[] key)
+    {
+        using var query = new PooledBuffer();
+        GetCommand.Encode(query, key, headerOnly: true);
+        return query.Span.ToArray();
+    }
+
+    /// <summary>Reads the kind of a key that a read has refused. The quota has counted that read. See <see cref="ReadKind"/>.</summary>
+    internal ValueTask<(ValueKind Kind, ulong Revision)> GetKindAsync(byte[] key, TimeSpan timeout, CancellationToken cancellationToken)
+    {
+        var operation = Rent<(ValueKind, ulong)>(OperationKind.Read, timeout, continues: true);
+        operation.Address(_keys, _keys.HashOf(key));
+        operation.Command.Write(HeaderQuery(key));
+        return operation.RunAsync(_executor, static o => ReadKind(ReadResult(o).Status == ResultStatus.NotFound ? ReadResult(o) : ReadOk(o)),
+            cancellationToken);
+    }
+
+    /// <summary>Reads the result of a <see cref="HeaderQuery"/>. The revision is 0 unless the key holds a collection.</summary>
+    private static (ValueKind Kind, ulong Revision) ReadKind(CommandResult header) => header.Status == ResultStatus.NotFound
+        ? default
+        : (header.ValueKind, header.ValueKind is ValueKind.Bytes or ValueKind.Lock ? 0 : header.Revision);
+
     /// <summary>Runs the delegate. Its exception is returned, because it can come from inconsistent reads.</summary>
     private static async Task<(T Result, ExceptionDispatchInfo? Failure)> AttemptAsync<T>(
         Func<TenantTransaction, Task<T>> action, TenantTransaction transaction, TransactionRetry retry, CancellationToken cancellationToken)
@@ -239,8 +266,10 @@ public sealed partial class Tenant
         using var batch = CreateBatch();
         foreach (var key in transaction.Reads.Keys)
             batch.Get(key);
-        foreach (var (query, read) in transaction.Queries)
+        foreach (var (query, read) in transaction.RepeatedQueries)
             batch.AddForCollection(read.Key, into => into.Write(query.Span), isWrite: false);
+        foreach (var key in transaction.RevisionKeys)
+            batch.AddForCollection(key, into => into.Write(HeaderQuery(key)), isWrite: false);
         return await SendAsync<TransactionSnapshot>(batch, OperationKind.Read, retry.Left, o => ReadSnapshot(o, transaction), cancellationToken)
             .ConfigureAwait(false);
     }
@@ -260,10 +289,16 @@ public sealed partial class Tenant
                 : null;
         }
 
-        foreach (var query in transaction.Queries.Keys)
+        foreach (var (query, _) in transaction.RepeatedQueries)
         {
             results.MoveNext();
             snapshot.Answers[query] = ToAnswer(operation.GroupOf(number++), results.Current);
+        }
+
+        foreach (var key in transaction.RevisionKeys)
+        {
+            results.MoveNext();
+            snapshot.Revisions[key] = ReadKind(results.Current).Revision;
         }
 
         return snapshot;

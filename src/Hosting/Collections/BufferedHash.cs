@@ -113,7 +113,8 @@ internal sealed class BufferedHash(TenantTransaction transaction, byte[] key) : 
         using var call = transaction.BeginCall(key, default, cancellationToken);
         var page = _isCleared
             ? new FieldPage([], null)
-            : HashQueries.ReadPage(await transaction.QueryAsync(key, HashQueries.Page(key, prefix, cursor), isOfElement: false, cancellationToken)
+            : HashQueries.ReadPage(await transaction.QueryAsync(
+                key, HashQueries.Page(key, prefix, cursor), isOfElement: false, cancellationToken, isLaterPage: cursor is not null)
                 .ConfigureAwait(false));
         page.Fields.RemoveAll(stored => _written.ContainsKey(stored.Field));
         foreach (var (field, value) in _written)

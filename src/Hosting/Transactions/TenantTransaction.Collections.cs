@@ -1,4 +1,5 @@
 using RaftKv.Engine.State;
+using RaftKv.Engine.Store;
 using RaftKv.Hosting.Locks;
 using RaftKv.Hosting.Requests;
 
@@ -19,6 +20,12 @@ public sealed partial class TenantTransaction
 
     /// <summary>Reads of collections, by their encoded queries.</summary>
     internal IReadOnlyDictionary<ReadOnlyMemory<byte>, CollectionRead> Queries => _queries;
+
+    /// <summary>The queries that a <see cref="TransactionSnapshot"/> repeats.</summary>
+    internal IEnumerable<KeyValuePair<ReadOnlyMemory<byte>, CollectionRead>> RepeatedQueries => _queries.Where(q => q.Value.IsRepeated);
+
+    /// <summary>Keys of the other queries. A snapshot reads only their revisions.</summary>
+    internal IEnumerable<byte[]> RevisionKeys => _queries.Values.Where(q => !q.IsRepeated).Select(q => q.Key).Distinct();
 
     /// <summary>Locks in the options of calls.</summary>
     internal IEnumerable<LockToken> RequiredLocks => _locks;
@@ -63,7 +70,9 @@ public sealed partial class TenantTransaction
     }
 
     /// <summary>Reads from a collection during a call. The same query always gets the same answer.</summary>
-    internal async ValueTask<CollectionAnswer> QueryAsync(byte[] key, byte[] query, bool isOfElement, CancellationToken cancellationToken)
+    /// <remarks>A snapshot repeats no page of a scan with several pages: they can exceed the limits of a query, and their cursors shift.</remarks>
+    internal async ValueTask<CollectionAnswer> QueryAsync(
+        byte[] key, byte[] query, bool isOfElement, CancellationToken cancellationToken, bool isLaterPage = false)
     {
         if (_queries.TryGetValue(query, out var known))
             return known.Answer;
@@ -86,12 +95,45 @@ public sealed partial class TenantTransaction
         }
 
         CountRead(query.Length, answer.Items.Length);
-        _queries.Add(query, new CollectionRead(key, answer, isOfElement));
+        _queries.Add(query, new CollectionRead(key, answer, isOfElement, IsRepeated: !isLaterPage && !answer.HasMore));
         return answer;
     }
 
     /// <summary>Adds a command or an element to the length of the commit.</summary>
     internal void CountCommand(int bytes) => CountCommandBytes(bytes + Overhead);
+
+    /// <summary>Reads a key as a plain value from the cluster. If the key holds a collection, the transaction depends on its revision.</summary>
+    private async ValueTask<Entry?> ReadStoredAsync(byte[] key)
+    {
+        var revision = _snapshot?.Revisions.GetValueOrDefault(key) ?? 0;
+        // The loop repeats if the collection or the lock is gone before its header is read.
+        while (revision == 0)
+        {
+            _ownReads++;
+            try
+            {
+                return await _tenant.GetAsync(key, new ReadOptions { Timeout = _retry.Left }, _cancellation).ConfigureAwait(false);
+            }
+            catch (WrongValueException)
+            {
+                (var kind, revision) = await _tenant.GetKindAsync(key, _retry.Left, _cancellation).ConfigureAwait(false);
+                if (kind == ValueKind.Lock)
+                {
+                    _hasSeenOtherKind = true;
+                    throw;
+                }
+            }
+        }
+
+        var query = Tenant.HeaderQuery(key);
+        if (!_queries.ContainsKey(query))
+        {
+            CountRead(query.Length, 0);
+            _queries.Add(query, new CollectionRead(key, new CollectionAnswer(revision, null, 0, false, []), IsOfElement: false, IsRepeated: false));
+        }
+
+        throw TenantChecks.WrongValue(ResultStatus.WrongKind, key);
+    }
 
     /// <summary>Reads a key as a plain value after writes to its collection.</summary>
     private async ValueTask<Entry?> ReadChangedAsync(IBufferedCollection collection, byte[] key)
@@ -111,7 +153,8 @@ public sealed partial class TenantTransaction
 /// <param name="Key">Key of the collection.</param>
 /// <param name="Answer">The answer that the delegate got.</param>
 /// <param name="IsOfElement">True if the transaction depends on the items only. Otherwise it depends on the revision of the key.</param>
-internal sealed record CollectionRead(byte[] Key, CollectionAnswer Answer, bool IsOfElement)
+/// <param name="IsRepeated">True if a snapshot repeats the query. Otherwise it reads the revision of the key.</param>
+internal sealed record CollectionRead(byte[] Key, CollectionAnswer Answer, bool IsOfElement, bool IsRepeated)
 {
     /// <summary>True if a later answer to the same query would lead the delegate to the same result.</summary>
     public bool Matches(CollectionAnswer later) => IsOfElement ? later.Items.AsSpan().SequenceEqual(Answer.Items) : later.Revision == Answer.Revision;

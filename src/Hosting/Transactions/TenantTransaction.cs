@@ -68,7 +68,8 @@ public sealed partial class TenantTransaction
     /// written has revision 0 and no expiry.
     /// </summary>
     /// <returns>The record; null if the key does not exist or has expired.</returns>
-    /// <exception cref="WrongValueException">The key holds a collection or a lock. Such a read adds no condition to the commit.</exception>
+    /// <exception cref="WrongValueException">The key holds a collection or a lock. The commit requires that the collection is unchanged.
+    /// A lock adds no condition.</exception>
     public ValueTask<Entry?> GetAsync(ReadOnlyMemory<byte> key)
     {
         TenantChecks.Key(_limits, key.Length);
@@ -134,7 +135,7 @@ public sealed partial class TenantTransaction
 
         foreach (var (query, read) in _queries)
         {
-            if (!read.Matches(snapshot.Answers[query]))
+            if (read.IsRepeated ? !read.Matches(snapshot.Answers[query]) : snapshot.Revisions[read.Key] != read.Answer.Revision)
                 return read.Key.ToArray();
         }
 
@@ -145,23 +146,11 @@ public sealed partial class TenantTransaction
     {
         try
         {
-            Entry? entry;
-            if (_snapshot is not null && _snapshot.Entries.TryGetValue(key, out var known))
-                entry = known;
-            else
-            {
-                _ownReads++;
-                entry = await _tenant.GetAsync(key, new ReadOptions { Timeout = _retry.Left }, _cancellation).ConfigureAwait(false);
-            }
-
+            if (_snapshot is null || !_snapshot.Entries.TryGetValue(key, out var entry))
+                entry = await ReadStoredAsync(key).ConfigureAwait(false);
             CountRead(key.Length, entry?.Value.Length ?? 0);
             _reads.Add(key, entry);
             return entry;
-        }
-        catch (WrongValueException)
-        {
-            _hasSeenOtherKind = true;
-            throw;
         }
         finally
         {

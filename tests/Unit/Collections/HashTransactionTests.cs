@@ -142,6 +142,86 @@ public sealed class HashTransactionTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_plain_read_that_finds_a_hash_is_a_condition()
+    {
+        // Without the condition, both transactions would write 1.
+        var runs = 0;
+        await AddAsync();
+        Assert.Equal(("2", 3), ((await _tenant.GetAsync("h"))?.Text, runs));
+
+        Task AddAsync() => _tenant.TransactAsync(async tx =>
+        {
+            var number = 0;
+            try
+            {
+                number = int.Parse((await tx.GetAsync("h"))!.Value.Text, CultureInfo.InvariantCulture);
+            }
+            catch (WrongValueException) when (runs < 2)
+            {
+                // The hash counts as 0.
+            }
+
+            if (++runs == 1)
+                await AddElsewhere();
+            tx.Put("h", $"{number + 1}");
+        });
+
+        // Transactions cannot be nested.
+        Task AddElsewhere()
+        {
+            using (ExecutionContext.SuppressFlow())
+                return Task.Run(AddAsync);
+        }
+    }
+
+    [Fact]
+    public async Task A_plain_read_of_a_busy_hash_ends_and_one_of_a_lock_is_no_condition()
+    {
+        await using var held = await _tenant.LockAsync("job");
+        foreach (var (key, writes, expected) in new[] { ("h", false, 2), ("job", true, 1) })
+        {
+            var runs = 0;
+            await _tenant.TransactAsync(async tx =>
+            {
+                Assert.InRange(++runs, 1, 2);
+                await Assert.ThrowsAsync<WrongValueException>(() => tx.GetAsync(key).AsTask());
+                await (writes ? held.DisposeAsync().AsTask() : _hash.IncrementAsync("a").AsTask());
+                await tx.GetAsync("other");
+                if (writes)
+                    tx.Put("other", "");
+            });
+            Assert.Equal(expected, runs);
+        }
+    }
+
+    [Fact]
+    public async Task A_scan_of_several_pages_repeats_until_the_hash_is_unchanged_during_it()
+    {
+        await _tenant.TransactAsync(async tx =>
+        {
+            for (var i = 0; i < 1_500; i++)
+                await _hash.In(tx).PutAsync($"f{i}", "");
+        });
+        var runs = 0;
+        var listed = await _tenant.TransactAsync(async tx =>
+        {
+            // Each insert shifts the cursors of all pages.
+            if (++runs < 5)
+                await _hash.PutAsync($"before {runs}", "");
+            var count = 0;
+            await foreach (var _ in _hash.In(tx).ScanAsync())
+            {
+                if (++count == 1 && runs == 1)
+                    await _hash.PutAsync("during", "");
+            }
+
+            await tx.GetAsync("other");
+            return count;
+        });
+        Assert.Equal((2, 1_504), (runs, listed));
+    }
+
+    [Fact]
     public async Task A_lasting_conflict_names_the_hash()
     {
         var thrown = await Assert.ThrowsAsync<TransactionConflictException>(async () =>
