@@ -92,8 +92,8 @@ internal sealed class HashWorkload(Cluster cluster) : IWorkload
         return WriteAsync(client, "hash write", commands, [.. keys.Select(key => (key, (HashVersion?)version))]);
     }
 
-    private Task<EventType> RenameAsync(
-        Client client, OwnedKey from, OwnedKey to, bool isCopy) => WriteAsync(client, isCopy ? "hash copy" : "hash rename",
+    private Task<EventType> RenameAsync(Client client, OwnedKey from, OwnedKey to, bool isCopy) => WriteAsync(
+        client, isCopy ? "hash copy" : "hash rename",
         [isCopy ? ["COPY", from.Name, to.Name, "REPLACE"] : ["RENAME", from.Name, to.Name]],
         (to, from.Content), (from, isCopy ? from.Content : null));
 
