@@ -127,7 +127,7 @@ internal sealed partial class KeyEvents : IThreadPoolWorkItem, IDisposable
     {
         var name = change.Type switch
         {
-            ChangeType.Put => change.Entry?.Kind == EntryKind.Hash ? "hset"u8 : "set"u8,
+            ChangeType.Put => change.Entry?.Kind == KeyKind.Hash ? "hset"u8 : "set"u8,
             ChangeType.Deleted => "del"u8,
             ChangeType.Expired => "expired"u8,
             _ => default,
