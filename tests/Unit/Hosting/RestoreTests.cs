@@ -459,7 +459,7 @@ public sealed class RestoreTests : IDisposable
         await AssertNothingLeftAsync();
     }
 
-    private static async Task<int> CountAsync(Tenant tenant) => (await tenant.ScanAsync("").ToListAsync()).Count;
+    private static async Task<int> CountAsync(Tenant tenant) => (await tenant.ScanAsync("", new() { KeysOnly = true }).ToListAsync()).Count;
 
     private static TenantDirectory DirectoryOf(IOperationExecutor groups) => new(
         groups, () => new HashRing([new(1), new(2), new(3)], virtualNodes: 16), new CommandLimits(), TimeSpan.FromSeconds(5));

@@ -225,7 +225,7 @@ public sealed class RoleTests
         foreach (var name in new[] { "default", "orders" })
         {
             var tenant = fixture.Tenants.Open(name);
-            await foreach (var entry in tenant.ScanAsync(""))
+            await foreach (var entry in tenant.ScanAsync("", new() { IncludeCollections = true }))
                 text.Append(CultureInfo.InvariantCulture,
                     $"{name}/{Encoding.UTF8.GetString(entry.Key.Span)}={entry.Entry.Text} {entry.Entry.Revision} {entry.Entry.ExpiresAt:O}\n");
             await foreach (var held in tenant.ListLocksAsync())
