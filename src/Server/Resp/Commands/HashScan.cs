@@ -67,6 +67,8 @@ internal static class HashScan
 
         var cursor = hash.HasMore
             ? session.Server.Cursors.Add(ScanPlace.OfElement(session.ChannelScope, session.Database, state.Key, page.Name, state.Cursor)) : 0;
+        if (cursor == 0 && state is { Cursor: not 0, IsKnown: true })
+            session.Server.Cursors.MarkFinished(state.Cursor);
         session.Writer.Array(2);
         session.Writer.Bulk(cursor.ToString(CultureInfo.InvariantCulture));
         session.Writer.Array(count);

@@ -123,6 +123,8 @@ internal static class ScanCommands
         var index = IndexOf(s.Keys, operation.Route.Partition) ?? operation.PartitionIndex ?? 0;
         var cursor = page.HasMore ? Add(operation.Route.Partition, index, page.Cursor.ToArray())
             : index + 1 < s.Keys.Partitions ? Add(s.Keys.RouteOfPartition(index + 1).Partition, index + 1, []) : 0;
+        if (cursor == 0 && state.From is not null)
+            s.Server.Cursors.MarkFinished(state.Cursor);
         s.Writer.Array(2);
         s.Writer.Bulk(cursor.ToString(CultureInfo.InvariantCulture));
         using var found = new PooledBuffer();

@@ -2,8 +2,8 @@ namespace RaftKv.Server.Resp.Execution;
 
 /// <summary>
 /// Positions of SCANs. A cursor is a number; this table has its partition and the last key of the page. A full table
-/// drops the oldest cursor of the tenant that has the most. A number that no node knows (dropped, invalid, or from
-/// before a restart) is refused, so a scan never skips keys silently. <see cref="CursorExchange"/> moves positions between nodes.
+/// drops a cursor of the tenant that has the most: one of a finished scan, else the oldest. A number that no node knows (dropped, invalid,
+/// or from before a restart) is refused, so a scan never skips keys silently. <see cref="CursorExchange"/> moves positions between nodes.
 /// Thread-safe.
 /// Invariant: a cursor always stands for the same key (ScanCursorTests).
 /// Invariant: a cursor is dropped when its successor is used. So a page whose reply was lost can be requested again,
@@ -60,6 +60,20 @@ internal sealed class ScanCursors(ulong first, int maxCursors = 4096, long maxBy
         }
     }
 
+    /// <summary>Records that the page of a cursor was the last. The page can be requested again until the table needs the room.</summary>
+    public void MarkFinished(ulong cursor)
+    {
+        lock (_lock)
+        {
+            if (!_places.TryGetValue(cursor, out var entry) || entry.Order < 0)
+                return;
+            var (cursors, order) = (_owners[entry.Place.Tenant].Cursors, long.MinValue + entry.Order);
+            cursors.Remove((entry.Order, cursor));
+            cursors.Add((order, cursor));
+            _places[cursor] = (entry.Place, order);
+        }
+    }
+
     /// <summary>True if this node has the cursor, for any tenant.</summary>
     public bool Contains(ulong cursor)
     {
@@ -110,6 +124,7 @@ internal sealed class ScanCursors(ulong first, int maxCursors = 4096, long maxBy
     /// </summary>
     private sealed class Owner
     {
+        /// <summary>The cursors in the order in which they are dropped. Those of finished scans have a negative order.</summary>
         public SortedSet<(long Order, ulong Cursor)> Cursors { get; } = [];
 
         public long Cost { get; set; }

@@ -111,6 +111,26 @@ public sealed class RespHashTests : IDisposable
         Assert.Equal(100, (await database.HashGetAllAsync("cart")).Length);
     }
 
+    /// <summary>The table has room for 4,096 cursors.</summary>
+    [Theory]
+    [InlineData("HSCAN h")]
+    [InlineData("SCAN")]
+    public void A_running_scan_survives_many_finished_ones(string scan)
+    {
+        Fill("h", 65);
+        Fill("g", 1);
+        var running = _client.Send("SCAN 0 COUNT 1\r\n").Split("\r\n")[2];
+        var last = "";
+        for (var i = 0; i < 4_100; i++)
+        {
+            last = $"{scan} {_client.Send($"{scan} 0 COUNT 1\r\n").Split("\r\n")[2]} COUNT 99\r\n";
+            Assert.StartsWith("*2\r\n$1\r\n0\r\n", _client.Send(last), StringComparison.Ordinal);
+        }
+
+        Assert.StartsWith("*2\r\n", _client.Send(last), StringComparison.Ordinal);
+        Assert.StartsWith("*2\r\n", _client.Do("SCAN", running), StringComparison.Ordinal);
+    }
+
     private void Fill(string key, int count) =>
         Assert.Equal($":{count}\r\n", _client.Do(["HSET", key, .. Enumerable.Range(0, count).SelectMany(i => new[] { $"f{i:d5}", "v" })]));
 }
