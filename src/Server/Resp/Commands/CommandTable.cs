@@ -101,6 +101,7 @@ internal static class CommandTable
         OnHash("hscan", -3, Read, "Lists fields with their values a page at a time.", HashScan.Encode) with
         {
             TryPrepare = HashScan.TryFetchCursor,
+            IsScan = true,
         },
 
         // Keys.
@@ -120,6 +121,7 @@ internal static class CommandTable
         OnGroup("scan", -2, Read, NoKeys, "generic", "Lists keys a page at a time.", ScanCommands.Scan) with
         {
             TryPrepare = ScanCommands.TryFetchCursor,
+            IsScan = true,
         },
         OnGroup("randomkey", 1, Read, NoKeys, "generic", "Returns a random key.", ScanCommands.RandomKey),
         OnGroup("dbsize", 1, FastRead, NoKeys, "server", "Counts the keys.", ScanCommands.DbSize),

@@ -47,7 +47,8 @@ internal static class HashScan
             MaxCount = options.Count,
             MaxBytes = ScanOptions.PageBytes,
         });
-        return ReplyPlan.Of(Page) with { State = new ScanState(a[1].ToArray(), cursor, cursor == 0 || last is not null, options) };
+        var state = new ScanState(a[1].ToArray(), cursor, cursor == 0 || last is not null, options);
+        return ReplyPlan.Of(Page) with { State = state, IsSlow = options.IsSlow };
     }
 
     private static void WritePage(RespSession session, ScanState state, CollectionResult hash)
@@ -55,10 +56,11 @@ internal static class HashScan
         using var found = new PooledBuffer();
         var collector = new RespWriter(found);
         var count = 0;
+        GlobPattern? pattern = null;
         var page = new ElementList(hash.Items);
         while (page.MoveNext())
         {
-            if (!state.Options.Matches(page.Name))
+            if (!state.Options.Matches(page.Name, ref pattern))
                 continue;
             collector.Bulk(page.Name);
             collector.Bulk(page.Value);

@@ -21,11 +21,11 @@ internal static class ScanCommands
     /// <summary>Bytes of the shortest key in a reply: "$0" and an empty line.</summary>
     private const int MinKeyBytes = 6;
 
-    private sealed class KeysState(GlobPattern pattern) : IPartialReply
+    private sealed class KeysState(ScanOptions options) : IPartialReply
     {
         public long Bytes => Found.Capacity;
 
-        public GlobPattern Pattern { get; } = pattern;
+        public ScanOptions Options { get; } = options;
 
         public PooledBuffer Found { get; } = new();
 
@@ -48,9 +48,10 @@ internal static class ScanCommands
         }
         var page = result.Scan;
         var collector = new RespWriter(state.Found);
+        GlobPattern? pattern = null;
         while (page.MoveNext())
         {
-            if (!state.Pattern.Matches(page.Key))
+            if (!state.Options.Matches(page.Key, ref pattern))
                 continue;
             collector.Bulk(page.Key);
             state.Count++;
@@ -64,14 +65,14 @@ internal static class ScanCommands
         if (page.HasMore)
         {
             operation.Command.Clear();
-            ScanCommand.Encode(operation.Command, state.Pattern.LiteralPrefix, page.Cursor, true, [], PageCount, PageBytes, namesOnly: true);
+            ScanCommand.Encode(operation.Command, state.Options.Prefix, page.Cursor, true, [], PageCount, PageBytes, namesOnly: true);
             return false;
         }
 
         if (operation.TryNextPartition())
         {
             operation.Command.Clear();
-            ScanCommand.Encode(operation.Command, state.Pattern.LiteralPrefix, [], false, [], PageCount, PageBytes, namesOnly: true);
+            ScanCommand.Encode(operation.Command, state.Options.Prefix, [], false, [], PageCount, PageBytes, namesOnly: true);
             return false;
         }
 
@@ -130,9 +131,10 @@ internal static class ScanCommands
         using var found = new PooledBuffer();
         var collector = new RespWriter(found);
         var count = 0;
+        GlobPattern? pattern = null;
         while (page.MoveNext())
         {
-            if ((state.Options.HasType && page.Kind != state.Options.Kind) || !state.Options.Matches(page.Key))
+            if ((state.Options.HasType && page.Kind != state.Options.Kind) || !state.Options.Matches(page.Key, ref pattern))
                 continue;
             collector.Bulk(page.Key);
             count++;
@@ -168,15 +170,15 @@ internal static class ScanCommands
     {
         if (a[1].Length > GlobPattern.MaxBytes)
             return ReplyPlan.Fail(Replies.PatternTooLong(a[1].Length));
-        var pattern = new GlobPattern(a[1]);
-        if (pattern.MatchesAll)
+        if (!a[1].IsEmpty && !a[1].ContainsAnyExcept((byte)'*'))
         {
             CountCommand.Encode(sink.BeginCommand());
-            return new() { Write = CountedBeforeKeys, ResultCount = 1, State = new KeysState(pattern) };
+            return new() { Write = CountedBeforeKeys, ResultCount = 1, State = new KeysState(new(Error: null)) };
         }
 
-        ScanCommand.Encode(sink.BeginCommand(), pattern.LiteralPrefix, [], false, [], PageCount, PageBytes, namesOnly: true);
-        return new() { Write = KeysReply, ResultCount = 1, State = new KeysState(pattern) };
+        var options = new ScanOptions(null, a[1].ToArray());
+        ScanCommand.Encode(sink.BeginCommand(), options.Prefix, [], false, [], PageCount, PageBytes, namesOnly: true);
+        return new() { Write = KeysReply, ResultCount = 1, State = new KeysState(options), IsSlow = options.IsSlow };
     }
 
     /// <summary>
@@ -217,6 +219,7 @@ internal static class ScanCommands
             ResultCount = 1,
             PartitionIndex = place is null ? 0 : IndexOf(session.Keys, place.Partition) ?? place.Index,
             State = new ScanState(cursor, place, options),
+            IsSlow = options.IsSlow,
         };
     }
 

@@ -94,17 +94,21 @@ internal sealed class MultiExec : IDisposable
     private bool _hasMissedWatch;
     private int _removedCount;
 
-    // Number of queued commands that the node answers itself, and of queued PUBLISH commands.
+    // Number of queued commands that the node answers itself, of queued PUBLISH commands, and of queued scans.
     private int _local;
     private int _published;
+    private int _scans;
+
+    // Memory that the answers of scans keep from EXEC until the reply.
+    private long _scanBytes;
 
     /// <summary>Memory of the queue and of the watched keys, bytes.</summary>
-    public long Bytes => _bytes.Capacity + _localBytes.Capacity + _watchedBytes + ((long)Unsafe.SizeOf<Queued>() * _queued.Capacity)
+    public long Bytes => _bytes.Capacity + _localBytes.Capacity + _watchedBytes + _scanBytes + ((long)Unsafe.SizeOf<Queued>() * _queued.Capacity)
         + ((long)Unsafe.SizeOf<ArgumentRange>() * (_ranges.Capacity + _localRanges.Capacity)) + ((long)Unsafe.SizeOf<Answer>() * _answers.Capacity);
 
     /// <summary>True if the node's own part of the EXEC may take long.</summary>
-    public bool IsSlow(RespSession session) =>
-        _local + _published > MaxFastLocal || (_published > 0 && session.Server.Channels.IsSlow(session.ChannelScope, GlobPattern.MaxBytes));
+    public bool IsSlow(RespSession session) => _local + _published + _scans > MaxFastLocal
+        || (_published > 0 && session.Server.Channels.IsSlow(session.ChannelScope, GlobPattern.MaxBytes));
 
     /// <summary>
     /// Routers for an EXEC over several databases: one for each condition of its batch, then one for each command.
@@ -185,6 +189,7 @@ internal sealed class MultiExec : IDisposable
         }
 
         _local += command.EncodeInMulti is null ? 1 : 0;
+        _scans += command.IsScan ? 1 : 0;
         _published += command.HasNoKeys ? 1 : 0;
         _queued.Add(new Queued(command, _ranges.Count, arguments.Count));
         for (var i = 0; i < arguments.Count; i++)
@@ -274,7 +279,7 @@ internal sealed class MultiExec : IDisposable
         _answers.Clear();
         _localBytes.Clear();
         _localRanges.Clear();
-        _removedCount = 0;
+        (_removedCount, _scanBytes) = (0, 0);
         foreach (var queued in _queued)
         {
             ApplyQueuedSelect(session, queued);
@@ -289,7 +294,7 @@ internal sealed class MultiExec : IDisposable
         _routersOfCommands.Clear();
 
         session.Select(database);
-        var (takesLong, hasLocal, hasMessages) = (IsSlow(session), _local > 0, _published > 0);
+        var (takesLong, hasLocal, hasMessages) = (IsSlow(session) || _answers.Exists(static a => a.Plan.IsSlow), _local > 0, _published > 0);
         // The queue is cleared here and not with the reply: an EXEC that ends as unavailable or unknown has no reply of
         // its own, and its commands must not run with the next EXEC.
         ForgetQueue();
@@ -406,6 +411,8 @@ internal sealed class MultiExec : IDisposable
 
             return false;
         }
+        for (var i = 0; queued.Command.IsScan && i < arguments.Count; i++)
+            _scanBytes += CommandCost + arguments[i].Length;
         var count = sink.Count;
         sink.IsAllOrNothing = false;
         var plan = encode(session, arguments, sink);
@@ -540,6 +547,7 @@ internal sealed class MultiExec : IDisposable
         IsOpen = false;
         _isInvalid = false;
         _answers.Clear();
+        _scanBytes = 0;
         _routersOfParts.Clear();
         if (_answers.Capacity > KeptItems)
             _answers.Capacity = 0;
@@ -557,7 +565,7 @@ internal sealed class MultiExec : IDisposable
         QueuedDatabase = null;
         _queued.Clear();
         _ranges.Clear();
-        (_local, _published) = (0, 0);
+        (_local, _published, _scans) = (0, 0, 0);
         // An idle connection does not keep the memory of a long queue.
         if (_bytes.Capacity > KeptBytes)
             _bytes.Dispose();

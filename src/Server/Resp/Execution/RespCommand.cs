@@ -133,6 +133,9 @@ internal sealed record RespCommand(string Name, int Arity, CommandFlags Flags, K
     /// <summary>Returns whether the command is slow with these arguments; null if the arguments do not matter.</summary>
     public Func<RespSession, RespArguments, bool>? IsSlowWhen { get; init; }
 
+    /// <summary>True if the command keeps its arguments until its reply, and then filters a page on this node.</summary>
+    public bool IsScan { get; init; }
+
     /// <summary>True if the command uses no keys, although inside MULTI it waits for the transaction.</summary>
     public bool HasNoKeys { get; init; }
 

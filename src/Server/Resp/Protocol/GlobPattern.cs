@@ -27,8 +27,7 @@ internal sealed class GlobPattern
     public GlobPattern(ReadOnlySpan<byte> pattern)
     {
         Invariant.That(pattern.Length <= MaxBytes, "a pattern over the limit was compiled");
-        var special = pattern.IndexOfAny("*?[\\"u8);
-        _prefix = (special < 0 ? pattern : pattern[..special]).ToArray();
+        _prefix = PrefixOf(pattern).ToArray();
         _words = (pattern.Length / 64) + 1;
         _accepts = new ulong[256 * _words];
         _stays = new ulong[_words];
@@ -47,14 +46,12 @@ internal sealed class GlobPattern
         _end = atom;
     }
 
-    /// <summary>Bytes with which every match begins. A scan of an ordered store can start there.</summary>
-    public ReadOnlySpan<byte> LiteralPrefix => _prefix;
-
-    /// <summary>True if the pattern consists of stars only.</summary>
-    public bool MatchesAll => _end == 0 && _stays[0] != 0;
-
     /// <summary>Words that each byte of a text moves: the cost of a match.</summary>
     public int Words => _words;
+
+    /// <summary>Returns the bytes with which every match of a pattern begins. A scan of an ordered store can start there.</summary>
+    public static ReadOnlySpan<byte> PrefixOf(ReadOnlySpan<byte> pattern) =>
+        pattern.IndexOfAny("*?[\\"u8) is >= 0 and var special ? pattern[..special] : pattern;
 
     public bool Matches(ReadOnlySpan<byte> text)
     {

@@ -131,6 +131,30 @@ public sealed class RespHashTests : IDisposable
         Assert.StartsWith("*2\r\n", _client.Do("SCAN", running), StringComparison.Ordinal);
     }
 
+    /// <summary>The longest pattern takes 34 KB when it is compiled.</summary>
+    [Theory]
+    [InlineData("", "HSCAN h 0 MATCH", "")]
+    [InlineData("", "SCAN 0 MATCH", "")]
+    [InlineData("", "KEYS", "")]
+    [InlineData("MULTI\r\n", "HSCAN h 0 MATCH", "EXEC\r\n")]
+    [InlineData("MULTI\r\n", "SCAN 0 MATCH", "EXEC\r\n")]
+    public void A_long_pattern_is_compiled_only_for_the_reply_and_not_on_a_thread_that_serves_sockets(string before, string scan, string after)
+    {
+        var work = new Queue<IThreadPoolWorkItem>();
+        using var fixture = new RespFixture(schedule: work.Enqueue);
+        fixture.Executor.FeatureLevel = FeatureLevel.Current;
+        var client = fixture.Connect();
+        client.Do("HSET", "h", "f", "v");
+        var commands = before + string.Concat(Enumerable.Repeat($"{scan} {new string('?', GlobPattern.MaxBytes)}\r\n", 90)) + after;
+        var allocated = GC.GetAllocatedBytesForCurrentThread();
+        var replies = client.Send(commands);
+        Assert.InRange(GC.GetAllocatedBytesForCurrentThread() - allocated, 0, 90 * 30_000);
+        Assert.DoesNotContain("*0", replies, StringComparison.Ordinal);
+        while (work.TryDequeue(out var item))
+            item.Execute();
+        Assert.Equal(90, client.Received().Split("*0\r\n").Length - 1);
+    }
+
     private void Fill(string key, int count) =>
         Assert.Equal($":{count}\r\n", _client.Do(["HSET", key, .. Enumerable.Range(0, count).SelectMany(i => new[] { $"f{i:d5}", "v" })]));
 }
