@@ -15,6 +15,9 @@ internal abstract class ReadThenWrite
     /// <summary>Attempts before the command fails because other clients keep changing the keys.</summary>
     private const int MaxAttempts = 1_000;
 
+    /// <summary>Bytes that failed attempts may write to the log. Beyond them, no attempt begins after the request timeout.</summary>
+    private const long MaxWastedBytes = 16 << 20;
+
     private static readonly ReplyFormat OnRead = static (RespSession s, RespOperation operation, in ReplyPlan plan, ref ResultCursor results) =>
         ((ReadThenWrite)plan.State!).AfterRead(s, operation, ref results);
 
@@ -23,6 +26,10 @@ internal abstract class ReadThenWrite
 
     private bool _isOnePartition;
     private int _attempts;
+    private long _writtenBytes;
+
+    // Deadline of the first read. Each step has its own.
+    private long? _deadline;
 
     /// <summary>Encodes the first step.</summary>
     public ReplyPlan Begin(CommandSink sink)
@@ -52,6 +59,7 @@ internal abstract class ReadThenWrite
 
     private bool AfterRead(RespSession session, RespOperation operation, ref ResultCursor results)
     {
+        _deadline ??= operation.Deadline;
         using var sink = new CommandSink();
         sink.Begin(operation.Command, _isOnePartition);
         sink.IsAllOrNothing = true;
@@ -62,6 +70,7 @@ internal abstract class ReadThenWrite
         else
         {
             Submit(session, operation, sink, OperationKind.Write, OnWritten);
+            _writtenBytes += operation.Command.Length;
             return false;
         }
 
@@ -75,8 +84,8 @@ internal abstract class ReadThenWrite
             Reply(session.Writer);
         else if (results.Overall.Status != ResultStatus.ConditionFailed)
             Replies.TryWriteError(session, results.Failure);
-        else if (++_attempts == MaxAttempts)
-            session.Writer.Error($"TRYAGAIN other clients changed the keys during each of {MaxAttempts} attempts; nothing was changed");
+        else if (++_attempts == MaxAttempts || (_writtenBytes > MaxWastedBytes && session.Server.Executor.Now >= _deadline))
+            session.Writer.Error($"TRYAGAIN other clients changed the keys during each of {_attempts} attempts; nothing was changed");
         else
         {
             using var sink = new CommandSink();

@@ -5,6 +5,7 @@ using RaftKv.Engine.State;
 using RaftKv.Server.Http;
 using RaftKv.Server.Listeners;
 using RaftKv.Server.Resp.Protocol;
+using RaftKv.Tests.Harness;
 using StackExchange.Redis;
 using Xunit;
 
@@ -153,6 +154,30 @@ public sealed class RespHashTests : IDisposable
         while (work.TryDequeue(out var item))
             item.Execute();
         Assert.Equal(90, client.Received().Split("*0\r\n").Length - 1);
+    }
+
+    /// <summary>BITOP repeats its steps as RENAME, COPY and MOVE do, and needs only one partition.</summary>
+    [Fact]
+    public void A_command_that_rewrites_a_large_busy_key_gives_up_at_its_timeout()
+    {
+        using var fixture = new RespFixture(MemoryExecutorMode.Manual, schedule: static item => item.Execute());
+        var (client, writer) = (fixture.Connect(), fixture.Connect());
+        fixture.Executor.Fault = static operation =>
+        {
+            operation.Deadline = 0;
+            return null;
+        };
+        writer.Do("SET", "long", new string('a', 3 << 20));
+        fixture.Executor.Turn();
+        var reply = client.Do("BITOP", "OR", "target", "long", "busy");
+        for (var step = 0; step < 20 && reply == ""; step++)
+        {
+            writer.Do("INCR", "busy");
+            fixture.Executor.Turn(2);
+            reply = client.Received();
+        }
+
+        Assert.StartsWith("-TRYAGAIN other clients changed the keys during each of 6 attempts", reply, StringComparison.Ordinal);
     }
 
     private void Fill(string key, int count) =>
