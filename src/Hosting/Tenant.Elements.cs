@@ -15,14 +15,14 @@ public sealed partial class Tenant
     /// <paramref name="hasRoomFor"/> is used as in <see cref="TryGetAsync"/>.
     /// </summary>
     /// <returns>False without room. The page is null if the key does not exist.</returns>
-    /// <exception cref="WrongValueException">The key holds no collection, or no key can hold one at the cluster's feature level.</exception>
+    /// <exception cref="WrongValueException">The key holds no collection, or an operator has to raise the feature level first.</exception>
     internal ValueTask<(bool HadRoom, ListedElements? Page)> TryListElementsAsync(
         byte[] key, byte[] prefix, byte[]? after, int limit, Func<int, bool> hasRoomFor, CancellationToken cancellationToken)
     {
         CheckKey(key);
         if (_limits.CheckName(Math.Max(prefix.Length, after?.Length ?? 0)) is { } sentence)
             throw new TooLongException(sentence);
-        if (FeatureLevel.Of(CommandKind.HashScan) is var level && _executor.FeatureLevel < level)
+        if (FeatureLevel.Of(CommandKind.HashScan) is var level && _executor.FeatureLevel < level && Level?.IsBlocked(level) != false)
             throw new WrongValueException($"Hashes need feature level {level}, and the cluster has level {_executor.FeatureLevel}.");
         var operation = Rent<(bool, ListedElements?)>(key, OperationKind.Read, null);
         operation.HasRoomFor = hasRoomFor;
@@ -30,13 +30,13 @@ public sealed partial class Tenant
         {
             Prefix = prefix, From = after, Exclusive = after is not null, MaxCount = (uint)limit, MaxBytes = ListedElements.PageBytes,
         });
-        return operation.RunAsync(_executor, done => LacksRoom(done) ? (false, null) : (true, ReadListedElements(done, limit)), cancellationToken);
+        return RunAtLevelAsync(operation, done => LacksRoom(done) ? (false, null) : (true, ReadListedElements(done, limit)), cancellationToken);
     }
 
     /// <summary>True if the key holds a hash. Called after a refused read, so the quota does not count another operation.</summary>
     internal ValueTask<bool> IsHashAsync(byte[] key, CancellationToken cancellationToken)
     {
-        if (_executor.FeatureLevel < FeatureLevel.Of(CommandKind.HashGet))
+        if (FeatureLevel.Of(CommandKind.HashGet) is var level && _executor.FeatureLevel < level && Level?.IsReached(level) != true)
             return new(false);
         var operation = Rent<bool>(OperationKind.Read, null, continues: true);
         operation.Address(_keys, _keys.HashOf(key));

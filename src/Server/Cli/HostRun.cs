@@ -188,6 +188,7 @@ internal sealed partial class HostRun(ClientEndpoints endpoints, IReadOnlyList<R
         var context = new ServerContext(node.Executor, node.DefaultKeys, node.Describe, logger)
         {
             NodeName = node.Name,
+            Level = node.Tenants.Level,
             RoutesOf = node.RoutesOf,
             RoutesOfDatabase = node.Tenants.RoutesOfDatabase,
             HasDatabases = node.Tenants.HasDatabases,

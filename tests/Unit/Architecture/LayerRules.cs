@@ -128,7 +128,7 @@ internal static partial class LayerRules
         ("src/Server/Resp/Channels", [Engine, $"{Engine}.Buffers", Hosting, $"{Hosting}.Watches", $"{Resp}.Protocol"]),
         ("src/Server/Resp/Execution",
             [$"{Engine}*", $"{Consensus}*", Hosting, $"{Hosting}.Cluster", $"{Hosting}.Requests", $"{Resp}.Protocol", $"{Resp}.Channels",
-            $"{Hosting}.Audit", $"{Server}.Access", $"{Server}.Audit"]),
+            $"{Hosting}.Audit", $"{Hosting}.Node", $"{Server}.Access", $"{Server}.Audit"]),
         ("src/Server/Resp/Commands",
             [$"{Engine}*", $"{Consensus}*", Hosting, $"{Hosting}.Tenants", $"{Hosting}.Watches", $"{Resp}.Protocol", $"{Resp}.Channels",
             $"{Resp}.Execution"]),

@@ -100,7 +100,7 @@ internal static class CommandTable
         OnHash("hrandfield", -2, Read, "Returns random fields.", HashCommands.HRandField),
         OnHash("hscan", -3, Read, "Lists fields with their values a page at a time.", HashScan.Encode) with
         {
-            TryPrepare = HashScan.TryFetchCursor,
+            TryPrepare = HashScan.TryPrepare,
             IsScan = true,
         },
 
@@ -110,10 +110,10 @@ internal static class CommandTable
         Exists("exists"),
         Exists("touch"),
         OnHeader("type", "Returns the type of a key: string, hash, lock or none.", KeyCommands.Type, "RO"),
-        OnGroup("rename", 3, Write, TwoKeys, "generic", "Renames a key.", KeyCommands.Rename, "RW access delete, OW update"),
-        OnGroup("renamenx", 3, FastWrite, TwoKeys, "generic",
-            "Renames a key if the new name does not exist.", KeyCommands.RenameNx, "RW access delete, OW insert"),
-        OnGroup("copy", -3, Grow, TwoKeys, "generic", "Copies a key.", KeyCommands.Copy, "RO access, OW update") with
+        OfAnyKind(OnGroup("rename", 3, Write, TwoKeys, "generic", "Renames a key.", KeyCommands.Rename, "RW access delete, OW update")),
+        OfAnyKind(OnGroup("renamenx", 3, FastWrite, TwoKeys, "generic",
+            "Renames a key if the new name does not exist.", KeyCommands.RenameNx, "RW access delete, OW insert")),
+        OfAnyKind(OnGroup("copy", -3, Grow, TwoKeys, "generic", "Copies a key.", KeyCommands.Copy, "RO access, OW update")) with
         {
             RefusalInMulti = DatabaseCommands.RefuseCopyInMulti,
         },
@@ -130,21 +130,21 @@ internal static class CommandTable
         {
             RefusalInMulti = FlushCommands.RefuseInMulti,
         },
-        OnGroup("move", 3, FastWrite | CommandFlags.NoMulti, OneKey, "generic",
-            "Moves a key to another database.", DatabaseCommands.Move, "RW access update"),
+        OfAnyKind(OnGroup("move", 3, FastWrite | CommandFlags.NoMulti, OneKey, "generic",
+            "Moves a key to another database.", DatabaseCommands.Move, "RW access update")),
         OnNode("swapdb", 3, AlwaysNoScript | CommandFlags.Fast, "server", "Not supported.", DatabaseCommands.SwapDb),
         Container("object", "generic", "Describes the representation of a value.",
         [
-            ObjectSubcommand("encoding", "Returns the encoding that Redis would use: int, embstr, raw, listpack or hashtable.",
-                KeyDescription.ObjectEncoding, KeyDescription.Read),
+            OfAnyKind(ObjectSubcommand("encoding", "Returns the encoding that Redis would use: int, embstr, raw, listpack or hashtable.",
+                KeyDescription.ObjectEncoding, KeyDescription.Read)),
             ObjectSubcommand("refcount", "Returns 1.", KeyCommands.ObjectRefCount),
             ObjectSubcommand("idletime", "Returns 0, because the last use is not recorded.", KeyCommands.ObjectIdleTime),
             ObjectSubcommand("freq", "Returns an error, like Redis without an LFU policy.", KeyCommands.ObjectFreq),
         ]) with { Flags = Read, Keys = new(2, 2, 1) },
         Container("memory", "server", "Describes the size of a key.",
         [
-            OnGroup("memory|usage", -3, Read, new(2, 2, 1), "", "Returns the bytes of a key and its value.", KeyDescription.MemoryUsage, "RO",
-                KeyDescription.Read) with { Usage = "<key> [SAMPLES <count>]" },
+            OfAnyKind(OnGroup("memory|usage", -3, Read, new(2, 2, 1), "", "Returns the bytes of a key and its value.", KeyDescription.MemoryUsage,
+                "RO", KeyDescription.Read)) with { Usage = "<key> [SAMPLES <count>]" },
         ]),
 
         // Expiry.
@@ -174,6 +174,7 @@ internal static class CommandTable
             "Executes a write on the condition that a lock is held with a fencing token.", LockCommands.With) with
         {
             FindInnerCommand = LockCommands.InnerOf,
+            TryPrepare = static (s, a) => LockCommands.InnerOf(a)?.TryPrepare?.Invoke(s, a.From(RespCommand.InnerCommandIndex)) is not false,
         },
         OnGroup("lock.guard", 3, Write | CommandFlags.NoMulti, TwoKeys, "generic",
             "Allows only the holder of a lock to change the keys with a prefix.", LockCommands.Guard),
@@ -384,14 +385,18 @@ internal static class CommandTable
     /// <summary>A command for a hash. A refusal that Redis does not have discards a whole MULTI, as a key that is too long does.</summary>
     private static RespCommand OnHash(string name, int arity, CommandFlags flags, string summary, CommandEncoder encode, string? keyUse = null)
     {
-        Func<RespSession, RespArguments, string?> check = flags == FastGrow ? HashCommands.CheckLevelAndFields : HashCommands.CheckLevel;
+        Func<RespSession, RespArguments, string?> check = flags == FastGrow ? HashCommands.CheckLevelAndFields : HashLevel.Check;
         return new(name, arity, flags, OneKey, "hash", summary)
         {
             KeyUse = keyUse,
+            TryPrepare = HashLevel.TryAwait,
             RefusalInMulti = check,
             Encode = (session, arguments, sink) => check(session, arguments) is { } error ? ReplyPlan.Fail(error) : encode(session, arguments, sink),
         };
     }
+
+    /// <summary>A command that reads a value of any kind, in a way that depends on the feature level.</summary>
+    private static RespCommand OfAnyKind(RespCommand command) => command with { TryPrepare = HashLevel.TryAwaitIfRecorded };
 
     private static RespCommand OnNode(string name, int arity, CommandFlags flags, string group, string summary, LocalHandler handler) =>
         new(name, arity, flags, NoKeys, group, summary) { Handle = handler };

@@ -9,9 +9,6 @@ namespace RaftKv.Server.Resp.Commands;
 /// <summary>The commands for hashes, except <see cref="HashScan"/>. Each is one command of the state machine.</summary>
 internal static class HashCommands
 {
-    /// <summary>Feature level from which a cluster has hashes.</summary>
-    public static readonly int Level = FeatureLevel.Of(CommandKind.HashPut);
-
     private static readonly ReplyFormat IntegerSum = static (RespSession s, RespOperation _, in ReplyPlan _, ref ResultCursor results) =>
     {
         var result = results.Next();
@@ -86,12 +83,7 @@ internal static class HashCommands
         WritePairs(s.Writer, hash, nested);
     });
 
-    /// <summary>Returns the refusal of a cluster that does not have hashes yet, or null.</summary>
-    public static string? CheckLevel(RespSession session, RespArguments a) =>
-        session.Server.Executor.FeatureLevel is var level && level >= Level ? null
-            : $"ERR hashes need feature level {Level}, and the cluster has level {level}: finish the upgrade of all nodes";
-
-    /// <summary>Like <see cref="CheckLevel"/>, for a command that can add fields. Every second argument behind the key is one.</summary>
+    /// <summary>Like <see cref="HashLevel.Check"/>, for a command that can add fields. Every second argument behind the key is one.</summary>
     public static string? CheckLevelAndFields(RespSession session, RespArguments a)
     {
         var limit = Math.Min(session.Server.Limits.MaxKeyBytes, CommandLimits.NameCeiling);
@@ -101,7 +93,7 @@ internal static class HashCommands
                 return $"ERR the field has {a[i].Length} bytes; the limit is {limit} bytes";
         }
 
-        return CheckLevel(session, a);
+        return HashLevel.Check(session, a);
     }
 
     public static ReplyPlan HSet(RespSession session, RespArguments a, CommandSink sink) => Put(a, sink, "hset", Replies.Number);

@@ -28,9 +28,9 @@ internal static class HashScan
             WritePage(s, state, hash);
     });
 
-    /// <summary>Fetches a cursor of another node. False while the command has to wait for it.</summary>
-    public static bool TryFetchCursor(RespSession session, RespArguments a) =>
-        !ScanOptions.TryParseCursor(a[2], out var cursor) || cursor == 0 || session.TryFetchCursor(cursor);
+    /// <summary>Awaits the feature level, and fetches a cursor of another node. False while the command has to wait.</summary>
+    public static bool TryPrepare(RespSession session, RespArguments a) =>
+        HashLevel.TryAwait(session, a) && (!ScanOptions.TryParseCursor(a[2], out var cursor) || cursor == 0 || session.TryFetchCursor(cursor));
 
     /// <summary>HSCAN key cursor [MATCH pattern] [COUNT n]</summary>
     public static ReplyPlan Encode(RespSession session, RespArguments a, CommandSink sink)

@@ -60,7 +60,7 @@ internal static class KeyDescription
     {
         KeyCommands.ReadHeader(session, sink, key);
         GetCommand.Encode(sink.BeginCommand(), key);
-        if (session.Server.Executor.FeatureLevel >= HashCommands.Level)
+        if (session.Server.Executor.FeatureLevel >= HashLevel.Number)
             HashGetCommand.Encode(sink.BeginCommand(), key);
         else
             GetCommand.Encode(sink.BeginCommand(), key);

@@ -20,6 +20,8 @@ internal sealed class RespSession(ServerContext server, IClients clients, long i
 {
     private const string DefaultChannels = TenantRecord.Default + ":0";
 
+    private static readonly TimeSpan LevelInterval = TimeSpan.FromMilliseconds(20);
+
     private TenantLimiter? _limiter;
     private WriteTurns.Turn? _turn;
     private IDisposable? _tokenUse;
@@ -29,6 +31,9 @@ internal sealed class RespSession(ServerContext server, IClients clients, long i
 
     // True if the routes were looked up for the next command.
     private bool _hasRefreshedRoutes;
+
+    // End of the latest wait for a feature level.
+    private long _levelDeadline = long.MinValue;
 
     // Routers of the tenant's databases that the client has used.
     private IKeyRouter?[] _databases = [server.Keys];
@@ -84,7 +89,8 @@ internal sealed class RespSession(ServerContext server, IClients clients, long i
 
     /// <summary>
     /// No further command is executed until this task ends: a long published message is still being sent, other
-    /// clients write the same key first, or a SCAN waits for its cursor or for routes. Null if there was no reason yet.
+    /// clients write the same key first, a SCAN waits for its cursor or for routes, or a command waits for a feature level.
+    /// Null if there was no reason yet.
     /// </summary>
     public Task? PauseTask { get; private set; }
 
@@ -318,6 +324,21 @@ internal sealed class RespSession(ServerContext server, IClients clients, long i
         PauseTask = refreshed.Task;
         keys.Refresh(server.Executor.Now + server.RequestTimeoutNanoseconds, _ => refreshed.SetResult());
         return refreshed.Task.IsCompleted;
+    }
+
+    /// <summary>
+    /// Pauses for a moment, because the next command lacks a feature level. False after the request timeout, and then for as long again, so
+    /// that the commands of a pipeline do not wait one after the other.
+    /// </summary>
+    public bool TryPauseForLevel()
+    {
+        var now = server.Executor.Now;
+        if (now >= _levelDeadline + server.RequestTimeoutNanoseconds)
+            _levelDeadline = now + server.RequestTimeoutNanoseconds;
+        if (now >= _levelDeadline || IsServerStopping)
+            return false;
+        PauseTask = Task.Delay(LevelInterval, server.Clock);
+        return true;
     }
 
     /// <summary>

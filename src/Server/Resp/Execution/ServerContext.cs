@@ -5,6 +5,7 @@ using RaftKv.Consensus.Tenants;
 using RaftKv.Consensus.Transport;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Cluster;
+using RaftKv.Hosting.Node;
 using RaftKv.Hosting.Requests;
 using RaftKv.Server.Access;
 using RaftKv.Server.Audit;
@@ -23,6 +24,9 @@ internal sealed class ServerContext(IOperationExecutor executor, IKeyRouter keys
     private readonly ConditionalWeakTable<TenantLimiter, ReplyBudget> _replyBudgets = [];
 
     public IOperationExecutor Executor => executor;
+
+    /// <summary>Tells whether a feature level that <see cref="Executor"/> lacks is worth waiting for; null if commands never wait.</summary>
+    public ClusterLevel? Level { get; init; }
 
     /// <summary>Router of the default tenant's keys.</summary>
     public IKeyRouter Keys => keys;

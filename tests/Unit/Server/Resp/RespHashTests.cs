@@ -1,11 +1,15 @@
 using System.Net;
 using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.Caching.StackExchangeRedis;
+using Microsoft.Extensions.Logging.Abstractions;
 using RaftKv.Engine.State;
 using RaftKv.Server.Http;
 using RaftKv.Server.Listeners;
+using RaftKv.Server.Resp.Connections;
+using RaftKv.Server.Resp.Execution;
 using RaftKv.Server.Resp.Protocol;
 using RaftKv.Tests.Harness;
+using RaftKv.Tests.Unit.Hosting;
 using StackExchange.Redis;
 using Xunit;
 
@@ -178,6 +182,52 @@ public sealed class RespHashTests : IDisposable
         }
 
         Assert.StartsWith("-TRYAGAIN other clients changed the keys during each of 6 attempts", reply, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task Hashes_work_at_once_in_a_new_cluster_and_after_a_restart()
+    {
+        await using var cluster = new TestCluster(1, static options => options.RequestTimeout = TimeSpan.FromSeconds(30));
+        await RunAsync("MULTI\r\nHSET h f v\r\nEXEC\r\n", "+OK\r\n+QUEUED\r\n*1\r\n:1\r\n");
+        await RunAsync("OBJECT ENCODING h\r\nHSET h g v\r\n", "$8\r\nlistpack\r\n:1\r\n");
+
+        async Task RunAsync(string commands, string expected)
+        {
+            var node = await cluster.StartAsync(0);
+            var context = new ServerContext(node.Executor, node.DefaultKeys, node.Describe, NullLogger.Instance)
+            {
+                Level = node.Tenants.Level,
+                RequestTimeout = TimeSpan.FromSeconds(30),
+            };
+            using (var client = new RespFixture.Client(new RespServer(context), 64 << 10))
+            {
+                var page = node.DefaultTenant.TryListElementsAsync("absent"u8.ToArray(), [], null, 1, static _ => true, default).AsTask();
+                var replies = client.Send(commands);
+                while (replies.Length < expected.Length)
+                    replies += await client.ReceiveAsync(1).WaitAsync(TimeSpan.FromSeconds(60));
+                Assert.Equal(expected, replies);
+                Assert.True((await page).HadRoom);
+            }
+
+            await cluster.StopAsync(0);
+        }
+    }
+
+    [Theory]
+    [InlineData(false, "-CLUSTERDOWN hashes need feature level 3, which the cluster does not have yet: node ")]
+    [InlineData(true, "-ERR hashes need feature level 3")]
+    public async Task A_missing_level_is_a_lasting_error_only_if_an_operator_has_to_raise_it(bool isManual, string error)
+    {
+        await using var cluster = new TestCluster(3, options => options.ManualUpgrade = isManual);
+        var node = await cluster.StartAsync(0);
+        var context = new ServerContext(node.Executor, node.DefaultKeys, node.Describe, NullLogger.Instance)
+        {
+            Level = node.Tenants.Level,
+            RequestTimeout = TimeSpan.FromMilliseconds(50),
+        };
+        using var client = new RespFixture.Client(new RespServer(context), 64 << 10);
+        client.Write("LOCK.WITH lock 1 HSET h f v\r\n"u8);
+        Assert.StartsWith(error, await client.ReceiveAsync(error.Length).WaitAsync(TimeSpan.FromSeconds(20)), StringComparison.Ordinal);
     }
 
     private void Fill(string key, int count) =>
