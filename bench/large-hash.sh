@@ -17,7 +17,9 @@ step() {
   local began writer
   began=$(now)
   redis-cli -p "$2" -r -1 -i 0.005 set probe 1 2>&1 | { last=$(now) longest=0
-    while read -r _; do time=${EPOCHREALTIME/[.,]/}; time=${time%???}; longest=$((time - last > longest ? time - last : longest)) last=$time; done
+    note() { time=${EPOCHREALTIME/[.,]/}; time=${time%???}; longest=$((time - last > longest ? time - last : longest)) last=$time; }
+    while read -r _; do note; done
+    note
     echo "$longest" >"$directory/longest"; } &
   writer=$(jobs -p | tail -1)
   "${@:3}" >/dev/null
@@ -52,8 +54,7 @@ serve() {
 }
 stop() { kill "$node"; wait "$node"; }
 metrics() { curl -s 127.0.0.1:1737{1,2,3}/metrics; }
-# Each of the nine groups has two followers.
-no_lag() { metrics | awk '/^raftkv_replica_lag/ && $2 < 100 { seen++ } END { exit seen < 18 }'; }
+is_ready() { curl -sf 127.0.0.1:17373/readyz; }
 no_elements() { metrics | awk '/^raftkv_elements/ { n += $2; seen++ } END { exit n > 0 || seen < 3 }'; }
 
 serve 1; first=$node
@@ -65,10 +66,10 @@ stop
 step "RaftKv, fill" 17381 fill 17381
 echo "RaftKv: $((($(megabytes $first) - before) * 1048576 / fields)) bytes of memory for a field"
 serve 3
-step "RaftKv, snapshot" 17381 until_true no_lag
+step "RaftKv, snapshot" 17381 until_true is_ready
 stop
 serve 3
-step "RaftKv, start" 17381 until_true curl -sf 127.0.0.1:17373/readyz
+step "RaftKv, start" 17381 until_true is_ready
 echo "RaftKv after the start: $((($(megabytes $node) - before) * 1048576 / fields)) bytes of memory for a field"
 step "RaftKv, RENAME" 17381 redis-cli -p 17381 rename h g
 step "RaftKv, DEL" 17381 redis-cli -p 17381 del g
