@@ -95,6 +95,19 @@ public sealed class LargeCollectionTests : IDisposable
     }
 
     [Fact]
+    public void Nor_can_one_with_long_values()
+    {
+        string[] fields = [.. Enumerable.Range(0, 8).Select(i => $"{i}={new string('v', 1 << 20)}")];
+        for (var i = 0; i < 4; i++)
+        {
+            _group.Apply(Delete("long"));
+            _group.Apply(Put("long", fields));
+        }
+
+        Assert.Equal(108, _group.CountElements());
+    }
+
+    [Fact]
     public void A_failed_batch_leaves_elements_and_garbage_as_they_were()
     {
         _group.Run(Put("dead", Numbered(70)));
@@ -252,7 +265,7 @@ public sealed class LargeCollectionTests : IDisposable
         Assert.InRange(Estimate(All("h")), 100_000, 110_000);
         Assert.InRange(Estimate(into => HashRandomCommand.Encode(into, "h"u8, 101, 1, namesOnly: false)), 100_000, 110_000);
         Assert.InRange(Estimate(Get("long")), 100_000, 110_000);
-        Assert.InRange(Estimate(Get("f00001")), 1, 100);
+        Assert.InRange(Estimate(Get("f00001")), 1, 200);
 
         static Action<PooledBuffer> Get(string field) => into =>
         {

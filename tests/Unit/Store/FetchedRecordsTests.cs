@@ -38,6 +38,18 @@ public sealed class FetchedRecordsTests : IDisposable
     }
 
     [Fact]
+    public void The_cost_of_a_copy_is_the_greatest_if_only_the_disk_could_tell_it()
+    {
+        Apply(into => SetFeatureLevelCommand.Encode(into, FeatureLevel.Current));
+        Apply(into => HashPutCommand.Encode(into, "h"u8, "field"u8, new byte[2_000]));
+        RenameCommand.Encode(_command, "h"u8, "copy"u8, copy: true);
+        Assert.InRange(CommandCost.Of(_command.Span, _machine.State), 2_000, 3_000);
+        for (var i = Keys; i < 2 * Keys; i++)
+            Write(i, i);
+        Assert.True(CommandCost.Of(_command.Span, _machine.State) > CommandLimits.ValueCeiling);
+    }
+
+    [Fact]
     public void Random_fields_on_disk_are_read_once_while_others_are_added()
     {
         Apply(into => SetFeatureLevelCommand.Encode(into, FeatureLevel.Current));

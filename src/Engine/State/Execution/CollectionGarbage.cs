@@ -63,15 +63,15 @@ internal sealed class CollectionGarbage(CommandContext context, StagedState stat
     }
 
     /// <summary>
-    /// Removes as many elements as a command has added, up to the bytes of a step in one entry.
+    /// Removes as many elements as a command has added, up to their bytes and those of one step.
     /// Garbage counts against no quota, and clients must not make it faster than it is removed.
     /// </summary>
-    public void MakeRoom(long elements)
+    public void MakeRoom(long elements, long bytes)
     {
         if (state.IsActive || state.Count(SpaceOf(context.PartitionNumber)) == 0)
             return;
         // A collection also has the record of its id.
-        _records = elements == 0 ? 0 : elements + 1;
+        (_records, _bytes) = (elements == 0 ? 0 : elements + 1, _bytes + Math.Max(0, bytes));
         Collect(context.PartitionNumber);
     }
 

@@ -45,8 +45,8 @@ internal sealed class RecordWriter(StagedState state, PartitionTable partitions,
 
     public bool HasUndo => _undo is not null;
 
-    /// <summary>The log for <see cref="EnsureUndo"/>.</summary>
-    public UndoLog? SpareUndo { get; set; }
+    /// <summary>Calls <see cref="BeginUndo"/> for <see cref="EnsureUndo"/>, and keeps readers away from what may be undone.</summary>
+    public Action? BeginSeveralChanges { get; set; }
 
     /// <summary>Partitions whose settings the entry has changed.</summary>
     public List<uint> ChangedPartitions { get; } = [];
@@ -207,8 +207,8 @@ internal sealed class RecordWriter(StagedState state, PartitionTable partitions,
     /// <summary>Like <see cref="BeginUndo"/>, for a command on one key that turns out to change further records.</summary>
     public void EnsureUndo()
     {
-        if (_undo is null && SpareUndo is { } spare)
-            BeginUndo(spare);
+        if (_undo is null)
+            BeginSeveralChanges?.Invoke();
     }
 
     /// <summary>Makes the changes final.</summary>

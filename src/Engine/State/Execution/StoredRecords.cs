@@ -17,7 +17,8 @@ internal readonly struct StoredRecords(IGroupState state, uint partition)
 
     /// <summary>Like <see cref="GetLength"/>, with the records of a large collection that is not too large for a copy.</summary>
     public long GetCopiedLength(ReadOnlySpan<byte> key) =>
-        FindHead(key) is { Bytes: <= CommandLimits.ValueCeiling, Count: <= CommandLimits.CopiedElementsCeiling } head
+        IsHeadOnDisk(key) ? CommandLimits.ValueCeiling + (CommandLimits.CopiedElementsCeiling * ElementOverhead)
+        : FindHead(key) is { Bytes: <= CommandLimits.ValueCeiling, Count: <= CommandLimits.CopiedElementsCeiling } head
             ? head.Bytes + (head.Count * ElementOverhead) : GetLength(key);
 
     /// <summary>Returns the cost of changes in a collection. A small one may become large, and an element has at least two bytes.</summary>
@@ -28,9 +29,9 @@ internal readonly struct StoredRecords(IGroupState state, uint partition)
     public long GetAverageLength(ReadOnlySpan<byte> key, long elements) => (long)Math.Min(CommandLimits.ResultCeiling,
         FindHead(key) is { Count: > 0 } head ? elements * (((double)head.Bytes / head.Count) + 2) : (double)elements * GetLength(key));
 
-    /// <summary>Returns the head of a large collection; null for other keys.</summary>
+    /// <summary>Returns the head of a large collection; null for other keys, and if it is on disk.</summary>
     public CollectionHead? FindHead(ReadOnlySpan<byte> key) =>
-        key.Length <= CommandLimits.KeyCeiling && CollectionHead.TryReadStored(state, _users, key, out var head) ? head : null;
+        key.Length <= CommandLimits.KeyCeiling && !IsHeadOnDisk(key) && CollectionHead.TryReadStored(state, _users, key, out var head) ? head : null;
 
     /// <summary>Returns the bytes of the values of a collection's elements. Each one of a small collection counts as the whole.</summary>
     public long GetElementLengths(ReadOnlySpan<byte> key, ByteReader names)
@@ -45,7 +46,8 @@ internal readonly struct StoredRecords(IGroupState state, uint partition)
                 length = Math.Max(0, state.GetValueLength(_users with { Keyspace = Keyspace.Elements }, element.Span));
             }
 
-            bytes += length;
+            // Absent elements count too, so that the estimate of a batch ends.
+            bytes += length + ElementOverhead;
         }
 
         element.Return();
@@ -54,4 +56,12 @@ internal readonly struct StoredRecords(IGroupState state, uint partition)
 
     /// <inheritdoc cref="IGroupState.QueuePrefetch"/>
     public void QueuePrefetch(ReadOnlySpan<byte> key, int valueLength) => state.QueuePrefetch(_users, key, valueLength);
+
+    /// <summary>
+    /// An estimate must not read from disk: it is repeated while a command waits, and nothing would handle a damaged record. The state of a
+    /// query has the records that other threads have read, and placeholders for the rest.
+    /// </summary>
+    private bool IsHeadOnDisk(ReadOnlySpan<byte> key) =>
+        state is not StagedState { Fetched: not null } && GetLength(key) == CollectionHead.Size
+        && state.MustReadDisk(_users, key, out var record) && record.Listed.Kind.HasElements();
 }

@@ -54,7 +54,7 @@ public sealed partial class StateMachine : IDisposable
         {
             CustomCommands = customCommands ?? FrozenDictionary<string, CustomCode>.Empty,
         };
-        _context.Records.SpareUndo = _undo;
+        _context.Records.BeginSeveralChanges = BeginSeveralChanges;
         Reader = new StateReader(this, _partitions, _context.Holds);
         Reload();
     }
@@ -435,13 +435,8 @@ public sealed partial class StateMachine : IDisposable
 
     private void ApplyToRecords(CommandKind kind, ReadOnlySpan<byte> body)
     {
-        var changesSeveral = kind.Has(CommandTraits.ChangesSeveral);
-        if (changesSeveral)
-        {
-            Reader.BeginChange();
-            _context.Records.BeginUndo(_undo);
-        }
-
+        if (kind.Has(CommandTraits.ChangesSeveral))
+            BeginSeveralChanges();
         CommandTable.Apply(_context, kind, body);
         if (!_context.Reply.CheckLength())
         {
@@ -459,8 +454,14 @@ public sealed partial class StateMachine : IDisposable
         }
 
         _context.Records.EndUndo();
-        if (changesSeveral)
+        if (Reader.IsChanging)
             Reader.EndChange();
+    }
+
+    private void BeginSeveralChanges()
+    {
+        Reader.BeginChange();
+        _context.Records.BeginUndo(_undo);
     }
 
     /// <summary>
