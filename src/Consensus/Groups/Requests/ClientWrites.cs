@@ -340,9 +340,9 @@ internal sealed partial class ClientWrites : IProposer
             return true;
         }
 
-        // The write waits until its deadline for the disk or for another leader.
+        // The write waits until its deadline for the disk or for another leader. If it waits for a feature level, the order is kept.
         if (proposals.RefusalOf(command) is not null)
-            return true;
+            return !(proposals.WaitsForLevel(command) && CommandEnvelope.Kind(command).IsOrdered());
         switch (proposals.Gate.Check(command, operation.WaitsSince))
         {
             case GateDecision.Wait:
