@@ -92,8 +92,9 @@ public sealed partial class Tenant
     {
         try
         {
-            // RunAsync refuses the operation of a disposed node.
-            while (!_executor.IsDisposed && Level?.IsReached(level) != true)
+            // RunAsync refuses the operation of a disposed node. A write above the level of its group would delay the writes of all tenants.
+            while (!_executor.IsDisposed && _executor.FeatureLevel < level
+                && (operation.Kind == OperationKind.Write || Level?.IsReached(level) != true))
             {
                 if (Level is null || Level.IsBlocked(level) || _executor.Now >= operation.Deadline)
                     throw new UnavailableException(

@@ -4,8 +4,8 @@ namespace RaftKv.Hosting.Node;
 internal sealed class ClusterLevel(NodeLink link)
 {
     /// <summary>
-    /// True if this node has recorded the level, so the programs of all members know its commands. A write may still wait for a moment, until
-    /// its group is raised.
+    /// True if this node has recorded the level, so the programs of all members know its commands. That is enough for a query. A write needs
+    /// the level of the executor.
     /// </summary>
     public bool IsReached(int level) => link.FindNode()?.Runtime.Versions.ClusterLevel >= level;
 

@@ -177,6 +177,18 @@ public sealed partial class TenantHashTests
             await call();
     }
 
+    [Fact]
+    public async Task A_level_that_is_only_recorded_allows_reads_and_no_writes()
+    {
+        await using var cluster = await TestCluster.StartAsync(1, o => o.ManualUpgrade = true);
+        cluster.Nodes[0].Node.Runtime.Versions.ClusterLevel = 3;
+        var hash = cluster.Tenant.Hash("h");
+        Assert.Equal(0, await hash.CountAsync());
+        var thrown = await Assert.ThrowsAsync<UnavailableException>(
+            async () => await hash.PutAsync("a", "1", new() { Timeout = TimeSpan.FromMilliseconds(50) }));
+        Assert.StartsWith("Collections need feature level 3", thrown.Message, StringComparison.Ordinal);
+    }
+
     private sealed record Point(int X, int Y);
 
     [JsonSerializable(typeof(Point))]
