@@ -110,10 +110,10 @@ internal static class CommandTable
         Exists("exists"),
         Exists("touch"),
         OnHeader("type", "Returns the type of a key: string, hash, lock or none.", KeyCommands.Type, "RO"),
-        OfAnyKind(OnGroup("rename", 3, Write, TwoKeys, "generic", "Renames a key.", KeyCommands.Rename, "RW access delete, OW update")),
-        OfAnyKind(OnGroup("renamenx", 3, FastWrite, TwoKeys, "generic",
-            "Renames a key if the new name does not exist.", KeyCommands.RenameNx, "RW access delete, OW insert")),
-        OfAnyKind(OnGroup("copy", -3, Grow, TwoKeys, "generic", "Copies a key.", KeyCommands.Copy, "RO access, OW update")) with
+        OnGroup("rename", 3, Write, TwoKeys, "generic", "Renames a key.", KeyCommands.Rename, "RW access delete, OW update"),
+        OnGroup("renamenx", 3, FastWrite, TwoKeys, "generic",
+            "Renames a key if the new name does not exist.", KeyCommands.RenameNx, "RW access delete, OW insert"),
+        OnGroup("copy", -3, Grow, TwoKeys, "generic", "Copies a key.", KeyCommands.Copy, "RO access, OW update") with
         {
             RefusalInMulti = DatabaseCommands.RefuseCopyInMulti,
         },
@@ -130,21 +130,21 @@ internal static class CommandTable
         {
             RefusalInMulti = FlushCommands.RefuseInMulti,
         },
-        OfAnyKind(OnGroup("move", 3, FastWrite | CommandFlags.NoMulti, OneKey, "generic",
-            "Moves a key to another database.", DatabaseCommands.Move, "RW access update")),
+        OnGroup("move", 3, FastWrite | CommandFlags.NoMulti, OneKey, "generic",
+            "Moves a key to another database.", DatabaseCommands.Move, "RW access update"),
         OnNode("swapdb", 3, AlwaysNoScript | CommandFlags.Fast, "server", "Not supported.", DatabaseCommands.SwapDb),
         Container("object", "generic", "Describes the representation of a value.",
         [
-            OfAnyKind(ObjectSubcommand("encoding", "Returns the encoding that Redis would use: int, embstr, raw, listpack or hashtable.",
-                KeyDescription.ObjectEncoding, KeyDescription.Read)),
+            ObjectSubcommand("encoding", "Returns the encoding that Redis would use: int, embstr, raw, listpack or hashtable.",
+                KeyDescription.ObjectEncoding, KeyDescription.Read),
             ObjectSubcommand("refcount", "Returns 1.", KeyCommands.ObjectRefCount),
             ObjectSubcommand("idletime", "Returns 0, because the last use is not recorded.", KeyCommands.ObjectIdleTime),
             ObjectSubcommand("freq", "Returns an error, like Redis without an LFU policy.", KeyCommands.ObjectFreq),
         ]) with { Flags = Read, Keys = new(2, 2, 1) },
         Container("memory", "server", "Describes the size of a key.",
         [
-            OfAnyKind(OnGroup("memory|usage", -3, Read, new(2, 2, 1), "", "Returns the bytes of a key and its value.", KeyDescription.MemoryUsage,
-                "RO", KeyDescription.Read)) with { Usage = "<key> [SAMPLES <count>]" },
+            OnGroup("memory|usage", -3, Read, new(2, 2, 1), "", "Returns the bytes of a key and its value.", KeyDescription.MemoryUsage, "RO",
+                KeyDescription.Read) with { Usage = "<key> [SAMPLES <count>]" },
         ]),
 
         // Expiry.
@@ -394,9 +394,6 @@ internal static class CommandTable
             Encode = (session, arguments, sink) => check(session, arguments) is { } error ? ReplyPlan.Fail(error) : encode(session, arguments, sink),
         };
     }
-
-    /// <summary>A command that reads a value of any kind, in a way that depends on the feature level.</summary>
-    private static RespCommand OfAnyKind(RespCommand command) => command with { TryPrepare = HashLevel.TryAwaitIfRecorded };
 
     private static RespCommand OnNode(string name, int arity, CommandFlags flags, string group, string summary, LocalHandler handler) =>
         new(name, arity, flags, NoKeys, group, summary) { Handle = handler };

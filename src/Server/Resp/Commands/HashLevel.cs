@@ -15,21 +15,19 @@ internal static class HashLevel
 
     /// <summary><see cref="RespCommand.TryPrepare"/> of a command for hashes: waits if the level can come by itself.</summary>
     public static bool TryAwait(RespSession session, RespArguments a) =>
-        IsReached(session.Server) || session.Server.Level?.IsBlocked(Number) != false || !session.TryPauseForLevel();
+        IsReached(session) || session.Server.Level?.IsBlocked(Number) != false || !session.TryPauseForLevel();
 
-    /// <summary>
-    /// <see cref="RespCommand.TryPrepare"/> of a command that reads a key of any kind. It waits only if the key can be a hash: this node has
-    /// recorded the level, and does not know yet whether the groups have it.
-    /// </summary>
-    public static bool TryAwaitIfRecorded(RespSession session, RespArguments a) =>
-        session.Server.Executor.FeatureLevel >= Number || session.Server.Level?.IsReached(Number) != true || !session.TryPauseForLevel();
+    /// <summary>True if a query may use the level. Queries do not check the level of their group, so the recorded level is enough.</summary>
+    public static bool CanQuery(ServerContext server) => server.Executor.FeatureLevel >= Number || server.Level?.IsReached(Number) == true;
 
     /// <summary>Returns the refusal of a cluster that does not have hashes yet, or null.</summary>
-    public static string? Check(RespSession session, RespArguments a) => IsReached(session.Server) ? null
+    public static string? Check(RespSession session, RespArguments a) => IsReached(session) ? null
         : session.Server.Level is { } level && !level.IsBlocked(Number)
             ? $"CLUSTERDOWN hashes need feature level {Number}, which the cluster does not have yet: {level.DescribeObstacle(Number)}"
             : $"ERR hashes need feature level {Number}, and the cluster has level {session.Server.Executor.FeatureLevel}: "
                 + "finish the upgrade of all nodes";
 
-    private static bool IsReached(ServerContext server) => server.Executor.FeatureLevel >= Number || server.Level?.IsReached(Number) == true;
+    /// <summary>A write above the level of its group would delay the writes of all tenants. A queued read may become part of a write.</summary>
+    private static bool IsReached(RespSession session) => session.Server.Executor.FeatureLevel >= Number
+        || (session is { LastCommand.IsWrite: false, MultiExec.IsOpen: false } && CanQuery(session.Server));
 }

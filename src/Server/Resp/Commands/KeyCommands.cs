@@ -84,15 +84,6 @@ internal static class KeyCommands
     public static void ReadHeader(RespSession session, CommandSink sink, ReadOnlySpan<byte> key) =>
         GetCommand.Encode(sink.BeginCommand(), key, headerOnly: true);
 
-    /// <summary>Encodes a read of a value of any kind. A cluster that lacks the command has only plain values and locks.</summary>
-    public static void ReadAny(RespSession session, CommandSink sink, ReadOnlySpan<byte> key)
-    {
-        if (session.Server.Executor.FeatureLevel >= FeatureLevel.Of(CommandKind.GetAny))
-            GetAnyCommand.Encode(sink.BeginCommand(), key);
-        else
-            GetCommand.Encode(sink.BeginCommand(), key);
-    }
-
     public static ReplyPlan Del(RespSession session, RespArguments a, CommandSink sink)
     {
         if (!sink.IsOnePartition)

@@ -60,7 +60,8 @@ internal static class KeyDescription
     {
         KeyCommands.ReadHeader(session, sink, key);
         GetCommand.Encode(sink.BeginCommand(), key);
-        if (session.Server.Executor.FeatureLevel >= HashLevel.Number)
+        // An EXEC may be a write.
+        if (sink.IsExec ? session.Server.Executor.FeatureLevel >= HashLevel.Number : HashLevel.CanQuery(session.Server))
             HashGetCommand.Encode(sink.BeginCommand(), key);
         else
             GetCommand.Encode(sink.BeginCommand(), key);

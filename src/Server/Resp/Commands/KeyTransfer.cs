@@ -26,6 +26,7 @@ internal sealed class KeyTransfer(RespSession session, byte[] from, int database
     private readonly RespSession _client = session;
     private readonly IKeyRouter _source = session.Keys;
     private readonly IKeyRouter _target = session.KeysOf(database);
+    private bool _readsAnyKind = session.Server.Executor.FeatureLevel >= HashLevel.Number;
     private int _transferred;
 
     /// <summary>True to overwrite an existing target.</summary>
@@ -52,7 +53,22 @@ internal sealed class KeyTransfer(RespSession session, byte[] from, int database
     /// </summary>
     public static bool IsNeeded(CommandSink sink) => !sink.IsOnePartition && !sink.IsExec;
 
-    protected override void EncodeReads(CommandSink sink) => KeyCommands.ReadAny(_client, sink, from);
+    /// <summary>The read goes through the log, so the recorded feature level is not enough for a read of any kind.</summary>
+    protected override void EncodeReads(CommandSink sink)
+    {
+        if (_readsAnyKind)
+        {
+            GetAnyCommand.Encode(sink.BeginCommand(), from);
+            return;
+        }
+
+        GetCommand.Encode(sink.BeginCommand(), from);
+        KeyCommands.ReadHeader(_client, sink, from);
+    }
+
+    /// <summary>A restarted node does not know the level for a moment. A hash proves that the groups have it, or are being raised.</summary>
+    protected override bool TryWidenReads(ResultCursor values) => !_readsAnyKind && (_readsAnyKind = HashLevel.CanQuery(_client.Server)
+        && values.Next().Status == ResultStatus.WrongKind && values.Next() is { Status: ResultStatus.Ok, ValueKind: ValueKind.Hash });
 
     protected override string? EncodeWrites(RespSession session, ref ResultCursor values, CommandSink sink)
     {

@@ -50,6 +50,9 @@ internal abstract class ReadThenWrite
 
     protected abstract void EncodeReads(CommandSink sink);
 
+    /// <summary>True if the values show that other reads are needed. <see cref="EncodeReads"/> is then called again.</summary>
+    protected virtual bool TryWidenReads(ResultCursor values) => false;
+
     /// <summary>
     /// Encodes the writes and their conditions; nothing if no key has to change. Returns an error text, or null.
     /// </summary>
@@ -60,6 +63,12 @@ internal abstract class ReadThenWrite
     private bool AfterRead(RespSession session, RespOperation operation, ref ResultCursor results)
     {
         _deadline ??= operation.Deadline;
+        if (TryWidenReads(results))
+        {
+            ReadAgain(session, operation);
+            return false;
+        }
+
         using var sink = new CommandSink();
         sink.Begin(operation.Command, _isOnePartition);
         sink.IsAllOrNothing = true;
@@ -88,14 +97,19 @@ internal abstract class ReadThenWrite
             session.Writer.Error($"TRYAGAIN other clients changed the keys during each of {_attempts} attempts; nothing was changed");
         else
         {
-            using var sink = new CommandSink();
-            sink.Begin(operation.Command, _isOnePartition);
-            EncodeReads(sink);
-            Submit(session, operation, sink, OperationKind.Read, OnRead);
+            ReadAgain(session, operation);
             return false;
         }
 
         return true;
+    }
+
+    private void ReadAgain(RespSession session, RespOperation operation)
+    {
+        using var sink = new CommandSink();
+        sink.Begin(operation.Command, _isOnePartition);
+        EncodeReads(sink);
+        Submit(session, operation, sink, OperationKind.Read, OnRead);
     }
 
     private void Submit(RespSession session, RespOperation operation, CommandSink sink, OperationKind kind, ReplyFormat next)

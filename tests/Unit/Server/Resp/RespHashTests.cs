@@ -3,6 +3,7 @@ using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.Caching.StackExchangeRedis;
 using Microsoft.Extensions.Logging.Abstractions;
 using RaftKv.Engine.State;
+using RaftKv.Hosting;
 using RaftKv.Server.Http;
 using RaftKv.Server.Listeners;
 using RaftKv.Server.Resp.Connections;
@@ -228,6 +229,47 @@ public sealed class RespHashTests : IDisposable
         using var client = new RespFixture.Client(new RespServer(context), 64 << 10);
         client.Write("LOCK.WITH lock 1 HSET h f v\r\n"u8);
         Assert.StartsWith(error, await client.ReceiveAsync(error.Length).WaitAsync(TimeSpan.FromSeconds(20)), StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData("HSET h f v", 50, "-CLUSTERDOWN hashes need feature level 3")]
+    [InlineData("LOCK.WITH lock 1 HSET h f v", 50, "-CLUSTERDOWN hashes need feature level 3")]
+    [InlineData("MULTI\r\nSET k v\r\nHLEN h", 50, "+OK\r\n+QUEUED\r\n-CLUSTERDOWN hashes need feature level 3")]
+    [InlineData("HLEN h\r\nMULTI\r\nSET k 1\r\nOBJECT ENCODING k\r\nEXEC\r\nOBJECT ENCODING k\r\nRENAME k l\r\nMOVE l 1", 60_000,
+        ":0\r\n+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n+OK\r\n$3\r\nint\r\n$3\r\nint\r\n+OK\r\n:1\r\n")]
+    public async Task A_level_that_is_only_recorded_delays_only_writes_with_hashes(string commands, int timeout, string expected)
+    {
+        await using var cluster = new TestCluster(1, static options => options.ManualUpgrade = true);
+        await ExpectAtRecordedLevelAsync(await cluster.StartAsync(0), commands, timeout, expected);
+    }
+
+    [Fact]
+    public async Task A_hash_is_moved_by_a_node_that_has_only_recorded_the_level_of_its_groups()
+    {
+        await using var cluster = new TestCluster(1, static options => options.ManualUpgrade = true);
+        var node = await cluster.StartAsync(0);
+        node.Runtime.SetFeatureLevel(3);
+        Assert.True(SpinWait.SpinUntil(() => node.Runtime.Views.All(v => v.FeatureLevel == 3), TimeSpan.FromSeconds(30)));
+        await ExpectAtRecordedLevelAsync(node, "HSET h f v", 60_000, ":1\r\n");
+        await cluster.StopAsync(0);
+        await ExpectAtRecordedLevelAsync(await cluster.StartAsync(0), "OBJECT ENCODING h\r\nMOVE h 1\r\nSELECT 1\r\nHGET h f", 60_000,
+            "$8\r\nlistpack\r\n:1\r\n+OK\r\n$1\r\nv\r\n");
+    }
+
+    private static async Task ExpectAtRecordedLevelAsync(RaftKvNode node, string commands, int timeout, string expected)
+    {
+        node.Runtime.Versions.ClusterLevel = 3;
+        var context = new ServerContext(node.Executor, node.DefaultKeys, node.Describe, NullLogger.Instance)
+        {
+            Level = node.Tenants.Level,
+            RoutesOfDatabase = node.Tenants.RoutesOfDatabase,
+            RequestTimeout = TimeSpan.FromMilliseconds(timeout),
+        };
+        using var client = new RespFixture.Client(new RespServer(context), 64 << 10);
+        var replies = client.Send(commands + "\r\n");
+        while (replies.Length < expected.Length)
+            replies += await client.ReceiveAsync(1).WaitAsync(TimeSpan.FromSeconds(20));
+        Assert.StartsWith(expected, replies, StringComparison.Ordinal);
     }
 
     private void Fill(string key, int count) =>
