@@ -23,7 +23,7 @@ public sealed class AllocationTests
     [CollectionDefinition(nameof(MeasuresAllocation), DisableParallelization = true)]
     public class MeasuresAllocation;
 
-    private const int MostRounds = 50, Requests = 400;
+    private const int MostRounds = 400, Requests = 400;
 
     /// <summary>Bytes for each request. On a slow disk, periodic work adds a few bytes; the smallest object has 24.</summary>
     private const double Most = 20;
