@@ -47,7 +47,7 @@ internal sealed class CollectionLedger
         }
     }
 
-    /// <summary>The keys that refer to a collection, and what they count less the elements that exist.</summary>
+    /// <summary>Number of keys that refer to a collection, and their counts and bytes minus those of the stored elements.</summary>
     private readonly record struct Balance(int Keys, long Count, long Bytes)
     {
         public Balance Plus(Balance other, int sign) =>

@@ -80,7 +80,7 @@ internal sealed class TwinReplicas : IDisposable
             Apply(0, into => PutCommand.Encode(into, BitConverter.GetBytes(InMemory.Index), new byte[PageBytes * 3 / 5]));
     }
 
-    /// <summary>Makes the replica on the FASTER store forget what it keeps in memory, as a restart does.</summary>
+    /// <summary>Discards the cached state of the replica on the FASTER store, as a restart does.</summary>
     public void ReloadFaster()
     {
         _faster.Save();
