@@ -6,7 +6,8 @@ namespace RaftKv.Tests.Jepsenish.Upgrades;
 /// <summary>
 /// Clients that repeat a failed request once on the next node. Each request writes a new key or reads an existing one, so repeating it is
 /// safe.
-/// Invariant: while nodes restart one at a time, no second attempt fails.
+/// Invariant: while nodes restart one at a time, no second attempt fails. The workload also removes groups, and a write that meets a
+/// removal is sent again without counting as an attempt.
 /// </summary>
 internal sealed class RetriedRequests(RealCluster cluster, Login? login, string prefix)
 {
@@ -90,10 +91,17 @@ internal sealed class RetriedRequests(RealCluster cluster, Login? login, string 
         connections[node] ??= await RespClient.TryConnectAsync(cluster.Nodes[node].RespPort, Patience, login);
         if (connections[node] is not { } client)
             return "no connection";
-        if (await Worker.TryAsync(client, request) is { } reply)
-            return reply.Text ?? "nil";
+        var reply = await Worker.TryAsync(client, request);
+        if (reply is { Text: { } text } && MetRemovalOfGroup(text))
+            reply = await Worker.TryAsync(client, request);
+        if (reply is { } last)
+            return last.Text ?? "nil";
         client.Dispose();
         connections[node] = null;
         return "no answer";
     }
+
+    /// <summary>Only a group knows the outcomes of its writes, so every version answers UNKNOWN if the group is gone first.</summary>
+    private static bool MetRemovalOfGroup(string reply) =>
+        reply.StartsWith("UNKNOWN", StringComparison.Ordinal) && reply.Contains(" was removed before the leader ", StringComparison.Ordinal);
 }
