@@ -1,6 +1,6 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine.State;
-using RaftKv.Engine.State.Commands.Hashes;
+using RaftKv.Engine.State.Commands.Elements;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
 using RaftKv.Hosting.Requests;
@@ -22,11 +22,11 @@ public sealed partial class Tenant
         CheckKey(key);
         if (_limits.CheckName(Math.Max(prefix.Length, after?.Length ?? 0)) is { } sentence)
             throw new TooLongException(sentence);
-        if (FeatureLevel.Of(CommandKind.HashScan) is var level && _executor.FeatureLevel < level && Level?.IsBlocked(level) != false)
+        if (FeatureLevel.Of(CommandKind.ElementScan) is var level && _executor.FeatureLevel < level && Level?.IsBlocked(level) != false)
             throw new WrongValueException($"Hashes need feature level {level}, and the cluster has level {_executor.FeatureLevel}.");
         var operation = Rent<(bool, ListedElements?)>(key, OperationKind.Read, null);
         operation.HasRoomFor = hasRoomFor;
-        HashScanCommand.Encode(operation.Command, key, new ElementPage
+        ElementScanCommand.Encode(operation.Command, ValueKind.Hash, key, new ElementPage
         {
             Prefix = prefix, From = after, Exclusive = after is not null, MaxCount = (uint)limit, MaxBytes = ListedElements.PageBytes,
         });
@@ -36,11 +36,11 @@ public sealed partial class Tenant
     /// <summary>True if the key holds a hash. Called after a refused read, so the quota does not count another operation.</summary>
     internal ValueTask<bool> IsHashAsync(byte[] key, CancellationToken cancellationToken)
     {
-        if (FeatureLevel.Of(CommandKind.HashGet) is var level && _executor.FeatureLevel < level && Level?.IsReached(level) != true)
+        if (FeatureLevel.Of(CommandKind.ElementGet) is var level && _executor.FeatureLevel < level && Level?.IsReached(level) != true)
             return new(false);
         var operation = Rent<bool>(OperationKind.Read, null, continues: true);
         operation.Address(_keys, _keys.HashOf(key));
-        HashGetCommand.Encode(operation.Command, key);
+        ElementGetCommand.Encode(operation.Command, ValueKind.Hash, key);
         return operation.RunAsync(_executor, static done => ReadResult(done) is { Status: ResultStatus.Ok, Revision: not 0 }, cancellationToken);
     }
 

@@ -2,7 +2,7 @@ using System.Text;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Placement;
 using RaftKv.Consensus.Tenants;
-using RaftKv.Engine.State.Commands.Hashes;
+using RaftKv.Engine.State.Commands.Elements;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
 using RaftKv.Hosting.Requests;
@@ -29,7 +29,7 @@ internal static class RestoredHashes
             var key = Encoding.UTF8.GetBytes(name);
             var found = await PendingOperation<string[]>.SendAsync(
                 groups, map?.RouteOf(KeyPartitioner.HashOf(key)) ?? PartitionRoute.Default, OperationKind.Read, TimeSpan.FromSeconds(5),
-                into => HashScanCommand.Encode(into, key, ElementPage.All), ReadFields, default);
+                into => ElementScanCommand.Encode(into, ValueKind.Hash, key, ElementPage.All), ReadFields, default);
             if (!found.SequenceEqual(fields))
                 return $"hash {name} has other fields";
         }

@@ -34,10 +34,10 @@ public enum CommandKind : byte
     PutAny = 20,
 
     [SinceLevel(3)]
-    HashPut = 21,
+    ElementPut = 21,
 
     [SinceLevel(3)]
-    HashRemove = 22,
+    ElementRemove = 22,
 
     [SinceLevel(3)]
     HashIncrement = 23,
@@ -74,16 +74,16 @@ public enum CommandKind : byte
     GetAny = 48,
 
     [SinceLevel(3)]
-    HashGet = 49,
+    ElementGet = 49,
 
     [SinceLevel(3)]
-    HashScan = 50,
+    ElementScan = 50,
 
     [SinceLevel(3)]
-    HashRandom = 51,
+    ElementRandom = 51,
 
     [SinceLevel(3)]
-    HashRequire = 52,
+    ElementRequire = 52,
 
     // Commands of nodes and operators
     OpenSession = 64,
@@ -123,4 +123,14 @@ public enum CommandKind : byte
     SetGuard = 96,
     ListGuards = 97,
     RenewLocks = 98,
+
+    // Sorted sets: 100 to 119
+
+    // Lists: 120 to 139
+
+    // Sets: 140 to 149
+
+    // Streams: 150 to 179
+
+    // HyperLogLog: 180 to 184
 }

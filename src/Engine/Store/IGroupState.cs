@@ -132,8 +132,11 @@ public interface IGroupState
         return exists;
     }
 
-    /// <summary>Copies the key at a position between 0 and Count - 1 to <paramref name="key"/>. Used for random keys.</summary>
+    /// <summary>Copies the key at a position between 0 and Count - 1 to <paramref name="key"/>.</summary>
     bool TryGetKeyAt(Space space, long position, PooledBuffer key);
+
+    /// <summary>Returns the number of keys before <paramref name="key"/>, which need not exist.</summary>
+    long CountBelow(Space space, ReadOnlySpan<byte> key);
 
     /// <summary>The earliest expiry time of all records, or <see cref="long.MaxValue"/>.</summary>
     long EarliestExpiry { get; }

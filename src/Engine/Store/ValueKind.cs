@@ -12,15 +12,18 @@ public enum ValueKind : byte
     /// <summary>Fields with values.</summary>
     Hash = 1,
 
-    /// <summary>Reserved for a sequence of values.</summary>
+    /// <summary>A sequence of values.</summary>
     List = 2,
 
-    /// <summary>Reserved for a set of values.</summary>
+    /// <summary>Different members.</summary>
     Set = 3,
 
-    /// <summary>Reserved for a set of values ordered by score.</summary>
+    /// <summary>Different members, ordered by score.</summary>
     SortedSet = 4,
 
     /// <summary>A lock, with its holder and the waiting requests.</summary>
     Lock = 5,
+
+    /// <summary>A log of entries, with its consumer groups.</summary>
+    Stream = 6,
 }

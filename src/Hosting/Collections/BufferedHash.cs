@@ -2,9 +2,10 @@ using System.Globalization;
 using System.Text;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
-using RaftKv.Engine.State.Commands.Hashes;
+using RaftKv.Engine.State.Commands.Elements;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.Store;
 using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Transactions;
 
@@ -103,7 +104,7 @@ internal sealed class BufferedHash(TenantTransaction transaction, byte[] key) : 
         if (await ReadFieldAsync(field, cancellationToken).ConfigureAwait(false) is null)
             return false;
         transaction.CountCommand(key.Length + field.Length);
-        Add(into => HashRemoveCommand.Encode(into, key, field));
+        Add(into => ElementRemoveCommand.Encode(into, ValueKind.Hash, key, field));
         _written[field] = null;
         return true;
     }
@@ -141,7 +142,10 @@ internal sealed class BufferedHash(TenantTransaction transaction, byte[] key) : 
     public void AddConditions(TenantBatch batch)
     {
         foreach (var (field, value) in _required)
-            batch.AddForCollection(key, into => HashRequireCommand.Encode(into, key, field, value is not null, value), isWrite: false);
+        {
+            batch.AddForCollection(
+                key, into => ElementRequireCommand.Encode(into, ValueKind.Hash, key, field, value is not null, value), isWrite: false);
+        }
     }
 
     public void AddWrites(TenantBatch batch) => _commands.ForEach(command => batch.AddForCollection(key, command, isWrite: true));
@@ -194,9 +198,9 @@ internal sealed class BufferedHash(TenantTransaction transaction, byte[] key) : 
     private void EncodePut(PooledBuffer into, Dictionary<byte[], byte[]> fields)
     {
         var first = fields.First();
-        HashPutCommand.Encode(into, key, first.Key, first.Value);
+        ElementPutCommand.Encode(into, ValueKind.Hash, key, first.Key, first.Value);
         foreach (var (field, value) in fields.Skip(1))
-            HashPutCommand.AddField(into, field, value);
+            ElementPutCommand.AddElement(into, field, value);
     }
 
     /// <summary>Delete and Expire accept a key of any kind. Unless an earlier command checks the kind, a query of the hash comes first.</summary>

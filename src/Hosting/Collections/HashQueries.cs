@@ -1,6 +1,7 @@
 using RaftKv.Engine.Buffers;
-using RaftKv.Engine.State.Commands.Hashes;
+using RaftKv.Engine.State.Commands.Elements;
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.Store;
 using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting.Collections;
@@ -14,9 +15,9 @@ internal static class HashQueries
     public static byte[] Count(byte[] key, params IEnumerable<byte[]> fields)
     {
         using var query = new PooledBuffer();
-        HashGetCommand.Encode(query, key, lengthsOnly: true);
+        ElementGetCommand.Encode(query, ValueKind.Hash, key, lengthsOnly: true);
         foreach (var field in fields)
-            HashGetCommand.AddField(query, field);
+            ElementGetCommand.AddElement(query, field);
         return query.Span.ToArray();
     }
 
@@ -25,15 +26,15 @@ internal static class HashQueries
     {
         var exists = new List<bool>();
         for (var items = new ByteReader(answer.Items); !items.AtEnd;)
-            exists.Add(HashGetCommand.ReadLength(ref items) >= 0);
+            exists.Add(ElementGetCommand.ReadLength(ref items) >= 0);
         return exists;
     }
 
     public static byte[] Value(byte[] key, byte[] field)
     {
         using var query = new PooledBuffer();
-        HashGetCommand.Encode(query, key);
-        HashGetCommand.AddField(query, field);
+        ElementGetCommand.Encode(query, ValueKind.Hash, key);
+        ElementGetCommand.AddElement(query, field);
         return query.Span.ToArray();
     }
 
@@ -41,13 +42,13 @@ internal static class HashQueries
     public static byte[]? ReadValue(CollectionAnswer answer)
     {
         var items = new ByteReader(answer.Items);
-        return HashGetCommand.ReadValue(ref items, out var value) ? value.ToArray() : null;
+        return ElementGetCommand.ReadValue(ref items, out var value) ? value.ToArray() : null;
     }
 
     public static byte[] Page(byte[] key, byte[] prefix, byte[]? cursor)
     {
         using var query = new PooledBuffer();
-        HashScanCommand.Encode(query, key, new ElementPage
+        ElementScanCommand.Encode(query, ValueKind.Hash, key, new ElementPage
         {
             Prefix = prefix, From = cursor, Exclusive = cursor is not null, MaxCount = ScanOptions.DefaultPageSize, MaxBytes = PageBytes,
         });

@@ -1,6 +1,8 @@
+using RaftKv.Engine.State.Commands.Elements;
 using RaftKv.Engine.State.Commands.Hashes;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.Store;
 
 namespace RaftKv.Hosting.Collections;
 
@@ -32,11 +34,12 @@ internal sealed class StoredHash(Tenant tenant, byte[] key) : IHashAccess
     {
         var required = condition switch
         {
-            WriteCondition.IfAbsent => FieldCondition.IfAbsent,
-            WriteCondition.IfPresent => FieldCondition.IfPresent,
-            _ => FieldCondition.None,
+            WriteCondition.IfAbsent => ElementCondition.IfAbsent,
+            WriteCondition.IfPresent => ElementCondition.IfPresent,
+            _ => ElementCondition.None,
         };
-        return (await tenant.ChangeAsync(key, into => HashPutCommand.Encode(into, key, field, value, required), options, cancellationToken)
+        return (await tenant.ChangeAsync(
+            key, into => ElementPutCommand.Encode(into, ValueKind.Hash, key, field, value, required), options, cancellationToken)
             .ConfigureAwait(false)).Result;
     }
 
@@ -45,7 +48,7 @@ internal sealed class StoredHash(Tenant tenant, byte[] key) : IHashAccess
             .ConfigureAwait(false)).Number;
 
     public async ValueTask<bool> RemoveAsync(byte[] field, RequestOptions options, CancellationToken cancellationToken) =>
-        (await tenant.ChangeAsync(key, into => HashRemoveCommand.Encode(into, key, field), options, cancellationToken)
+        (await tenant.ChangeAsync(key, into => ElementRemoveCommand.Encode(into, ValueKind.Hash, key, field), options, cancellationToken)
             .ConfigureAwait(false)).Number > 0;
 
     public async ValueTask<FieldPage> ReadPageAsync(byte[] prefix, byte[]? cursor, CancellationToken cancellationToken) => HashQueries.ReadPage(

@@ -127,6 +127,8 @@ internal sealed class MemoryGroupState(uint group) : IGroupState
         return true;
     }
 
+    public long CountBelow(Space space, ReadOnlySpan<byte> key) => LowerBound(RecordsOf(space).Sorted, key);
+
     public bool TryMoveToNextExpiry(long time, ExpiryCursor cursor, bool inSpace = false)
     {
         var from = new Expiry(cursor.ExpireAt, cursor.Space, cursor.Key.Span.ToArray());

@@ -3,6 +3,7 @@ using System.Text;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Commands.Batches;
 using RaftKv.Engine.State.Commands.Custom;
+using RaftKv.Engine.State.Commands.Elements;
 using RaftKv.Engine.State.Commands.Hashes;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Strings;
@@ -180,8 +181,8 @@ public sealed class CommandGenerator(int seed)
         switch (_random.Next(12))
         {
             case 0:
-                HashRemoveCommand.Encode(into, Key(), Value());
-                HashRemoveCommand.AddField(into, Value());
+                ElementRemoveCommand.Encode(into, ValueKind.Hash, Key(), Value());
+                ElementRemoveCommand.AddElement(into, Value());
                 break;
             case 1:
                 HashIncrementCommand.Encode(into, Key(), Value(), _random.NextInt64(-10, 10));
@@ -190,21 +191,21 @@ public sealed class CommandGenerator(int seed)
                 HashIncrementFloatCommand.Encode(into, Key(), Value(), Value());
                 break;
             case 3:
-                HashGetCommand.Encode(into, Key(), _random.Next(2) == 0);
-                HashGetCommand.AddField(into, Value());
+                ElementGetCommand.Encode(into, ValueKind.Hash, Key(), _random.Next(2) == 0);
+                ElementGetCommand.AddElement(into, Value());
                 break;
             case 4:
-                HashScanCommand.Encode(into, Key(), new ElementPage
+                ElementScanCommand.Encode(into, ValueKind.Hash, Key(), new ElementPage
                 {
                     Prefix = _random.Next(2) == 0 ? [] : Value(), From = Value(), Exclusive = _random.Next(2) == 0, NamesOnly = _random.Next(2) == 0,
                     MaxCount = (uint)_random.Next(5), MaxBytes = (uint)_random.Next(100),
                 });
                 break;
             case 5:
-                HashRandomCommand.Encode(into, Key(), _random.Next(-2, 4), _random.NextInt64(), _random.Next(2) == 0);
+                ElementRandomCommand.Encode(into, ValueKind.Hash, Key(), _random.Next(-2, 4), _random.NextInt64(), _random.Next(2) == 0);
                 break;
             case 6:
-                HashRequireCommand.Encode(into, Key(), Value(), _random.Next(2) == 0, Value());
+                ElementRequireCommand.Encode(into, ValueKind.Hash, Key(), Value(), _random.Next(2) == 0, Value());
                 break;
             case 7:
                 using (var whole = new PooledBuffer())
@@ -216,8 +217,8 @@ public sealed class CommandGenerator(int seed)
 
                 break;
             default:
-                HashPutCommand.Encode(into, Key(), Value(), FieldValue(), (FieldCondition)Math.Max(0, _random.Next(-5, 3)));
-                HashPutCommand.AddField(into, Value(), Value());
+                ElementPutCommand.Encode(into, ValueKind.Hash, Key(), Value(), FieldValue(), (ElementCondition)Math.Max(0, _random.Next(-5, 3)));
+                ElementPutCommand.AddElement(into, Value(), Value());
                 break;
         }
     }

@@ -61,7 +61,9 @@ internal static class GroupComparison
         Expect.That(expected.TryGetKeyAt(space, position, next));
         Expect.That(actual.TryGetKeyAt(space, position, other));
         Expect.Sequence(next.Span.ToArray(), other.Span.ToArray());
+        Expect.Equal(position, actual.CountBelow(space, next.Span));
         next.Write([1, 2, 3]);
+        Expect.Equal(expected.CountBelow(space, next.Span), actual.CountBelow(space, next.Span));
         Expect.Equal(expected.TryGetHeader(space, next.Span, out _), actual.TryGetHeader(space, next.Span, out _));
         Expect.Equal(expected.GetValueLength(space, next.Span), actual.GetValueLength(space, next.Span));
     }

@@ -175,6 +175,12 @@ public class InterposedState(IGroupState state) : IGroupState
         return state.TryGetKeyAt(space, position, key);
     }
 
+    public long CountBelow(Space space, ReadOnlySpan<byte> key)
+    {
+        NoteAll(space, isWrite: false);
+        return state.CountBelow(space, key);
+    }
+
     public bool TryMoveToNextExpiry(long time, ExpiryCursor cursor, bool inSpace = false) => state.TryMoveToNextExpiry(time, cursor, inSpace);
 
     public ulong ComputeHash() => state.ComputeHash();

@@ -2,7 +2,7 @@ using System.Buffers.Binary;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Control;
-using RaftKv.Engine.State.Commands.Hashes;
+using RaftKv.Engine.State.Commands.Elements;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Machine;
@@ -79,8 +79,8 @@ public class CommandFuzzTests
         foreach (var (key, length) in new[] { ('3', 1), ('4', 1_024), ('4', 1) })
         {
             command.Clear();
-            HashPutCommand.Encode(command, [(byte)'k', (byte)key], "abc"u8, new byte[length]);
-            HashPutCommand.AddField(command, "1"u8, "42"u8);
+            ElementPutCommand.Encode(command, ValueKind.Hash, [(byte)'k', (byte)key], "abc"u8, new byte[length]);
+            ElementPutCommand.AddElement(command, "1"u8, "42"u8);
             machine.Apply(new AppliedPosition(machine.Applied.Index + 1, 1, 0), 1_000, command.Span, result);
         }
     }
@@ -124,7 +124,7 @@ public class CommandFuzzTests
                 break;
             case 5:
                 for (var items = new ByteReader(new CollectionResult(result).Items); !items.AtEnd;)
-                    read += HashGetCommand.ReadValue(ref items, out var value) ? value.Length : 0;
+                    read += ElementGetCommand.ReadValue(ref items, out var value) ? value.Length : 0;
                 break;
             default:
                 read += result.Number + (int)result.Outcome + (long)result.OutcomeRevision;

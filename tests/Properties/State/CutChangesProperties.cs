@@ -4,7 +4,7 @@ using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Batches;
 using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Commands.Cuts;
-using RaftKv.Engine.State.Commands.Hashes;
+using RaftKv.Engine.State.Commands.Elements;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Transactions;
 using RaftKv.Engine.State.Encoding;
@@ -130,9 +130,10 @@ public sealed class CutChangesProperties
         {
             byte[] key = _random.Below(3) == 0 ? _generator.Key() : [(byte)_random.Below(2)];
             if (_random.Below(4) == 0)
-                HashRemoveCommand.Encode(into, key, [(byte)_random.Below(5)]);
+                ElementRemoveCommand.Encode(into, ValueKind.Hash, key, [(byte)_random.Below(5)]);
             else
-                HashPutCommand.Encode(into, key, [(byte)_random.Below(5)], new byte[_random.Below(3) == 0 ? 1_100 : _random.Below(4)]);
+                ElementPutCommand.Encode(
+                    into, ValueKind.Hash, key, [(byte)_random.Below(5)], new byte[_random.Below(3) == 0 ? 1_100 : _random.Below(4)]);
         }
 
         /// <summary>Half of the transactions commit. Their writes belong to every cut after the last vote.</summary>

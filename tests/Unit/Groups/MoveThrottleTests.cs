@@ -6,7 +6,7 @@ using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Batches;
 using RaftKv.Engine.State.Commands.Control;
-using RaftKv.Engine.State.Commands.Hashes;
+using RaftKv.Engine.State.Commands.Elements;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
@@ -167,9 +167,9 @@ public sealed class MoveThrottleTests : IDisposable
         {
             if (WritesFields)
             {
-                HashPutCommand.Encode(into, "hash"u8, Encoding.UTF8.GetBytes(Keys[0]), "v"u8);
+                ElementPutCommand.Encode(into, ValueKind.Hash, "hash"u8, Encoding.UTF8.GetBytes(Keys[0]), "v"u8);
                 foreach (var field in Keys[1..])
-                    HashPutCommand.AddField(into, Encoding.UTF8.GetBytes(field), "v"u8);
+                    ElementPutCommand.AddElement(into, Encoding.UTF8.GetBytes(field), "v"u8);
                 return;
             }
 

@@ -3,6 +3,7 @@ using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Batches;
 using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Commands.Cuts;
+using RaftKv.Engine.State.Commands.Elements;
 using RaftKv.Engine.State.Commands.Hashes;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Locks;
@@ -56,14 +57,16 @@ internal sealed record CommandSample(Action<PooledBuffer> Encode)
         [CommandKind.Rename] = new(into => RenameCommand.Encode(into, "text"u8, "renamed"u8)),
         [CommandKind.GetAny] = new(into => GetAnyCommand.Encode(into, "text"u8)),
         [CommandKind.PutAny] = new(into => PutAnyCommand.Encode(into, "text"u8, ValueKind.Bytes, "new"u8)),
-        [CommandKind.HashPut] = new(into => HashPutCommand.Encode(into, "hash"u8, "long"u8, Text)) { Before = PutHash },
-        [CommandKind.HashRemove] = new(into => HashRemoveCommand.Encode(into, "hash"u8, "number"u8)) { Before = PutHash },
+        [CommandKind.ElementPut] = new(into => ElementPutCommand.Encode(into, ValueKind.Hash, "hash"u8, "long"u8, Text)) { Before = PutHash },
+        [CommandKind.ElementRemove] = new(into => ElementRemoveCommand.Encode(into, ValueKind.Hash, "hash"u8, "number"u8)) { Before = PutHash },
         [CommandKind.HashIncrement] = new(into => HashIncrementCommand.Encode(into, "hash"u8, "number"u8, 1)) { Before = PutHash },
         [CommandKind.HashIncrementFloat] = new(into => HashIncrementFloatCommand.Encode(into, "hash"u8, "number"u8, "0.5"u8)) { Before = PutHash },
-        [CommandKind.HashGet] = new(into => HashGetCommand.Encode(into, "hash"u8)) { Before = PutHash },
-        [CommandKind.HashScan] = new(into => HashScanCommand.Encode(into, "hash"u8, ElementPage.All)) { Before = PutHash },
-        [CommandKind.HashRandom] = new(into => HashRandomCommand.Encode(into, "hash"u8, -2, 1, namesOnly: false)) { Before = PutHash },
-        [CommandKind.HashRequire] = new(into => HashRequireCommand.Encode(into, "hash"u8, "other"u8, exists: false, [])) { Before = PutHash },
+        [CommandKind.ElementGet] = new(into => ElementGetCommand.Encode(into, ValueKind.Hash, "hash"u8)) { Before = PutHash },
+        [CommandKind.ElementScan] = new(into => ElementScanCommand.Encode(into, ValueKind.Hash, "hash"u8, ElementPage.All)) { Before = PutHash },
+        [CommandKind.ElementRandom] =
+            new(into => ElementRandomCommand.Encode(into, ValueKind.Hash, "hash"u8, -2, 1, namesOnly: false)) { Before = PutHash },
+        [CommandKind.ElementRequire] =
+            new(into => ElementRequireCommand.Encode(into, ValueKind.Hash, "hash"u8, "other"u8, exists: false, [])) { Before = PutHash },
         [CommandKind.Clear] = new(ClearCommand.Encode),
         [CommandKind.GetDelete] = new(into => GetDeleteCommand.Encode(into, "text"u8)),
         [CommandKind.GetExpire] = new(into => GetExpireCommand.Encode(into, "text"u8, Expiry.After(1_000))),
@@ -183,7 +186,8 @@ internal sealed record CommandSample(Action<PooledBuffer> Encode)
         return isQuery ? group.Query(Encode) : HasIdentity ? group.Apply(Encode, Session, 9) : group.Apply(Encode);
     }
 
-    private static void PutHash(CommandDriver group) => group.Apply(into => HashPutCommand.Encode(into, "hash"u8, "number"u8, "7"u8));
+    private static void PutHash(CommandDriver group) =>
+        group.Apply(into => ElementPutCommand.Encode(into, ValueKind.Hash, "hash"u8, "number"u8, "7"u8));
 
     /// <summary>The encoded command.</summary>
     public byte[] Encoded()

@@ -1,6 +1,7 @@
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Control;
+using RaftKv.Engine.State.Commands.Elements;
 using RaftKv.Engine.State.Commands.Hashes;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Locks;
@@ -81,9 +82,9 @@ public sealed class HashCommandTests : IDisposable
     public void Conditions_and_increments_concern_one_field(int size)
     {
         _group.Run(Put("h", [.. Numbered(size), "text=abc"]));
-        Assert.Equal(ResultStatus.ConditionFailed, PutIf("text", FieldCondition.IfAbsent));
-        Assert.Equal(ResultStatus.ConditionFailed, PutIf("other", FieldCondition.IfPresent));
-        Assert.Equal(ResultStatus.Ok, PutIf("other", FieldCondition.IfAbsent));
+        Assert.Equal(ResultStatus.ConditionFailed, PutIf("text", ElementCondition.IfAbsent));
+        Assert.Equal(ResultStatus.ConditionFailed, PutIf("other", ElementCondition.IfPresent));
+        Assert.Equal(ResultStatus.Ok, PutIf("other", ElementCondition.IfAbsent));
         Assert.Equal(12, _group.Run(into => HashIncrementCommand.Encode(into, "h"u8, "f00002"u8, 10)).Number);
         Assert.Equal(ResultStatus.Overflow, _group.Run(into => HashIncrementCommand.Encode(into, "h"u8, "f00002"u8, long.MaxValue)).Status);
         Assert.Equal(ResultStatus.NotAnInteger, _group.Run(into => HashIncrementCommand.Encode(into, "h"u8, "text"u8, 1)).Status);
@@ -91,8 +92,8 @@ public sealed class HashCommandTests : IDisposable
         Assert.Equal(ResultStatus.NotAFloat, _group.Run(into => HashIncrementFloatCommand.Encode(into, "h"u8, "text"u8, "1"u8)).Status);
         Assert.Subset(_group.ReadHash("h").ToHashSet(), new HashSet<string> { "f00002=12.5", "other=x", "text=abc" });
 
-        ResultStatus PutIf(string field, FieldCondition condition) =>
-            _group.Run(into => HashPutCommand.Encode(into, "h"u8, Bytes(field), "x"u8, condition)).Status;
+        ResultStatus PutIf(string field, ElementCondition condition) =>
+            _group.Run(into => ElementPutCommand.Encode(into, ValueKind.Hash, "h"u8, Bytes(field), "x"u8, condition)).Status;
     }
 
     [Theory]
@@ -107,7 +108,8 @@ public sealed class HashCommandTests : IDisposable
         Assert.False(Holds("h", "a", value[1..] + "w") || Holds("h", "empty", null) || Holds("h", "b", "") || Holds("text", "a", null));
 
         bool Holds(string key, string field, string? expected) =>
-            _group.Run(into => HashRequireCommand.Encode(into, Bytes(key), Bytes(field), expected is not null, Bytes(expected ?? ""))).Status
+            _group.Run(into => ElementRequireCommand.Encode(
+                into, ValueKind.Hash, Bytes(key), Bytes(field), expected is not null, Bytes(expected ?? ""))).Status
             == ResultStatus.Ok;
     }
 
@@ -119,8 +121,9 @@ public sealed class HashCommandTests : IDisposable
         var (found, from) = (new List<string>(), "");
         for (var hasMore = true; hasMore; from = found[^1][..6])
         {
-            var page = new CommandResult(_group.Query(into => HashScanCommand.Encode(
-                into, "h"u8, new ElementPage { Prefix = "f001"u8, From = Bytes(from), Exclusive = true, MaxCount = 30, MaxBytes = 1 << 20 })));
+            var page = new CommandResult(_group.Query(into => ElementScanCommand.Encode(
+                into, ValueKind.Hash, "h"u8,
+                new ElementPage { Prefix = "f001"u8, From = Bytes(from), Exclusive = true, MaxCount = 30, MaxBytes = 1 << 20 })));
             Assert.InRange(Fields(page).Length, 10, 30);
             found.AddRange(Fields(page));
             hasMore = new CollectionResult(page).HasMore;
@@ -140,10 +143,11 @@ public sealed class HashCommandTests : IDisposable
         Assert.Equal(size - 1, Draw(size - 1, 2).Intersect(Numbered(size)).Count());
         Assert.Equal(Numbered(size), Draw(long.MaxValue, 3));
         Assert.Equal(size, Enumerable.Range(0, 1_000).SelectMany(seed => Draw(1, seed)).Distinct().Count());
-        Assert.Equal(ResultStatus.LimitExceeded, _group.Run(into => HashRandomCommand.Encode(into, "h"u8, long.MinValue, 1, false)).Status);
+        Assert.Equal(ResultStatus.LimitExceeded,
+            _group.Run(into => ElementRandomCommand.Encode(into, ValueKind.Hash, "h"u8, long.MinValue, 1, false)).Status);
 
         string[] Draw(long count, long seed) =>
-            Fields(new CommandResult(_group.Query(into => HashRandomCommand.Encode(into, "h"u8, count, seed, namesOnly: false))));
+            Fields(new CommandResult(_group.Query(into => ElementRandomCommand.Encode(into, ValueKind.Hash, "h"u8, count, seed, namesOnly: false))));
     }
 
     [Theory]

@@ -1,7 +1,7 @@
 using System.Text;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
-using RaftKv.Engine.State.Commands.Hashes;
+using RaftKv.Engine.State.Commands.Elements;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
@@ -22,16 +22,16 @@ internal static class HashDriver
     public static Action<PooledBuffer> Put(string key, params string[] fields) => into =>
     {
         var pairs = fields.Select(f => f.Split('=')).ToList();
-        HashPutCommand.Encode(into, Bytes(key), Bytes(pairs[0][0]), Bytes(pairs[0][1]));
+        ElementPutCommand.Encode(into, ValueKind.Hash, Bytes(key), Bytes(pairs[0][0]), Bytes(pairs[0][1]));
         foreach (var pair in pairs.Skip(1))
-            HashPutCommand.AddField(into, Bytes(pair[0]), Bytes(pair[1]));
+            ElementPutCommand.AddElement(into, Bytes(pair[0]), Bytes(pair[1]));
     };
 
     public static Action<PooledBuffer> Remove(string key, params string[] fields) => into =>
     {
-        HashRemoveCommand.Encode(into, Bytes(key), Bytes(fields[0]));
+        ElementRemoveCommand.Encode(into, ValueKind.Hash, Bytes(key), Bytes(fields[0]));
         foreach (var field in fields[1..])
-            HashRemoveCommand.AddField(into, Bytes(field));
+            ElementRemoveCommand.AddElement(into, Bytes(field));
     };
 
     public static Action<PooledBuffer> Delete(string key) => into => DeleteCommand.Encode(into, Bytes(key));
@@ -39,7 +39,7 @@ internal static class HashDriver
     public static Action<PooledBuffer> Rename(string from, string to, bool copy = false) =>
         into => RenameCommand.Encode(into, Bytes(from), Bytes(to), copy: copy);
 
-    public static Action<PooledBuffer> All(string key) => into => HashScanCommand.Encode(into, Bytes(key), ElementPage.All);
+    public static Action<PooledBuffer> All(string key) => into => ElementScanCommand.Encode(into, ValueKind.Hash, Bytes(key), ElementPage.All);
 
     /// <summary>Applies a command, and checks the records of the partition's collections afterwards.</summary>
     public static CommandResult Run(this CommandDriver group, Action<PooledBuffer> encode)

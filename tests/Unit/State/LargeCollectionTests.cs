@@ -2,7 +2,7 @@ using RaftKv.Consensus.Groups.Status;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Control;
-using RaftKv.Engine.State.Commands.Hashes;
+using RaftKv.Engine.State.Commands.Elements;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Commands.Transactions;
@@ -11,6 +11,7 @@ using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
 using RaftKv.Engine.State.Partitions;
 using RaftKv.Engine.State.Transactions;
+using RaftKv.Engine.Store;
 using RaftKv.Tests.Harness.State;
 using Xunit;
 using static RaftKv.Tests.Unit.State.HashDriver;
@@ -131,7 +132,7 @@ public sealed class LargeCollectionTests : IDisposable
         // The commit removes h before it writes z.
         var (vote, result) = Prepare(
             Put("h", "z=2", "a=1", "f00000=x"), Remove("h", "f00001", "f00099"), Rename("h", "z"), Put("temporary", Numbered(70)),
-            Delete("temporary"), All("z"), into => HashRandomCommand.Encode(into, "z"u8, 99, 1, namesOnly: false));
+            Delete("temporary"), All("z"), into => ElementRandomCommand.Encode(into, ValueKind.Hash, "z"u8, 99, 1, namesOnly: false));
         var pages = new List<string[]>();
         var results = new CommandResult(PartitionBatches.ReadResults(new CommandResult(result).Body)[0]).Batch;
         for (var i = 0; results.MoveNext(); i++)
@@ -152,10 +153,10 @@ public sealed class LargeCollectionTests : IDisposable
     }
 
     [Fact]
-    public void Random_fields_of_a_changed_hash_are_found_in_one_walk()
+    public void Random_fields_of_a_changed_hash_stay_within_the_ceilings()
     {
         _group.Run(Put("h", Numbered(5_000)));
-        var (_, result) = Prepare(Put("h", "a=1"), into => HashRandomCommand.Encode(into, "h"u8, 500, 1, namesOnly: false));
+        var (_, result) = Prepare(Put("h", "a=1"), into => ElementRandomCommand.Encode(into, ValueKind.Hash, "h"u8, 500, 1, namesOnly: false));
         Assert.Equal(ResultStatus.Ok, new CommandResult(result).Status);
     }
 
@@ -253,7 +254,7 @@ public sealed class LargeCollectionTests : IDisposable
         Assert.Equal(ResultStatus.LimitExceeded, batch.Status);
 
         // Each page begins with the elements that the transaction has removed.
-        Action<PooledBuffer> first = into => HashScanCommand.Encode(into, "h"u8, ElementPage.All with { MaxCount = 1 });
+        Action<PooledBuffer> first = into => ElementScanCommand.Encode(into, ValueKind.Hash, "h"u8, ElementPage.All with { MaxCount = 1 });
         var (_, result) = Prepare([Remove("h", [.. Numbered(99).Select(f => f[..6])]), .. Enumerable.Repeat(first, 3_000)]);
         Assert.Equal(ResultStatus.LimitExceeded, new CommandResult(result).Status);
     }
@@ -263,14 +264,14 @@ public sealed class LargeCollectionTests : IDisposable
     {
         _group.Run(Put("h", $"long={new string('v', 100_000)}"));
         Assert.InRange(Estimate(All("h")), 100_000, 110_000);
-        Assert.InRange(Estimate(into => HashRandomCommand.Encode(into, "h"u8, 101, 1, namesOnly: false)), 100_000, 110_000);
+        Assert.InRange(Estimate(into => ElementRandomCommand.Encode(into, ValueKind.Hash, "h"u8, 101, 1, namesOnly: false)), 100_000, 110_000);
         Assert.InRange(Estimate(Get("long")), 100_000, 110_000);
         Assert.InRange(Estimate(Get("f00001")), 1, 200);
 
         static Action<PooledBuffer> Get(string field) => into =>
         {
-            HashGetCommand.Encode(into, "h"u8);
-            HashGetCommand.AddField(into, Bytes(field));
+            ElementGetCommand.Encode(into, ValueKind.Hash, "h"u8);
+            ElementGetCommand.AddElement(into, Bytes(field));
         };
 
         long Estimate(Action<PooledBuffer> encode) => _group.Machine.EstimateResult(new CommandSample(encode).Encoded(), new FetchedRecords());

@@ -183,6 +183,8 @@ public sealed class StateMachineTests : IDisposable
 
         public bool TryGetNextKey(Space space, ReadOnlySpan<byte> from, bool exclusive, PooledBuffer key) => false;
 
+        public long CountBelow(Space space, ReadOnlySpan<byte> key) => 0;
+
         public bool TryGetKeyAt(Space space, long position, PooledBuffer key) => false;
 
         public bool TryMoveToNextExpiry(long time, ExpiryCursor cursor, bool inSpace = false) => false;

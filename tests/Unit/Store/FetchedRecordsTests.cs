@@ -1,7 +1,7 @@
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Control;
-using RaftKv.Engine.State.Commands.Hashes;
+using RaftKv.Engine.State.Commands.Elements;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Encoding;
@@ -41,7 +41,7 @@ public sealed class FetchedRecordsTests : IDisposable
     public void The_cost_of_a_copy_is_the_greatest_if_only_the_disk_could_tell_it()
     {
         Apply(into => SetFeatureLevelCommand.Encode(into, FeatureLevel.Current));
-        Apply(into => HashPutCommand.Encode(into, "h"u8, "field"u8, new byte[2_000]));
+        Apply(into => ElementPutCommand.Encode(into, ValueKind.Hash, "h"u8, "field"u8, new byte[2_000]));
         RenameCommand.Encode(_command, "h"u8, "copy"u8, copy: true);
         Assert.InRange(CommandCost.Of(_command.Span, _machine.State), 2_000, 3_000);
         for (var i = Keys; i < 2 * Keys; i++)
@@ -54,9 +54,9 @@ public sealed class FetchedRecordsTests : IDisposable
     {
         Apply(into => SetFeatureLevelCommand.Encode(into, FeatureLevel.Current));
         for (var i = 0; i < Keys; i++)
-            Apply(into => HashPutCommand.Encode(into, "h"u8, StoreFixture.Key(i), StoreFixture.Value(i, 200)));
+            Apply(into => ElementPutCommand.Encode(into, ValueKind.Hash, "h"u8, StoreFixture.Key(i), StoreFixture.Value(i, 200)));
         _command.Clear();
-        HashRandomCommand.Encode(_command, "h"u8, 20, seed: 1, namesOnly: false);
+        ElementRandomCommand.Encode(_command, ValueKind.Hash, "h"u8, 20, seed: 1, namesOnly: false);
         var (query, fetched) = (_command.Span.ToArray(), new FetchedRecords());
         Assert.False(_machine.TryQuery(query, _result, fetched));
         foreach (var part in fetched.TakeMissing(_machine.State, 1))
@@ -65,7 +65,7 @@ public sealed class FetchedRecordsTests : IDisposable
             fetched.Add(part);
         }
 
-        Apply(into => HashPutCommand.Encode(into, "h"u8, [], "first"u8));
+        Apply(into => ElementPutCommand.Encode(into, ValueKind.Hash, "h"u8, [], "first"u8));
         Assert.True(_machine.TryQuery(query, _result, fetched));
         Assert.True(ElementList.TryCount(new CollectionResult(new CommandResult(_result.Span)).Items, out var count) && count == 20);
         fetched.Release();

@@ -14,6 +14,10 @@ public static class ValueKindTable
     [
         new(ValueKind.Bytes, "string", FeatureLevel.First) { SendsValueToWatches = true },
         new(ValueKind.Hash, "hash", 3) { HasElements = true },
+        new(ValueKind.List, "list", 3) { HasElements = true },
+        new(ValueKind.Set, "set", 3) { HasElements = true },
+        new(ValueKind.SortedSet, "zset", 3) { HasElements = true },
+        new(ValueKind.Stream, "stream", 3) { HasElements = true },
         new(ValueKind.Lock, "lock", FeatureLevel.First) { AllowsKeyCommands = false },
     ];
 
@@ -45,7 +49,7 @@ public static class ValueKindTable
     public static int LevelOf(ValueKind kind) => ByKind[(byte)kind]?.Level ?? FeatureLevel.First;
 
     /// <inheritdoc cref="ValueKindDefinition.HasElements"/>
-    internal static bool HasElements(this ValueKind kind) => ByKind[(byte)kind] is { HasElements: true };
+    public static bool HasElements(this ValueKind kind) => ByKind[(byte)kind] is { HasElements: true };
 
     /// <inheritdoc cref="ValueKindDefinition.SendsValueToWatches"/>
     internal static bool SendsValueToWatches(this ValueKind kind) => ByKind[(byte)kind] is { SendsValueToWatches: true };

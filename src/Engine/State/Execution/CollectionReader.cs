@@ -14,10 +14,16 @@ namespace RaftKv.Engine.State.Execution;
 /// </remarks>
 internal sealed class CollectionReader(CommandContext context, StagedState state, CommandMeter meter) : IDisposable
 {
+    private const long NoPosition = -1;
+
     private readonly PooledBuffer _record = new();
     private readonly PooledBuffer _value = new();
     private PooledBuffer _key = new();
     private PooledBuffer _next = new();
+    private long? _first;
+
+    // Position of the element in _key, if it was found by its position.
+    private long _position;
 
     /// <summary>Header of the key; all 0 if the key is absent.</summary>
     public RecordHeader Header { get; private set; }
@@ -32,13 +38,20 @@ internal sealed class CollectionReader(CommandContext context, StagedState state
 
     private Space Elements => new(context.PartitionNumber, Keyspace.Elements);
 
-    /// <summary>Opens the collection of a key. Returns false if the command ends here; its result is written then.</summary>
-    public bool TryOpen(ReadOnlySpan<byte> key, ValueKind kind)
+    /// <summary>Position of the first element of a large collection among all elements of the partition.</summary>
+    private long First => _first ??= FindFirst();
+
+    /// <summary>
+    /// Opens the collection of a key; of any kind if <paramref name="kind"/> is null. Returns false if the command ends here; its result is written
+    /// then. A command that has saved changes must open the collection again before it reads.
+    /// </summary>
+    public bool TryOpen(ReadOnlySpan<byte> key, ValueKind? kind)
     {
         if (context.Reply.RefusesSize(key.Length, 0))
             return false;
         _record.Clear();
-        context.Keys.TryRead(key, kind, _record, out var header);
+        kind ??= context.Keys.TryGetHeader(key, out var found) && found.Kind.HasElements() ? found.Kind : ValueKind.Hash;
+        context.Keys.TryRead(key, kind.Value, _record, out var header);
         Begin(header);
         if (meter.IsExceeded)
             context.Reply.Write(ResultStatus.LimitExceeded);
@@ -54,11 +67,13 @@ internal sealed class CollectionReader(CommandContext context, StagedState state
     }
 
     /// <summary>Begins an Ok result: <see cref="CollectionResult"/>. Returns the position of its body.</summary>
-    public int WriteResult()
+    /// <param name="count">Number of elements as users count them, if that is not <see cref="Count"/>.</param>
+    public int WriteResult(long? count = null)
     {
         context.Reply.Write(ResultStatus.Ok, Header.Revision);
         var body = context.Reply.Buffer.Length;
-        CollectionResult.WriteHead(context.Reply.Buffer, Head is not null, Header.ExpireAt, Count, _record.Length + (Head?.Bytes ?? 0));
+        CollectionResult.WriteHead(
+            context.Reply.Buffer, Header.Kind, Head is not null, Header.ExpireAt, count ?? Count, _record.Length + (Head?.Bytes ?? 0));
         return body;
     }
 
@@ -94,6 +109,7 @@ internal sealed class CollectionReader(CommandContext context, StagedState state
             return false;
         }
 
+        _position = NoPosition;
         CollectionHead.WriteElementKey(_key, head.Id, from);
         var start = into.Length;
         for (var count = 0L; TryMoveNext(exclusive || count > 0) && _key.Span[CollectionHead.IdSize..].StartsWith(page.Prefix); count++)
@@ -107,28 +123,32 @@ internal sealed class CollectionReader(CommandContext context, StagedState state
         return false;
     }
 
-    /// <summary>Returns the names of the elements at positions below <see cref="Count"/>; none if a ceiling would be exceeded.</summary>
-    public List<byte[]> GetNamesAt(long[] positions)
+    /// <summary>Returns the number of elements whose names come before <paramref name="name"/>: the position that it has or would get.</summary>
+    public long CountBelow(ReadOnlySpan<byte> name)
     {
-        var names = new byte[positions.Length][];
-        var (isRanked, first, reached) = (false, 0L, -1L);
-        if (Head is { } head && SetKey([]) && !state.HasStagedElements(context.PartitionNumber, _key.Span))
-            (isRanked, first) = (true, CountBelow(head.Id));
-        // The positions of the index count neither staged elements nor those of a small collection. One walk finds all of these.
-        var small = Small;
-        foreach (var i in Enumerable.Range(0, positions.Length).OrderBy(i => positions[i]))
+        meter.CountAccess();
+        var count = 0L;
+        if (Head is { } head)
         {
-            var found = !isRanked || (state.TryGetKeyAt(Elements, first + positions[i], _key) && CollectionHead.IdOf(_key.Span) == Head!.Value.Id);
-            for (; !isRanked && found && reached < positions[i]; reached++)
-                found = Head is null ? small.MoveNext() : meter.CountAccess() && TryMoveNext(exclusive: reached >= 0) && meter.CountRead(_key.Length);
-            var name = Head is null ? small.Name : found ? _key.Span[CollectionHead.IdSize..] : [];
-            if (!found || !meter.CountAccess() || !meter.CountRead(name.Length))
-                return [];
-            names[i] = name.ToArray();
+            CollectionHead.WriteElementKey(_next, head.Id, name);
+            count = CountKeysBelow(_next.Span);
+            return count - First;
         }
 
-        return [.. names];
+        for (var small = Small; small.MoveNext() && small.Name.SequenceCompareTo(name) < 0;)
+            count++;
+        return count;
     }
+
+    /// <summary>
+    /// Finds the name at a position. It is valid until the next call. False if there is none, or a ceiling is exceeded. Ascending positions are
+    /// the cheapest.
+    /// </summary>
+    public bool TryGetNameAt(long position, out ReadOnlySpan<byte> name) => TryGetAt(position, namesOnly: true, out name, out _);
+
+    /// <summary>Like <see cref="TryGetNameAt"/>, with the value.</summary>
+    public bool TryGetAt(long position, out ReadOnlySpan<byte> name, out ReadOnlySpan<byte> value) =>
+        TryGetAt(position, namesOnly: false, out name, out value);
 
     /// <summary>
     /// Appends the whole collection in the form of a small one, for a copy. Returns false if the command ends here, because that is longer than
@@ -162,8 +182,11 @@ internal sealed class CollectionReader(CommandContext context, StagedState state
         _next.Dispose();
     }
 
-    private void Begin(in RecordHeader header) =>
+    private void Begin(in RecordHeader header)
+    {
         (Header, Head) = (header, CollectionHead.TryRead(header.Kind, _record.Span, out var head) ? head : null);
+        (_first, _position) = (null, NoPosition);
+    }
 
     private int CountSmall()
     {
@@ -191,6 +214,7 @@ internal sealed class CollectionReader(CommandContext context, StagedState state
     {
         if (name.Length > CommandLimits.NameCeiling)
             return false;
+        _position = NoPosition;
         CollectionHead.WriteElementKey(_key, Head!.Value.Id, name);
         return true;
     }
@@ -214,7 +238,9 @@ internal sealed class CollectionReader(CommandContext context, StagedState state
 
     private bool TryMoveNext(bool exclusive)
     {
-        for (; state.TryGetNextElement(Elements, _key.Span, exclusive, _next, out var isRemoved); exclusive = true)
+        var (staged, isRemoved) = (state.FindElements(context.PartitionNumber), false);
+        for (; staged?.TryGetNext(_key.Span, exclusive, _next, out isRemoved) ?? state.TryGetNextKey(Elements, _key.Span, exclusive, _next);
+            exclusive = true)
         {
             (_key, _next) = (_next, _key);
             if (CollectionHead.IdOf(_key.Span) != Head!.Value.Id || (isRemoved && !(meter.CountAccess() && meter.CountRead(_key.Length))))
@@ -226,19 +252,51 @@ internal sealed class CollectionReader(CommandContext context, StagedState state
         return false;
     }
 
-    /// <summary>Returns the number of the partition's elements that belong to collections with lower ids.</summary>
-    private long CountBelow(ulong id)
+    private bool TryGetAt(long position, bool namesOnly, out ReadOnlySpan<byte> name, out ReadOnlySpan<byte> value)
     {
-        var (low, high) = (0L, state.Count(Elements));
-        while (low < high)
+        name = value = default;
+        if (position < 0 || !meter.CountAccess())
+            return false;
+        if (Head is null)
         {
-            var middle = (low + high) / 2;
-            if (state.TryGetKeyAt(Elements, middle, _next) && CollectionHead.IdOf(_next.Span) < id)
-                low = middle + 1;
-            else
-                high = middle;
+            var small = Small;
+            for (var i = 0L; i <= position; i++)
+            {
+                if (!small.MoveNext())
+                    return false;
+            }
+
+            name = small.Name;
+            value = namesOnly ? [] : small.Value;
+        }
+        else
+        {
+            if (position >= Count || !TryMoveTo(position) || (!namesOnly && !TryReadLarge(out value)))
+                return false;
+            name = _key.Span[CollectionHead.IdSize..];
         }
 
-        return low;
+        return meter.CountRead(name.Length + (long)value.Length);
+    }
+
+    private bool TryMoveTo(long position)
+    {
+        // The search among staged changes has many steps. The next element needs none.
+        var staged = state.FindElements(context.PartitionNumber);
+        var found = staged is null ? state.TryGetKeyAt(Elements, First + position, _key)
+            : position > 0 && position == _position + 1 ? TryMoveNext(exclusive: true)
+            : meter.CountAccess(staged.SearchSteps) && staged.TryGetAt(First + position, _key);
+        found = found && CollectionHead.IdOf(_key.Span) == Head!.Value.Id;
+        _position = found ? position : NoPosition;
+        return found;
+    }
+
+    private long CountKeysBelow(ReadOnlySpan<byte> key) =>
+        state.FindElements(context.PartitionNumber)?.CountBelow(key) ?? state.CountBelow(Elements, key);
+
+    private long FindFirst()
+    {
+        CollectionHead.WriteElementKey(_next, Head!.Value.Id, []);
+        return CountKeysBelow(_next.Span);
     }
 }

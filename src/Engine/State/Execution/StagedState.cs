@@ -22,8 +22,8 @@ internal sealed class StagedState(IGroupState state) : IGroupState
     private readonly Dictionary<ulong, int> _last = [];
     private readonly List<PartitionGrowth> _growth = [];
 
-    // By partition: keys of the elements that are written or removed.
-    private readonly Dictionary<uint, SortedSet<byte[]>> _elements = [];
+    // By partition.
+    private readonly Dictionary<uint, StagedElements> _elements = [];
 
     public bool IsActive { get; private set; }
 
@@ -139,31 +139,15 @@ internal sealed class StagedState(IGroupState state) : IGroupState
     public bool TryGetNextKey(Space space, ReadOnlySpan<byte> from, bool exclusive, PooledBuffer key) =>
         state.TryGetNextKey(space, from, exclusive, key);
 
-    /// <summary>
-    /// Like <see cref="TryGetNextKey"/>, with the staged elements. Removed ones are found too, so that the caller can count each step.
-    /// </summary>
-    public bool TryGetNextElement(Space elements, ReadOnlySpan<byte> from, bool exclusive, PooledBuffer key, out bool isRemoved)
-    {
-        var isStored = state.TryGetNextKey(elements, from, exclusive, key);
-        // No key lies between a key and the same key followed by a zero byte.
-        var next = _elements.Count == 0 ? null : FindStagedElement(elements.Partition, exclusive ? [.. from, 0] : [.. from]);
-        isRemoved = false;
-        if (next is null || (isStored && key.Span.SequenceCompareTo(next) < 0))
-            return isStored;
-        key.Clear();
-        key.Write(next);
-        isRemoved = FindStaged(elements, next)!.Value is null;
-        return true;
-    }
-
-    /// <summary>True if the transaction has written or removed an element whose key begins with an id.</summary>
-    public bool HasStagedElements(uint partition, ReadOnlySpan<byte> id) =>
-        _elements.Count > 0 && FindStagedElement(partition, [.. id]).AsSpan().StartsWith(id);
+    /// <summary>Returns the order of a partition's elements if the transaction has changed any; otherwise the stored order counts.</summary>
+    public StagedElements? FindElements(uint partition) => _elements.Count == 0 ? null : _elements.GetValueOrDefault(partition);
 
     public bool TryListNextKey(Space space, ReadOnlySpan<byte> from, bool exclusive, PooledBuffer key, out ListedKey listed) =>
         state.TryListNextKey(space, from, exclusive, key, out listed);
 
     public bool TryGetKeyAt(Space space, long position, PooledBuffer key) => state.TryGetKeyAt(space, position, key);
+
+    public long CountBelow(Space space, ReadOnlySpan<byte> key) => state.CountBelow(space, key);
 
     public bool TryMoveToNextExpiry(long time, ExpiryCursor cursor, bool inSpace = false) => state.TryMoveToNextExpiry(time, cursor, inSpace);
 
@@ -184,7 +168,11 @@ internal sealed class StagedState(IGroupState state) : IGroupState
             return;
         // The key of a collection counts the bytes of its elements.
         var isElement = space.Keyspace == Keyspace.Elements;
-        if (!isElement)
+        if (isElement)
+        {
+            (CollectionsMarshal.GetValueRefOrAddDefault(_elements, space.Partition, out _) ??= new(state, space)).Set(key, value is not null);
+        }
+        else
         {
             Grow(space.Partition, key.Length, CollectionHead.BytesOfStored(this, space, key),
                 value is null ? -1 : CollectionHead.BytesOf(header.Kind, value));
@@ -201,8 +189,6 @@ internal sealed class StagedState(IGroupState state) : IGroupState
 
         _last[hash] = _changes.Count;
         _changes.Add((new PreparedChange(space.Partition, key.ToArray(), header, value) { IsElement = isElement }, last));
-        if (isElement)
-            (CollectionsMarshal.GetValueRefOrAddDefault(_elements, space.Partition, out _) ??= new(ByteOrder)).Add(_changes[^1].Change.Key);
     }
 
     private PreparedChange? FindStaged(Space space, ReadOnlySpan<byte> key)
@@ -212,10 +198,6 @@ internal sealed class StagedState(IGroupState state) : IGroupState
         var place = PlaceOf(_last.GetValueOrDefault(HeldKey.HashOf(space.Partition, key), -1), space, key);
         return place < 0 ? null : _changes[place].Change;
     }
-
-    private byte[]? FindStagedElement(uint partition, byte[] from) =>
-        _elements.TryGetValue(partition, out var staged) && ByteOrder.Compare(from, staged.Max) <= 0
-            ? staged.GetViewBetween(from, staged.Max).Min : null;
 
     private int PlaceOf(int place, Space space, ReadOnlySpan<byte> key)
     {

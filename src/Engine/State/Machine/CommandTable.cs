@@ -4,6 +4,7 @@ using RaftKv.Engine.State.Commands.Batches;
 using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Commands.Custom;
 using RaftKv.Engine.State.Commands.Cuts;
+using RaftKv.Engine.State.Commands.Elements;
 using RaftKv.Engine.State.Commands.Hashes;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Locks;
@@ -40,14 +41,14 @@ public static class CommandTable
         ClearCommand.Definition,
         GetDeleteCommand.Definition,
         GetExpireCommand.Definition,
-        HashPutCommand.Definition,
-        HashRemoveCommand.Definition,
+        ElementPutCommand.Definition,
+        ElementRemoveCommand.Definition,
         HashIncrementCommand.Definition,
         HashIncrementFloatCommand.Definition,
-        HashGetCommand.Definition,
-        HashScanCommand.Definition,
-        HashRandomCommand.Definition,
-        HashRequireCommand.Definition,
+        ElementGetCommand.Definition,
+        ElementScanCommand.Definition,
+        ElementRandomCommand.Definition,
+        ElementRequireCommand.Definition,
         CustomCommand.Definition,
         GetCommand.Definition,
         ScanCommand.Definition,

@@ -216,6 +216,8 @@ internal sealed class FasterGroupState : IGroupState, IDisposable
         return GetSpace(space)?.Keys.TryGetAt(position, key) is true;
     }
 
+    public long CountBelow(Space space, ReadOnlySpan<byte> key) => GetSpace(space)?.Keys.CountBelow(key) ?? 0;
+
     public bool TryMoveToNextExpiry(long time, ExpiryCursor cursor, bool inSpace = false)
     {
         var (from, own) = (cursor.ExpireAt, cursor.Space.Order);

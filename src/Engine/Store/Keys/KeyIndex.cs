@@ -117,6 +117,21 @@ internal sealed class KeyIndex
         return true;
     }
 
+    /// <summary>Returns the number of keys before <paramref name="key"/>, which need not exist.</summary>
+    public long CountBelow(ReadOnlySpan<byte> key)
+    {
+        var (node, count) = (_root, 0L);
+        while (node is IndexInner inner)
+        {
+            var child = inner.ChildFor(key);
+            for (var i = 0; i < child; i++)
+                count += inner.Children[i]!.Keys;
+            node = inner.Children[child]!;
+        }
+
+        return count + ((IndexLeaf)node).FindSlot(key, out _);
+    }
+
     /// <summary>Returns a snapshot of the index, as a cursor at its first key. The snapshot never changes.</summary>
     public Cursor Freeze() => new(FreezeRoot());
 

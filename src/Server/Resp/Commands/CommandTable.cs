@@ -382,18 +382,19 @@ internal static class CommandTable
     private static RespCommand OnHeader(string name, string summary, ReadPreparer prepare, string? keyUse = null) =>
         OnGroup(name, 2, FastRead, OneKey, "generic", summary, prepare, keyUse, KeyCommands.ReadHeader);
 
-    /// <summary>A command for a hash. A refusal that Redis does not have discards a whole MULTI, as a key that is too long does.</summary>
-    private static RespCommand OnHash(string name, int arity, CommandFlags flags, string summary, CommandEncoder encode, string? keyUse = null)
-    {
-        Func<RespSession, RespArguments, string?> check = flags == FastGrow ? HashCommands.CheckLevelAndFields : HashLevel.Check;
-        return new(name, arity, flags, OneKey, "hash", summary)
+    private static RespCommand OnHash(string name, int arity, CommandFlags flags, string summary, CommandEncoder encode, string? keyUse = null) =>
+        OnCollection(new(name, arity, flags, OneKey, "hash", summary) { KeyUse = keyUse }, encode,
+            flags == FastGrow ? HashCommands.CheckLevelAndFields : CollectionLevel.Check);
+
+    /// <summary>A command for collections. A refusal that Redis does not have discards a whole MULTI, as a key that is too long does.</summary>
+    /// <param name="check">Returns such a refusal, or null. It must include <see cref="CollectionLevel.Check"/>.</param>
+    private static RespCommand OnCollection(RespCommand command, CommandEncoder encode, Func<RespSession, RespArguments, string?> check) =>
+        command with
         {
-            KeyUse = keyUse,
-            TryPrepare = HashLevel.TryAwait,
+            TryPrepare = CollectionLevel.TryAwait,
             RefusalInMulti = check,
             Encode = (session, arguments, sink) => check(session, arguments) is { } error ? ReplyPlan.Fail(error) : encode(session, arguments, sink),
         };
-    }
 
     private static RespCommand OnNode(string name, int arity, CommandFlags flags, string group, string summary, LocalHandler handler) =>
         new(name, arity, flags, NoKeys, group, summary) { Handle = handler };

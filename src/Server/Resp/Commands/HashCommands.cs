@@ -1,6 +1,8 @@
 using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Elements;
 using RaftKv.Engine.State.Commands.Hashes;
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.Store;
 using RaftKv.Server.Resp.Execution;
 using RaftKv.Server.Resp.Protocol;
 
@@ -83,7 +85,7 @@ internal static class HashCommands
         WritePairs(s.Writer, hash, nested);
     });
 
-    /// <summary>Like <see cref="HashLevel.Check"/>, for a command that can add fields. Every second argument behind the key is one.</summary>
+    /// <summary>Like <see cref="CollectionLevel.Check"/>, for a command that can add fields. Every second argument behind the key is one.</summary>
     public static string? CheckLevelAndFields(RespSession session, RespArguments a)
     {
         var limit = Math.Min(session.Server.Limits.MaxKeyBytes, CommandLimits.NameCeiling);
@@ -93,7 +95,7 @@ internal static class HashCommands
                 return $"ERR the field has {a[i].Length} bytes; the limit is {limit} bytes";
         }
 
-        return HashLevel.Check(session, a);
+        return CollectionLevel.Check(session, a);
     }
 
     public static ReplyPlan HSet(RespSession session, RespArguments a, CommandSink sink) => Put(a, sink, "hset", Replies.Number);
@@ -102,16 +104,16 @@ internal static class HashCommands
 
     public static ReplyPlan HSetNx(RespSession session, RespArguments a, CommandSink sink)
     {
-        HashPutCommand.Encode(sink.BeginCommand(), a[1], a[2], a[3], FieldCondition.IfAbsent);
+        ElementPutCommand.Encode(sink.BeginCommand(), ValueKind.Hash, a[1], a[2], a[3], ElementCondition.IfAbsent);
         return ReplyPlan.Of(Replies.OneOrZero);
     }
 
     public static ReplyPlan HDel(RespSession session, RespArguments a, CommandSink sink)
     {
         var into = sink.BeginCommand();
-        HashRemoveCommand.Encode(into, a[1], a[2]);
+        ElementRemoveCommand.Encode(into, ValueKind.Hash, a[1], a[2]);
         for (var i = 3; i < a.Count; i++)
-            HashRemoveCommand.AddField(into, a[i]);
+            ElementRemoveCommand.AddElement(into, a[i]);
         return ReplyPlan.Of(Replies.Number);
     }
 
@@ -161,7 +163,7 @@ internal static class HashCommands
             return ReplyPlan.Fail(Replies.Syntax);
         if (withValues && Math.Abs(count) > long.MaxValue / 2)
             return ReplyPlan.Fail("ERR value is out of range");
-        HashRandomCommand.Encode(sink.BeginCommand(), a[1], count, Random.Shared.NextInt64(long.MaxValue), namesOnly: !withValues);
+        ElementRandomCommand.Encode(sink.BeginCommand(), ValueKind.Hash, a[1], count, Random.Shared.NextInt64(long.MaxValue), namesOnly: !withValues);
         return ReplyPlan.Of(withValues ? Pairs : a.Count > 2 ? Names : NameOrNull);
     }
 
@@ -170,31 +172,31 @@ internal static class HashCommands
         if (a.Count % 2 == 1)
             return ReplyPlan.Fail($"ERR wrong number of arguments for '{name}' command");
         var into = sink.BeginCommand();
-        HashPutCommand.Encode(into, a[1], a[2], a[3]);
+        ElementPutCommand.Encode(into, ValueKind.Hash, a[1], a[2], a[3]);
         for (var i = 4; i < a.Count; i += 2)
-            HashPutCommand.AddField(into, a[i], a[i + 1]);
+            ElementPutCommand.AddElement(into, a[i], a[i + 1]);
         return ReplyPlan.Of(reply);
     }
 
     private static ReplyPlan Get(RespArguments a, CommandSink sink, ReplyFormat reply, bool lengthsOnly = false)
     {
         var into = sink.BeginCommand();
-        HashGetCommand.Encode(into, a[1], lengthsOnly);
+        ElementGetCommand.Encode(into, ValueKind.Hash, a[1], lengthsOnly);
         for (var i = 2; i < a.Count; i++)
-            HashGetCommand.AddField(into, a[i]);
+            ElementGetCommand.AddElement(into, a[i]);
         return ReplyPlan.Of(reply) with { FirstNumber = a.Count - 2 };
     }
 
     private static ReplyPlan GetAll(RespArguments a, CommandSink sink, ReplyFormat reply, bool namesOnly = false)
     {
-        HashScanCommand.Encode(sink.BeginCommand(), a[1], ElementPage.All with { NamesOnly = namesOnly });
+        ElementScanCommand.Encode(sink.BeginCommand(), ValueKind.Hash, a[1], ElementPage.All with { NamesOnly = namesOnly });
         return ReplyPlan.Of(reply);
     }
 
     private static int LengthOf(CollectionResult hash)
     {
         var items = new ByteReader(hash.Items);
-        return HashGetCommand.ReadLength(ref items);
+        return ElementGetCommand.ReadLength(ref items);
     }
 
     private static int CountItems(CollectionResult hash) =>
@@ -204,7 +206,7 @@ internal static class HashCommands
     {
         for (var items = new ByteReader(hash.Items); !items.AtEnd;)
         {
-            if (HashGetCommand.ReadValue(ref items, out var value))
+            if (ElementGetCommand.ReadValue(ref items, out var value))
                 writer.Bulk(value);
             else
                 writer.Null();

@@ -1,7 +1,8 @@
 using System.Globalization;
 using RaftKv.Engine.Buffers;
-using RaftKv.Engine.State.Commands.Hashes;
+using RaftKv.Engine.State.Commands.Elements;
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.Store;
 using RaftKv.Server.Resp.Execution;
 using RaftKv.Server.Resp.Protocol;
 
@@ -30,7 +31,7 @@ internal static class HashScan
 
     /// <summary>Awaits the feature level, and fetches a cursor of another node. False while the command has to wait.</summary>
     public static bool TryPrepare(RespSession session, RespArguments a) =>
-        HashLevel.TryAwait(session, a) && (!ScanOptions.TryParseCursor(a[2], out var cursor) || cursor == 0 || session.TryFetchCursor(cursor));
+        CollectionLevel.TryAwait(session, a) && (!ScanOptions.TryParseCursor(a[2], out var cursor) || cursor == 0 || session.TryFetchCursor(cursor));
 
     /// <summary>HSCAN key cursor [MATCH pattern] [COUNT n]</summary>
     public static ReplyPlan Encode(RespSession session, RespArguments a, CommandSink sink)
@@ -39,7 +40,7 @@ internal static class HashScan
             return ReplyPlan.Fail(ScanOptions.InvalidCursor);
         var options = ScanOptions.Read(a, 3, allowsType: false);
         var last = cursor == 0 ? null : session.Server.Cursors.FindPlace(session.ChannelScope, session.Database, cursor)?.FindElement(a[1]);
-        HashScanCommand.Encode(sink.BeginCommand(), a[1], new ElementPage
+        ElementScanCommand.Encode(sink.BeginCommand(), ValueKind.Hash, a[1], new ElementPage
         {
             Prefix = options.Prefix,
             From = last,

@@ -1,5 +1,5 @@
 using RaftKv.Engine.State;
-using RaftKv.Engine.State.Commands.Hashes;
+using RaftKv.Engine.State.Commands.Elements;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
@@ -9,8 +9,8 @@ using RaftKv.Server.Resp.Protocol;
 namespace RaftKv.Server.Resp.Commands;
 
 /// <summary>
-/// OBJECT ENCODING and MEMORY USAGE. One batch reads the key's header, and the key as each kind; the header selects the result. No element of a
-/// collection is read, so its size does not matter.
+/// OBJECT ENCODING and MEMORY USAGE. One batch reads the key's header, and the key as a string and as a collection; the header selects
+/// the result. No element of a collection is read, so its size does not matter.
 /// </summary>
 internal static class KeyDescription
 {
@@ -33,9 +33,17 @@ internal static class KeyDescription
             s.Writer.Null();
     };
 
-    private static readonly ReplyFormat EncodingReply = ByKind(static (s, in _, hash) => s.Writer.Bulk(hash.IsLarge ? "hashtable"u8 : "listpack"u8));
+    private static readonly ReplyFormat EncodingReply = ByKind(static (s, in _, collection) => s.Writer.Bulk(collection.Kind switch
+    {
+        ValueKind.List => "quicklist"u8,
+        ValueKind.Set => "hashtable"u8,
+        ValueKind.Stream => "stream"u8,
+        _ when !collection.IsLarge => "listpack"u8,
+        ValueKind.SortedSet => "skiplist"u8,
+        _ => "hashtable"u8,
+    }));
 
-    private static readonly ReplyFormat UsageReply = ByKind(static (s, in plan, hash) => s.Writer.Integer(plan.FirstNumber + hash.Bytes));
+    private static readonly ReplyFormat UsageReply = ByKind(static (s, in plan, collection) => s.Writer.Integer(plan.FirstNumber + collection.Bytes));
 
     public static ReplyPlan ObjectEncoding(RespArguments a) => new() { Write = EncodingReply, Record = StringEncoding };
 
@@ -55,32 +63,32 @@ internal static class KeyDescription
         return new() { Write = UsageReply, Record = StringUsage, FirstNumber = a[2].Length };
     }
 
-    /// <summary>Encodes the three reads. Below the level of hashes the third is that of a string, which refuses a restored hash.</summary>
+    /// <summary>Encodes the three reads. Below the level of collections the third is that of a string, which refuses a restored collection.</summary>
     public static void Read(RespSession session, CommandSink sink, ReadOnlySpan<byte> key)
     {
         KeyCommands.ReadHeader(session, sink, key);
         GetCommand.Encode(sink.BeginCommand(), key);
         // An EXEC may be a write.
-        if (sink.IsExec ? session.Server.Executor.FeatureLevel >= HashLevel.Number : HashLevel.CanQuery(session.Server))
-            HashGetCommand.Encode(sink.BeginCommand(), key);
+        if (sink.IsExec ? session.Server.Executor.FeatureLevel >= CollectionLevel.Number : CollectionLevel.CanQuery(session.Server))
+            ElementGetCommand.Encode(sink.BeginCommand(), null, key);
         else
             GetCommand.Encode(sink.BeginCommand(), key);
     }
 
-    private static ReplyFormat ByKind(CollectionFormat writeHash) => (RespSession s, RespOperation _, in ReplyPlan plan, ref ResultCursor results) =>
+    private static ReplyFormat ByKind(CollectionFormat write) => (RespSession s, RespOperation _, in ReplyPlan plan, ref ResultCursor results) =>
     {
         var header = results.Next();
         var text = results.Next();
-        var hash = results.Next();
+        var collection = results.Next();
         if (header.Status != ResultStatus.NotFound && Replies.TryWriteError(s, header))
             return true;
         var kind = header.Status == ResultStatus.Ok ? header.ValueKind : ValueKind.Bytes;
         if (!kind.AllowsKeyCommands(FeatureLevel.Current))
             s.Writer.Error(Replies.WrongType);
-        else if (kind != ValueKind.Hash)
+        else if (!kind.HasElements())
             plan.Record!(s, plan, RecordView.Of(results.Group, kind == ValueKind.Bytes ? text : header));
-        else if (!Replies.TryWriteError(s, hash))
-            writeHash(s, plan, new CollectionResult(hash));
+        else if (!Replies.TryWriteError(s, collection))
+            write(s, plan, new CollectionResult(collection));
         return true;
     };
 }

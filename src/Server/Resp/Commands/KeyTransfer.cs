@@ -26,7 +26,7 @@ internal sealed class KeyTransfer(RespSession session, byte[] from, int database
     private readonly RespSession _client = session;
     private readonly IKeyRouter _source = session.Keys;
     private readonly IKeyRouter _target = session.KeysOf(database);
-    private bool _readsAnyKind = session.Server.Executor.FeatureLevel >= HashLevel.Number;
+    private bool _readsAnyKind = session.Server.Executor.FeatureLevel >= CollectionLevel.Number;
     private int _transferred;
 
     /// <summary>True to overwrite an existing target.</summary>
@@ -67,8 +67,9 @@ internal sealed class KeyTransfer(RespSession session, byte[] from, int database
     }
 
     /// <summary>A restarted node does not know the level for a moment. A hash proves that the groups have it, or are being raised.</summary>
-    protected override bool TryWidenReads(ResultCursor values) => !_readsAnyKind && (_readsAnyKind = HashLevel.CanQuery(_client.Server)
-        && values.Next().Status == ResultStatus.WrongKind && values.Next() is { Status: ResultStatus.Ok, ValueKind: ValueKind.Hash });
+    protected override bool TryWidenReads(ResultCursor values) => !_readsAnyKind && (_readsAnyKind = CollectionLevel.CanQuery(_client.Server)
+        && values.Next().Status == ResultStatus.WrongKind && values.Next() is { Status: ResultStatus.Ok } header
+        && header.ValueKind.HasElements());
 
     protected override string? EncodeWrites(RespSession session, ref ResultCursor values, CommandSink sink)
     {

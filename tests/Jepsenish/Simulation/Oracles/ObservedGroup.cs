@@ -151,6 +151,8 @@ internal sealed class ObservedGroup : IGroupState
     public bool TryListNextKey(Space space, ReadOnlySpan<byte> from, bool exclusive, PooledBuffer key, out ListedKey listed) =>
         _state.TryListNextKey(space, from, exclusive, key, out listed);
 
+    public long CountBelow(Space space, ReadOnlySpan<byte> key) => _state.CountBelow(space, key);
+
     public bool TryGetKeyAt(Space space, long position, PooledBuffer key) => _state.TryGetKeyAt(space, position, key);
 
     public bool TryMoveToNextExpiry(long time, ExpiryCursor cursor, bool inSpace = false)

@@ -4,7 +4,7 @@ using RaftKv.Consensus.Groups;
 using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
-using RaftKv.Engine.State.Commands.Hashes;
+using RaftKv.Engine.State.Commands.Elements;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
@@ -49,9 +49,9 @@ internal sealed class MovedHashes(MemoryGroups groups, SeededRandom random)
         void Encode(PooledBuffer into)
         {
             if (kind < 5)
-                HashPutCommand.Encode(into, Bytes(key), Bytes(name), Bytes(value));
+                ElementPutCommand.Encode(into, ValueKind.Hash, Bytes(key), Bytes(name), Bytes(value));
             else if (kind < 7)
-                HashRemoveCommand.Encode(into, Bytes(key), Bytes(name));
+                ElementRemoveCommand.Encode(into, ValueKind.Hash, Bytes(key), Bytes(name));
             else if (kind == 7)
                 DeleteCommand.Encode(into, Bytes(key));
             else
@@ -73,7 +73,7 @@ internal sealed class MovedHashes(MemoryGroups groups, SeededRandom random)
         Assert.Equal(0, state.Count(new Space(route.Partition, Keyspace.Garbage)));
         foreach (var key in Keys.Where(holds))
         {
-            var result = new CommandResult(groups.Apply(route, into => HashScanCommand.Encode(into, Bytes(key), ElementPage.All)));
+            var result = new CommandResult(groups.Apply(route, into => ElementScanCommand.Encode(into, ValueKind.Hash, Bytes(key), ElementPage.All)));
             var found = new List<KeyValuePair<string, string>>();
             for (var list = new ElementList(new CollectionResult(result).Items); list.MoveNext();)
                 found.Add(new(Encoding.UTF8.GetString(list.Name), Encoding.UTF8.GetString(list.Value)));

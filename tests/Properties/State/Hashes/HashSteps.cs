@@ -3,6 +3,7 @@ using System.Text;
 using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Elements;
 using RaftKv.Engine.State.Commands.Hashes;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Strings;
@@ -68,15 +69,15 @@ internal sealed class HashSteps(SeededRandom random)
         var fields = Range().ConvertAll(name => KeyValuePair.Create(name, Value(random.Chance(20))));
         if (random.Chance(300))
             fields.Add(new(fields[0].Key, Value(isLong: true)));
-        var condition = random.Chance(800) ? FieldCondition.None : (FieldCondition)random.Between(1, 2);
+        var condition = random.Chance(800) ? ElementCondition.None : (ElementCondition)random.Between(1, 2);
         return OnHash(key, into =>
         {
-            HashPutCommand.Encode(into, Bytes(key), Bytes(fields[0].Key), Bytes(fields[0].Value), condition);
+            ElementPutCommand.Encode(into, ValueKind.Hash, Bytes(key), Bytes(fields[0].Key), Bytes(fields[0].Value), condition);
             foreach (var (name, value) in fields.Skip(1))
-                HashPutCommand.AddField(into, Bytes(name), Bytes(value));
+                ElementPutCommand.AddElement(into, Bytes(name), Bytes(value));
         }, (model, hash) =>
         {
-            if (condition != FieldCondition.None && fields.Exists(f => hash.Fields.ContainsKey(f.Key) == (condition == FieldCondition.IfAbsent)))
+            if (condition != ElementCondition.None && fields.Exists(f => hash.Fields.ContainsKey(f.Key) == (condition == ElementCondition.IfAbsent)))
                 return ResultStatus.ConditionFailed;
             return (model[key] = hash.With(hash.Fields.SetItems(fields))).Fields.Count - hash.Fields.Count;
         }, Number);
@@ -87,8 +88,8 @@ internal sealed class HashSteps(SeededRandom random)
         var names = Range();
         return OnHash(key, into =>
         {
-            HashRemoveCommand.Encode(into, Bytes(key), Bytes(names[^1]));
-            names.ForEach(name => HashRemoveCommand.AddField(into, Bytes(name)));
+            ElementRemoveCommand.Encode(into, ValueKind.Hash, Bytes(key), Bytes(names[^1]));
+            names.ForEach(name => ElementRemoveCommand.AddElement(into, Bytes(name)));
         }, (model, hash) => hash.Fields.Count - (model[key] = hash.With(hash.Fields.RemoveRange(names))).Fields.Count, Number);
     }
 
@@ -160,13 +161,13 @@ internal sealed class HashSteps(SeededRandom random)
         var names = Range();
         return OnHash(key, into =>
         {
-            HashGetCommand.Encode(into, Bytes(key));
-            names.ForEach(name => HashGetCommand.AddField(into, Bytes(name)));
+            ElementGetCommand.Encode(into, ValueKind.Hash, Bytes(key));
+            names.ForEach(name => ElementGetCommand.AddElement(into, Bytes(name)));
         }, (_, hash) => string.Join(' ', names.Select(name => hash.Fields.TryGetValue(name, out var value) ? value : "absent")), result =>
         {
             var values = new List<string>();
             for (var items = new ByteReader(new CollectionResult(result).Items); !items.AtEnd;)
-                values.Add(HashGetCommand.ReadValue(ref items, out var value) ? Encoding.ASCII.GetString(value) : "absent");
+                values.Add(ElementGetCommand.ReadValue(ref items, out var value) ? Encoding.ASCII.GetString(value) : "absent");
             return string.Join(' ', values);
         });
     }
@@ -174,7 +175,7 @@ internal sealed class HashSteps(SeededRandom random)
     private HashStep Require(string key)
     {
         var (name, expected) = (Name(random.Below(Names)), random.Chance(500) ? null : Value(isLong: false));
-        return new(into => HashRequireCommand.Encode(into, Bytes(key), Bytes(name), expected is not null, Bytes(expected ?? "")),
+        return new(into => ElementRequireCommand.Encode(into, ValueKind.Hash, Bytes(key), Bytes(name), expected is not null, Bytes(expected ?? "")),
             model => (model[key] ?? new()) is { Text: null } hash && (hash.Fields.TryGetValue(name, out var value) ? value : null) == expected
                 ? "" : ResultStatus.ConditionFailed, Nothing);
     }
@@ -183,7 +184,7 @@ internal sealed class HashSteps(SeededRandom random)
     private HashStep Sample(string key)
     {
         var (count, seed, known) = (random.Between(-5, 70), (long)random.Next(), new HashSet<string>());
-        return OnHash(key, into => HashRandomCommand.Encode(into, Bytes(key), count, seed, namesOnly: false), (_, hash) =>
+        return OnHash(key, into => ElementRandomCommand.Encode(into, ValueKind.Hash, Bytes(key), count, seed, namesOnly: false), (_, hash) =>
         {
             known = [.. hash.Fields.Select(Show)];
             return known.Count == 0 ? 0 : count < 0 ? -count : Math.Min(count, known.Count);
@@ -192,7 +193,7 @@ internal sealed class HashSteps(SeededRandom random)
     }
 
     private static HashStep Scan(string key, string prefix, string from, bool exclusive, uint maxCount) => OnHash(key,
-        into => HashScanCommand.Encode(into, Bytes(key),
+        into => ElementScanCommand.Encode(into, ValueKind.Hash, Bytes(key),
             ElementPage.All with { Prefix = Bytes(prefix), From = Bytes(from), Exclusive = exclusive, MaxCount = maxCount }),
         (_, hash) =>
         {

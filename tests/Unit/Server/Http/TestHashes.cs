@@ -1,8 +1,9 @@
 using System.Text;
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine.State;
-using RaftKv.Engine.State.Commands.Hashes;
+using RaftKv.Engine.State.Commands.Elements;
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.Store;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Requests;
 using Xunit;
@@ -30,9 +31,10 @@ internal static class TestHashes
         var status = await PendingOperation<ResultStatus>.SendAsync(executor, tenant.RouteOf(bytes), OperationKind.Write, TimeSpan.FromMinutes(1),
             command =>
             {
-                HashPutCommand.Encode(command, bytes, Encoding.Latin1.GetBytes(fields[0].Name), Encoding.Latin1.GetBytes(fields[0].Value));
+                ElementPutCommand.Encode(
+                    command, ValueKind.Hash, bytes, Encoding.Latin1.GetBytes(fields[0].Name), Encoding.Latin1.GetBytes(fields[0].Value));
                 foreach (var (name, value) in fields[1..])
-                    HashPutCommand.AddField(command, Encoding.Latin1.GetBytes(name), Encoding.Latin1.GetBytes(value));
+                    ElementPutCommand.AddElement(command, Encoding.Latin1.GetBytes(name), Encoding.Latin1.GetBytes(value));
             },
             operation => new CommandResult(operation.Result.Span).Status, default);
         Assert.Equal(ResultStatus.Ok, status);

@@ -31,7 +31,7 @@ public sealed class RespHashTests : IDisposable
     public void Dispose() => _fixture.Dispose();
 
     [Theory]
-    [InlineData(2, "f", "-ERR hashes need feature level 3, and the cluster has level 2: finish the upgrade of all nodes\r\n")]
+    [InlineData(2, "f", "-ERR collections need feature level 3, and the cluster has level 2: finish the upgrade of all nodes\r\n")]
     [InlineData(3, "a-field-with-21-bytes", "-ERR the field has 21 bytes; the limit is 20 bytes\r\n")]
     public void A_refusal_that_Redis_lacks_discards_the_transaction(int level, string field, string error)
     {
@@ -215,8 +215,8 @@ public sealed class RespHashTests : IDisposable
     }
 
     [Theory]
-    [InlineData(false, "-CLUSTERDOWN hashes need feature level 3, which the cluster does not have yet: node ")]
-    [InlineData(true, "-ERR hashes need feature level 3")]
+    [InlineData(false, "-CLUSTERDOWN collections need feature level 3, which the cluster does not have yet: node ")]
+    [InlineData(true, "-ERR collections need feature level 3")]
     public async Task A_missing_level_is_a_lasting_error_only_if_an_operator_has_to_raise_it(bool isManual, string error)
     {
         await using var cluster = new TestCluster(3, options => options.ManualUpgrade = isManual);
@@ -232,9 +232,9 @@ public sealed class RespHashTests : IDisposable
     }
 
     [Theory]
-    [InlineData("HSET h f v", 50, "-CLUSTERDOWN hashes need feature level 3")]
-    [InlineData("LOCK.WITH lock 1 HSET h f v", 50, "-CLUSTERDOWN hashes need feature level 3")]
-    [InlineData("MULTI\r\nSET k v\r\nHLEN h", 50, "+OK\r\n+QUEUED\r\n-CLUSTERDOWN hashes need feature level 3")]
+    [InlineData("HSET h f v", 50, "-CLUSTERDOWN collections need feature level 3")]
+    [InlineData("LOCK.WITH lock 1 HSET h f v", 50, "-CLUSTERDOWN collections need feature level 3")]
+    [InlineData("MULTI\r\nSET k v\r\nHLEN h", 50, "+OK\r\n+QUEUED\r\n-CLUSTERDOWN collections need feature level 3")]
     [InlineData("HLEN h\r\nMULTI\r\nSET k 1\r\nOBJECT ENCODING k\r\nEXEC\r\nOBJECT ENCODING k\r\nRENAME k l\r\nMOVE l 1", 60_000,
         ":0\r\n+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n+OK\r\n$3\r\nint\r\n$3\r\nint\r\n+OK\r\n:1\r\n")]
     public async Task A_level_that_is_only_recorded_delays_only_writes_with_hashes(string commands, int timeout, string expected)

@@ -5,26 +5,26 @@ using RaftKv.Server.Resp.Protocol;
 namespace RaftKv.Server.Resp.Commands;
 
 /// <summary>
-/// Delays or refuses commands while the feature level of hashes is missing. A new cluster and a restarted node lack it for a moment.
+/// Delays or refuses commands while the feature level of collections is missing. A new cluster and a restarted node lack it for a moment.
 /// Invariant: the reply is ERR only if an operator has to act, because clients do not repeat the command then (RespHashTests).
 /// </summary>
-internal static class HashLevel
+internal static class CollectionLevel
 {
-    /// <summary>Feature level from which a cluster has hashes.</summary>
-    public static readonly int Number = FeatureLevel.Of(CommandKind.HashPut);
+    /// <summary>Feature level from which a cluster has collections.</summary>
+    public static readonly int Number = FeatureLevel.Of(CommandKind.ElementPut);
 
-    /// <summary><see cref="RespCommand.TryPrepare"/> of a command for hashes: waits if the level can come by itself.</summary>
+    /// <summary><see cref="RespCommand.TryPrepare"/> of a command for collections: waits if the level can come by itself.</summary>
     public static bool TryAwait(RespSession session, RespArguments a) =>
         IsReached(session) || session.Server.Level?.IsBlocked(Number) != false || !session.TryPauseForLevel();
 
     /// <summary>True if a query may use the level. Queries do not check the level of their group, so the recorded level is enough.</summary>
     public static bool CanQuery(ServerContext server) => server.Executor.FeatureLevel >= Number || server.Level?.IsReached(Number) == true;
 
-    /// <summary>Returns the refusal of a cluster that does not have hashes yet, or null.</summary>
+    /// <summary>Returns the refusal of a cluster that does not have collections yet, or null.</summary>
     public static string? Check(RespSession session, RespArguments a) => IsReached(session) ? null
         : session.Server.Level is { } level && !level.IsBlocked(Number)
-            ? $"CLUSTERDOWN hashes need feature level {Number}, which the cluster does not have yet: {level.DescribeObstacle(Number)}"
-            : $"ERR hashes need feature level {Number}, and the cluster has level {session.Server.Executor.FeatureLevel}: "
+            ? $"CLUSTERDOWN collections need feature level {Number}, which the cluster does not have yet: {level.DescribeObstacle(Number)}"
+            : $"ERR collections need feature level {Number}, and the cluster has level {session.Server.Executor.FeatureLevel}: "
                 + "finish the upgrade of all nodes";
 
     /// <summary>A write above the level of its group would delay the writes of all tenants. A queued read may become part of a write.</summary>
