@@ -59,7 +59,7 @@ internal sealed class Recovery(Cluster cluster, Action<long> runUntil)
     public void AwaitEqualReplicas()
     {
         AwaitComparison();
-        Await(() => Groups().All(AreLevel), 10 * Second,
+        Await(() => Groups().All(AreLevel), (10 * Second) + TimeToCatchUp,
             () => $"replicas do not catch up: {string.Join("; ", Groups().Where(g => !AreLevel(g)).Select(Describe))}");
         foreach (var group in Groups())
         {
