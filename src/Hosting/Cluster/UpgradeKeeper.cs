@@ -39,8 +39,8 @@ internal sealed class UpgradeKeeper(ClusterUpgrade upgrade, OpenNode node, ILogg
         if (record.Awaits.Contains(node.Directory.Identity.Number))
             await upgrade.ConfirmAsync(cancellationToken).ConfigureAwait(false);
         _isSettled = upgrade.IsRecordedByAll(record);
-        if (_isSettled)
-            _runtime.SetFeatureLevel(record.Level);
+        // A node that restarts in the middle of an upgrade keeps the previous level, which its replica of the meta group has.
+        _runtime.SetFeatureLevel(_isSettled ? record.Level : _runtime.Meta.FeatureLevel);
     }
 
     private bool ShouldRaise(KeeperRound round) => round.IsLeader && node.Directory.Level < FeatureLevel.Current && upgrade.CanBegin();

@@ -1,7 +1,10 @@
 using System.Buffers.Binary;
+using RaftKv.Consensus.Groups;
 using RaftKv.Engine.State;
+using RaftKv.Hosting;
 using RaftKv.Hosting.Backup;
 using RaftKv.Hosting.Cluster;
+using RaftKv.Hosting.Node;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Hosting;
@@ -47,8 +50,15 @@ public sealed class ClusterUpgradeTests
         Assert.All([0, 1, 2], i => Assert.NotEqual(ReleasedFormat, FormatOf(cluster.DirectoryOf(i))));
         Assert.Equal(FeatureLevel.Current, await cluster[0].Members.UpgradeAsync());
 
+        // A node that restarts while an upgrade awaits another node uses the level that the groups have.
+        Assert.True(SpinWait.SpinUntil(() => cluster[0].Runtime.Meta.FeatureLevel == FeatureLevel.Current, Patience));
+        var awaited = cluster[0].Runtime.Members.Members.Single(m => m.Name == "n3").Number;
+        await cluster.StopAsync(2);
+        await new Tenant(cluster[0].Runtime, new FixedRoute(PartitionRoute.Catalogue), CommandLimits.Default, Patience)
+            .PutAsync("feature-level"u8.ToArray(), new LevelRecord(FeatureLevel.Current, [awaited]).Write());
         await cluster.StopAsync(0);
         await cluster.StartAsync(0);
+        Assert.True(SpinWait.SpinUntil(() => cluster[0].Runtime.FeatureLevel == FeatureLevel.Current, Patience));
         Assert.Equal(FeatureLevel.Current, cluster[0].Runtime.Versions.ClusterLevel);
         Assert.Equal("1", (await cluster[0].DefaultTenant.GetAsync("k"))?.Text);
     }
