@@ -396,6 +396,13 @@ internal sealed class ShardFixture : IShardHost, IClock, ITransport, IDisposable
         /// <summary>Time of the turn that completed it.</summary>
         public long CompletedAt { get; private set; } = -1;
 
+        /// <summary>Bytes of the longest result that the caller takes now; null for any.</summary>
+        public int? Room { get; init; }
+
+        protected internal override bool NeedsResultLength => Room is not null;
+
+        protected internal override bool HasRoom(int resultBytes) => !(resultBytes > Room);
+
         protected internal override void OnCompleted() => CompletedAt = Shard.Context.Now;
     }
 

@@ -4,10 +4,12 @@ using RaftKv.Consensus.Tenants;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Batches;
+using RaftKv.Engine.State.Commands.Elements;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Locks;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.Store;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Groups;
@@ -28,6 +30,30 @@ public sealed class ShardReadTests : IDisposable
     }
 
     public void Dispose() => _node.Dispose();
+
+    [Theory]
+    [InlineData("small", OperationStatus.Completed)]
+    [InlineData("large", OperationStatus.Deferred)]
+    public void An_element_far_above_the_average_waits_for_room(string prefix, OperationStatus expected)
+    {
+        _node.FeatureLevel = FeatureLevel.Current;
+        _node.Shard.Inbox.Post(_node.Shard.Context.Replicas.ScheduleAll);
+        _node.Answer(into =>
+        {
+            ElementPutCommand.Encode(into, ValueKind.Hash, "h"u8, "large"u8, new byte[100_000]);
+            for (var i = 0; i < 1_000; i++)
+                ElementPutCommand.AddElement(into, [.. "small"u8, .. BitConverter.GetBytes(i)], []);
+        });
+        var read = new ShardFixture.TestOperation
+        {
+            Shard = _node.Shard, Kind = OperationKind.Read, Route = new PartitionRoute(1, 0), Deadline = long.MaxValue, Room = 10_000,
+        };
+        var page = new ElementPage { Prefix = System.Text.Encoding.ASCII.GetBytes(prefix), MaxCount = 1, MaxBytes = 1_000 };
+        ElementScanCommand.Encode(read.Command, ValueKind.Hash, "h"u8, page);
+        _node.Shard.Inbox.Post(read);
+        _node.Run(10);
+        Assert.Equal(expected, read.Status);
+    }
 
     [Fact]
     public void Stale_scans_share_the_turns_budget()

@@ -327,7 +327,8 @@ internal sealed class ClientReads
             return;
         }
 
-        if (!operation.HasRoom(operation.NeedsResultLength ? ResultLengthOf(operation) : 0))
+        var estimate = operation.NeedsResultLength ? ResultLengthOf(operation) : 0;
+        if (!operation.HasRoom(estimate))
         {
             operation.Complete(OperationStatus.Deferred, null);
             return;
@@ -374,7 +375,16 @@ internal sealed class ClientReads
         else if (MayLeaderRememberMore(operation))
             ForwardForChanges(operation);
         else
-            operation.Complete(OperationStatus.Completed, null);
+            CompleteIfRoom(operation, estimate);
+    }
+
+    /// <summary>The estimate for elements of a collection uses their average length, so a result can be much longer.</summary>
+    private static void CompleteIfRoom(Operation operation, int estimate)
+    {
+        var hasRoom = operation.Result.Length <= estimate || !operation.NeedsResultLength || operation.HasRoom(operation.Result.Length);
+        if (!hasRoom)
+            operation.Result.Dispose();
+        operation.Complete(hasRoom ? OperationStatus.Completed : OperationStatus.Deferred, null);
     }
 
     private void Park(Operation operation)
