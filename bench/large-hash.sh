@@ -9,7 +9,13 @@ trap 'kill $(jobs -p) 2>/dev/null; wait; rm -rf "$directory"' EXIT
 
 now() { date +%s%3N; }
 megabytes() { awk '/^VmRSS/ { print int($2 / 1024) }' "/proc/$1/status"; }
-until_true() { until "$@" >/dev/null 2>&1; do sleep 0.1; done; }
+until_true() {
+  local end=$((SECONDS + 900))
+  until "$@" >/dev/null 2>&1; do
+    if [ $SECONDS -ge $end ]; then echo "large-hash: gave up waiting for: $*" >&2; exit 1; fi
+    sleep 0.1
+  done
+}
 answers() { [ "$(redis-cli -p "$1" "${@:3}")" = "$2" ]; }
 
 # step NAME PORT COMMAND...: prints the time of a command, and the longest wait of a writer meanwhile.
@@ -18,12 +24,12 @@ step() {
   began=$(now)
   redis-cli -p "$2" -r -1 -i 0.005 set probe 1 2>&1 | { last=$(now) longest=0
     note() { time=${EPOCHREALTIME/[.,]/}; time=${time%???}; longest=$((time - last > longest ? time - last : longest)) last=$time; }
-    while read -r _; do note; done
+    while read -r reply; do if [ "$reply" = OK ]; then note; fi; done
     note
     echo "$longest" >"$directory/longest"; } &
   writer=$(jobs -p | tail -1)
   "${@:3}" >/dev/null
-  kill "$writer"
+  kill "$writer" || { echo "large-hash: the writer lost its connection during: $1" >&2; exit 1; }
   wait $! || true
   echo "$1: $(($(now) - began)) ms; longest wait of a writer $(cat "$directory/longest") ms"
 }
@@ -60,7 +66,7 @@ no_elements() { metrics | awk '/^raftkv_elements/ { n += $2; seen++ } END { exit
 serve 1; first=$node
 serve 2
 serve 3
-until_true answers 17381 1 hset first field value
+until_true answers 17381 OK hmset first field value
 before=$(megabytes $first)
 stop
 step "RaftKv, fill" 17381 fill 17381
@@ -71,6 +77,6 @@ stop
 serve 3
 step "RaftKv, start" 17381 until_true is_ready
 echo "RaftKv after the start: $((($(megabytes $node) - before) * 1048576 / fields)) bytes of memory for a field"
-step "RaftKv, RENAME" 17381 redis-cli -p 17381 rename h g
-step "RaftKv, DEL" 17381 redis-cli -p 17381 del g
+step "RaftKv, RENAME" 17381 answers 17381 OK rename h g
+step "RaftKv, DEL" 17381 answers 17381 1 del g
 step "RaftKv, removal of the fields" 17381 until_true no_elements
