@@ -8,4 +8,16 @@ public enum KeyKind
 
     /// <summary>Fields with values.</summary>
     Hash = 1,
+
+    /// <summary>A sequence of values.</summary>
+    List = 2,
+
+    /// <summary>Different members.</summary>
+    Set = 3,
+
+    /// <summary>Different members, ordered by score.</summary>
+    SortedSet = 4,
+
+    /// <summary>A log of entries.</summary>
+    Stream = 5,
 }

@@ -321,7 +321,17 @@ public sealed partial class Tenant
     }
 
     private Entry ToEntry(Operation operation, ReadOnlySpan<byte> value, ulong revision, long expireAt, ValueKind kind = ValueKind.Bytes) =>
-        ToEntry(operation.Group, value, revision, expireAt) with { Kind = kind == ValueKind.Hash ? KeyKind.Hash : KeyKind.Value };
+        ToEntry(operation.Group, value, revision, expireAt) with { Kind = ToKeyKind(kind) };
+
+    private static KeyKind ToKeyKind(ValueKind kind) => kind switch
+    {
+        ValueKind.Hash => KeyKind.Hash,
+        ValueKind.List => KeyKind.List,
+        ValueKind.Set => KeyKind.Set,
+        ValueKind.SortedSet => KeyKind.SortedSet,
+        ValueKind.Stream => KeyKind.Stream,
+        _ => KeyKind.Value,
+    };
 
     private Entry ToEntry(uint group, ReadOnlySpan<byte> value, ulong revision, long expireAt) =>
         new(value.ToArray(), revision, ToTime(group, expireAt));

@@ -11,6 +11,10 @@ internal static class KeyKinds
     {
         KeyKind.Value => Value,
         KeyKind.Hash => "hash",
+        KeyKind.List => "list",
+        KeyKind.Set => "set",
+        KeyKind.SortedSet => "zset",
+        KeyKind.Stream => "stream",
         _ => "unknown",
     };
 }

@@ -7,9 +7,9 @@ namespace RaftKv.Server.Resp.Channels;
 /// <summary>
 /// Redis keyspace notifications for one database of a tenant.
 /// Subscribers of <c>__keyspace@0__:KEY</c> receive the event, and subscribers of <c>__keyevent@0__:EVENT</c> the key.
-/// Events are set (hset for a hash), del and expired, whatever command caused them. They come from the change feed, on every node, in
-/// order for each key, while any client is subscribed to a channel or pattern that begins with <c>__key</c>
-/// (KeyEventsTests).
+/// Events are set (hset, lpush, sadd, zadd or xadd for a collection), del and expired, whatever command caused them. They come from the
+/// change feed, on every node, in order for each key, while any client is subscribed to a channel or pattern that begins with
+/// <c>__key</c> (KeyEventsTests).
 /// </summary>
 internal sealed partial class KeyEvents : IThreadPoolWorkItem, IDisposable
 {
@@ -123,11 +123,22 @@ internal sealed partial class KeyEvents : IThreadPoolWorkItem, IDisposable
         }
     }
 
+    /// <summary>The change feed knows the kind of a key, not the command. So one typical event stands for all changes of a kind.</summary>
+    private static ReadOnlySpan<byte> NameOfPut(KeyKind? kind) => kind switch
+    {
+        KeyKind.Hash => "hset"u8,
+        KeyKind.List => "lpush"u8,
+        KeyKind.Set => "sadd"u8,
+        KeyKind.SortedSet => "zadd"u8,
+        KeyKind.Stream => "xadd"u8,
+        _ => "set"u8,
+    };
+
     private void Publish(Change change)
     {
         var name = change.Type switch
         {
-            ChangeType.Put => change.Entry?.Kind == KeyKind.Hash ? "hset"u8 : "set"u8,
+            ChangeType.Put => NameOfPut(change.Entry?.Kind),
             ChangeType.Deleted => "del"u8,
             ChangeType.Expired => "expired"u8,
             _ => default,

@@ -24,6 +24,26 @@ internal static class ConfigCommands
     /// </summary>
     private const string EventClasses = "KEAg$lshzxetd";
 
+    /// <summary>Settings that only tune the memory of Redis. No data depends on them, so SET accepts any number from the minimum on.</summary>
+    private static readonly (string Name, int Value, int Minimum)[] Tunings =
+    [
+        ("hash-max-listpack-entries", 64, 0),
+        ("hash-max-listpack-value", 1024, 0),
+        ("hash-max-ziplist-entries", 64, 0),
+        ("hash-max-ziplist-value", 1024, 0),
+        ("list-max-listpack-size", -2, int.MinValue),
+        ("list-max-ziplist-size", -2, int.MinValue),
+        ("list-compress-depth", 0, 0),
+        ("set-max-intset-entries", 512, 0),
+        ("zset-max-listpack-entries", 128, 0),
+        ("zset-max-listpack-value", 64, 0),
+        ("zset-max-ziplist-entries", 128, 0),
+        ("zset-max-ziplist-value", 64, 0),
+        ("stream-node-max-bytes", 4096, 0),
+        ("stream-node-max-entries", 100, 0),
+        ("hll-sparse-max-bytes", 3000, 0),
+    ];
+
     private static readonly (string Name, Func<RespSession, string> Value)[] Settings =
     [
         ("save", static _ => ""),
@@ -43,10 +63,7 @@ internal static class ConfigCommands
         ("latency-monitor-threshold", static _ => "0"),
         ("latency-tracking", static _ => "no"),
         (Notifications, static _ => "AKE"),
-        ("hash-max-listpack-entries", static _ => "64"),
-        ("hash-max-listpack-value", static _ => "1024"),
-        ("hash-max-ziplist-entries", static _ => "64"),
-        ("hash-max-ziplist-value", static _ => "1024"),
+        .. Tunings.Select(static t => (t.Name, (Func<RespSession, string>)(_ => Text(t.Value)))),
         ("proto-max-bulk-len", static s => Text(s.Server.Limits.MaxValueBytes)),
         ("client-query-buffer-limit", static s => Text(s.Server.Limits.MaxCommandBytes)),
     ];
@@ -118,9 +135,8 @@ internal static class ConfigCommands
 
     private static string? RefusalOf(string name, string current, string value)
     {
-        // These settings only tune the memory of Redis. No data depends on them.
-        if (name.StartsWith("hash-max-", StringComparison.Ordinal))
-            return BytesOf(value) >= 0 ? null : Refuse(name, "argument couldn't be parsed into an integer");
+        if (Array.FindIndex(Tunings, t => t.Name == name) is var tuning and >= 0)
+            return BytesOf(value) >= Tunings[tuning].Minimum ? null : Refuse(name, "argument couldn't be parsed into an integer");
         var isTrue = name == Notifications ? value.All(EventClasses.Contains) : value.Equals(current, StringComparison.OrdinalIgnoreCase)
             || (BytesOf(value) is { } bytes && bytes == BytesOf(current));
         var reason = name == Notifications ? $"allowed event classes are {EventClasses}" : $"the value is '{current}', and clients cannot change it";

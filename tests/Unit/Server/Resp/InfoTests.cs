@@ -94,6 +94,8 @@ public sealed class InfoTests : IDisposable
     [InlineData("MaxMemory 0gb")]
     [InlineData("appendonly yes maxmemory-policy noeviction timeout 0")]
     [InlineData("proto-max-bulk-len 64mb")]
+    [InlineData("list-max-ziplist-size -5 list-compress-depth 1 set-max-intset-entries 0 zset-max-listpack-value 8")]
+    [InlineData("hash-max-ziplist-entries 1 stream-node-max-bytes 1kb hll-sparse-max-bytes 30")]
     [InlineData("notify-keyspace-events KEA")]
     [InlineData("notify-keyspace-events Ex")]
     [InlineData("notify-keyspace-events Kg$lshzxetd")]
@@ -108,6 +110,7 @@ public sealed class InfoTests : IDisposable
     [InlineData("maxmemory bla", "'maxmemory') - the value is '0', and clients cannot change it")]
     [InlineData("appendonly yes appendfsync everysec timeout 5", "'appendfsync') - the value is 'always', and clients cannot change it")]
     [InlineData("maxmemory 0 MAXMEMORY 0", "'maxmemory') - duplicate parameter")]
+    [InlineData("zset-max-ziplist-entries -1", "'zset-max-ziplist-entries') - argument couldn't be parsed into an integer")]
     [InlineData("save 60", "'save') - the value is '', and clients cannot change it")]
     [InlineData("notify-keyspace-events KEm", "'notify-keyspace-events') - allowed event classes are KEAg$lshzxetd")]
     public void CONFIG_SET_refuses_other_values_with_the_name(string settings, string problem) =>

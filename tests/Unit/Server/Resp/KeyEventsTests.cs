@@ -6,6 +6,7 @@ using RaftKv.Engine.State;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Watches;
+using RaftKv.Server.Http;
 using RaftKv.Server.Resp.Channels;
 using RaftKv.Server.Resp.Protocol;
 using RaftKv.Tests.Harness;
@@ -123,6 +124,28 @@ public sealed class KeyEventsTests : IDisposable
         {
             foreach (var key in "abc")
                 yield return new ChangeBatch([new Change(ChangeType.Put, new[] { (byte)key }, null)], new KeyLayout(0, []), []);
+            await Task.FromCanceled(new CancellationToken(canceled: true)).WaitAsync(stopped);
+        }
+    }
+
+    [Theory]
+    [InlineData(KeyKind.Hash, "hset", "hash")]
+    [InlineData(KeyKind.List, "lpush", "list")]
+    [InlineData(KeyKind.Set, "sadd", "set")]
+    [InlineData(KeyKind.SortedSet, "zadd", "zset")]
+    [InlineData(KeyKind.Stream, "xadd", "stream")]
+    public void A_change_of_a_collection_has_an_event_of_its_kind(KeyKind kind, string name, string type)
+    {
+        Assert.Equal(type, KeyKinds.NameOf(kind));
+        _hub.Subscribe("t", _subscriber, "__keyspace@0__:k"u8.ToArray(), isPattern: false);
+        using var events = new KeyEvents(_hub, "t", Watch, null, TimeProvider.System, NullLogger.Instance);
+        events.Execute();
+        Assert.Equal(name, TryTake());
+
+        async IAsyncEnumerable<ChangeBatch> Watch(string? from, [EnumeratorCancellation] CancellationToken stopped)
+        {
+            var entry = default(Entry) with { Kind = kind };
+            yield return new ChangeBatch([new Change(ChangeType.Put, "k"u8.ToArray(), entry)], new KeyLayout(0, []), []);
             await Task.FromCanceled(new CancellationToken(canceled: true)).WaitAsync(stopped);
         }
     }
