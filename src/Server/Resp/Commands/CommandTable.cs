@@ -98,9 +98,9 @@ internal static class CommandTable
         OnHash("hkeys", 2, Read, "Lists all fields.", HashCommands.HKeys),
         OnHash("hvals", 2, Read, "Lists the values of all fields.", HashCommands.HVals),
         OnHash("hrandfield", -2, Read, "Returns random fields.", HashCommands.HRandField),
-        OnHash("hscan", -3, Read, "Lists fields with their values a page at a time.", HashScan.Encode) with
+        OnHash("hscan", -3, Read, "Lists fields with their values a page at a time.", HashCommands.Scan.Encode) with
         {
-            TryPrepare = HashScan.TryPrepare,
+            TryPrepare = CollectionScan.TryPrepare,
             IsScan = true,
         },
 

@@ -8,7 +8,7 @@ using RaftKv.Server.Resp.Protocol;
 
 namespace RaftKv.Server.Resp.Commands;
 
-/// <summary>The commands for hashes, except <see cref="HashScan"/>. Each is one command of the state machine.</summary>
+/// <summary>The commands for hashes. Each is one command of the state machine.</summary>
 internal static class HashCommands
 {
     private static readonly ReplyFormat IntegerSum = static (RespSession s, RespOperation _, in ReplyPlan _, ref ResultCursor results) =>
@@ -84,6 +84,8 @@ internal static class HashCommands
         s.Writer.Array(CountItems(hash) * (nested ? 1 : 2));
         WritePairs(s.Writer, hash, nested);
     });
+
+    public static CollectionScan Scan { get; } = new(ValueKind.Hash, [], static (writer, value) => writer.Bulk(value));
 
     /// <summary>Like <see cref="CollectionLevel.Check"/>, for a command that can add fields. Every second argument behind the key is one.</summary>
     public static string? CheckLevelAndFields(RespSession session, RespArguments a)
