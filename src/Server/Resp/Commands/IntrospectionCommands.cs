@@ -163,12 +163,15 @@ internal static class IntrospectionCommands
         writer.Bulk(command.Name);
         writer.Integer(command.Arity);
         var flags = FlagNames.Where(f => (command.Flags & f.Flag) != 0).ToList();
+        if (command.HasKeyCount)
+            flags.Add((CommandFlags.None, "movablekeys"));
         writer.Set(flags.Count);
         foreach (var (_, name) in flags)
             writer.Simple(Encoding.ASCII.GetBytes(name));
-        writer.Integer(command.Keys.First);
-        writer.Integer(command.Keys.Last);
-        writer.Integer(command.Keys.Step);
+        var keys = command.HasKeyCount ? default : command.Keys;
+        writer.Integer(keys.First);
+        writer.Integer(keys.Last);
+        writer.Integer(keys.Step);
         writer.Set(1);
         writer.Simple(Encoding.ASCII.GetBytes("@" + command.Group));
         writer.Array(0);

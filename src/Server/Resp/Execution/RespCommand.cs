@@ -52,6 +52,9 @@ internal sealed record RespCommand(string Name, int Arity, CommandFlags Flags, K
     /// </summary>
     public string? KeyUse { get; init; }
 
+    /// <summary>True if the argument before the first key is the number of keys.</summary>
+    public bool HasKeyCount { get; init; }
+
     /// <summary>Handler of a command that is answered at once.</summary>
     public LocalHandler? Handle { get; init; }
 
@@ -209,5 +212,8 @@ internal sealed record RespCommand(string Name, int Arity, CommandFlags Flags, K
             ? Math.Max(longest, inner.LongestKeyLength(arguments.From(InnerCommandIndex))) : longest;
     }
 
-    private int LastKeyOf(RespArguments arguments) => Math.Min(Keys.Last >= 0 ? Keys.Last : arguments.Count + Keys.Last, arguments.Count - 1);
+    private int LastKeyOf(RespArguments arguments) =>
+        HasKeyCount && RespNumbers.TryParse(arguments[Keys.First - 1], out var count) && count > 0 && count <= arguments.Count - Keys.First
+            ? Keys.First + (int)count - 1
+            : HasKeyCount ? 0 : Math.Min(Keys.Last >= 0 ? Keys.Last : arguments.Count + Keys.Last, arguments.Count - 1);
 }
