@@ -129,8 +129,24 @@ public enum CommandKind : byte
     // Lists: 120 to 139
 
     // Sets: 140 to 149
+    [SinceLevel(3)]
+    SetPop = 140,
+
+    [SinceLevel(3)]
+    SetMove = 141,
+
+    [SinceLevel(3)]
+    SetCombine = 142,
+
+    [SinceLevel(3)]
+    SetStore = 143,
 
     // Streams: 150 to 179
 
     // HyperLogLog: 180 to 184
+    [SinceLevel(3)]
+    HyperLogLogAdd = 180,
+
+    [SinceLevel(3)]
+    HyperLogLogMerge = 181,
 }

@@ -97,6 +97,12 @@ public sealed class CommandGenerator(int seed)
             return;
         }
 
+        if (UsesCurrentLevel && _random.Next(8) == 0)
+        {
+            RandomSetCommands.Encode(into, _random, Key, Value);
+            return;
+        }
+
         if (UsesCurrentLevel && _random.Next(4) == 0)
         {
             EncodeOfHash(into);

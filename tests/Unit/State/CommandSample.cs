@@ -5,6 +5,7 @@ using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Commands.Cuts;
 using RaftKv.Engine.State.Commands.Elements;
 using RaftKv.Engine.State.Commands.Hashes;
+using RaftKv.Engine.State.Commands.HyperLogLogs;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Locks;
 using RaftKv.Engine.State.Commands.Strings;
@@ -67,6 +68,12 @@ internal sealed record CommandSample(Action<PooledBuffer> Encode)
             new(into => ElementRandomCommand.Encode(into, ValueKind.Hash, "hash"u8, -2, 1, namesOnly: false)) { Before = PutHash },
         [CommandKind.ElementRequire] =
             new(into => ElementRequireCommand.Encode(into, ValueKind.Hash, "hash"u8, "other"u8, exists: false, [])) { Before = PutHash },
+        [CommandKind.SetPop] = new(SetDriver.Pop("set", 1)) { Before = SetDriver.AddSample },
+        [CommandKind.SetMove] = new(SetDriver.Move("set", "other", "a")) { Before = SetDriver.AddSample },
+        [CommandKind.SetCombine] = new(SetDriver.Combine(default, "set", "other")) { Before = SetDriver.AddSample },
+        [CommandKind.SetStore] = new(SetDriver.CombineInto(default, "text", "set", "set")) { Before = SetDriver.AddSample },
+        [CommandKind.HyperLogLogAdd] = new(into => HyperLogLogAddCommand.Encode(into, "visitors"u8)),
+        [CommandKind.HyperLogLogMerge] = new(HyperLogLogCommandTests.Merge("visitors", "other")),
         [CommandKind.Clear] = new(ClearCommand.Encode),
         [CommandKind.GetDelete] = new(into => GetDeleteCommand.Encode(into, "text"u8)),
         [CommandKind.GetExpire] = new(into => GetExpireCommand.Encode(into, "text"u8, Expiry.After(1_000))),

@@ -208,7 +208,8 @@ internal sealed class CollectionWriter(CommandContext context, CollectionReader 
         Added += length < 0 ? 1 : 0;
         if (!context.Quota.AdmitsElement(context.Partition, _changes.ValueAt(change).Length, length))
             context.Reply.Refuse(ResultStatus.QuotaExceeded);
-        return true;
+        // As in Redis, a member that a set already has is no change for WATCH and notifications, but the same value of a field is one.
+        return _kind != ValueKind.Set || length != 0 || !_changes.ValueAt(change).IsEmpty;
     }
 
     private bool TryWriteHead(ReadOnlySpan<byte> key, Expiry expiry, in RecordHeader before, CollectionHead head)

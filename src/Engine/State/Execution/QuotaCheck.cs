@@ -14,11 +14,15 @@ internal sealed class QuotaCheck(IGroupState state, KeyHolds holds, LargeCollect
 {
     private QuotaKind _exceeded;
     private long _freed;
+    private long _shrunk;
 
-    public void Reset() => _freed = 0;
+    public void Reset() => _freed = _shrunk = 0;
 
     /// <summary>Counts a record of this size as removed, because the command removes it after its write.</summary>
     public void WillRemove(long bytes) => _freed = bytes;
+
+    /// <summary>Like <see cref="WillRemove"/>, for bytes of a record that stays.</summary>
+    public void WillShrink(long bytes) => _shrunk = bytes;
 
     /// <summary>True if the partition may store a value under the key, in place of the current one.</summary>
     public bool Admits(Partition partition, ReadOnlySpan<byte> key, ValueKind kind, ReadOnlySpan<byte> value)
@@ -33,7 +37,7 @@ internal sealed class QuotaCheck(IGroupState state, KeyHolds holds, LargeCollect
         // Reserve the growth of prepared transactions: their commit cannot be refused.
         var growth = holds.GrowthOf(partition.Number);
         var (keys, bytes) = (state.Count(users) + growth.Keys, state.DataBytes(users) + collections.BytesOf(partition.Number) + growth.Bytes);
-        var (keysAfter, bytesAfter) = (keys + (_freed > 0 ? 0 : 1), bytes + key.Length + valueLength - _freed);
+        var (keysAfter, bytesAfter) = (keys + (_freed > 0 ? 0 : 1), bytes + key.Length + valueLength - _freed - _shrunk);
         if (Fits(quota.MaxKeys, keys, keysAfter) && Fits(quota.MaxBytes, bytes, bytesAfter))
             return true;
         // A write that replaces a record adds less, or nothing.

@@ -6,8 +6,10 @@ using RaftKv.Engine.State.Commands.Custom;
 using RaftKv.Engine.State.Commands.Cuts;
 using RaftKv.Engine.State.Commands.Elements;
 using RaftKv.Engine.State.Commands.Hashes;
+using RaftKv.Engine.State.Commands.HyperLogLogs;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Locks;
+using RaftKv.Engine.State.Commands.Sets;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Commands.Transactions;
 using RaftKv.Engine.State.Commands.Transfers;
@@ -45,6 +47,12 @@ public static class CommandTable
         ElementRemoveCommand.Definition,
         HashIncrementCommand.Definition,
         HashIncrementFloatCommand.Definition,
+        SetPopCommand.Definition,
+        SetMoveCommand.Definition,
+        SetCombineCommand.Definition,
+        SetStoreCommand.Definition,
+        HyperLogLogAddCommand.Definition,
+        HyperLogLogMergeCommand.Definition,
         ElementGetCommand.Definition,
         ElementScanCommand.Definition,
         ElementRandomCommand.Definition,

@@ -9,7 +9,7 @@ namespace RaftKv.Server.Resp.Commands;
 /// flags, the positions of the keys, the group in COMMAND DOCS, the help text and the handler. Routing, limits on keys,
 /// MULTI and COMMAND follow from the row.
 /// </summary>
-internal static class CommandTable
+internal static partial class CommandTable
 {
     // Flags as redis-server 7.0 reports them. "Always" commands run while a Redis server loads data or has lost its master.
     private const CommandFlags Read = CommandFlags.ReadOnly;
@@ -103,6 +103,9 @@ internal static class CommandTable
             TryPrepare = CollectionScan.TryPrepare,
             IsScan = true,
         },
+
+        .. SetRows(),
+        .. HyperLogLogRows(),
 
         // Keys.
         OnGroup("del", -2, Write, AllKeys, "generic", "Deletes keys.", KeyCommands.Del, "RM delete"),

@@ -20,10 +20,13 @@ namespace RaftKv.Tests.Properties.State.Hashes;
 public sealed class HashProperties
 {
     [SeededProperty(20)]
-    public void Hashes_equal_a_dictionary_and_leave_no_garbage(Seed seed)
+    public void Hashes_equal_a_dictionary_and_leave_no_garbage(Seed seed) => Run(seed, static random => new HashSteps(random));
+
+    internal static void Run(Seed seed, Func<SeededRandom, IModelSteps> createSteps)
     {
         using var group = new TwinReplicas();
-        var run = new ModelRun(group, new SeededRandom(seed));
+        var random = new SeededRandom(seed);
+        var run = new ModelRun(group, random, createSteps(random));
         for (var step = 0; step < 120; step++)
             run.Step();
         run.Finish();
@@ -37,16 +40,16 @@ public sealed class HashProperties
 
         private readonly TwinReplicas _group;
         private readonly SeededRandom _random;
-        private readonly HashSteps _steps;
+        private readonly IModelSteps _steps;
         private readonly List<(VoteId Vote, string[] Keys, HashModel After)> _prepared = [];
         private readonly ulong _session;
         private HashModel _model;
         private ulong _sequence;
         private long _quota;
 
-        public ModelRun(TwinReplicas group, SeededRandom random)
+        public ModelRun(TwinReplicas group, SeededRandom random, IModelSteps steps)
         {
-            (_group, _random, _steps, _model) = (group, random, new HashSteps(random), new HashModel { Time = group.InMemory.Time });
+            (_group, _random, _steps, _model) = (group, random, steps, new HashModel { Time = group.InMemory.Time });
             group.Apply(0, into => SetFeatureLevelCommand.Encode(into, FeatureLevel.Current));
             group.Apply(Partition, into => SetPartitionCommand.Encode(into, default));
             _session = new CommandResult(group.Apply(0, OpenSessionCommand.Encode)).Revision;
@@ -114,7 +117,7 @@ public sealed class HashProperties
             _group.MoveRecordsToDisk();
             var fetches = _group.Fetches;
             foreach (var key in Keys)
-                Query(HashSteps.All(key));
+                Query(_steps.ReadAll(key));
             Assert.True(_group.Fetches >= fetches + _model.Count, "the records are not on disk");
             Assert.Null(CollectionCheck.FindProblem(State, Partition));
             Assert.Equal(0, State.Count(new Space(Partition, Keyspace.Garbage)));

@@ -20,7 +20,7 @@ namespace RaftKv.Tests.Properties.State.Hashes;
 internal sealed record HashStep(Action<PooledBuffer> Encode, Func<HashModel, object> Run, Func<CommandResult, string> Describe);
 
 /// <summary>Draws commands whose hashes lie on both sides of 64 fields and of 1 KiB.</summary>
-internal sealed class HashSteps(SeededRandom random)
+internal sealed class HashSteps(SeededRandom random) : IModelSteps
 {
     private const int Names = 100;
 
@@ -61,6 +61,8 @@ internal sealed class HashSteps(SeededRandom random)
         4 => Scan(key, random.Chance(500) ? "" : "f1", Name(random.Below(Names)), random.Chance(500), (uint)random.Between(1, 20)),
         _ => All(key),
     };
+
+    public HashStep ReadAll(string key) => All(key);
 
     public static HashStep All(string key) => Scan(key, "", "", exclusive: false, uint.MaxValue);
 
@@ -105,7 +107,7 @@ internal sealed class HashSteps(SeededRandom random)
         }, Number);
     }
 
-    private static HashStep Delete(string key) => new(into => DeleteCommand.Encode(into, Bytes(key)), model =>
+    public static HashStep Delete(string key) => new(into => DeleteCommand.Encode(into, Bytes(key)), model =>
     {
         var existed = model[key] is null ? 0 : 1;
         model[key] = null;
@@ -113,13 +115,13 @@ internal sealed class HashSteps(SeededRandom random)
     }, Number);
 
     /// <summary>The string looks like the record of a large hash.</summary>
-    private static HashStep Set(string key)
+    public static HashStep Set(string key)
     {
         var text = new string((char)CollectionHead.LargeForm, CollectionHead.Size);
         return new(into => PutCommand.Encode(into, Bytes(key), Bytes(text)), model => Done(() => model[key] = new() { Text = text }), Nothing);
     }
 
-    private HashStep Rename(string from, string to)
+    public HashStep Rename(string from, string to)
     {
         var (onlyIfAbsent, isCopy) = (random.Chance(200), random.Chance(400));
         return new(into => RenameCommand.Encode(into, Bytes(from), Bytes(to), onlyIfAbsent, isCopy), model =>
@@ -134,7 +136,7 @@ internal sealed class HashSteps(SeededRandom random)
         }, Number);
     }
 
-    private static HashStep Expire(string key, long at) => new(into => ExpireCommand.Encode(into, Bytes(key), ExpiryOf(at)), model =>
+    public static HashStep Expire(string key, long at) => new(into => ExpireCommand.Encode(into, Bytes(key), ExpiryOf(at)), model =>
     {
         if (model[key] is not { } value || (at == 0 && value.ExpireAt == 0))
             return 0;

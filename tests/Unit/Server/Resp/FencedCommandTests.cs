@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Text;
 using RaftKv.Engine.State;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Server.Resp.Commands;
@@ -22,6 +23,8 @@ public sealed class FencedCommandTests
         "decr {t}a", "incrby {t}a 2", "decrby {t}a 2", "incrbyfloat {t}a 0.5", "incr {t}text", "del {t}a {t}none", "del {t}a b", "unlink {t}a",
         "rename {t}a {t}n", "renamenx {t}a {t}text", "copy {t}a {t}n", "copy {t}a {t}text", "copy {t}a {t}text REPLACE", "expire {t}a 100",
         "pexpire {t}a 100000 GT", "expireat {t}a 99999999999", "pexpireat {t}a 99999999999999", "persist {t}text", "lease.set {t}E (E) {t}a v",
+        "sadd {t}n a b", "sadd {t}a a", "srem {t}s a", "spop {t}s 5", "smove {t}s {t}n a", "sinterstore {t}a {t}s", "sunionstore {t}n {t}s {t}none",
+        "sdiffstore {t}a {t}s {t}s", "pfadd {t}n a", "pfadd {t}a a", "pfmerge {t}n {t}none",
         "hset {t}h f 2 g 3", "hset {t}a f 1", "hmset {t}n f 1", "hsetnx {t}h f 2", "hsetnx {t}h g 2", "hdel {t}h f", "hincrby {t}h f 2",
         "hincrbyfloat {t}h f 0.5",
     ];
@@ -149,7 +152,8 @@ public sealed class FencedCommandTests
         {
             using var fixture = new RespFixture();
             fixture.Executor.Time = Time;
-            fixture.Executor.FeatureLevel = plain[0] == 'h' ? FeatureLevel.Current : FeatureLevel.First;
+            var needsCollections = CommandTable.Index.Find(Encoding.ASCII.GetBytes(plain.Split(' ')[0]))!.Group is not ("string" or "generic");
+            fixture.Executor.FeatureLevel = needsCollections ? FeatureLevel.Current : FeatureLevel.First;
             var (one, other) = (await Side.CreateAsync(fixture, "fenced", partitions), await Side.CreateAsync(fixture, "plain", partitions));
             var (replies, expected) = ("", "");
             foreach (var step in way.Split(" / "))
@@ -179,6 +183,7 @@ public sealed class FencedCommandTests
                 await side.DoAsync($"MSET {{t}}a {database + 5} {{t}}text text{database} b b{database}");
                 await side.DoAsync("EXPIRE {t}text 1000");
                 await side.DoAsync($"HSET {{t}}h f {database}");
+                await side.DoAsync($"SADD {{t}}s a {database}");
                 side._tokens[("(L)", database)] = (await side.DoAsync("LOCK.ACQUIRE {t}L me 60000"))[1..^2];
                 side._tokens[("(E)", database)] = (await side.DoAsync("LEASE.GRANT {t}E 60000"))[1..^2];
             }
@@ -205,6 +210,7 @@ public sealed class FencedCommandTests
                 await DoAsync($"SELECT {database}");
                 foreach (var key in s_keys)
                     all += $"{database} {key} {await DoAsync($"GET {key}")} {await DoAsync($"PTTL {key}")}";
+                all += await DoAsync("SMEMBERS {t}s") + await DoAsync("SMEMBERS {t}n") + await DoAsync("SMEMBERS {t}a");
                 all += await DoAsync("HGETALL {t}h") + await DoAsync("HGETALL {t}n");
             }
 

@@ -12,7 +12,7 @@ namespace RaftKv.Tests.Unit.Server.Resp;
 /// Sends the same random commands to redis-server 7.0 and to a node, on three connections. The replies are equal byte for byte, except for the
 /// order of fields. The commands avoid the differences that the manual lists.
 /// </summary>
-public sealed class RedisComparisonTests
+public sealed partial class RedisComparisonTests
 {
     private const string Program = "/usr/bin/redis-server";
 
@@ -27,7 +27,10 @@ public sealed class RedisComparisonTests
     [SkippableTheory]
     [InlineData(1, 1)]
     [InlineData(2, 4)]
-    public async Task Random_commands_have_the_replies_of_Redis(int seed, int partitions)
+    public Task Random_commands_have_the_replies_of_Redis(int seed, int partitions) => CompareAsync(seed, partitions, 2_000, Draw);
+
+    /// <param name="draw">Returns a command for a key; its last argument is true inside MULTI.</param>
+    private static async Task CompareAsync(int seed, int partitions, int steps, Func<Random, string, bool, string[]> draw)
     {
         Skip.IfNot(File.Exists(Program), $"{Program} is missing: apt-get install redis-server");
         var port = FreePorts.Take();
@@ -54,8 +57,8 @@ public sealed class RedisComparisonTests
             pairs[0].Theirs(["HELLO", "3"]);
             await pairs[0].OursAsync(["HELLO", "3"]);
             var random = new Random(seed);
-            for (var step = CaseCount.Or(2_000); step > 0; step--)
-                await StepAsync(random, pairs[random.Next(pairs.Count)]);
+            for (var step = CaseCount.Or(steps); step > 0; step--)
+                await StepAsync(random, pairs[random.Next(pairs.Count)], draw);
         }
         finally
         {
@@ -64,7 +67,7 @@ public sealed class RedisComparisonTests
         }
     }
 
-    private static async Task StepAsync(Random random, Pair pair)
+    private static async Task StepAsync(Random random, Pair pair, Func<Random, string, bool, string[]> draw)
     {
         var key = Keys[random.Next(Keys.Length)];
         var choice = random.Next(pair.Queued is null ? 40 : 8);
@@ -74,7 +77,7 @@ public sealed class RedisComparisonTests
         else if (choice is 8 or 9 && pair.Theirs(["EXISTS", key]) == ":1\r\n")
             await pair.CompareAsync(["WATCH", key]);
         else
-            await pair.CompareAsync(Draw(random, key, pair.Queued is not null));
+            await pair.CompareAsync(draw(random, key, pair.Queued is not null));
     }
 
     private static string[] Draw(Random random, string key, bool inMulti)
@@ -123,17 +126,18 @@ public sealed class RedisComparisonTests
     {
         var (start, type) = (at, reply[at]);
         at = reply.IndexOf("\r\n", at, StringComparison.Ordinal) + 2;
-        var length = type is '$' or '*' or '%' ? int.Parse(reply.AsSpan(start + 1, at - start - 3), CultureInfo.InvariantCulture) : -1;
+        var length = type is '$' or '*' or '%' or '~' ? int.Parse(reply.AsSpan(start + 1, at - start - 3), CultureInfo.InvariantCulture) : -1;
         at += type == '$' && length >= 0 ? length + 2 : 0;
         var head = reply[start..at];
         var items = new List<string>();
-        for (var i = 0; i < (type == '%' ? 2 * length : type == '*' ? length : 0); i++)
+        for (var i = 0; i < (type == '%' ? 2 * length : type is '*' or '~' ? length : 0); i++)
             items.Add(command[0] == "EXEC" ? Normalize(reply, ref at, queued![i], null) : Normalize(reply, ref at, command, null, depth + 1));
         var size = (command[0], depth) switch
         {
             ("HRANDFIELD", 0) when command.Length > 3 && items is [['$', ..], ..] => 2,
             ("HGETALL", 0) or ("HSCAN", 1) => 2,
             ("HKEYS" or "HVALS" or "HRANDFIELD", 0) => 1,
+            ("SMEMBERS" or "SINTER" or "SUNION" or "SDIFF" or "SPOP" or "SRANDMEMBER", 0) or ("SSCAN", 1) => 1,
             _ => int.MaxValue,
         };
         return head + string.Concat(items.Chunk(size).Select(c => string.Concat(c)).Order(StringComparer.Ordinal));

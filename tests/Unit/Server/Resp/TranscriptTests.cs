@@ -34,6 +34,17 @@ public sealed class TranscriptTests
         Replay("hashes", fixture);
     }
 
+    [Theory]
+    [InlineData("sets", true)]
+    [InlineData("hyperloglog", true)]
+    [InlineData("hyperloglog", false)]
+    public void Replies_for_sets_and_HyperLogLogs_equal_those_of_Redis(string name, bool hasLease)
+    {
+        var fixture = NewFixture();
+        (fixture.Executor.FeatureLevel, fixture.Executor.HasLease) = (FeatureLevel.Current, hasLease);
+        Replay(name, fixture);
+    }
+
     /// <summary>Without a lease, reads go through the shard.</summary>
     [Theory]
     [InlineData("strings")]
