@@ -18,6 +18,12 @@ public sealed class ReplyScanner
     /// <summary>Text of the first error.</summary>
     public string? FirstError { get; private set; }
 
+    /// <summary>True if a value was nil or an empty array.</summary>
+    public bool HasEmptyReply { get; private set; }
+
+    /// <summary>The latest integer.</summary>
+    public long LastInteger { get; private set; }
+
     /// <summary>Examines the next bytes and returns the number of replies that they complete.</summary>
     /// <exception cref="InvalidDataException">The bytes are not a known kind of reply.</exception>
     public int Feed(ReadOnlySpan<byte> bytes)
@@ -60,16 +66,21 @@ public sealed class ReplyScanner
         _line.Clear();
         switch (line.Length == 0 ? '\0' : line[0])
         {
-            case '+' or ':' or '_' or '#' or ',':
+            case ':' when long.TryParse(line.AsSpan(1), out var integer):
+                LastInteger = integer;
+                return Finish();
+            case '+' or '_' or '#' or ',':
                 return Finish();
             case '-':
                 Errors++;
                 FirstError ??= line[1..];
                 return Finish();
             case '$' when long.TryParse(line.AsSpan(1), out var length):
+                HasEmptyReply |= length < 0;
                 _skip = length < 0 ? 0 : length + 2;
                 return length < 0 ? Finish() : 0;
             case '*' when long.TryParse(line.AsSpan(1), out var elements):
+                HasEmptyReply |= elements <= 0;
                 _elements = Math.Max(0, elements);
                 return _elements == 0 ? 1 : 0;
             default:

@@ -44,7 +44,7 @@ public static class CompareCommand
             try
             {
                 var run = new PeersRun(peers, directory, parsed.GetValue(rounds), TimeSpan.FromSeconds(parsed.GetValue(seconds)));
-                await PeersConsole.ShowAsync(run, cancellation);
+                await PeersConsole.ShowAsync(run.Steps, run.RunAsync, cancellation);
                 if (peers.Select(run.FailureOf).FirstOrDefault(failure => failure is not null) is { } reason)
                     return Fail(reason);
                 PeersConsole.For(Console.Out, Console.IsOutputRedirected).Write(TableOf(run, pairs));

@@ -20,22 +20,6 @@ public sealed record PeerWork(string Name, string Title, LoadOptions Load, bool 
         new("get", "GET, 256 clients", Any with { Mix = Mix.Get, Clients = 256 }),
     ];
 
-    /// <summary>Loads on hashes, for the peers that speak RESP. Values have 32 bytes, so that a hash of 10 fields is one record.</summary>
-    public static IReadOnlyList<PeerWork> Hashes { get; } =
-    [
-        .. new[] { 10, 100_000 }.Select(fields => Any with { Size = 32, Fields = fields }).SelectMany(load => new PeerWork[]
-        {
-            OnHashes("hset-64", "HSET, 64 clients", load with { Clients = 64 }),
-            OnHashes("hset", "HSET, 256 clients", load),
-            OnHashes("hset-pipelined", "HSET, 64 clients, pipeline of 16", load with { Clients = 64, Pipeline = 16 }),
-            OnHashes("hset-alone", "HSET, 1 client, p50", load with { Clients = 1 }) with { IsLatency = true },
-            OnHashes("hget", "HGET, 256 clients", load with { Mix = Mix.Get }),
-        }),
-    ];
-
     /// <summary>Returns the compared figure of a result: milliseconds or requests per second.</summary>
     public double FigureOf(LoadResult result) => IsLatency ? result.P50 : result.OperationsPerSecond;
-
-    private static PeerWork OnHashes(string name, string title, LoadOptions load) =>
-        new($"{name}-{load.Fields}", $"{title}, {load.Fields} fields", load);
 }

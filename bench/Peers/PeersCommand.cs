@@ -1,4 +1,5 @@
 using System.CommandLine;
+using RaftKv.Bench.Peers.Collections;
 using RaftKv.Bench.Peers.Embedded;
 using Spectre.Console;
 
@@ -12,22 +13,27 @@ public static class PeersCommand
     {
         var server = new Option<string>("--server") { Description = "the host raftkv (program or .dll)", Required = true };
         var previous = new Option<string>("--previous") { Description = "another build of it, to compare with" };
-        var rounds = new Option<int>("--rounds") { Description = "how often each is given each load", DefaultValueFactory = _ => 5 };
-        var seconds = new Option<double>("--seconds")
+        var rounds = new Option<int?>("--rounds") { Description = "how often each is given each load [default: 5; 3 for collections]" };
+        var seconds = new Option<double?>("--seconds")
         {
-            Description = "how long a load is measured; half of it where only the median latency counts",
-            DefaultValueFactory = _ => 3
+            Description = "how long a load is measured; half of it with one client [default: 3; 0.6 for collections]",
         };
         var only = new Option<string>("--only") { Description = "NAME,... of those that take part, as the table names them [default: all]" };
-        var hashes = new Option<bool>("--hashes") { Description = "measure HSET and HGET, beside Redis only" };
+        var collections = new Option<bool>("--collections")
+        {
+            Description = "measure hashes, lists, sets, sorted sets and streams, beside Redis only",
+        };
+        var commands = new Option<string>("--commands") { Description = "with --collections: NAME,... of the measured commands [default: all]" };
+        var elements = new Option<int?>("--elements") { Description = "with --collections: size of a hash or a sorted set [default: 100000]" };
         var json = new Option<bool>("--json") { Description = "print a line of JSON for each figure" };
         var command = new Command("peers", "measure RaftKv beside Redis, etcd, ZooKeeper and libraries for Raft, in turns") { server, previous,
-            rounds, seconds, only, hashes, json };
+            rounds, seconds, only, collections, commands, elements, json };
         command.SetAction(async (parsed, cancellation) =>
         {
             var all = AllPeers(parsed.GetValue(server)!, parsed.GetValue(previous));
-            if (parsed.GetValue(hashes))
-                all.RemoveAll(peer => peer is not (RaftKvPeer or RedisPeer));
+            var isCollections = parsed.GetValue(collections);
+            if (isCollections)
+                all.RemoveAll(peer => peer is not RespPeer);
             var names = parsed.GetValue(only)?.Split(',') ?? [.. all.Select(peer => peer.Name)];
             if (names.Except(all.Select(peer => peer.Name)).FirstOrDefault() is { } unknown)
                 return Fail($"--only: '{unknown}' is none of {string.Join(", ", all.Select(peer => peer.Name))}");
@@ -36,16 +42,33 @@ public static class PeersCommand
                 return Fail($"there is no {missing}");
             if (parsed.GetValue(rounds) < 1 || parsed.GetValue(seconds) <= 0)
                 return Fail("--rounds and --seconds must be above 0");
+            if (!isCollections && (parsed.GetValue(commands) is not null || parsed.GetValue(elements) is not null))
+                return Fail("--commands and --elements need --collections");
+            if (parsed.GetValue(elements) is < CollectionLoad.RangeLength or > CollectionLoad.AllElements)
+                return Fail($"--elements must be from {CollectionLoad.RangeLength} to {CollectionLoad.AllElements}");
+            string[] known = [.. CollectionWork.All.Select(work => work.Command).Distinct()];
+            var chosen = parsed.GetValue(commands)?.ToUpperInvariant().Split(',') ?? known;
+            if (chosen.Except(known).FirstOrDefault() is { } unknownCommand)
+                return Fail($"--commands: '{unknownCommand}' is none of {string.Join(", ", known)}");
 
             List<Peer> peers = [.. all.Where(peer => names.Contains(peer.Name))];
             var directory = Directory.CreateTempSubdirectory("raftkv-peers-").FullName;
             try
             {
-                var run = new PeersRun(peers, directory, parsed.GetValue(rounds), TimeSpan.FromSeconds(parsed.GetValue(seconds)))
+                if (isCollections)
                 {
-                    Works = parsed.GetValue(hashes) ? PeerWork.Hashes : PeerWork.All,
-                };
-                await PeersConsole.ShowAsync(run, cancellation);
+                    var collectionsRun = new CollectionsRun(CreateRespPeers, directory)
+                    {
+                        Rounds = parsed.GetValue(rounds) ?? 3,
+                        Duration = TimeSpan.FromSeconds(parsed.GetValue(seconds) ?? 0.6),
+                        Elements = parsed.GetValue(elements) ?? CollectionLoad.AllElements,
+                        Works = [.. CollectionWork.All.Where(work => chosen.Contains(work.Command))],
+                    };
+                    return await RunCollectionsAsync(collectionsRun, [.. peers.Select(peer => peer.Name)], parsed.GetValue(json), cancellation);
+                }
+
+                var run = new PeersRun(peers, directory, parsed.GetValue(rounds) ?? 5, TimeSpan.FromSeconds(parsed.GetValue(seconds) ?? 3));
+                await PeersConsole.ShowAsync(run.Steps, run.RunAsync, cancellation);
                 if (parsed.GetValue(json))
                     PeersReport.WriteJson(Console.Out, run, peers);
                 else
@@ -57,8 +80,22 @@ public static class PeersCommand
                 peers.ForEach(peer => peer.Dispose());
                 Directory.Delete(directory, recursive: true);
             }
+
+            IReadOnlyList<RespPeer> CreateRespPeers() =>
+                [.. AllPeers(parsed.GetValue(server)!, parsed.GetValue(previous)).OfType<RespPeer>().Where(peer => names.Contains(peer.Name))];
         });
         return command;
+    }
+
+    private static async Task<int> RunCollectionsAsync(CollectionsRun run, IReadOnlyList<string> peers, bool isJson, CancellationToken cancellation)
+    {
+        await PeersConsole.ShowAsync(run.StepsOf(peers.Count), run.RunAsync, cancellation);
+        var report = new CollectionsReport(run, peers);
+        if (isJson)
+            report.WriteJson(Console.Out);
+        else
+            report.WriteTable(PeersConsole.For(Console.Out, Console.IsOutputRedirected));
+        return run.Failures.Count == 0 ? 0 : 1;
     }
 
     private static List<Peer> AllPeers(string server, string? previous) =>

@@ -6,21 +6,21 @@ namespace RaftKv.Bench.Peers;
 internal static class PeersConsole
 {
     /// <summary>Runs the comparison. Progress goes to standard error, so that standard output contains the result only.</summary>
-    public static Task ShowAsync(PeersRun run, CancellationToken cancellation) =>
+    public static Task ShowAsync(int steps, Func<Action<string>, CancellationToken, Task> run, CancellationToken cancellation) =>
         For(Console.Error, Console.IsErrorRedirected).Progress()
         .Columns(new TaskDescriptionColumn { Alignment = Justify.Left }, new ProgressBarColumn(), new RemainingTimeColumn())
         .StartAsync(async progress =>
         {
-            var shown = progress.AddTask("starting", maxValue: run.Steps);
+            var shown = progress.AddTask("starting", maxValue: steps);
             var begun = 0;
-            await run.RunAsync(
+            await run(
                 step =>
                 {
                     shown.Description = step;
                     shown.Value = begun++;
                 },
                 cancellation);
-            shown.Value = run.Steps;
+            shown.Value = steps;
         });
 
     /// <summary>Creates a console. Colours and line breaks are for terminals only.</summary>

@@ -16,13 +16,13 @@ internal static class PeersReport
     public static void WriteTable(IAnsiConsole console, PeersRun run, IReadOnlyList<Peer> peers)
     {
         var table = new Table().AddColumn("");
-        foreach (var work in run.Works)
+        foreach (var work in PeerWork.All)
             table.AddColumn(new TableColumn(work.Title) { Width = ColumnWidth }.RightAligned());
         foreach (var peer in peers)
         {
             table.AddRow([new Text(peer.Name), .. run.FailureOf(peer) is { } failure
                 ? [new Text(failure) { Justification = Justify.Left }]
-                : run.Works.Select(work => new Text(Cell(run, peers, peer, work)))]);
+                : PeerWork.All.Select(work => new Text(Cell(run, peers, peer, work)))]);
         }
 
         console.Write(table);
@@ -42,7 +42,7 @@ internal static class PeersReport
                 continue;
             }
 
-            foreach (var work in run.Works.Where(peer.Takes))
+            foreach (var work in PeerWork.All.Where(peer.Takes))
             {
                 var results = run.ResultsOf(peer, work);
                 output.WriteLine(JsonSerializer.Serialize(
@@ -77,7 +77,7 @@ internal static class PeersReport
 
     private static string Errors(PeersRun run, Peer peer)
     {
-        var failed = run.Works.SelectMany(work => run.ResultsOf(peer, work)).Where(result => result.Errors > 0).ToList();
+        var failed = PeerWork.All.SelectMany(work => run.ResultsOf(peer, work)).Where(result => result.Errors > 0).ToList();
         return failed.Count == 0 ? "" : $"; {failed.Sum(result => result.Errors)} errors, first: {failed[0].FirstError}";
     }
 }

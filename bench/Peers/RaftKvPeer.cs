@@ -11,7 +11,7 @@ namespace RaftKv.Bench.Peers;
 /// <param name="reference">Name of the peer to compare with.</param>
 /// <param name="arguments">More arguments of each node.</param>
 internal sealed class RaftKvPeer(string name, string program, int? shards = null, string reference = RaftKvPeer.Current, string arguments = "")
-    : Peer(name)
+    : RespPeer(name)
 {
     /// <summary>Name of the build with which others are compared.</summary>
     public const string Current = "raftkv";
@@ -37,14 +37,6 @@ internal sealed class RaftKvPeer(string name, string program, int? shards = null
     }
 
     /// <inheritdoc/>
-    public override async Task FillAsync(LoadOptions load, CancellationToken cancellation) =>
-        await LoadRun.PreloadAsync(await AtLeaderAsync(load, cancellation), cancellation);
-
-    /// <inheritdoc/>
-    public override async Task<LoadResult> MeasureAsync(LoadOptions load, CancellationToken cancellation) =>
-        await LoadRun.RunClosedAsync(await AtLeaderAsync(load, cancellation), cancellation);
-
-    /// <inheritdoc/>
     public override void Dispose()
     {
         foreach (var node in _nodes)
@@ -52,7 +44,8 @@ internal sealed class RaftKvPeer(string name, string program, int? shards = null
         base.Dispose();
     }
 
-    private async Task<LoadOptions> AtLeaderAsync(LoadOptions load, CancellationToken cancellation)
+    /// <inheritdoc/>
+    public override async Task<LoadOptions> AtLeaderAsync(LoadOptions load, CancellationToken cancellation)
     {
         string? leader = null;
         await UntilAsync("there is a leader", async () => (leader = await _nodes[0].LeaderAsync(cancellation)) is not null, cancellation);

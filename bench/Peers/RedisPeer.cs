@@ -9,7 +9,7 @@ namespace RaftKv.Bench.Peers;
 /// <summary>A Redis that syncs its log before each reply, alone or with replicas that do the same and for which each write waits.</summary>
 /// <param name="name">Name of the peer.</param>
 /// <param name="replicas">Number of replicas.</param>
-internal sealed class RedisPeer(string name, int replicas) : Peer(name)
+internal sealed class RedisPeer(string name, int replicas) : RespPeer(name)
 {
     private int _port;
 
@@ -43,14 +43,8 @@ internal sealed class RedisPeer(string name, int replicas) : Peer(name)
     }
 
     /// <inheritdoc/>
-    public override Task FillAsync(LoadOptions load, CancellationToken cancellation) => LoadRun.PreloadAsync(AtPrimary(load), cancellation);
-
-    /// <inheritdoc/>
-    public override Task<LoadResult> MeasureAsync(LoadOptions load, CancellationToken cancellation) =>
-        LoadRun.RunClosedAsync(AtPrimary(load), cancellation);
-
-    private LoadOptions AtPrimary(LoadOptions load) =>
-        load with { EndPoints = [new DnsEndPoint("127.0.0.1", _port)], WaitReplicas = load.Mix == Mix.Set ? replicas : 0 };
+    public override Task<LoadOptions> AtLeaderAsync(LoadOptions load, CancellationToken cancellation) =>
+        Task.FromResult(load with { EndPoints = [new DnsEndPoint("127.0.0.1", _port)], WaitReplicas = load.Mix == Mix.Set ? replicas : 0 });
 
     /// <summary>Returns the reply to <c>INFO replication</c>; null if no server listens.</summary>
     private async Task<string?> DescribeReplicationAsync(CancellationToken cancellation)
