@@ -125,6 +125,32 @@ public enum CommandKind : byte
     RenewLocks = 98,
 
     // Sorted sets: 100 to 119
+    [SinceLevel(3)]
+    SortedSetAdd = 100,
+
+    [SinceLevel(3)]
+    SortedSetRemove = 101,
+
+    [SinceLevel(3)]
+    SortedSetRemoveRange = 102,
+
+    [SinceLevel(3)]
+    SortedSetStoreRange = 103,
+
+    [SinceLevel(3)]
+    SortedSetStoreCombined = 104,
+
+    [SinceLevel(3)]
+    SortedSetGet = 110,
+
+    [SinceLevel(3)]
+    SortedSetRange = 111,
+
+    [SinceLevel(3)]
+    SortedSetRandom = 112,
+
+    [SinceLevel(3)]
+    SortedSetCombine = 113,
 
     // Lists: 120 to 139
 

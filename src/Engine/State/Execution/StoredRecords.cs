@@ -33,6 +33,16 @@ internal readonly struct StoredRecords(IGroupState state, uint partition)
     public CollectionHead? FindHead(ReadOnlySpan<byte> key) =>
         key.Length <= CommandLimits.KeyCeiling && !IsHeadOnDisk(key) && CollectionHead.TryReadStored(state, _users, key, out var head) ? head : null;
 
+    /// <summary>Like <see cref="CollectionReader.CountBelow"/>, for a large collection.</summary>
+    public long CountElementsBelow(in CollectionHead head, ReadOnlySpan<byte> name)
+    {
+        var (elements, key) = (_users with { Keyspace = Keyspace.Elements }, PooledBuffer.Rent(0));
+        CollectionHead.WriteElementKey(key, head.Id, name);
+        var count = state.CountBelow(elements, key.Span) - state.CountBelow(elements, key.Span[..CollectionHead.IdSize]);
+        key.Return();
+        return count;
+    }
+
     /// <summary>Returns the bytes of the values of a collection's elements. Each one of a small collection counts as the whole.</summary>
     public long GetElementLengths(ReadOnlySpan<byte> key, ByteReader names)
     {

@@ -10,6 +10,7 @@ using RaftKv.Engine.State.Commands.HyperLogLogs;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Locks;
 using RaftKv.Engine.State.Commands.Sets;
+using RaftKv.Engine.State.Commands.SortedSets;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Commands.Transactions;
 using RaftKv.Engine.State.Commands.Transfers;
@@ -53,6 +54,15 @@ public static class CommandTable
         SetStoreCommand.Definition,
         HyperLogLogAddCommand.Definition,
         HyperLogLogMergeCommand.Definition,
+        SortedSetAddCommand.Definition,
+        SortedSetRemoveCommand.Definition,
+        SortedSetRemoveRangeCommand.Definition,
+        SortedSetStoreRangeCommand.Definition,
+        SortedSetStoreCombinedCommand.Definition,
+        SortedSetGetCommand.Definition,
+        SortedSetRangeCommand.Definition,
+        SortedSetRandomCommand.Definition,
+        SortedSetCombineCommand.Definition,
         ElementGetCommand.Definition,
         ElementScanCommand.Definition,
         ElementRandomCommand.Definition,

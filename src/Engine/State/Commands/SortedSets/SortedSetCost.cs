@@ -1,0 +1,35 @@
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Execution;
+
+namespace RaftKv.Engine.State.Commands.SortedSets;
+
+/// <summary>Work of commands on sorted sets: estimates for the shard, and refusals before a command has delayed its group.</summary>
+internal static class SortedSetCost
+{
+    /// <summary>Accesses to copy or remove a member: it is read, and its two elements are written.</summary>
+    public const int AccessesPerChange = 3;
+
+    /// <summary>Returns true, and ends the command as LimitExceeded, if it cannot have so many accesses.</summary>
+    public static bool Refuses(CommandContext context, long accesses)
+    {
+        if (accesses >= CommandLimits.AccessCeiling)
+            context.Meter.Exceed(CeilingKind.Accesses);
+        return context.Meter.IsExceeded && context.Reply.Write(ResultStatus.LimitExceeded);
+    }
+
+    /// <summary>Returns the number of members in a range of a large set, and in all of it. Both are the maximum for a small one.</summary>
+    public static (long Selected, long All) CountMembers(StoredRecords records, ReadOnlySpan<byte> key, in MemberRange range)
+    {
+        if (records.FindHead(key) is not { } head)
+            return (CollectionWriter.MaxSmallCount / 2, CollectionWriter.MaxSmallCount / 2);
+        var members = SortedSetFormat.CountMembers(head.Count);
+        return (range.Find(members, name => records.CountElementsBelow(head, name)).Count, members);
+    }
+
+    public static long OfReading(StoredRecords records, ReadOnlySpan<byte> key, long members) =>
+        records.FindHead(key) is null ? records.GetLength(key) : records.GetAverageLength(key, Math.Min(members, CommandLimits.AccessCeiling));
+
+    /// <summary>Returns the cost of copying or removing members.</summary>
+    public static long OfChanging(StoredRecords records, ReadOnlySpan<byte> key, long members) =>
+        (AccessesPerChange * OfReading(records, key, members)) + records.GetChangeCost(key, Math.Min(2 * members, CommandLimits.AccessCeiling));
+}

@@ -1,0 +1,124 @@
+using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Execution;
+using RaftKv.Engine.Store;
+
+namespace RaftKv.Engine.State.Commands.SortedSets;
+
+/// <summary>
+/// Removes a range of members from the first of some keys that exists, like Redis ZREMRANGEBYSCORE, ZPOPMIN and ZMPOP. If fewer members stay than
+/// go, they become a new collection. So the work depends on the smaller part. The key keeps its expiry time.
+/// Result: NotFound if no key exists. Else Ok, the number of removed members (8), their key (length, bytes), and on request the members in the
+/// order of the range (<see cref="MemberList"/>).
+/// Body: whether the members are returned (1), <see cref="MemberRange"/>, at least one key (length, bytes each) to the end.
+/// </summary>
+public readonly ref struct SortedSetRemoveRangeCommand : ICommand<SortedSetRemoveRangeCommand>
+{
+    internal static CommandDefinition Definition { get; } = CommandDefinition.For<SortedSetRemoveRangeCommand>(
+        CommandKind.SortedSetRemoveRange, CommandTraits.InBatch | CommandTraits.ChangesSeveral | CommandTraits.NeedsNoSpace) with
+    {
+        ReadKeys = static body => TryRead(body, out var command) ? new CommandKeys(command.Keys) : default,
+        EstimateCost = static (records, body) => TryRead(body, out var command) ? command.EstimateCost(records) : 0,
+    };
+
+    public ByteReader Keys { get; private init; }
+
+    public MemberRange Range { get; private init; }
+
+    public bool ReturnsMembers { get; private init; }
+
+    /// <summary>Appends a command with one key to <paramref name="into"/>. <see cref="AddKey"/> adds more.</summary>
+    public static void Encode(PooledBuffer into, ReadOnlySpan<byte> key, scoped in MemberRange range, bool returnsMembers = false)
+    {
+        into.WriteEnvelope(CommandKind.SortedSetRemoveRange);
+        into.WriteByte(returnsMembers ? (byte)1 : (byte)0);
+        range.Write(into);
+        AddKey(into, key);
+    }
+
+    /// <summary>Adds a key to the command at the end of <paramref name="into"/>.</summary>
+    public static void AddKey(PooledBuffer into, ReadOnlySpan<byte> key) => into.WriteBytes(key);
+
+    /// <summary>Reads the members in a result that is Ok.</summary>
+    /// <exception cref="InvalidDataException">It is no such result.</exception>
+    public static MemberList ReadMembers(CommandResult result, out ReadOnlySpan<byte> key)
+    {
+        var reader = new ByteReader(result.Body);
+        return reader.TryReadInt64(out _) && reader.TryReadBytes(out key) ? new MemberList(reader.Rest) : throw CommandResult.InvalidResult();
+    }
+
+    public static bool TryRead(ReadOnlySpan<byte> body, out SortedSetRemoveRangeCommand command)
+    {
+        command = default;
+        var reader = new ByteReader(body);
+        if (!reader.TryReadByte(out var returnsMembers) || returnsMembers > 1 || !MemberRange.TryRead(ref reader, out var range))
+            return false;
+        command = new SortedSetRemoveRangeCommand { Keys = reader, Range = range, ReturnsMembers = returnsMembers == 1 };
+        return reader.TryCountBytes(out var count) && count > 0;
+    }
+
+    void ICommand<SortedSetRemoveRangeCommand>.Apply(CommandContext context)
+    {
+        for (var keys = Keys; keys.TryReadBytes(out var key);)
+        {
+            if (!context.CollectionWriter.TryOpen(key, ValueKind.SortedSet))
+                return;
+            if (new SortedSetReader(context) is { Count: > 0 } set)
+            {
+                Remove(context, set, key);
+                return;
+            }
+        }
+
+        context.Reply.Write(ResultStatus.NotFound);
+    }
+
+    private void Remove(CommandContext context, in SortedSetReader set, ReadOnlySpan<byte> key)
+    {
+        var (first, count) = set.Find(Range);
+        var copiesRest = set.Count - count < count;
+        var accesses = copiesRest ? (SortedSetCost.AccessesPerChange * (set.Count - count)) + (ReturnsMembers ? count : 0)
+            : SortedSetCost.AccessesPerChange * count;
+        if (SortedSetCost.Refuses(context, accesses))
+            return;
+        using var removed = new PooledBuffer();
+        for (var i = 0L; i < count && (ReturnsMembers || !copiesRest); i++)
+        {
+            if (!set.TryGetAt(first + (Range.Descending ? count - 1 - i : i), out var member, out var score))
+                break;
+            if (ReturnsMembers)
+                MemberList.Write(removed, member, score);
+            if (!copiesRest)
+                SortedSetRemoveCommand.TryRemove(context, member, score);
+        }
+
+        if (!(copiesRest ? TryKeepRest(context, set, key, first, count) : context.CollectionWriter.Save(key)))
+            return;
+        context.Reply.WriteNumber(count);
+        context.Reply.Buffer.WriteBytes(key);
+        context.Reply.Buffer.Write(removed.Span);
+    }
+
+    private bool TryKeepRest(CommandContext context, in SortedSetReader set, ReadOnlySpan<byte> key, long first, long count)
+    {
+        var half = Range.IsByScore ? set.Count : 0;
+        using var rest = new SortedSetBuilder(context);
+        rest.Add(set, half, first - half);
+        rest.Add(set, first + count, half + set.Count - first - count);
+        return rest.TrySave(key, Expiry.Keep);
+    }
+
+    // A key that is stored may have expired, so each one counts.
+    private long EstimateCost(StoredRecords records)
+    {
+        var cost = 0L;
+        for (var keys = Keys; keys.TryReadBytes(out var key);)
+        {
+            var (count, all) = SortedSetCost.CountMembers(records, key, Range);
+            var returned = ReturnsMembers ? SortedSetCost.OfReading(records, key, count) : 0;
+            cost = Math.Max(cost, returned + SortedSetCost.OfChanging(records, key, Math.Min(count, all - count)));
+        }
+
+        return cost;
+    }
+}
