@@ -168,7 +168,7 @@ internal static class IntrospectionCommands
         writer.Set(flags.Count);
         foreach (var (_, name) in flags)
             writer.Simple(Encoding.ASCII.GetBytes(name));
-        var keys = command.HasKeyCount ? default : command.Keys;
+        var keys = command.HasTarget ? new KeyPositions(1, 1, 1) : command.HasKeyCount ? default : command.Keys;
         writer.Integer(keys.First);
         writer.Integer(keys.Last);
         writer.Integer(keys.Step);

@@ -55,6 +55,9 @@ internal sealed record RespCommand(string Name, int Arity, CommandFlags Flags, K
     /// <summary>True if the argument before the first key is the number of keys.</summary>
     public bool HasKeyCount { get; init; }
 
+    /// <summary>True if the argument before the number of keys is a key, too.</summary>
+    public bool HasTarget { get; init; }
+
     /// <summary>Handler of a command that is answered at once.</summary>
     public LocalHandler? Handle { get; init; }
 
@@ -171,7 +174,7 @@ internal sealed record RespCommand(string Name, int Arity, CommandFlags Flags, K
     {
         if (!TryGetFirstKey(arguments, out var first))
             return true;
-        var isOnePartition = keys.TryAdd(first);
+        var isOnePartition = keys.TryAdd(first) && (!HasTarget || keys.TryAdd(arguments[Keys.First - 2]));
         for (int i = Keys.First + Keys.Step, last = LastKeyOf(arguments); i <= last && isOnePartition; i += Keys.Step)
             isOnePartition = keys.TryAdd(arguments[i]);
         return FindInnerCommand?.Invoke(arguments) is { } inner ? inner.TryAddKeys(arguments.From(InnerCommandIndex), ref keys) && isOnePartition
@@ -186,6 +189,8 @@ internal sealed record RespCommand(string Name, int Arity, CommandFlags Flags, K
     {
         if (Keys.First == 0)
             return;
+        if (HasTarget)
+            places.Add(before + Keys.First - 2);
         for (int i = Keys.First, last = LastKeyOf(arguments); i <= last; i += Keys.Step)
             places.Add(before + i);
         if (FindInnerCommand?.Invoke(arguments) is { } inner)
@@ -205,7 +210,7 @@ internal sealed record RespCommand(string Name, int Arity, CommandFlags Flags, K
         if (Keys.First == 0)
             return 0;
         var last = LastKeyOf(arguments);
-        var longest = 0;
+        var longest = HasTarget ? arguments[Keys.First - 2].Length : 0;
         for (var i = Keys.First; i <= last; i += Keys.Step)
             longest = Math.Max(longest, arguments[i].Length);
         return FindInnerCommand?.Invoke(arguments) is { } inner
