@@ -61,6 +61,8 @@ internal static partial class CommandTable
         OnGroup("lcs", -3, Read | CommandFlags.NoMulti, TwoKeys, "string",
             "Returns the longest common subsequence of two values.", LcsCommand.Encode),
 
+        .. SortedSetRows(),
+
         // Bits.
         OnGroup("getbit", 3, FastRead, OneKey, "bitmap", "Returns a bit of a value.", BitCommands.GetBit),
         OnGroup("bitcount", -2, Read, OneKey, "bitmap", "Counts the ones in a value.", BitCommands.BitCount),

@@ -156,17 +156,24 @@ internal static class HashCommands
     /// <summary>HRANDFIELD key [count [WITHVALUES]]</summary>
     public static ReplyPlan HRandField(RespSession session, RespArguments a, CommandSink sink)
     {
-        var (count, withValues) = (1L, a.Count > 3);
-        if (a.Count > 2 && !RespNumbers.TryParse(a[2], out count))
-            return ReplyPlan.Fail(Replies.NotAnInteger);
-        if (count == long.MinValue)
-            return ReplyPlan.Fail($"ERR value is out of range, value must between {-long.MaxValue} and {long.MaxValue}");
-        if (withValues && (a.Count > 4 || !a.Is(3, "WITHVALUES"u8)))
-            return ReplyPlan.Fail(Replies.Syntax);
-        if (withValues && Math.Abs(count) > long.MaxValue / 2)
-            return ReplyPlan.Fail("ERR value is out of range");
+        var withValues = a.Count > 3;
+        if (ReadRandomCount(a, "WITHVALUES"u8, out var count) is { } error)
+            return ReplyPlan.Fail(error);
         ElementRandomCommand.Encode(sink.BeginCommand(), ValueKind.Hash, a[1], count, Random.Shared.NextInt64(long.MaxValue), namesOnly: !withValues);
         return ReplyPlan.Of(withValues ? Pairs : a.Count > 2 ? Names : NameOrNull);
+    }
+
+    /// <summary>Reads [count [option]] behind the key. Returns an error text, or null.</summary>
+    public static string? ReadRandomCount(RespArguments a, ReadOnlySpan<byte> option, out long count)
+    {
+        count = 1;
+        if (a.Count > 2 && !RespNumbers.TryParse(a[2], out count))
+            return Replies.NotAnInteger;
+        if (count == long.MinValue)
+            return $"ERR value is out of range, value must between {-long.MaxValue} and {long.MaxValue}";
+        if (a.Count > 3 && (a.Count > 4 || !a.Is(3, option)))
+            return Replies.Syntax;
+        return a.Count > 3 && Math.Abs(count) > long.MaxValue / 2 ? "ERR value is out of range" : null;
     }
 
     private static ReplyPlan Put(RespArguments a, CommandSink sink, string name, ReplyFormat reply)

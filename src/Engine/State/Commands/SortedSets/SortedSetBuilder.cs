@@ -38,7 +38,7 @@ internal sealed class SortedSetBuilder : IDisposable
             i++;
     }
 
-    /// <summary>Writes the set, or removes the key if it has no members. Returns false if the command ends here; its result is written then.</summary>
+    /// <summary>Writes the set; an empty one removes the key. Returns false if the command ends here; its result is written then.</summary>
     public bool TrySave(ReadOnlySpan<byte> key, Expiry expiry)
     {
         if (_context.Reply.RefusesSize(key.Length, 0))
