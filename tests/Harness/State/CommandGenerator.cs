@@ -109,6 +109,12 @@ public sealed class CommandGenerator(int seed)
             return;
         }
 
+        if (UsesCurrentLevel && _random.Next(8) == 0)
+        {
+            SortedSetGenerator.Encode(into, _random, Key, Value);
+            return;
+        }
+
         switch (_random.Next(17))
         {
             case 0 or 1 or 2:

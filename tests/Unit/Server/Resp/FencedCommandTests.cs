@@ -25,6 +25,9 @@ public sealed class FencedCommandTests
         "pexpire {t}a 100000 GT", "expireat {t}a 99999999999", "pexpireat {t}a 99999999999999", "persist {t}text", "lease.set {t}E (E) {t}a v",
         "sadd {t}n a b", "sadd {t}a a", "srem {t}s a", "spop {t}s 5", "smove {t}s {t}n a", "sinterstore {t}a {t}s", "sunionstore {t}n {t}s {t}none",
         "sdiffstore {t}a {t}s {t}s", "pfadd {t}n a", "pfadd {t}a a", "pfmerge {t}n {t}none",
+        "zadd {t}z 5 a 6 c", "zadd {t}z NX INCR 1 a", "zincrby {t}z 2 a", "zrem {t}z a", "zpopmin {t}z", "zpopmax {t}z 2", "zmpop 2 {t}n {t}z MIN",
+        "zremrangebyrank {t}z 0 0", "zremrangebyscore {t}z 0 9", "zremrangebylex {t}z - (b", "zrangestore {t}a {t}z 0 0", "zunionstore {t}n 1 {t}z",
+        "zinterstore {t}a 2 {t}z {t}n", "zdiffstore {t}n 2 {t}z {t}a", "zdiffstore {t}n 1 {t}z",
         "hset {t}h f 2 g 3", "hset {t}a f 1", "hmset {t}n f 1", "hsetnx {t}h f 2", "hsetnx {t}h g 2", "hdel {t}h f", "hincrby {t}h f 2",
         "hincrbyfloat {t}h f 0.5",
     ];
@@ -184,6 +187,7 @@ public sealed class FencedCommandTests
                 await side.DoAsync("EXPIRE {t}text 1000");
                 await side.DoAsync($"HSET {{t}}h f {database}");
                 await side.DoAsync($"SADD {{t}}s a {database}");
+                await side.DoAsync($"ZADD {{t}}z {database} a 7 b");
                 side._tokens[("(L)", database)] = (await side.DoAsync("LOCK.ACQUIRE {t}L me 60000"))[1..^2];
                 side._tokens[("(E)", database)] = (await side.DoAsync("LEASE.GRANT {t}E 60000"))[1..^2];
             }
@@ -212,6 +216,8 @@ public sealed class FencedCommandTests
                     all += $"{database} {key} {await DoAsync($"GET {key}")} {await DoAsync($"PTTL {key}")}";
                 all += await DoAsync("SMEMBERS {t}s") + await DoAsync("SMEMBERS {t}n") + await DoAsync("SMEMBERS {t}a");
                 all += await DoAsync("HGETALL {t}h") + await DoAsync("HGETALL {t}n");
+                foreach (var key in "zna")
+                    all += await DoAsync($"ZRANGE {{t}}{key} 0 -1 WITHSCORES");
             }
 
             return all;

@@ -45,6 +45,14 @@ public sealed class TranscriptTests
         Replay(name, fixture);
     }
 
+    [Fact]
+    public void Replies_for_sorted_sets_equal_those_of_Redis()
+    {
+        var fixture = NewFixture();
+        fixture.Executor.FeatureLevel = FeatureLevel.Current;
+        Replay("sorted-sets", fixture);
+    }
+
     /// <summary>Without a lease, reads go through the shard.</summary>
     [Theory]
     [InlineData("strings")]

@@ -1,0 +1,48 @@
+using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State.Commands.SortedSets;
+
+namespace RaftKv.Tests.Unit.State;
+
+/// <summary>The samples of <see cref="CommandSample.All"/> for sorted sets.</summary>
+internal static class SortedSetSamples
+{
+    private static readonly byte[] LongMember = new byte[10_000];
+
+    public static CommandSample Add => On(into => SortedSetAddCommand.Encode(into, "scores"u8, LongMember, 2));
+
+    public static CommandSample Remove => On(into => SortedSetRemoveCommand.Encode(into, "scores"u8, LongMember));
+
+    public static CommandSample RemoveRange => On(into =>
+    {
+        SortedSetRemoveRangeCommand.Encode(into, "absent"u8, MemberRange.ByScore(1, 1), returnsMembers: true);
+        SortedSetRemoveRangeCommand.AddKey(into, "scores"u8);
+    });
+
+    public static CommandSample StoreRange => On(into => SortedSetStoreRangeCommand.Encode(into, "scores"u8, "text"u8, MemberRange.All));
+
+    public static CommandSample StoreCombined => Combining(into => SortedSetStoreCombinedCommand.Encode(into, "text"u8, CombineOperation.Union));
+
+    public static CommandSample Get => On(into => SortedSetGetCommand.Encode(into, "scores"u8));
+
+    public static CommandSample Range => On(into => SortedSetRangeCommand.Encode(into, "scores"u8, MemberRange.All));
+
+    public static CommandSample Random => On(into => SortedSetRandomCommand.Encode(into, "scores"u8, -2, 1));
+
+    public static CommandSample Combine => Combining(into => SortedSetCombineCommand.Encode(into, CombineOperation.Difference));
+
+    private static CommandSample Combining(Action<PooledBuffer> encode) => On(into =>
+    {
+        encode(into);
+        SortedSetCombineCommand.AddSource(into, "scores"u8);
+        SortedSetCombineCommand.AddSource(into, "absent"u8);
+    });
+
+    private static CommandSample On(Action<PooledBuffer> encode) => new(encode)
+    {
+        Before = static group => group.Apply(into =>
+        {
+            SortedSetAddCommand.Encode(into, "scores"u8, LongMember, 1);
+            MemberList.Write(into, "short"u8, 3);
+        }),
+    };
+}
