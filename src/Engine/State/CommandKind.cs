@@ -153,6 +153,32 @@ public enum CommandKind : byte
     SortedSetCombine = 113,
 
     // Lists: 120 to 139
+    [SinceLevel(3)]
+    ListPush = 120,
+
+    [SinceLevel(3)]
+    ListPop = 121,
+
+    [SinceLevel(3)]
+    ListMove = 122,
+
+    [SinceLevel(3)]
+    ListSet = 123,
+
+    [SinceLevel(3)]
+    ListInsert = 124,
+
+    [SinceLevel(3)]
+    ListRemove = 125,
+
+    [SinceLevel(3)]
+    ListTrim = 126,
+
+    [SinceLevel(3)]
+    ListRange = 127,
+
+    [SinceLevel(3)]
+    ListFind = 128,
 
     // Sets: 140 to 149
     [SinceLevel(3)]

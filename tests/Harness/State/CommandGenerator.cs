@@ -103,6 +103,12 @@ public sealed class CommandGenerator(int seed)
             return;
         }
 
+        if (UsesCurrentLevel && _random.Next(7) == 0)
+        {
+            ListGenerator.Encode(into, _random, Key(), Key(), FieldValue());
+            return;
+        }
+
         if (UsesCurrentLevel && _random.Next(4) == 0)
         {
             EncodeOfHash(into);

@@ -7,6 +7,7 @@ using RaftKv.Engine.State.Commands.Elements;
 using RaftKv.Engine.State.Commands.Hashes;
 using RaftKv.Engine.State.Commands.HyperLogLogs;
 using RaftKv.Engine.State.Commands.Keys;
+using RaftKv.Engine.State.Commands.Lists;
 using RaftKv.Engine.State.Commands.Locks;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Commands.Transactions;
@@ -87,6 +88,15 @@ internal sealed record CommandSample(Action<PooledBuffer> Encode)
         [CommandKind.GetDelete] = new(into => GetDeleteCommand.Encode(into, "text"u8)),
         [CommandKind.GetExpire] = new(into => GetExpireCommand.Encode(into, "text"u8, Expiry.After(1_000))),
         [CommandKind.Custom] = new(into => TestCommands.Encode(into, "append", "more", "text", "number")),
+        [CommandKind.ListPush] = new(into => ListPushCommand.Encode(into, "list"u8, ListEnd.Last, "new"u8, maxCount: 2)) { Before = PutList },
+        [CommandKind.ListPop] = new(into => ListPopCommand.Encode(into, "list"u8, ListEnd.First)) { Before = PutList },
+        [CommandKind.ListMove] = new(into => ListMoveCommand.Encode(into, "list"u8, ListEnd.First, "other"u8, ListEnd.Last)) { Before = PutList },
+        [CommandKind.ListSet] = new(into => ListSetCommand.Encode(into, "list"u8, 0, "new"u8)) { Before = PutList },
+        [CommandKind.ListInsert] = new(into => ListInsertCommand.Encode(into, "list"u8, ListEnd.First, "last"u8, "new"u8)) { Before = PutList },
+        [CommandKind.ListRemove] = new(into => ListRemoveCommand.Encode(into, "list"u8, ListEnd.First, 1, "last"u8)) { Before = PutList },
+        [CommandKind.ListTrim] = new(into => ListTrimCommand.Encode(into, "list"u8, 1, 1)) { Before = PutList },
+        [CommandKind.ListRange] = new(into => ListRangeCommand.Encode(into, "list"u8, 0, -1)) { Before = PutList },
+        [CommandKind.ListFind] = new(into => ListFindCommand.Encode(into, "list"u8, ListEnd.First, 0, 1, 9, "last"u8)) { Before = PutList },
         [CommandKind.Get] = new(into => GetCommand.Encode(into, "text"u8)),
         [CommandKind.Scan] = new(into => ScanCommand.Encode(into, [], [], exclusive: false, [], 100, 1 << 20)),
         [CommandKind.Count] = new(CountCommand.Encode),
@@ -201,6 +211,13 @@ internal sealed record CommandSample(Action<PooledBuffer> Encode)
         var isQuery = CommandEnvelope.Kind(Encoded()).IsReadOnly();
         return isQuery ? group.Query(Encode) : HasIdentity ? group.Apply(Encode, Session, 9) : group.Apply(Encode);
     }
+
+    private static void PutList(CommandDriver group) => group.Apply(into =>
+    {
+        ListPushCommand.Encode(into, "list"u8, ListEnd.Last, Text);
+        ListPushCommand.AddValue(into, Text);
+        ListPushCommand.AddValue(into, "last"u8);
+    });
 
     private static void PutHash(CommandDriver group) =>
         group.Apply(into => ElementPutCommand.Encode(into, ValueKind.Hash, "hash"u8, "number"u8, "7"u8));

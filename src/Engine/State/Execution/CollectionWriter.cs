@@ -70,6 +70,14 @@ internal sealed class CollectionWriter(CommandContext context, CollectionReader 
         return Save(key, expiry, before);
     }
 
+    /// <summary>Like <see cref="Save(ReadOnlySpan{byte})"/>, but the changes are the whole collection. The old elements become garbage.</summary>
+    public bool SaveAsNew(ReadOnlySpan<byte> key)
+    {
+        var before = opened.Header;
+        opened.Open(default, []);
+        return Save(key, Expiry.Keep, before);
+    }
+
     /// <summary>Returns large buffers to the pool.</summary>
     public void Trim()
     {

@@ -8,6 +8,7 @@ using RaftKv.Engine.State.Commands.Elements;
 using RaftKv.Engine.State.Commands.Hashes;
 using RaftKv.Engine.State.Commands.HyperLogLogs;
 using RaftKv.Engine.State.Commands.Keys;
+using RaftKv.Engine.State.Commands.Lists;
 using RaftKv.Engine.State.Commands.Locks;
 using RaftKv.Engine.State.Commands.Sets;
 using RaftKv.Engine.State.Commands.SortedSets;
@@ -68,6 +69,15 @@ public static class CommandTable
         ElementRandomCommand.Definition,
         ElementRequireCommand.Definition,
         CustomCommand.Definition,
+        ListPushCommand.Definition,
+        ListPopCommand.Definition,
+        ListMoveCommand.Definition,
+        ListSetCommand.Definition,
+        ListInsertCommand.Definition,
+        ListRemoveCommand.Definition,
+        ListTrimCommand.Definition,
+        ListRangeCommand.Definition,
+        ListFindCommand.Definition,
         GetCommand.Definition,
         ScanCommand.Definition,
         CountCommand.Definition,

@@ -1,0 +1,32 @@
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Execution;
+
+namespace RaftKv.Engine.State.Commands.Lists;
+
+/// <summary>Reads and interprets the operands that several commands on lists have.</summary>
+internal static class ListOperands
+{
+    public static bool TryReadEnd(scoped ref ByteReader reader, out ListEnd end)
+    {
+        var isRead = reader.TryReadByte(out var number);
+        end = (ListEnd)number;
+        return isRead && end <= ListEnd.Last;
+    }
+
+    /// <summary>Returns the index of the element that has <paramref name="distance"/> others between it and an end.</summary>
+    public static long IndexFrom(this ListEnd end, long distance, long count) => end == ListEnd.First ? distance : count - 1 - distance;
+
+    /// <summary>Returns the part of a list between two indexes, both included. Negative indexes count from the last element, which is -1.</summary>
+    public static (long First, long Count) Resolve(long start, long stop, long count)
+    {
+        (start, stop) = (Math.Max(0, start < 0 ? start + count : start), Math.Min(count - 1, stop < 0 ? stop + count : stop));
+        return start > stop ? (0, 0) : (start, stop - start + 1);
+    }
+
+    /// <summary>Returns the cost of reading or changing up to a number of a list's elements.</summary>
+    public static long GetListCost(this StoredRecords records, ReadOnlySpan<byte> key, long elements)
+    {
+        elements = Math.Clamp(Math.Min(elements, records.FindHead(key)?.Count ?? 0), 0, CommandLimits.AccessCeiling);
+        return records.GetChangeCost(key, elements) + records.GetAverageLength(key, elements);
+    }
+}
