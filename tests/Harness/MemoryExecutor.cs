@@ -2,8 +2,10 @@ using System.Collections.Concurrent;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Transactions;
 using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State;
 using RaftKv.Engine.State.Changes;
 using RaftKv.Engine.State.Commands.Control;
+using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Machine;
 using RaftKv.Engine.Store;
 using RaftKv.Testing.Store;
@@ -21,6 +23,7 @@ public sealed class MemoryExecutor : IOperationExecutor, IDisposable
     private readonly ConcurrentQueue<Operation> _inbox = new();
     private readonly ManualResetEventSlim _wake = new();
     private readonly Lock _apply = new();
+    private readonly List<Operation> _parked = [];
     private readonly Thread? _thread;
     private readonly bool _manual;
     private volatile bool _stopping;
@@ -47,6 +50,9 @@ public sealed class MemoryExecutor : IOperationExecutor, IDisposable
 
     /// <summary>Returns the outcome of an operation that must not be applied; null to apply it.</summary>
     public Func<Operation, (OperationStatus Status, string Reason)?>? Fault { get; set; }
+
+    /// <summary>True if a watch without changes waits, as at a node. For the modes with turns; each write makes it look again.</summary>
+    public bool ParksWatches { get; set; }
 
     /// <summary>Number of operations that wait to be applied.</summary>
     public int Waiting => _inbox.Count;
@@ -146,6 +152,13 @@ public sealed class MemoryExecutor : IOperationExecutor, IDisposable
         }
     }
 
+    /// <summary>Puts the parked watches behind the waiting operations. Call it between turns.</summary>
+    public void ResumeWatches()
+    {
+        _parked.ForEach(_inbox.Enqueue);
+        _parked.Clear();
+    }
+
     /// <summary>In manual mode: applies the last submitted operation.</summary>
     public void TurnLast()
     {
@@ -201,6 +214,15 @@ public sealed class MemoryExecutor : IOperationExecutor, IDisposable
     private void Complete(Operation operation)
     {
         var (status, reason) = Apply(operation);
+        if (ParksWatches && status == OperationStatus.Completed && CommandEnvelope.Kind(operation.Command.Span) == CommandKind.Watch
+            && new CommandResult(operation.Result.Span).Status == ResultStatus.NotYet)
+        {
+            _parked.Add(operation);
+            return;
+        }
+
+        if (operation.Kind == OperationKind.Write)
+            ResumeWatches();
         operation.Complete(status, reason);
     }
 

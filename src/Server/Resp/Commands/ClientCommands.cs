@@ -117,6 +117,24 @@ internal static class ClientCommands
         session.Writer.Text(text.ToString());
     }
 
+    /// <summary>CLIENT UNBLOCK id [TIMEOUT|ERROR]. It does not end a wait for a lock.</summary>
+    public static void Unblock(RespSession session, RespArguments a)
+    {
+        var isError = a.Count == 4 && a.Is(3, "ERROR"u8);
+        if (a.Count > 4)
+            session.Writer.Error($"ERR unknown subcommand or wrong number of arguments for '{CommandIndex.Quote(a[1])}'. Try CLIENT HELP.");
+        else if (a.Count == 4 && !isError && !a.Is(3, "TIMEOUT"u8))
+            session.Writer.Error("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
+        else if (!RespNumbers.TryParse(a[2], out var id))
+            session.Writer.Error(Replies.NotAnInteger);
+        else
+        {
+            var blocked = session.Clients.Sessions.FirstOrDefault(s => s.Id == id && s.ChannelScope == session.ChannelScope)?.Blocked;
+            blocked?.Interrupt(isError ? "UNBLOCKED client unblocked via CLIENT UNBLOCK" : null);
+            session.Writer.Integer(blocked is null ? 0 : 1);
+        }
+    }
+
     public static void Reply(RespSession session, RespArguments a)
     {
         if (a.Is(2, "ON"u8))

@@ -35,7 +35,7 @@ internal static class ClientDescription
                 + $"lib-ver={s.LibraryVersion} tot-cmds={s.Commands}");
     }
 
-    /// <summary>P: subscribed, x: in MULTI, b: waits for a lock, c: closes after its reply, N: none of these.</summary>
+    /// <summary>P: subscribed, x: in MULTI, b: waits for a lock or for data, c: closes after its reply, N: none of these.</summary>
     private static string FlagsOf(RespSession s)
     {
         var flags = (s.Subscriber.Count > 0 ? "P" : "") + (s.MultiExec.IsOpen ? "x" : "") + (s.Buffers?.IsBlocked is true ? "b" : "")

@@ -32,7 +32,7 @@ internal static partial class CommandTable
         StoredCombination("sinterstore", "Stores the intersection of sets.", SetOperator.Intersection, "RW update, RO access"),
         StoredCombination("sunionstore", "Stores the union of sets.", SetOperator.Union, "OW update, RO access"),
         StoredCombination("sdiffstore", "Stores the difference of sets.", SetOperator.Difference, "OW update, RO access"),
-        InOnePartition(new("sintercard", -3, Read, new(2, -1, 1), "set", "Counts the members that are in all of the sets.") { HasKeyCount = true },
+        InOnePartition(new("sintercard", -3, Read, NoKeys, "set", "Counts the members that are in all of the sets.") { FindKeys = CountedKeys },
             SetCommands.SInterCard),
     ];
 

@@ -54,9 +54,12 @@ internal static partial class CommandTable
             flags == FastGrow ? SortedSetCommands.CheckLevelAndMembers : CollectionLevel.Check);
 
     private static RespCommand OnSortedSets(string name, int arity, CommandFlags flags, string summary, CommandEncoder encode, string? use = null) =>
-        InOnePartition(new(name, arity, flags, new(2, -1, 1), SortedSetGroup, summary) { HasKeyCount = true, KeyUse = use }, encode);
+        InOnePartition(new(name, arity, flags, NoKeys, SortedSetGroup, summary) { FindKeys = CountedKeys, KeyUse = use }, encode);
 
     private static RespCommand StoreOfSortedSets(string name, string summary, CombineOperation operation) => InOnePartition(
-        new(name, -4, Grow, new(3, -1, 1), SortedSetGroup, summary) { HasKeyCount = true, HasTarget = true, KeyUse = "OW update, RO access" },
+        new(name, -4, Grow, OneKey, SortedSetGroup, summary)
+        {
+            FindKeys = static a => KeyPositions.Counted(a, 2), HasTarget = true, KeyUse = "OW update, RO access",
+        },
         SortedSetCombinations.Storer(operation));
 }

@@ -105,6 +105,7 @@ internal static partial class CommandTable
             TryPrepare = CollectionScan.TryPrepare,
             IsScan = true,
         },
+        .. ListRows(),
 
         .. SetRows(),
         .. HyperLogLogRows(),
@@ -311,6 +312,12 @@ internal static partial class CommandTable
             Subcommand("client|setinfo", 4, AlwaysNoScript,
                 "<LIB-NAME|LIB-VER> <value>", "Sets the name or version of the client's library.", ClientCommands.SetInfo),
             Subcommand("client|setname", 3, AlwaysNoScript, "<name>", "Sets the name of the connection.", ClientCommands.SetName),
+            Subcommand("client|unblock", -3, CommandFlags.Admin | AlwaysNoScript,
+                "<id> [TIMEOUT|ERROR]", "Ends the wait of a client of the tenant for data.", ClientCommands.Unblock) with
+            {
+                IsSlowWhen = static (s, _) => s.Clients.Count > ManyClients,
+                NeedsWriteAccess = true,
+            },
         ]),
 
         // Server.
@@ -386,6 +393,8 @@ internal static partial class CommandTable
     /// <summary>A command that reads the header of a key of any kind.</summary>
     private static RespCommand OnHeader(string name, string summary, ReadPreparer prepare, string? keyUse = null) =>
         OnGroup(name, 2, FastRead, OneKey, "generic", summary, prepare, keyUse, KeyCommands.ReadHeader);
+
+    private static KeyPositions CountedKeys(RespArguments a) => KeyPositions.Counted(a, 1);
 
     private static RespCommand OnHash(string name, int arity, CommandFlags flags, string summary, CommandEncoder encode, string? keyUse = null) =>
         OnCollection(new(name, arity, flags, OneKey, "hash", summary) { KeyUse = keyUse }, encode,

@@ -16,7 +16,8 @@ internal static class IntrospectionCommands
     private static readonly (CommandFlags Flag, string Name)[] FlagNames =
     [
         (CommandFlags.Write, "write"), (CommandFlags.ReadOnly, "readonly"), (CommandFlags.DenyOom, "denyoom"), (CommandFlags.Admin, "admin"),
-        (CommandFlags.NoScript, "noscript"), (CommandFlags.Loading, "loading"), (CommandFlags.Stale, "stale"), (CommandFlags.Fast, "fast"),
+        (CommandFlags.NoScript, "noscript"), (CommandFlags.Blocking, "blocking"),
+        (CommandFlags.Loading, "loading"), (CommandFlags.Stale, "stale"), (CommandFlags.Fast, "fast"),
             (CommandFlags.NoMulti, "no_multi"),
     ];
 
@@ -117,8 +118,9 @@ internal static class IntrospectionCommands
         var problem = command switch
         {
             null => "ERR Invalid command specified",
-            { Keys.First: 0 } => "ERR The command has no key arguments",
+            { Keys.First: 0, FindKeys: null } => "ERR The command has no key arguments",
             _ when !command.AcceptsCount(a.Count - 2) => "ERR Invalid number of arguments specified for command",
+            _ when !command.TryGetFirstKey(a.From(2), out _) => "ERR Invalid arguments specified for command",
             _ => null,
         };
         if (problem is null)
@@ -163,12 +165,12 @@ internal static class IntrospectionCommands
         writer.Bulk(command.Name);
         writer.Integer(command.Arity);
         var flags = FlagNames.Where(f => (command.Flags & f.Flag) != 0).ToList();
-        if (command.HasKeyCount)
+        if (command.FindKeys is not null)
             flags.Add((CommandFlags.None, "movablekeys"));
         writer.Set(flags.Count);
         foreach (var (_, name) in flags)
             writer.Simple(Encoding.ASCII.GetBytes(name));
-        var keys = command.HasTarget ? new KeyPositions(1, 1, 1) : command.HasKeyCount ? default : command.Keys;
+        var keys = command.Keys;
         writer.Integer(keys.First);
         writer.Integer(keys.Last);
         writer.Integer(keys.Step);

@@ -104,6 +104,7 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
         _output = new ReplyOutput(transport.Output, session, context.Logger, OnFlushed);
         session.Channel.Connect(transport.Output);
         session.Buffers = this;
+        session.Wake = OnOperationsCompleted;
         _onResume = OnResume;
         client.OnDisconnect = () => SignalAndRun(Signals.Changed);
         session.Subscriber.OnMessage = OnMessage;
@@ -228,12 +229,12 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
             _output.CompleteFlush();
         if ((signals & Signals.Stop) != 0)
             _client.Session.IsServerStopping = true;
-        _client.Session.IsDisconnecting = IsStopping || _input.HasEnded || _output.IsBroken;
         // Replies first, because they make room for further commands. All commands of a run are submitted together, and
         // all replies are flushed together. The replies of a MULTI wait for the reply of its EXEC, which wakes the
         // client once.
         do
         {
+            _client.Session.IsDisconnecting = IsStopping || _input.HasEnded || _output.IsBroken;
             WriteCompleted(isPoolThread);
             var executed = _executed;
             ExecuteCommands(isPoolThread);
@@ -244,9 +245,12 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
         }
         while (_nextRun == NextRun.AtSignal && !IsClosing && !IsStopping && !_executor.HasPendingError && _input.TryRead());
         // One read in each run, so that a client that sends for a long time does not occupy the thread.
-        if (_output.IsFlushing && !IsClosing && !IsStopping && _input.ReadAhead())
+        // A client that waits for data is read too: the end of its connection may be behind further commands.
+        var blocked = _client.Session.Blocked;
+        if ((_output.IsFlushing || blocked is not null) && !IsClosing && !IsStopping && _input.ReadAhead())
             YieldToOthers();
-        IsBlocked = _pending.IsBlocked;
+        blocked?.SetAway(_output.IsFlushing);
+        IsBlocked = _pending.IsBlocked || blocked is not null;
         ReportHeldBytes();
         FinishIfDone();
     }

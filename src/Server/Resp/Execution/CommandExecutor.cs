@@ -140,10 +140,12 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
 
     /// <summary>
     /// Writes the reply of the first operation, which has completed. False if its command needs another step, which is
-    /// then submitted.
+    /// then submitted, or waits for data.
     /// </summary>
     public bool WriteReply(RespOperation operation)
     {
+        if (session.Blocked is { IsResting: true, CanContinue: false })
+            return false;
         Current = operation.Name;
         if (operation.Defect is { } defect)
             ExceptionDispatchInfo.Throw(defect);
@@ -167,7 +169,7 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
             pending.RemoveFirst(commandBytes);
             session.EndWriteTurn();
         }
-        else
+        else if (session.Blocked is not { IsResting: true })
             pending.Resubmit(operation, commandBytes);
         // An exclusive operation is always the last one: no command began after it.
         _isExclusive &= pending.Count > 0;
@@ -179,6 +181,7 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
     /// </summary>
     public void DropResult(RespOperation operation)
     {
+        session.Blocked?.Leave();
         foreach (var message in MultiExec.MessagesOf(operation))
             message.PublishOnce(session);
         if (operation.AuditAction is { } action)

@@ -24,6 +24,6 @@ internal interface IConnectionBuffers
 
     long SentBytes { get; }
 
-    /// <summary>True while the client waits for a lock.</summary>
+    /// <summary>True while the client waits for a lock or for data.</summary>
     bool IsBlocked { get; }
 }

@@ -371,7 +371,7 @@ internal sealed class MultiExec : IDisposable
     }
 
     private bool NeedsAllPartitions(Queued queued) =>
-        queued.Command is { EncodeInMulti: not null, HasNoKeys: false } && !queued.Command.TryGetFirstKey(ArgumentsOf(queued), out _);
+        queued.Command is { EncodeInMulti: not null, HasNoKeys: false, FindKeys: null } && !queued.Command.TryGetFirstKey(ArgumentsOf(queued), out _);
 
     /// <summary>
     /// Collects all keys, including watched keys. A command without a key concerns all partitions of the tenant. False

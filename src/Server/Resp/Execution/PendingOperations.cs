@@ -101,7 +101,7 @@ internal sealed class PendingOperations(IOperationExecutor executor, long timeou
     public void Add(RespOperation operation)
     {
         operation.ReturnsValue = operation.Kind == OperationKind.Write
-            && (operation.Plan.Write == Replies.Value || operation.Plan.Write == Replies.OldValue);
+            && (operation.Plan.ReturnsValue || operation.Plan.Write == Replies.Value || operation.Plan.Write == Replies.OldValue);
         if (operation.ReturnsValue)
             _valueWrites++;
         _commandBytes += operation.Command.Length;

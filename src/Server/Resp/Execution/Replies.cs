@@ -24,6 +24,8 @@ internal static class Replies
     public const string NotTogether =
         "CROSSSLOT Inside MULTI a key cannot be renamed or copied to another partition of the tenant; give both keys the same {tag}. "
         + "Nothing was changed";
+    public const string KeysApart =
+        "CROSSSLOT The keys of this command are in different partitions of the tenant; give them the same {tag}. Nothing was changed";
     public const string ApartFromLease =
         "CROSSSLOT A key that ends with a lease must be in the partition of the lease, and the lease must have a single holder; give both "
         + "the same {tag}. Nothing was changed";

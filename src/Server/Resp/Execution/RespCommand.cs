@@ -17,6 +17,7 @@ internal enum CommandFlags
     NoMulti = 64,
     Admin = 128,
     DenyOom = 256,
+    Blocking = 512,
 }
 
 /// <summary>Answers a command at once, without a group.</summary>
@@ -31,7 +32,12 @@ internal delegate ReplyPlan ReadPreparer(RespArguments arguments);
 /// <summary>Positions of a command's keys among its arguments, as COMMAND INFO reports them.</summary>
 /// <param name="First">Index of the first key; 0 for a command without keys.</param>
 /// <param name="Last">Index of the last key; negative to count from the end.</param>
-internal readonly record struct KeyPositions(int First, int Last, int Step);
+internal readonly record struct KeyPositions(int First, int Last, int Step)
+{
+    /// <summary>Returns the keys that follow their number at an index; none if that number is wrong.</summary>
+    public static KeyPositions Counted(RespArguments arguments, int at) =>
+        RespNumbers.TryParse(arguments[at], out var count) && count > 0 && count < arguments.Count - at ? new(at + 1, at + (int)count, 1) : default;
+}
 
 /// <summary>
 /// A Redis command: its properties and its handler. Declared once, in <see cref="Commands.CommandTable"/>. Immutable.
@@ -52,10 +58,10 @@ internal sealed record RespCommand(string Name, int Arity, CommandFlags Flags, K
     /// </summary>
     public string? KeyUse { get; init; }
 
-    /// <summary>True if the argument before the first key is the number of keys.</summary>
-    public bool HasKeyCount { get; init; }
+    /// <summary>For a command whose arguments decide where its keys are: returns their positions. <see cref="Keys"/> has the fixed ones.</summary>
+    public Func<RespArguments, KeyPositions>? FindKeys { get; init; }
 
-    /// <summary>True if the argument before the number of keys is a key, too.</summary>
+    /// <summary>True if the first argument is a key too, before those of <see cref="FindKeys"/>.</summary>
     public bool HasTarget { get; init; }
 
     /// <summary>Handler of a command that is answered at once.</summary>
@@ -174,8 +180,8 @@ internal sealed record RespCommand(string Name, int Arity, CommandFlags Flags, K
     {
         if (!TryGetFirstKey(arguments, out var first))
             return true;
-        var isOnePartition = keys.TryAdd(first) && (!HasTarget || keys.TryAdd(arguments[Keys.First - 2]));
-        for (int i = Keys.First + Keys.Step, last = LastKeyOf(arguments); i <= last && isOnePartition; i += Keys.Step)
+        var (isOnePartition, at) = (keys.TryAdd(first) && (!HasTarget || keys.TryAdd(arguments[1])), KeysOf(arguments));
+        for (int i = at.First + at.Step, last = LastKeyOf(at, arguments); i <= last && isOnePartition; i += at.Step)
             isOnePartition = keys.TryAdd(arguments[i]);
         return FindInnerCommand?.Invoke(arguments) is { } inner ? inner.TryAddKeys(arguments.From(InnerCommandIndex), ref keys) && isOnePartition
             : isOnePartition;
@@ -187,11 +193,12 @@ internal sealed record RespCommand(string Name, int Arity, CommandFlags Flags, K
     /// </summary>
     public void AddKeyIndexes(RespArguments arguments, List<int> places, int before)
     {
-        if (Keys.First == 0)
+        var at = KeysOf(arguments);
+        if (at.First == 0)
             return;
         if (HasTarget)
-            places.Add(before + Keys.First - 2);
-        for (int i = Keys.First, last = LastKeyOf(arguments); i <= last; i += Keys.Step)
+            places.Add(before + 1);
+        for (int i = at.First, last = LastKeyOf(at, arguments); i <= last; i += at.Step)
             places.Add(before + i);
         if (FindInnerCommand?.Invoke(arguments) is { } inner)
             inner.AddKeyIndexes(arguments.From(InnerCommandIndex), places, before + InnerCommandIndex);
@@ -200,25 +207,27 @@ internal sealed record RespCommand(string Name, int Arity, CommandFlags Flags, K
     /// <summary>Returns the first key. False if the command has none. An empty key is valid.</summary>
     public bool TryGetFirstKey(RespArguments arguments, out ReadOnlySpan<byte> key)
     {
-        var isThere = Keys.First > 0 && Keys.First < arguments.Count;
-        key = isThere ? arguments[Keys.First] : default;
+        var first = KeysOf(arguments).First;
+        var isThere = first > 0 && first < arguments.Count;
+        key = isThere ? arguments[first] : default;
         return isThere;
     }
 
     public int LongestKeyLength(RespArguments arguments)
     {
-        if (Keys.First == 0)
+        var at = KeysOf(arguments);
+        if (at.First == 0)
             return 0;
-        var last = LastKeyOf(arguments);
-        var longest = HasTarget ? arguments[Keys.First - 2].Length : 0;
-        for (var i = Keys.First; i <= last; i += Keys.Step)
+        var last = LastKeyOf(at, arguments);
+        var longest = HasTarget ? arguments[1].Length : 0;
+        for (var i = at.First; i <= last; i += at.Step)
             longest = Math.Max(longest, arguments[i].Length);
         return FindInnerCommand?.Invoke(arguments) is { } inner
             ? Math.Max(longest, inner.LongestKeyLength(arguments.From(InnerCommandIndex))) : longest;
     }
 
-    private int LastKeyOf(RespArguments arguments) =>
-        HasKeyCount && RespNumbers.TryParse(arguments[Keys.First - 1], out var count) && count > 0 && count <= arguments.Count - Keys.First
-            ? Keys.First + (int)count - 1
-            : HasKeyCount ? 0 : Math.Min(Keys.Last >= 0 ? Keys.Last : arguments.Count + Keys.Last, arguments.Count - 1);
+    private KeyPositions KeysOf(RespArguments arguments) => FindKeys is null ? Keys : FindKeys(arguments);
+
+    private static int LastKeyOf(KeyPositions at, RespArguments arguments) =>
+        Math.Min(at.Last >= 0 ? at.Last : arguments.Count + at.Last, arguments.Count - 1);
 }

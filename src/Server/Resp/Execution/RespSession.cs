@@ -72,6 +72,12 @@ internal sealed class RespSession(ServerContext server, IClients clients, long i
     /// <summary>Disconnects the client. Callable from any thread.</summary>
     public Action Disconnect { get; set; } = static () => { };
 
+    /// <summary>Makes the connection run. Callable from any thread.</summary>
+    public Action Wake { get; set; } = static () => { };
+
+    /// <summary>The command that waits for data; null if there is none. Any thread may read it.</summary>
+    public BlockingCommand? Blocked { get; set; }
+
     public ReplyChannel Channel { get; } = new();
 
     public RespWriter Writer => Channel.Writer;
@@ -379,6 +385,7 @@ internal sealed class RespSession(ServerContext server, IClients clients, long i
 
     public void Dispose()
     {
+        Blocked?.Leave();
         EndWriteTurn();
         ReleaseTenant();
         MultiExec.Dispose();

@@ -46,6 +46,9 @@ internal sealed class ServerContext(IOperationExecutor executor, IKeyRouter keys
     /// <summary>Order of clients that read and then write the same key.</summary>
     public WriteTurns WriteTurns { get; } = new();
 
+    /// <summary>Clients that wait for data.</summary>
+    public WaitQueues WaitQueues { get; } = new();
+
     /// <summary>Reads changes for keyspace notifications; null to read them with <see cref="Tenant"/>.</summary>
     public Func<IKeyRouter, WatchChanges>? WatchKeys { get; init; }
 

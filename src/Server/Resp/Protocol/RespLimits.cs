@@ -78,6 +78,9 @@ internal sealed record RespLimits
 
     public int MaxWatchedBytes { get; init; } = 4 << 20;
 
+    /// <summary>Memory for the different keys that the clients of a tenant wait for at this node, bytes. A short key takes about 1 KiB.</summary>
+    public long MaxAwaitedBytes { get; init; } = 64 << 20;
+
     /// <summary>Bytes that the names of subscribed channels and patterns may take.</summary>
     public int MaxSubscribedBytes { get; init; } = 4 << 20;
 

@@ -28,6 +28,9 @@ public sealed class FencedCommandTests
         "zadd {t}z 5 a 6 c", "zadd {t}z NX INCR 1 a", "zincrby {t}z 2 a", "zrem {t}z a", "zpopmin {t}z", "zpopmax {t}z 2", "zmpop 2 {t}n {t}z MIN",
         "zremrangebyrank {t}z 0 0", "zremrangebyscore {t}z 0 9", "zremrangebylex {t}z - (b", "zrangestore {t}a {t}z 0 0", "zunionstore {t}n 1 {t}z",
         "zinterstore {t}a 2 {t}z {t}n", "zdiffstore {t}n 2 {t}z {t}a", "zdiffstore {t}n 1 {t}z",
+        "lpush {t}list x", "rpush {t}list x y", "lpushx {t}list x", "rpushx {t}list x", "lpop {t}list", "rpop {t}list 2", "lset {t}list 0 x",
+        "ltrim {t}list 1 1", "linsert {t}list BEFORE 2 x", "lrem {t}list 0 2", "lmove {t}list {t}list LEFT RIGHT", "rpoplpush {t}list {t}n",
+        "lmpop 2 {t}n {t}list LEFT",
         "hset {t}h f 2 g 3", "hset {t}a f 1", "hmset {t}n f 1", "hsetnx {t}h f 2", "hsetnx {t}h g 2", "hdel {t}h f", "hincrby {t}h f 2",
         "hincrbyfloat {t}h f 0.5",
     ];
@@ -144,7 +147,8 @@ public sealed class FencedCommandTests
     }
 
     private static bool IsAllowed(RespCommand command) =>
-        command is { IsWrite: true, Keys.First: > 0, FindInnerCommand: null } && (command.Flags & CommandFlags.NoMulti) == 0;
+        command is { IsWrite: true, FindInnerCommand: null } and ({ Keys.First: > 0 } or { FindKeys: not null })
+        && (command.Flags & (CommandFlags.NoMulti | CommandFlags.Blocking)) == 0;
 
     /// <summary>Runs a command with a token at one tenant, and its equivalent at the other.</summary>
     private static async Task CompareAsync(string fenced, string plain, int partitions)
@@ -157,6 +161,8 @@ public sealed class FencedCommandTests
             fixture.Executor.Time = Time;
             var needsCollections = CommandTable.Index.Find(Encoding.ASCII.GetBytes(plain.Split(' ')[0]))!.Group is not ("string" or "generic");
             fixture.Executor.FeatureLevel = needsCollections ? FeatureLevel.Current : FeatureLevel.First;
+            fixture.Executor.FeatureLevel = CommandTable.All.Any(c => c.Group is "string" or "generic"
+                && plain.StartsWith($"{c.Name} ", StringComparison.OrdinalIgnoreCase)) ? FeatureLevel.First : FeatureLevel.Current;
             var (one, other) = (await Side.CreateAsync(fixture, "fenced", partitions), await Side.CreateAsync(fixture, "plain", partitions));
             var (replies, expected) = ("", "");
             foreach (var step in way.Split(" / "))
@@ -188,6 +194,7 @@ public sealed class FencedCommandTests
                 await side.DoAsync($"HSET {{t}}h f {database}");
                 await side.DoAsync($"SADD {{t}}s a {database}");
                 await side.DoAsync($"ZADD {{t}}z {database} a 7 b");
+                await side.DoAsync($"RPUSH {{t}}list {database} 2 3");
                 side._tokens[("(L)", database)] = (await side.DoAsync("LOCK.ACQUIRE {t}L me 60000"))[1..^2];
                 side._tokens[("(E)", database)] = (await side.DoAsync("LEASE.GRANT {t}E 60000"))[1..^2];
             }
@@ -215,6 +222,7 @@ public sealed class FencedCommandTests
                 foreach (var key in s_keys)
                     all += $"{database} {key} {await DoAsync($"GET {key}")} {await DoAsync($"PTTL {key}")}";
                 all += await DoAsync("SMEMBERS {t}s") + await DoAsync("SMEMBERS {t}n") + await DoAsync("SMEMBERS {t}a");
+                all += await DoAsync("LRANGE {t}list 0 -1");
                 all += await DoAsync("HGETALL {t}h") + await DoAsync("HGETALL {t}n");
                 foreach (var key in "zna")
                     all += await DoAsync($"ZRANGE {{t}}{key} 0 -1 WITHSCORES");

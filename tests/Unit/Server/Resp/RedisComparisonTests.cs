@@ -30,7 +30,10 @@ public sealed partial class RedisComparisonTests
     public Task Random_commands_have_the_replies_of_Redis(int seed, int partitions) => CompareAsync(seed, partitions, 2_000, Draw);
 
     /// <param name="draw">Returns a command for a key; its last argument is true inside MULTI.</param>
-    private static async Task CompareAsync(int seed, int partitions, int steps, Func<Random, string, bool, string[]> draw)
+    private static Task CompareAsync(int seed, int partitions, int steps, Func<Random, string, bool, string[]> draw) =>
+        CompareAsync(seed, partitions, (random, pair) => StepAsync(random, pair, draw), steps);
+
+    private static async Task CompareAsync(int seed, int partitions, Func<Random, Pair, Task> stepAsync, int steps = 2_000)
     {
         Skip.IfNot(File.Exists(Program), $"{Program} is missing: apt-get install redis-server");
         var port = FreePorts.Take();
@@ -58,7 +61,7 @@ public sealed partial class RedisComparisonTests
             await pairs[0].OursAsync(["HELLO", "3"]);
             var random = new Random(seed);
             for (var step = CaseCount.Or(steps); step > 0; step--)
-                await StepAsync(random, pairs[random.Next(pairs.Count)], draw);
+                await stepAsync(random, pairs[random.Next(pairs.Count)]);
         }
         finally
         {

@@ -65,6 +65,14 @@ public sealed class TranscriptTests
         Replay(name, fixture);
     }
 
+    [Fact]
+    public void Replies_for_lists_equal_those_of_Redis()
+    {
+        var fixture = NewFixture();
+        fixture.Executor.FeatureLevel = FeatureLevel.Current;
+        Replay("lists", fixture);
+    }
+
     /// <summary>Slow commands also run on the test's thread.</summary>
     private static RespFixture NewFixture() => new(schedule: static item => item.Execute());
 
