@@ -194,6 +194,35 @@ public enum CommandKind : byte
     SetStore = 143,
 
     // Streams: 150 to 179
+    [SinceLevel(3)]
+    StreamAdd = 150,
+
+    [SinceLevel(3)]
+    StreamTrim = 151,
+
+    [SinceLevel(3)]
+    StreamRemove = 152,
+
+    [SinceLevel(3)]
+    StreamSetId = 153,
+
+    [SinceLevel(3)]
+    StreamGroup = 154,
+
+    [SinceLevel(3)]
+    StreamDeliver = 155,
+
+    [SinceLevel(3)]
+    StreamClaim = 156,
+
+    [SinceLevel(3)]
+    StreamRange = 157,
+
+    [SinceLevel(3)]
+    StreamPending = 158,
+
+    [SinceLevel(3)]
+    StreamInfo = 159,
 
     // HyperLogLog: 180 to 184
     [SinceLevel(3)]

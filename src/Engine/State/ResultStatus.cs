@@ -96,4 +96,7 @@ public enum ResultStatus : byte
     /// The code of a custom command has thrown an exception; nothing changed. Body: the type of the exception, as UTF-8.
     /// </summary>
     CodeFailed = 23,
+
+    /// <summary>A stream or its group does not allow the command; nothing changed. Body: <see cref="Streams.StreamRefusal"/>.</summary>
+    StreamRefused = 30,
 }

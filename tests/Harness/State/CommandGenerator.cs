@@ -121,6 +121,10 @@ public sealed class CommandGenerator(int seed)
             return;
         }
 
+            StreamGenerator.Encode(into, _random, Key(), FieldValue());
+            return;
+        }
+
         switch (_random.Next(17))
         {
             case 0 or 1 or 2:

@@ -111,12 +111,12 @@ public class CommandDefinitionTests
     public void A_command_of_a_batch_works_in_a_transaction_over_several_partitions(CommandKind kind)
     {
         var sample = CommandSample.All[kind];
-        using var alone = CommandSample.CreateGroup();
+        using var alone = CreateBothPartitions(sample);
         Assert.Equal(ResultStatus.Ok, new CommandResult(alone.Apply(into =>
             GroupBatchCommand.Encode(into, CommandSample.BothPartitions(sample.Encode)))).Status);
         if (CommandTable.ReadKeys(kind, sample.Encoded().AsSpan(CommandEnvelope.Size)).IsEmpty)
             return;
-        using var group = CommandSample.CreateGroup();
+        using var group = CreateBothPartitions(sample);
         Prepare(group, sample.Encode);
         group.Partition = 0;
         group.Apply(into =>
@@ -152,6 +152,18 @@ public class CommandDefinitionTests
         sample.Before?.Invoke(group);
         state!.OnAccess = (space, key, isWrite) => accesses.Add((space.Partition, key, isWrite));
         return (sample, accesses, sample.RunCommand(group));
+    }
+
+    private static CommandDriver CreateBothPartitions(CommandSample sample)
+    {
+        var group = CommandSample.CreateGroup();
+        foreach (var partition in new[] { CommandSample.OtherPartition, CommandSample.Partition })
+        {
+            group.Partition = partition;
+            sample.Before?.Invoke(group);
+        }
+
+        return group;
     }
 
     private static VoteId Vote(CommandDriver group) => new(group.State.Group, CommandSample.Session, 50);

@@ -9,6 +9,7 @@ using RaftKv.Engine.State.Commands.HyperLogLogs;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Lists;
 using RaftKv.Engine.State.Commands.Locks;
+using RaftKv.Engine.State.Commands.Streams;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Commands.Transactions;
 using RaftKv.Engine.State.Commands.Transfers;
@@ -17,6 +18,7 @@ using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Locks;
 using RaftKv.Engine.State.Machine;
 using RaftKv.Engine.State.Partitions;
+using RaftKv.Engine.State.Streams;
 using RaftKv.Engine.State.Transactions;
 using RaftKv.Engine.Store;
 using RaftKv.Tests.Harness.State;
@@ -86,6 +88,20 @@ internal sealed record CommandSample(Action<PooledBuffer> Encode)
         [CommandKind.HyperLogLogMerge] = new(HyperLogLogCommandTests.Merge("visitors", "other")),
         [CommandKind.Clear] = new(ClearCommand.Encode),
         [CommandKind.GetDelete] = new(into => GetDeleteCommand.Encode(into, "text"u8)),
+        [CommandKind.StreamAdd] = new(StreamDriver.Add("stream", 0)),
+        [CommandKind.StreamTrim] = new(StreamDriver.Trim("stream", new() { MaxLength = 1 })) { Before = StreamDriver.Fill },
+        [CommandKind.StreamRemove] = new(into => StreamRemoveCommand.EncodeAcknowledge(into, "stream"u8, "g"u8, new StreamId(1, 0)))
+        {
+            Before = StreamDriver.Fill,
+        },
+        [CommandKind.StreamSetId] = new(into => StreamSetIdCommand.Encode(into, "stream"u8, StreamId.Max)) { Before = StreamDriver.Fill },
+        [CommandKind.StreamGroup] = new(StreamDriver.Group("stream", GroupChange.Destroy)) { Before = StreamDriver.Fill },
+        [CommandKind.StreamDeliver] = new(StreamDriver.Deliver("stream")) { Before = StreamDriver.Fill },
+        [CommandKind.StreamClaim] = new(StreamDriver.Claim("stream")) { Before = StreamDriver.Fill },
+        [CommandKind.StreamRange] = new(into => StreamRangeCommand.Encode(into, "stream"u8, StreamRange.All)) { Before = StreamDriver.Fill },
+        [CommandKind.StreamPending] =
+            new(into => StreamPendingCommand.Encode(into, "stream"u8, "g"u8, StreamRange.All)) { Before = StreamDriver.Fill },
+        [CommandKind.StreamInfo] = new(StreamDriver.Describe("stream")) { Before = StreamDriver.Fill },
         [CommandKind.GetExpire] = new(into => GetExpireCommand.Encode(into, "text"u8, Expiry.After(1_000))),
         [CommandKind.Custom] = new(into => TestCommands.Encode(into, "append", "more", "text", "number")),
         [CommandKind.ListPush] = new(into => ListPushCommand.Encode(into, "list"u8, ListEnd.Last, "new"u8, maxCount: 2)) { Before = PutList },

@@ -64,6 +64,35 @@ internal readonly struct StoredRecords(IGroupState state, uint partition)
         return bytes;
     }
 
+    /// <summary>Counts the elements of a large collection from one name to before another. Returns 0 without <see cref="FindHead"/>.</summary>
+    public long CountElements(ReadOnlySpan<byte> key, ReadOnlySpan<byte> from, ReadOnlySpan<byte> before)
+    {
+        if (FindHead(key) is not { } head)
+            return 0;
+        var (elements, element) = (_users with { Keyspace = Keyspace.Elements }, PooledBuffer.Rent(0));
+        CollectionHead.WriteElementKey(element, head.Id, before);
+        var count = state.CountBelow(elements, element.Span);
+        CollectionHead.WriteElementKey(element, head.Id, from);
+        count -= state.CountBelow(elements, element.Span);
+        element.Return();
+        return Math.Max(count, 0);
+    }
+
+    /// <summary>Returns the value of an element of a large collection; nothing if it is absent, on disk or longer than 1 KiB.</summary>
+    public byte[] FindElement(ReadOnlySpan<byte> key, ReadOnlySpan<byte> name)
+    {
+        if (FindHead(key) is not { } head)
+            return [];
+        var (elements, element, value) = (_users with { Keyspace = Keyspace.Elements }, PooledBuffer.Rent(0), PooledBuffer.Rent(0));
+        CollectionHead.WriteElementKey(element, head.Id, name);
+        if (state.GetValueLength(elements, element.Span) is > 0 and <= 1024 && !state.MustReadDisk(elements, element.Span, out _))
+            state.Read(elements, element.Span, value, out _);
+        var found = value.Span.ToArray();
+        element.Return();
+        value.Return();
+        return found;
+    }
+
     /// <inheritdoc cref="IGroupState.QueuePrefetch"/>
     public void QueuePrefetch(ReadOnlySpan<byte> key, int valueLength) => state.QueuePrefetch(_users, key, valueLength);
 

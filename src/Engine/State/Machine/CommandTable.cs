@@ -12,6 +12,7 @@ using RaftKv.Engine.State.Commands.Lists;
 using RaftKv.Engine.State.Commands.Locks;
 using RaftKv.Engine.State.Commands.Sets;
 using RaftKv.Engine.State.Commands.SortedSets;
+using RaftKv.Engine.State.Commands.Streams;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Commands.Transactions;
 using RaftKv.Engine.State.Commands.Transfers;
@@ -123,6 +124,16 @@ public static class CommandTable
         SummarizeCutCommand.Definition,
         ReadCutCommand.Definition,
         DigestCommand.Definition,
+        StreamAddCommand.Definition,
+        StreamTrimCommand.Definition,
+        StreamRemoveCommand.Definition,
+        StreamSetIdCommand.Definition,
+        StreamGroupCommand.Definition,
+        StreamDeliverCommand.Definition,
+        StreamClaimCommand.Definition,
+        StreamRangeCommand.Definition,
+        StreamPendingCommand.Definition,
+        StreamInfoCommand.Definition,
     ];
 
     private static readonly CommandDefinition?[] ByKind = Index();

@@ -1,0 +1,136 @@
+using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Execution;
+using RaftKv.Engine.State.Streams;
+
+namespace RaftKv.Engine.State.Commands.Streams;
+
+/// <summary>Collects the changes of an <see cref="OpenStream"/>. Reads do not see them. The last change of an element counts.</summary>
+/// <remarks>Invariant: each pending entry is in the list of its group and in the index of one consumer (<c>StreamProperties</c>).</remarks>
+internal ref struct StreamChanges(CommandContext context, OpenStream stream)
+{
+    /// <summary>
+    /// A command that removes more elements than this, and keeps no more than this and <see cref="MaxKeptBytes"/>, writes the kept ones into a new
+    /// collection. The old one is garbage then. Constants of the format: all replicas must decide the same.
+    /// </summary>
+    private const int MaxKept = 10_000, MaxKeptBytes = 4 << 20;
+
+    private readonly OpenStream _stream = stream;
+
+    // True if the changes are the whole stream.
+    private bool _isRebuilt;
+
+    public readonly void Put(scoped ReadOnlySpan<byte> name, scoped ReadOnlySpan<byte> value) => context.CollectionWriter.Put(name, value);
+
+    public readonly void PutHead(StreamHead head)
+    {
+        head.Write(BeginValue());
+        Put(StreamNames.Head, context.ValueScratch.Span);
+    }
+
+    public readonly void PutGroup(scoped ReadOnlySpan<byte> name, StreamGroup group)
+    {
+        group.Write(BeginValue());
+        Put(StreamNames.Group(name), context.ValueScratch.Span);
+    }
+
+    public readonly void PutConsumer(scoped ReadOnlySpan<byte> group, scoped ReadOnlySpan<byte> consumer, long seenAt)
+    {
+        BeginValue().WriteInt64(seenAt);
+        Put(StreamNames.Consumer(group, consumer), context.ValueScratch.Span);
+    }
+
+    /// <summary>Makes an entry pending. If it is pending for another consumer, call <see cref="RemovePending"/> first.</summary>
+    public readonly void PutPending(scoped ReadOnlySpan<byte> group, StreamId id, scoped PendingEntry pending)
+    {
+        pending.Write(BeginValue());
+        Put(StreamNames.Of(StreamNames.Pending(group), id), context.ValueScratch.Span);
+        Put(StreamNames.Of(StreamNames.Owned(group, pending.Consumer), id), []);
+    }
+
+    /// <summary>Returns false if the entry was not pending when the stream was opened.</summary>
+    public readonly bool RemovePending(scoped ReadOnlySpan<byte> group, StreamId id)
+    {
+        var name = StreamNames.Of(StreamNames.Pending(group), id);
+        if (!context.Collection.TryGet(name, out var value))
+            return false;
+        context.CollectionWriter.Remove(StreamNames.Of(StreamNames.Owned(group, PendingEntry.Read(value).Consumer), id));
+        context.CollectionWriter.Remove(name);
+        return true;
+    }
+
+    /// <summary>Removes elements, as the first change of a command. The ranges are in ascending order.</summary>
+    /// <param name="mayStop">True to stop when half of a ceiling is used.</param>
+    /// <returns>Number of removed elements.</returns>
+    public long RemoveAll(bool mayStop, params scoped ReadOnlySpan<Positions> ranges)
+    {
+        var (all, removed) = (0L, 0L);
+        foreach (var range in ranges)
+            all += range.Count;
+        if (all > MaxKept && context.Collection.Count - all <= MaxKept && context.Meter.HasRoom && (_isRebuilt = TryPutOthers(ranges)))
+            return all;
+        if (!mayStop)
+            _stream.Expect(2 * all);
+        foreach (var range in ranges)
+        {
+            for (var at = range.Start; at < range.End && (!mayStop || context.Meter.HasRoom) && context.Collection.TryGetNameAt(at, out var name);)
+            {
+                context.CollectionWriter.Remove(name);
+                (at, removed) = (at + 1, removed + 1);
+            }
+        }
+
+        return removed;
+    }
+
+    /// <summary>Trims the stream, as the first change of a command, and notes it in <paramref name="head"/>.</summary>
+    /// <param name="added">Id of an entry that the command is about to add.</param>
+    /// <returns>Number of removed entries. It includes the added one if that is trimmed at once.</returns>
+    public long Trim(StreamTrim trim, scoped ref StreamHead head, StreamId? added = null)
+    {
+        if (trim is { MaxLength: null, MinId: (0, 0) })
+            return 0;
+        var entries = _stream.Entries;
+        var belowMinId = trim.MinId == default ? 0 : _stream.Find(StreamNames.Entries, new(default, trim.MinId.Previous)).Count;
+        var count = trim.Count(entries.Count + (added is null ? 0 : 1), belowMinId + (added < trim.MinId ? 1 : 0));
+        var removed = RemoveAll(mayStop: trim.Limit > 0, entries.Take(count));
+        var isAddedTrimmed = count > entries.Count && removed == entries.Count;
+        var last = isAddedTrimmed ? added.GetValueOrDefault() : _stream.LastIdOf(entries.Take(removed));
+        if (last > head.MaxTrimmedId)
+            head = head with { MaxTrimmedId = last };
+        return isAddedTrimmed ? count : removed;
+    }
+
+    /// <summary>Writes the changes. Returns false if the command ends here; its result is written then.</summary>
+    public readonly bool Save() => _isRebuilt ? context.CollectionWriter.SaveAsNew(_stream.Key) : context.CollectionWriter.Save(_stream.Key);
+
+    private readonly PooledBuffer BeginValue()
+    {
+        context.ValueScratch.Clear();
+        return context.ValueScratch;
+    }
+
+    /// <summary>Puts the elements outside of the ranges again. Returns false, and puts none, if they have too many bytes.</summary>
+    private readonly bool TryPutOthers(scoped ReadOnlySpan<Positions> ranges)
+    {
+        var (elements, names, bytes) = (context.Collection, new List<byte[]>(), 0L);
+        for (var (at, next) = (0L, 0); ; at++)
+        {
+            for (; next < ranges.Length && at >= ranges[next].Start; next++)
+                at = Math.Max(at, ranges[next].End);
+            if (!elements.TryGetNameAt(at, out var name))
+                break;
+            names.Add(name.ToArray());
+            if ((bytes += names[^1].Length + elements.GetLength(names[^1])) > MaxKeptBytes)
+                return false;
+        }
+
+        foreach (var name in names)
+        {
+            if (elements.TryGet(name, out var value))
+                Put(name, value);
+        }
+
+        return names.Count > 0;
+    }
+}

@@ -1,0 +1,132 @@
+using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Execution;
+using RaftKv.Engine.State.Streams;
+
+namespace RaftKv.Engine.State.Commands.Streams;
+
+/// <summary>
+/// Delivers entries to a consumer of a group, like Redis XREADGROUP: new ones, or again those that are pending for it. It delivers fewer than
+/// requested rather than exceed a ceiling.
+/// Result: Ok and <see cref="StreamEntries"/>, or a <see cref="StreamRefusal"/>.
+/// Body: whether pending entries are read (1), the id before them (16), maximum number (8) and bytes (4), whether new entries become pending (1),
+/// the sender's date (8), key, group and consumer (length, bytes each).
+/// </summary>
+/// <remarks>
+/// Invariant: a command that delivers nothing and creates no consumer does not change the key. So waiting consumers do not wake each other
+/// (<c>StreamCommandTests</c>).
+/// </remarks>
+public readonly ref struct StreamDeliverCommand : IRecordCommand<StreamDeliverCommand>
+{
+    internal static CommandDefinition Definition { get; } =
+        CommandDefinition.ForRecord<StreamDeliverCommand>(CommandKind.StreamDeliver, CommandTraits.InBatch | CommandTraits.ChangesSeveral) with
+        {
+            EstimateCost = static (records, body) => TryRead(body, out var command) ? command.EstimateCost(records) : 0,
+        };
+
+    public ReadOnlySpan<byte> Key { get; private init; }
+
+    private StreamId? PendingAfter { get; init; }
+
+    private long MaxCount { get; init; }
+
+    private uint MaxBytes { get; init; }
+
+    private bool NeedsAcknowledgement { get; init; }
+
+    private long Now { get; init; }
+
+    private ReadOnlySpan<byte> Group { get; init; }
+
+    private ReadOnlySpan<byte> Consumer { get; init; }
+
+    /// <summary>Appends the command to <paramref name="into"/>. Without <paramref name="pendingAfter"/> it delivers new entries.</summary>
+    public static void Encode(
+        PooledBuffer into, ReadOnlySpan<byte> key, ReadOnlySpan<byte> group, ReadOnlySpan<byte> consumer, long now, long maxCount, uint maxBytes,
+        StreamId? pendingAfter = null, bool needsAcknowledgement = true)
+    {
+        into.WriteEnvelope(CommandKind.StreamDeliver);
+        into.WriteFlag(pendingAfter is not null);
+        into.WriteId(pendingAfter.GetValueOrDefault());
+        into.WriteInt64(maxCount);
+        into.WriteUInt32(maxBytes);
+        into.WriteFlag(needsAcknowledgement);
+        into.WriteInt64(now);
+        into.WriteBytes(key);
+        into.WriteBytes(group);
+        into.WriteBytes(consumer);
+    }
+
+    public static bool TryRead(ReadOnlySpan<byte> body, out StreamDeliverCommand command)
+    {
+        command = default;
+        var reader = new ByteReader(body);
+        if (!reader.TryReadFlag(out var isPending) || !reader.TryReadId(out var after) || !reader.TryReadInt64(out var maxCount) || maxCount < 0
+            || !reader.TryReadUInt32(out var maxBytes) || !reader.TryReadFlag(out var needsAcknowledgement) || !reader.TryReadInt64(out var now)
+            || !reader.TryReadBytes(out var key) || !reader.TryReadName(out var group) || !reader.TryReadName(out var consumer))
+            return false;
+        command = new StreamDeliverCommand
+        {
+            PendingAfter = isPending ? after : null, MaxCount = maxCount, MaxBytes = maxBytes, NeedsAcknowledgement = needsAcknowledgement,
+            Now = now, Key = key, Group = group, Consumer = consumer,
+        };
+        return reader.AtEnd;
+    }
+
+    void ICommand<StreamDeliverCommand>.Apply(CommandContext context)
+    {
+        if (!OpenStream.TryOpenGroup(context, Key, Group, out var stream, out var group))
+            return;
+        var changes = new StreamChanges(context, stream);
+        context.Reply.Write(ResultStatus.Ok);
+        var start = context.Reply.Buffer.Length;
+        if (PendingAfter is { } after)
+            DeliverAgain(context, stream, changes, after);
+        else
+            DeliverNew(context, stream, changes, group);
+        if (context.Reply.Buffer.Length > start || (PendingAfter is not null && !stream.Contains(StreamNames.Consumer(Group, Consumer))))
+            changes.PutConsumer(Group, Consumer, Now);
+        changes.Save();
+    }
+
+    private void DeliverNew(CommandContext context, OpenStream stream, StreamChanges changes, StreamGroup group)
+    {
+        var (entries, start) = (stream.Find(StreamNames.Entries, StreamRange.After(group.LastId)).Take(MaxCount), context.Reply.Buffer.Length);
+        if (entries.Count == 0)
+            return;
+        var progress = stream.ReadProgress(stream.Entries);
+        for (var at = entries.Start; at < entries.End && stream.HasRoom(start, MaxBytes) && stream.TryWriteEntryAt(at, out var id); at++)
+        {
+            group = progress.Advance(group, id);
+            if (!NeedsAcknowledgement)
+                continue;
+            // The entry can be pending if the group was moved back.
+            changes.RemovePending(Group, id);
+            changes.PutPending(Group, id, new() { DeliveredAt = Now, Deliveries = 1, Consumer = Consumer });
+        }
+
+        changes.PutGroup(Group, group);
+    }
+
+    private void DeliverAgain(CommandContext context, OpenStream stream, StreamChanges changes, StreamId after)
+    {
+        var (elements, pending, start) = (context.Collection, StreamNames.Pending(Group), context.Reply.Buffer.Length);
+        var owned = stream.Find(StreamNames.Owned(Group, Consumer), StreamRange.After(after)).Take(MaxCount);
+        for (var at = owned.Start; at < owned.End && stream.HasRoom(start, MaxBytes) && elements.TryGetNameAt(at, out var name); at++)
+        {
+            var id = StreamId.Read(name);
+            var exists = elements.TryGet(StreamNames.Of(StreamNames.Entries, id), out var fields);
+            StreamEntries.Write(context.Reply.Buffer, id, exists ? fields : []);
+            if (exists && elements.TryGet(StreamNames.Of(pending, id), out var value))
+                changes.PutPending(Group, id, new() { DeliveredAt = Now, Deliveries = PendingEntry.Read(value).Deliveries + 1, Consumer = Consumer });
+        }
+    }
+
+    private long EstimateCost(StoredRecords records)
+    {
+        var count = PendingAfter is { } after ? records.Count(Key, StreamNames.Owned(Group, Consumer), StreamRange.After(after, MaxCount))
+            : records.Count(Key, StreamNames.Entries,
+                StreamRange.After(StreamGroup.Read(records.FindElement(Key, StreamNames.Group(Group))).LastId, MaxCount));
+        return records.OfRead(Key, count, MaxBytes) + records.OfPending(Key, count, Group.Length + Consumer.Length);
+    }
+}

@@ -1,0 +1,186 @@
+using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Control;
+using RaftKv.Engine.State.Commands.Keys;
+using RaftKv.Engine.State.Commands.Locks;
+using RaftKv.Engine.State.Commands.Streams;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Machine;
+using RaftKv.Engine.State.Partitions;
+using RaftKv.Engine.State.Streams;
+using RaftKv.Engine.Store;
+using RaftKv.Tests.Harness.State;
+using Xunit;
+using static RaftKv.Tests.Unit.State.StreamDriver;
+
+namespace RaftKv.Tests.Unit.State;
+
+/// <summary>Commands on a stream. Those with a size run on one record, and on a record for each entry.</summary>
+public sealed class StreamCommandTests : IDisposable
+{
+    private readonly CommandDriver _group = new();
+
+    public StreamCommandTests()
+    {
+        _group.Apply(into => SetFeatureLevelCommand.Encode(into, FeatureLevel.Current));
+        _group.Partition = 5;
+        SetQuota(default);
+    }
+
+    public static TheoryData<int> Sizes => [3, 100];
+
+    private long Length => _group.ReadStream("s", StreamRange.None).Collection.Count;
+
+    public void Dispose() => _group.Dispose();
+
+    [Fact]
+    public void Ids_do_not_go_back_with_the_clock_of_a_sender()
+    {
+        Assert.Equal(new(500, 0), StreamId.Read(_group.Run(Add("s", 500)).Body));
+        Assert.Equal(new(500, 1), StreamId.Read(_group.Run(Add("s", 400)).Body));
+        _group.Run(Trim("s", new() { MaxLength = 0 }));
+        Assert.Equal(new(500, 2), StreamId.Read(_group.Run(Add("s", 500)).Body));
+    }
+
+    [Theory]
+    [MemberData(nameof(Sizes))]
+    public void A_late_reader_sees_what_was_trimmed_and_deleted(int size)
+    {
+        _group.AddEntries("s", size);
+        _group.Run(Add("s", 1_000, new() { MaxLength = 2 }));
+        _group.Run(into => StreamRemoveCommand.EncodeDelete(into, "s"u8, new StreamId(1_000, 0)));
+        Assert.Equal(new(new(1_000, 0), new(1_000, 0), new((ulong)size - 1, 0), size + 1), _group.ReadStream("s", StreamRange.All).Head);
+        _group.Run(Add("s", 2_000, new() { MaxLength = 0 }));
+        Assert.Equal((0, new StreamId(2_000, 0)), (Length, _group.ReadStream("s", StreamRange.All).Head.MaxTrimmedId));
+    }
+
+    [Theory]
+    [MemberData(nameof(Sizes))]
+    public void A_page_ends_at_its_count_or_its_bytes(int size)
+    {
+        _group.AddEntries("s", size);
+        var page = _group.ReadStream("s", StreamRange.After(new(1, 0), 1));
+        Assert.Equal((1, true, size), (page.Entries.Count(), page.Collection.HasMore, page.Collection.Count));
+        page = _group.ReadStream("s", StreamRange.All, maxBytes: 0);
+        Assert.Equal((1, true), (page.Entries.Count(), page.Collection.HasMore));
+        page = _group.ReadStream("s", StreamRange.After(new(1, 0)), maxBytes: 10_000);
+        Assert.Equal((size - 1, false), (page.Entries.Count(), page.Collection.HasMore));
+    }
+
+    [Theory]
+    [MemberData(nameof(Sizes))]
+    public void A_consumer_that_finds_nothing_does_not_change_the_key(int size)
+    {
+        _group.AddEntries("s", size);
+        _group.Run(Group("s", GroupChange.Create));
+        var revision = _group.Run(Deliver("s")).Revision;
+        Assert.True(_group.Run(Deliver("s")).Body.IsEmpty);
+        Assert.True(_group.Run(Deliver("s", pendingAfter: new(1_000, 0))).Body.IsEmpty);
+        Assert.Equal(revision, new CommandResult(_group.Query(Describe("s"))).Revision);
+    }
+
+    [Theory]
+    [MemberData(nameof(Sizes))]
+    public void A_quota_or_a_guard_refuses_the_whole_command(int size)
+    {
+        _group.AddEntries("s", size);
+        _group.Run(Group("s", GroupChange.Create));
+        var before = _group.Query(Describe("s"));
+        SetQuota(new(_group.Run(UsageCommand.Encode).UsedBytes + 10, 0));
+        Assert.Equal(QuotaKind.Bytes, _group.Run(Add("s", 0, new() { MaxLength = size }, bytes: 100)).Quota);
+        Assert.Equal(QuotaKind.Bytes, _group.Run(Deliver("s")).Quota);
+        Assert.Equal(before, _group.Query(Describe("s")));
+        Assert.Equal(ResultStatus.Ok, _group.Run(Add("s", 0, new() { MaxLength = size })).Status);
+
+        SetQuota(default);
+        _group.Run(into => SetGuardCommand.Encode(into, "s"u8, "lock"u8));
+        before = _group.Query(Describe("s"));
+        foreach (var write in new[] { Add("s", 0), Trim("s", new() { MaxLength = 0 }), Deliver("s"), Group("s", GroupChange.Destroy) })
+            Assert.Equal(ResultStatus.StaleToken, _group.Run(write).Status);
+        Assert.Equal(before, _group.Query(Describe("s")));
+    }
+
+    [Fact]
+    public void A_stream_beyond_the_ceilings_is_trimmed_in_steps_or_rebuilt()
+    {
+        const int Count = (CommandLimits.AccessCeiling / 2) + 11_000;
+        _group.AddEntries("s", Count);
+        _group.Apply(into => ExpireCommand.Encode(into, "s"u8, Expiry.At(5_000)));
+        _group.Apply(Group("s", GroupChange.Create));
+        Assert.Equal(CeilingKind.Accesses, new CommandResult(_group.Apply(Trim("s", new() { MaxLength = 10_500 }))).Ceiling);
+        Assert.InRange(_group.Machine.TouchedBytes, 0, 1_000);
+
+        // Together the limits exceed a ceiling. The read uses almost half of it.
+        Action<PooledBuffer> read = into => StreamRangeCommand.Encode(into, "s"u8, StreamRange.All with { MaxCount = 125_000 });
+        var adds = Enumerable.Repeat(Add("s", 0, new() { MaxLength = 10_500, Limit = 10_000 }), 20);
+        Assert.Equal(ResultStatus.Ok, new CommandResult(_group.Apply(Batch(adds.Prepend(read)))).Status);
+        Assert.InRange(Length, Count - 4_000, Count - 2_000);
+
+        // The few entries that stay are written again, and the others are garbage.
+        var length = Length;
+        Assert.Equal(length - 100, new CommandResult(_group.Apply(Trim("s", new() { MaxLength = 100 }))).Number);
+        Assert.InRange(_group.Machine.TouchedBytes, 0, 20_000);
+        var page = _group.ReadStream("s", StreamRange.All);
+        Assert.Equal((100, 5_000, Count + 20), (page.Entries.Count(), page.Collection.ExpireAt, page.Head.EntriesAdded));
+        Assert.Equal(1, new StreamInfo(new(_group.Query(Describe("s")))).GroupCount);
+    }
+
+    [Fact]
+    public void A_long_delivery_ends_before_a_ceiling_and_its_group_is_destroyed_cheaply()
+    {
+        _group.AddEntries("s", 9_000);
+        _group.Apply(Group("s", GroupChange.Create));
+        var delivered = _group.Apply(into => StreamDeliverCommand.Encode(into, "s"u8, "g"u8, new byte[1_024], 1, long.MaxValue, uint.MaxValue));
+        Assert.InRange(new StreamEntries(new CommandResult(delivered).Body).Count(), 6_000, 8_999);
+        _group.Apply(Trim("s", new() { MaxLength = 100 }));
+        Assert.Equal(ResultStatus.Ok, new CommandResult(_group.Apply(Group("s", GroupChange.Destroy))).Status);
+        Assert.InRange(_group.Machine.TouchedBytes, 0, 20_000);
+        Assert.Equal((100, 0), (Length, new StreamInfo(new(_group.Query(Describe("s")))).GroupCount));
+    }
+
+    [Fact]
+    public void An_entry_that_is_added_while_its_stream_is_rebuilt_stays()
+    {
+        _group.AddEntries("s", 10_100);
+        _group.Run(Add("s", 20_000, new() { MaxLength = 2 }));
+        var page = _group.ReadStream("s", StreamRange.All);
+        Assert.Equal((2, false, new StreamId(10_099, 0)), (page.Entries.Count(), page.Collection.IsLarge, page.Head.MaxTrimmedId));
+    }
+
+    [Fact]
+    public void Polling_a_long_stream_is_estimated_as_cheap()
+    {
+        _group.AddEntries("s", 1_000, bytes: 100);
+        _group.Run(Group("s", GroupChange.Create));
+        Assert.InRange(CostOf(Deliver("s")), 100_000, 1_000_000);
+        _group.Run(Deliver("s"));
+        Assert.InRange(CostOf(Deliver("s")), 0, 2_000);
+        Assert.InRange(CostOf(Add("s", 0, new() { MinId = new(2, 0) })), 0, 2_000);
+        Assert.InRange(CostOf(into => StreamRangeCommand.Encode(into, "s"u8, StreamRange.After(new(1_000, 0)))), 0, 2_000);
+    }
+
+    [Fact]
+    public void Malformed_elements_halt_no_command()
+    {
+        var random = new Random(1);
+        for (var step = 0; step < 1_500; step++)
+        {
+            if (step % 20 == 0)
+                Assert.Equal(ResultStatus.Ok, _group.Run(into => StreamGenerator.EncodeMalformed(into, random, [.. "s"u8])).Status);
+            var status = new CommandResult(_group.Apply(into => StreamGenerator.Encode(into, random, [.. "s"u8], []))).Status;
+            Assert.True(status is ResultStatus.Ok or ResultStatus.StreamRefused, $"step {step}: {status}");
+        }
+
+        Assert.Equal(ValueKind.Stream, _group.ReadStream("s", StreamRange.All).Collection.Kind);
+    }
+
+    private long CostOf(Action<PooledBuffer> encode)
+    {
+        using var command = new PooledBuffer();
+        encode(command);
+        CommandEnvelope.SetPartition(command.WritableSpan, _group.Partition);
+        return CommandCost.Of(command.Span, _group.State);
+    }
+
+    private void SetQuota(PartitionQuota quota) => _group.Apply(into => SetPartitionCommand.Encode(into, quota));
+}
