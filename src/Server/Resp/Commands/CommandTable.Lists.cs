@@ -30,13 +30,13 @@ internal static partial class CommandTable
         OnLists("lmove", 5, Grow, TwoKeys, "Moves an element from one list to another.", ListPops.Move(waits: false), Moves),
         OnLists("rpoplpush", 3, Grow, TwoKeys, "Moves the last element of a list to the start of another.", ListPops.Move(waits: false), Moves),
         OnLists("lmpop", -4, Write, NoKeys, "Removes and returns elements of the first list that exists.", ListPops.MultiPop(waits: false), Takes,
-            static a => MultiPopArguments.FindKeys(a, 1)),
+            static a => KeyPositions.Counted(a, 1)),
         OnLists("blpop", -3, Write | Blocks, new(1, -2, 1), "Waits for a first element and takes it.", ListPops.BlockingPop(ListEnd.First), Takes),
         OnLists("brpop", -3, Write | Blocks, new(1, -2, 1), "Waits for a last element and takes it.", ListPops.BlockingPop(ListEnd.Last), Takes),
         OnLists("blmove", 6, Grow | Blocks, TwoKeys, "Like LMOVE, and waits for an element.", ListPops.Move(waits: true), Moves),
         OnLists("brpoplpush", 4, Grow | Blocks, TwoKeys, "Like RPOPLPUSH, and waits for an element.", ListPops.Move(waits: true), Moves),
         OnLists("blmpop", -5, Write | CommandFlags.Blocking, NoKeys, "Like LMPOP, and waits for elements.", ListPops.MultiPop(waits: true), Takes,
-            static a => MultiPopArguments.FindKeys(a, 2)),
+            static a => KeyPositions.Counted(a, 2)),
     ];
 
     private static RespCommand OnList(string name, int arity, CommandFlags flags, string summary, CommandEncoder encode, string? keyUse = null) =>
@@ -46,13 +46,4 @@ internal static partial class CommandTable
         string name, int arity, CommandFlags flags, KeyPositions keys, string summary, CommandEncoder encode, string keyUse,
         Func<RespArguments, KeyPositions>? findKeys = null) =>
         InOnePartition(new(name, arity, flags, keys, "list", summary) { KeyUse = keyUse, FindKeys = findKeys }, encode);
-
-    /// <summary>A command for collections that is one command of the state machine with several keys.</summary>
-    private static RespCommand InOnePartition(RespCommand command, CommandEncoder encode) => OnCollection(command, encode, (session, a) =>
-    {
-        var keys = new RequestKeys(session.MultiExec is { IsOpen: true, QueuedDatabase: { } database } ? session.KeysOf(database) : session.Keys);
-        // While the routes are unknown, the command runs as a transaction, which checks the same.
-        return CollectionLevel.Check(session, a)
-            ?? (command.TryAddKeys(a, ref keys) || keys.Route == PartitionRoute.Unknown ? null : Replies.KeysApart);
-    });
 }

@@ -153,6 +153,9 @@ internal static partial class CommandTable
                 KeyDescription.Read) with { Usage = "<key> [SAMPLES <count>]" },
         ]),
 
+        // Streams.
+        .. StreamRows(),
+
         // Expiry.
         OnGroup("expire", -3, FastWrite, OneKey, "generic", "Sets the time to live of a key in seconds.", KeyCommands.Expire),
         OnGroup("pexpire", -3, FastWrite, OneKey, "generic", "Sets the time to live of a key in milliseconds.", KeyCommands.PExpire),

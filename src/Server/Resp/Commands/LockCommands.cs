@@ -211,7 +211,7 @@ internal static class LockCommands
     /// </summary>
     public static RespCommand? InnerOf(RespArguments a)
     {
-        var command = a.Count > RespCommand.InnerCommandIndex ? CommandTable.Index.Find(a[RespCommand.InnerCommandIndex]) : null;
+        var command = a.Count > RespCommand.InnerCommandIndex ? CommandTable.Index.Find(a.From(RespCommand.InnerCommandIndex)) : null;
         // The later attempts of a command that waits would not check the token.
         return command is { IsWrite: true, Encode: not null, FindInnerCommand: null } and ({ Keys.First: > 0 } or { FindKeys: not null })
             && (command.Flags & (CommandFlags.NoMulti | CommandFlags.Blocking)) == 0

@@ -6,10 +6,6 @@ namespace RaftKv.Server.Resp.Commands;
 /// <summary>The arguments of commands like LMPOP: the number of keys, the keys, one of two words for an end, and [COUNT count].</summary>
 internal readonly record struct MultiPopArguments(KeyPositions Keys, bool IsFirstWord, long Count)
 {
-    /// <summary>Returns the keys behind their number; none if the number is wrong.</summary>
-    public static KeyPositions FindKeys(RespArguments a, int at) =>
-        RespNumbers.TryParse(a[at], out var count) && count > 0 && count < a.Count - at ? new(at + 1, at + (int)count, 1) : default;
-
     /// <summary>Reads the arguments from the number of keys on. Returns an error text, or null.</summary>
     public static string? Read(RespArguments a, int at, ReadOnlySpan<byte> firstWord, ReadOnlySpan<byte> secondWord, out MultiPopArguments read)
     {
@@ -24,7 +20,7 @@ internal readonly record struct MultiPopArguments(KeyPositions Keys, bool IsFirs
             return Replies.Syntax;
         if (hasCount && (!RespNumbers.TryParse(a[end + 2], out count) || count <= 0))
             return "ERR count should be greater than 0";
-        read = new(FindKeys(a, at), a.Is(end, firstWord), count);
+        read = new(KeyPositions.Counted(a, at), a.Is(end, firstWord), count);
         return a.Count == end + (hasCount ? 3 : 1) ? null : Replies.Syntax;
     }
 }

@@ -434,6 +434,7 @@ internal sealed class MultiExec : IDisposable
 
         if (operation.Plan.HandlesRefusals
             && results.Overall.Status is ResultStatus.WrongKind or ResultStatus.StaleToken or ResultStatus.QuotaExceeded or ResultStatus.TooLarge
+                or ResultStatus.StreamRefused
             && !results.Overall.FailedOnCondition && _removedCount < MaxRemoved)
         {
             if (!TryRemoveRefused(operation, results.Overall))

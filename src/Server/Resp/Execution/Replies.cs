@@ -4,6 +4,7 @@ using RaftKv.Engine.State;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Locks;
 using RaftKv.Engine.State.Partitions;
+using RaftKv.Engine.State.Streams;
 using RaftKv.Server.Resp.Protocol;
 
 namespace RaftKv.Server.Resp.Execution;
@@ -251,6 +252,7 @@ internal static class Replies
         ResultStatus.QuotaExceeded => $"{QuotaCode} {PartitionQuota.Describe(result.Quota, result.QuotaLimit)} Nothing was changed.",
         ResultStatus.Deadlock => DescribeDeadlock(result, default),
         ResultStatus.StaleToken => $"STALETOKEN {TokenRefusal.Read(result).Describe()} Nothing was changed.",
+        ResultStatus.StreamRefused => StreamErrors.OfRead(new StreamRefusal(result)),
         ResultStatus.Skipped => "ERR the command could not be applied because of a defect and was skipped by an operator; nothing was changed",
         _ => "ERR the cluster does not support this command; nothing was changed",
     };

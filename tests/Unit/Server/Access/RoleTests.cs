@@ -35,6 +35,7 @@ public sealed class RoleTests
         "function|flush", "function|help", "function|list", "function|stats", "hello", "info", "memory|help", "multi", "object|help", "ping",
         "psubscribe", "pubsub|channels", "pubsub|help", "pubsub|numpat", "pubsub|numsub", "punsubscribe", "quit", "reset", "save", "select",
         "shutdown", "subscribe", "swapdb", "time", "unsubscribe", "unwatch", "wait", "watch",
+        "xgroup|help", "xinfo|help",
     ];
 
     /// <summary>The least rights of each route. A new route needs a decision.</summary>

@@ -33,6 +33,8 @@ public sealed class FencedCommandTests
         "lmpop 2 {t}n {t}list LEFT",
         "hset {t}h f 2 g 3", "hset {t}a f 1", "hmset {t}n f 1", "hsetnx {t}h f 2", "hsetnx {t}h g 2", "hdel {t}h f", "hincrby {t}h f 2",
         "hincrbyfloat {t}h f 0.5",
+        "xadd {t}n 1 f v", "xdel {t}n 1", "xtrim {t}n MAXLEN 0", "xsetid {t}n 1", "xack {t}n g 1", "xclaim {t}n g c 0 1", "xautoclaim {t}n g c 0 0",
+        "xreadgroup GROUP g c STREAMS {t}n >",
     ];
 
     /// <summary>Log time and wall time, in milliseconds.</summary>
@@ -163,6 +165,7 @@ public sealed class FencedCommandTests
             fixture.Executor.FeatureLevel = needsCollections ? FeatureLevel.Current : FeatureLevel.First;
             fixture.Executor.FeatureLevel = CommandTable.All.Any(c => c.Group is "string" or "generic"
                 && plain.StartsWith($"{c.Name} ", StringComparison.OrdinalIgnoreCase)) ? FeatureLevel.First : FeatureLevel.Current;
+            fixture.Executor.FeatureLevel = plain[0] is 'h' or 'x' ? FeatureLevel.Current : FeatureLevel.First;
             var (one, other) = (await Side.CreateAsync(fixture, "fenced", partitions), await Side.CreateAsync(fixture, "plain", partitions));
             var (replies, expected) = ("", "");
             foreach (var step in way.Split(" / "))

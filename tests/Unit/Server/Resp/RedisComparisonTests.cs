@@ -135,6 +135,9 @@ public sealed partial class RedisComparisonTests
         var items = new List<string>();
         for (var i = 0; i < (type == '%' ? 2 * length : type is '*' or '~' ? length : 0); i++)
             items.Add(command[0] == "EXEC" ? Normalize(reply, ref at, queued![i], null) : Normalize(reply, ref at, command, null, depth + 1));
+        MaskStreamTimes(command, items);
+        // If streams in two partitions refuse a read, either one may be named.
+        head = type == '-' && command is ["XREADGROUP", .., "STREAMS", _, _, _, _] ? "-" : head;
         var size = (command[0], depth) switch
         {
             ("HRANDFIELD", 0) when command.Length > 3 && items is [['$', ..], ..] => 2,

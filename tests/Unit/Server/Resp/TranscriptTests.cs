@@ -53,6 +53,14 @@ public sealed class TranscriptTests
         Replay("sorted-sets", fixture);
     }
 
+    [Fact]
+    public void Replies_for_streams_equal_those_of_Redis()
+    {
+        var fixture = NewFixture();
+        fixture.Executor.FeatureLevel = FeatureLevel.Current;
+        Replay("streams", fixture);
+    }
+
     /// <summary>Without a lease, reads go through the shard.</summary>
     [Theory]
     [InlineData("strings")]
