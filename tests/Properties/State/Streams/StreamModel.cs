@@ -4,6 +4,7 @@ using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Commands.Streams;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Streams;
+using RaftKv.Tests.Harness.Io;
 
 namespace RaftKv.Tests.Properties.State.Streams;
 

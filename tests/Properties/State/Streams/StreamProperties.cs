@@ -7,6 +7,7 @@ using RaftKv.Engine.State.Commands.Transactions;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Transactions;
 using RaftKv.Tests.Harness;
+using RaftKv.Tests.Harness.Io;
 using RaftKv.Tests.Harness.State;
 using RaftKv.Tests.Properties.State.Hashes;
 using Xunit;
