@@ -97,31 +97,9 @@ public sealed class CommandGenerator(int seed)
             return;
         }
 
-        if (UsesCurrentLevel && _random.Next(8) == 0)
+        if (UsesCurrentLevel && _random.Next(5) < 2)
         {
-            RandomSetCommands.Encode(into, _random, Key, Value);
-            return;
-        }
-
-        if (UsesCurrentLevel && _random.Next(7) == 0)
-        {
-            ListGenerator.Encode(into, _random, Key(), Key(), FieldValue());
-            return;
-        }
-
-        if (UsesCurrentLevel && _random.Next(4) == 0)
-        {
-            EncodeOfHash(into);
-            return;
-        }
-
-        if (UsesCurrentLevel && _random.Next(8) == 0)
-        {
-            SortedSetGenerator.Encode(into, _random, Key, Value);
-            return;
-        }
-
-            StreamGenerator.Encode(into, _random, Key(), FieldValue());
+            EncodeOfCollection(into);
             return;
         }
 
@@ -193,6 +171,28 @@ public sealed class CommandGenerator(int seed)
             default:
                 var name = Encoding.UTF8.GetBytes(TestCommands.All.Keys.ElementAt(_random.Next(TestCommands.All.Count)));
                 CustomCommand.Encode(into, name, [.. Enumerable.Range(0, _random.Next(1, 4)).Select(_ => Key())], Value());
+                break;
+        }
+    }
+
+    private void EncodeOfCollection(PooledBuffer into)
+    {
+        switch (_random.Next(6))
+        {
+            case 0:
+                RandomSetCommands.Encode(into, _random, Key, Value);
+                break;
+            case 1:
+                ListGenerator.Encode(into, _random, Key(), Key(), FieldValue());
+                break;
+            case 2:
+                SortedSetGenerator.Encode(into, _random, Key, Value);
+                break;
+            case 3:
+                StreamGenerator.Encode(into, _random, Key(), FieldValue());
+                break;
+            default:
+                EncodeOfHash(into);
                 break;
         }
     }

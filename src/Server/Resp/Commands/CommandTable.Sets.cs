@@ -61,7 +61,7 @@ internal static partial class CommandTable
         {
             var keys = new RequestKeys(router);
             return command.TryAddKeys(a, ref keys) || keys.Route == PartitionRoute.Unknown ? null
-                : $"CROSSSLOT The keys of {command.Name.ToUpperInvariant()} must be in one partition of the tenant; give them the same {{tag}}";
+                : Replies.KeysApart;
         }
     }
 }

@@ -1,3 +1,4 @@
+using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Batches;
@@ -6,7 +7,6 @@ using RaftKv.Engine.State.Commands.Transactions;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Transactions;
 using RaftKv.Tests.Harness;
-using RaftKv.Tests.Harness.Io;
 using RaftKv.Tests.Harness.State;
 using RaftKv.Tests.Properties.State.Hashes;
 using Xunit;

@@ -67,7 +67,7 @@ public sealed class RespSetTests : IDisposable
             Assert.Equal(":1\r\n", await DoAsync($"PFADD {key} {key}"));
         Assert.Equal(":8\r\n", await DoAsync($"PFCOUNT {Apart}"));
         foreach (var command in new[] { "SUNION", "SDIFFSTORE", "SINTERCARD 8", "PFMERGE" })
-            Assert.StartsWith($"-CROSSSLOT The keys of {command.Split(' ')[0]} ", await DoAsync($"{command} {Apart}"), StringComparison.Ordinal);
+            Assert.StartsWith("-CROSSSLOT The keys of this command ", await DoAsync($"{command} {Apart}"), StringComparison.Ordinal);
 
         // The options of SINTERCARD are no keys, and a transaction may have other keys anywhere.
         foreach (var command in new[] { "MULTI", "SADD {t}a 1 2", "SMOVE {t}a {t}b 1", $"DEL {Apart}", "SINTERCARD 2 {t}a {t}a LIMIT 5" })
