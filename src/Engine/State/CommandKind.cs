@@ -85,6 +85,9 @@ public enum CommandKind : byte
     [SinceLevel(3)]
     ElementRequire = 52,
 
+    [SinceLevel(3)]
+    ElementBrowse = 53,
+
     // Commands of nodes and operators
     OpenSession = 64,
     ResolveOutcome = 65,

@@ -216,6 +216,10 @@ public sealed class CommandGenerator(int seed)
                 ElementGetCommand.Encode(into, ValueKind.Hash, Key(), _random.Next(2) == 0);
                 ElementGetCommand.AddElement(into, Value());
                 break;
+            case 4 when _random.Next(2) == 0:
+                ElementBrowseCommand.Encode(
+                    into, null, Key(), _random.Next(2) == 0 ? [] : Value(), _random.Next(2) == 0 ? null : [.. Value()], 3, 99);
+                break;
             case 4:
                 ElementScanCommand.Encode(into, ValueKind.Hash, Key(), new ElementPage
                 {

@@ -76,6 +76,7 @@ internal sealed record CommandSample(Action<PooledBuffer> Encode)
         [CommandKind.SortedSetCombine] = SortedSetSamples.Combine,
         [CommandKind.ElementGet] = new(into => ElementGetCommand.Encode(into, ValueKind.Hash, "hash"u8)) { Before = PutHash },
         [CommandKind.ElementScan] = new(into => ElementScanCommand.Encode(into, ValueKind.Hash, "hash"u8, ElementPage.All)) { Before = PutHash },
+        [CommandKind.ElementBrowse] = new(into => ElementBrowseCommand.Encode(into, null, "hash"u8, [], null, 9, 999)) { Before = PutHash },
         [CommandKind.ElementRandom] =
             new(into => ElementRandomCommand.Encode(into, ValueKind.Hash, "hash"u8, -2, 1, namesOnly: false)) { Before = PutHash },
         [CommandKind.ElementRequire] =

@@ -69,6 +69,7 @@ public static class CommandTable
         ElementScanCommand.Definition,
         ElementRandomCommand.Definition,
         ElementRequireCommand.Definition,
+        ElementBrowseCommand.Definition,
         CustomCommand.Definition,
         ListPushCommand.Definition,
         ListPopCommand.Definition,
