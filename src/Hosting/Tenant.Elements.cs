@@ -11,56 +11,62 @@ namespace RaftKv.Hosting;
 public sealed partial class Tenant
 {
     /// <summary>
-    /// Reads up to <paramref name="limit"/> elements whose names have a prefix, behind the name <paramref name="after"/> unless that is null.
+    /// Reads up to <paramref name="limit"/> elements of any kind of collection, in one query. Fields and members must have the prefix.
+    /// <paramref name="after"/> is the <see cref="ListedElements.Next"/> of the previous page, or null.
     /// <paramref name="hasRoomFor"/> is used as in <see cref="TryGetAsync"/>.
     /// </summary>
     /// <returns>False without room. The page is null if the key does not exist.</returns>
-    /// <exception cref="WrongValueException">The key holds no collection, or an operator has to raise the feature level first.</exception>
+    /// <exception cref="WrongValueException">
+    /// The key holds no collection, another kind than in the previous page, or a kind without names for the prefix. Or an operator has to raise
+    /// the feature level first.
+    /// </exception>
     internal ValueTask<(bool HadRoom, ListedElements? Page)> TryListElementsAsync(
         byte[] key, byte[] prefix, byte[]? after, int limit, Func<int, bool> hasRoomFor, CancellationToken cancellationToken)
     {
         CheckKey(key);
-        if (_limits.CheckName(Math.Max(prefix.Length, after?.Length ?? 0)) is { } sentence)
+        if (_limits.CheckName(prefix.Length) is { } sentence)
             throw new TooLongException(sentence);
-        if (FeatureLevel.Of(CommandKind.ElementScan) is var level && _executor.FeatureLevel < level && Level?.IsBlocked(level) != false)
-            throw new WrongValueException($"Hashes need feature level {level}, and the cluster has level {_executor.FeatureLevel}.");
+        if (after is not null && (after is [] || after.Length > 1 + CommandLimits.NameCeiling || !((ValueKind)after[0]).HasElements()))
+            throw new ArgumentException(ListedElements.UnknownPlace);
+        if (FeatureLevel.Of(CommandKind.ElementBrowse) is var level && _executor.FeatureLevel < level && Level?.IsBlocked(level) != false)
+            throw new WrongValueException($"Collections need feature level {level}, and the cluster has level {_executor.FeatureLevel}.");
         var operation = Rent<(bool, ListedElements?)>(key, OperationKind.Read, null);
         operation.HasRoomFor = hasRoomFor;
-        ElementScanCommand.Encode(operation.Command, ValueKind.Hash, key, new ElementPage
-        {
-            Prefix = prefix, From = after, Exclusive = after is not null, MaxCount = (uint)limit, MaxBytes = ListedElements.PageBytes,
-        });
-        return RunAtLevelAsync(operation, done => LacksRoom(done) ? (false, null) : (true, ReadListedElements(done, limit)), cancellationToken);
+        ElementBrowseCommand.Encode(operation.Command, (ValueKind?)after?[0], key, prefix, after?[1..], (uint)limit, ListedElements.PageBytes);
+        return RunAtLevelAsync(
+            operation, done => LacksRoom(done) ? (false, null) : (true, ReadListedElements(done, hasPrefix: prefix is not [])), cancellationToken);
     }
 
-    /// <summary>True if the key holds a hash. Called after a refused read, so the quota does not count another operation.</summary>
-    internal ValueTask<bool> IsHashAsync(byte[] key, CancellationToken cancellationToken)
+    /// <summary>True if the key holds a collection. Called after a refused read, so the quota does not count another operation.</summary>
+    internal ValueTask<bool> IsCollectionAsync(byte[] key, CancellationToken cancellationToken)
     {
         if (FeatureLevel.Of(CommandKind.ElementGet) is var level && _executor.FeatureLevel < level && Level?.IsReached(level) != true)
             return new(false);
         var operation = Rent<bool>(OperationKind.Read, null, continues: true);
         operation.Address(_keys, _keys.HashOf(key));
-        ElementGetCommand.Encode(operation.Command, ValueKind.Hash, key);
+        ElementGetCommand.Encode(operation.Command, null, key);
         return operation.RunAsync(_executor, static done => ReadResult(done) is { Status: ResultStatus.Ok, Revision: not 0 }, cancellationToken);
     }
 
-    private ListedElements? ReadListedElements<T>(PendingOperation<T> operation, int limit)
+    private ListedElements? ReadListedElements<T>(PendingOperation<T> operation, bool hasPrefix)
     {
         var result = ReadOk(operation);
         if (result.Revision == 0)
             return null;
         var collection = new CollectionResult(result);
-        var (elements, hasMore) = (new List<(byte[], byte[])>(), collection.HasMore);
-        for (var items = new ElementList(collection.Items); items.MoveNext();)
+        if (hasPrefix && collection.Kind is ValueKind.List or ValueKind.Stream)
+            throw new WrongValueException("A prefix selects fields or members, and the key holds a list or a stream.");
+        var elements = new List<ListedElement>();
+        byte[]? next = null;
+        for (var items = new ByteReader(collection.Items); !items.AtEnd;)
         {
-            // The group returns all elements of a small collection.
-            if (elements.Count < limit)
-                elements.Add((items.Name.ToArray(), items.Value.ToArray()));
-            else
-                hasMore = true;
+            var index = ElementBrowseCommand.ReadItem(ref items, out var name, out var value);
+            elements.Add(ListedElement.Of(collection.Kind, index, name, value));
+            if (items.AtEnd && collection.HasMore)
+                next = [(byte)collection.Kind, .. name];
         }
 
         return new ListedElements(
-            ToEntry(operation, [], result.Revision, collection.ExpireAt, ValueKind.Hash), collection.Count, collection.Bytes, elements, hasMore);
+            ToEntry(operation, [], result.Revision, collection.ExpireAt, collection.Kind), collection.Count, collection.Bytes, elements, next);
     }
 }

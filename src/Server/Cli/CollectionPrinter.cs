@@ -1,3 +1,4 @@
+using System.Globalization;
 using System.Text;
 using RaftKv.Engine;
 using RaftKv.Server.Http;
@@ -9,7 +10,7 @@ internal static class CollectionPrinter
 {
     private const string Base64 = "base64:";
 
-    /// <summary>Prints a line with name, tab and value for each element, or the JSON of each page as a line.</summary>
+    /// <summary>Prints a line for each element, with tabs between its parts, or the JSON of each page as a line.</summary>
     /// <param name="path">Path of the collection's elements.</param>
     /// <exception cref="CommandLineException">A page cannot be read. The output is incomplete then.</exception>
     public static async Task PrintAsync(string endpoint, string path, bool isJson, CancellationToken cancellation)
@@ -19,9 +20,9 @@ internal static class CollectionPrinter
             var answer = await NodeClient.SendAsync(endpoint, HttpMethod.Get, $"{path}?limit={KeyApi.MaxLimit}{after}", null, cancellation);
             Terminal.RequireReader();
             var page = NodeClient.Print<ElementResponse>(endpoint, answer, isJson, Print);
-            if (page is not { HasMore: true, Elements: [.., var last] })
+            if (page.Next is null)
                 return;
-            var next = NodeClient.After(last.NameBase64 ?? Encoding.UTF8.GetBytes(last.Name ?? throw EndpointError.NotANode(endpoint)));
+            var next = $"&after={Uri.EscapeDataString(page.Next)}";
             // A server that ignores the parameter would send the same page for ever.
             after = next != after ? next : throw EndpointError.NotANode(endpoint);
         }
@@ -30,19 +31,26 @@ internal static class CollectionPrinter
     /// <summary>A pipe or file gets UTF-8, because the encoding of the locale may lack some characters.</summary>
     private static void Print(ElementResponse page)
     {
-        var lines = string.Concat(
-            page.Elements.Select(e => $"{TextOf(e.Name, e.NameBase64)}\t{TextOf(e.Value, e.ValueBase64)}{Environment.NewLine}"));
+        var lines = string.Concat(page.Elements.Select(e => string.Join('\t', PartsOf(e).OfType<string>()) + Environment.NewLine));
         if (Console.IsOutputRedirected)
             Terminal.WriteValue(Encoding.UTF8.GetBytes(lines));
         else
             Console.Out.Write(lines);
     }
 
+    /// <summary>Returns null for each part that the element does not have.</summary>
+    private static string?[] PartsOf(ElementDescription element) =>
+    [
+        element.Index?.ToString(CultureInfo.InvariantCulture), TextOf(element.Name, element.NameBase64), TextOf(element.Score, null),
+        TextOf(element.Value, element.ValueBase64),
+        .. (element.Fields ?? []).SelectMany(f => new[] { TextOf(f.Name, f.NameBase64), TextOf(f.Value, f.ValueBase64) }),
+    ];
+
     /// <summary>Returns text without tabs and line ends. In a pipe or file nothing is lost: text with a control character is Base64, too.</summary>
-    private static string TextOf(string? text, byte[]? bytes)
+    private static string? TextOf(string? text, byte[]? bytes)
     {
         if (text is null)
-            return Base64 + Convert.ToBase64String(bytes ?? []);
+            return bytes is null ? null : Base64 + Convert.ToBase64String(bytes);
         if (!Console.IsOutputRedirected)
             return PrintableText.Of(text);
         return text.Any(char.IsControl) || text.StartsWith(Base64, StringComparison.Ordinal)

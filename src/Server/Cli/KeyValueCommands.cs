@@ -16,10 +16,12 @@ internal static class KeyValueCommands
     public static Command CreateGet()
     {
         var (key, tenant, endpoint) = (Key(), LockCommand.Tenant(), NodeClient.EndpointOption());
-        var json = new Option<bool>("--json") { Description = "Prints a line of JSON with the kind and the value, or one for each page of a hash" };
+        var json = new Option<bool>("--json") { Description = "Prints a line of JSON with kind and value, or for each page of a collection" };
         var command = new Command("get", """
             Prints the value of a key. A file or pipe gets its bytes.
-            A hash has a line for each field: name, tab, value. Bytes that do not fit into such a line are printed as base64:...
+            A collection has a line for each element, with tabs between the parts. Hash: field, value. List: index, value. Set: member.
+            Sorted set: rank, member, score. Stream: id, then each field and its value.
+            Bytes that do not fit into such a line are printed as base64:...
             """)
         {
             key, tenant, json, endpoint,

@@ -74,7 +74,7 @@ internal sealed partial class ClusterJson : JsonSerializerContext
             IList list => list.Contains(null),
             ClusterDescription cluster => cluster.Nodes.Contains(null!) || cluster.Groups.Contains(null!),
             KeyList keys => keys.Keys.Contains(null!),
-            ElementResponse page => page.Elements.Contains(null!),
+            ElementResponse page => page.Elements.Any(e => e is null || e.Fields?.Contains(null!) == true),
             _ => false,
         };
         return hasNull ? throw new JsonException("A required value is null.") : value!;

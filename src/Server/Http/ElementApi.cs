@@ -1,3 +1,5 @@
+using System.Buffers.Text;
+using System.Globalization;
 using System.Text.Json;
 using System.Text.Unicode;
 using Microsoft.Net.Http.Headers;
@@ -7,8 +9,9 @@ using RaftKv.Hosting.Tenants;
 namespace RaftKv.Server.Http;
 
 /// <summary>
-/// GET /v1/tenants/NAME/elements/KEY?prefix=P&amp;after=NAME&amp;limit=N: one page of a collection, with the key's revision as the <c>ETag</c>.
-/// Errors: 404 for a key that does not exist, 409 if it holds no collection, 412 for <c>If-Match</c>, 429 for a quota, 503 if the read failed.
+/// GET /v1/tenants/NAME/elements/KEY?prefix=P&amp;after=NEXT&amp;limit=N: one page of a collection, with the key's revision as the <c>ETag</c>.
+/// Errors: 404 for a key that does not exist, 409 if it holds no collection or a kind that does not fit the parameters, 412 for <c>If-Match</c>,
+/// 429 for a quota, 503 if the read failed.
 /// </summary>
 internal static class ElementApi
 {
@@ -22,12 +25,16 @@ internal static class ElementApi
             using var memory = KeyApi.Memory.Begin(name);
             var query = new ByteQuery(context);
             var limit = (int)(query.NumberOf("limit", KeyApi.MaxLimit) ?? KeyApi.DefaultLimit);
+            var after = query.BytesOf("after") is not { } next ? null
+                : Base64Url.IsValid(next) ? Base64Url.DecodeFromUtf8(next) : throw new ArgumentException(ListedElements.UnknownPlace);
             var page = await ReadAsync(tenants.Open(name), ByteQuery.KeyOf(context, "elements"), query.BytesOf("prefix") ?? [],
-                query.BytesOf("after"), limit, memory, context.RequestAborted);
+                after, limit, memory, context.RequestAborted);
             await WriteAsync(context, page ?? throw KeyApi.IsMissing());
             return (StatusCodes.Status200OK, []);
         },
-        begins: true)).WithMetadata(new RouteDescription("listElements", "Returns elements of a collection: the fields of a hash, in byte order.")
+        begins: true)).WithMetadata(new RouteDescription("listElements",
+            "Returns a page of a collection. An element has: in a hash name and value, in a list index and value, in a set name, in a sorted set "
+            + "index, name and score, in a stream name (its id) and fields.")
         {
             Answers =
             [
@@ -36,8 +43,8 @@ internal static class ElementApi
             ],
             Parameters =
             [
-                new("prefix", typeof(string), "First bytes of the names."),
-                new("after", typeof(string), "Name behind which the page begins."),
+                new("prefix", typeof(string), "First bytes of the fields or members, which are in byte order then. Not for lists and streams."),
+                new("after", typeof(string), "The 'next' of the previous page. The last page has none."),
                 new("limit", typeof(int), "Maximum number of elements, 1 to 1,000. Defaults to 100. A page also ends near 256 KiB."),
                 KeyCondition.Match,
                 KeyCondition.NoneMatch,
@@ -85,24 +92,49 @@ internal static class ElementApi
         json.WriteNumber("count", page.Count);
         json.WriteNumber("bytes", page.Bytes);
         json.WriteStartArray("elements");
-        foreach (var (name, value) in page.Elements)
-        {
-            json.WriteStartObject();
-            await WriteAsync(context, json, "name", "nameBase64", name);
-            await WriteAsync(context, json, "value", "valueBase64", value);
-            json.WriteEndObject();
-            await JsonPieces.SendAsync(context, json);
-        }
-
+        foreach (var element in page.Elements)
+            await WriteAsync(context, json, element);
         json.WriteEndArray();
-        json.WriteBoolean("hasMore", page.HasMore);
+        if (page.Next is { } next)
+            json.WriteString("next", Base64Url.EncodeToString(next));
         json.WriteEndObject();
         await json.FlushAsync(context.RequestAborted);
     }
 
-    private static Task WriteAsync(HttpContext context, Utf8JsonWriter json, string asText, string asBase64, byte[] bytes)
+    /// <summary>Writes an <see cref="ElementDescription"/>.</summary>
+    private static async Task WriteAsync(HttpContext context, Utf8JsonWriter json, ListedElement element)
     {
-        var isText = Utf8.IsValid(bytes);
+        json.WriteStartObject();
+        if (element.Index is { } index)
+            json.WriteNumber("index", index);
+        if (element.Name is not null)
+            await WriteAsync(context, json, "name", "nameBase64", element.Name);
+        if (element.Score is { } score)
+            json.WriteString("score", score.ToString(CultureInfo.InvariantCulture));
+        if (element.Value is not null)
+            await WriteAsync(context, json, "value", "valueBase64", element.Value);
+        if (element.Fields is not null)
+        {
+            json.WriteStartArray("fields");
+            foreach (var (name, value) in element.Fields)
+            {
+                json.WriteStartObject();
+                await WriteAsync(context, json, "name", "nameBase64", name);
+                await WriteAsync(context, json, "value", "valueBase64", value);
+                json.WriteEndObject();
+                await JsonPieces.SendAsync(context, json);
+            }
+
+            json.WriteEndArray();
+        }
+
+        json.WriteEndObject();
+        await JsonPieces.SendAsync(context, json);
+    }
+
+    private static Task WriteAsync(HttpContext context, Utf8JsonWriter json, string asText, string asBase64, ReadOnlyMemory<byte> bytes)
+    {
+        var isText = Utf8.IsValid(bytes.Span);
         json.WritePropertyName(isText ? asText : asBase64);
         return JsonPieces.WriteValueAsync(context, json, bytes, isText);
     }

@@ -58,9 +58,9 @@ internal static class KeyApi
             catch (WrongValueException e)
             {
                 // The key can also be a lock.
-                if (!await tenants.Open(name).IsHashAsync(ByteQuery.KeyOf(context), context.RequestAborted))
+                if (!await tenants.Open(name).IsCollectionAsync(ByteQuery.KeyOf(context), context.RequestAborted))
                     throw;
-                throw new WrongValueException($"{e.Message} For a hash, use GET /v1/tenants/{name}{ElementApi.EndOfHint}");
+                throw new WrongValueException($"{e.Message} For a collection, use GET /v1/tenants/{name}{ElementApi.EndOfHint}");
             }
 
             return (StatusCodes.Status200OK, []);

@@ -21,11 +21,8 @@ const keysPath = () => `${tenantPath()}/keys`
 function pathOf({ key, keyBase64 }) {
   if (key === '.' || key === '..')
     throw new Error(`A URL cannot contain the key "${key}". Use a Redis client.`)
-  return escapeBytes(key, keyBase64)
+  return key !== undefined ? encodeURIComponent(key) : [...atob(keyBase64)].map(c => `%${c.charCodeAt(0).toString(16).padStart(2, '0')}`).join('')
 }
-
-const escapeBytes = (text, base64) => text !== undefined ? encodeURIComponent(text)
-  : [...atob(base64)].map(c => `%${c.charCodeAt(0).toString(16).padStart(2, '0')}`).join('')
 
 const nameOf = ({ key, keyBase64 }) => key ?? `base64:${keyBase64}`
 
@@ -103,7 +100,7 @@ function edit(entry) {
   showExpiry()
   showElements(entry ?? {})
   $('facts').textContent = !entry ? ''
-    : entry.page ? `${entry.page.kind} · ${plural(entry.page.count, 'field')} · ${size(entry.length)} · revision ${entry.revision}`
+    : entry.page ? `${entry.page.kind} · ${countOf(entry.page)} · ${size(entry.length)} · revision ${entry.revision}`
     : `${size(entry.length)} · revision ${entry.revision}${entry.isText ? '' : ' · not editable text'}`
   $('save').disabled = editor.value.readOnly
   $('delete').disabled = entry === null

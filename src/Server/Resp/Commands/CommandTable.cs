@@ -115,7 +115,7 @@ internal static partial class CommandTable
         OnGroup("unlink", -2, FastWrite, AllKeys, "generic", "Deletes keys.", KeyCommands.Del, "RM delete"),
         Exists("exists"),
         Exists("touch"),
-        OnHeader("type", "Returns the type of a key: string, hash, lock or none.", KeyCommands.Type, "RO"),
+        OnHeader("type", "Returns the type of a key: string, hash, list, set, zset, stream, lock or none.", KeyCommands.Type, "RO"),
         OnGroup("rename", 3, Write, TwoKeys, "generic", "Renames a key.", KeyCommands.Rename, "RW access delete, OW update"),
         OnGroup("renamenx", 3, FastWrite, TwoKeys, "generic",
             "Renames a key if the new name does not exist.", KeyCommands.RenameNx, "RW access delete, OW insert"),

@@ -17,7 +17,7 @@ public class KeyValueCommandTests
     }
 
     [Fact]
-    public async Task Get_prints_all_pages_of_a_hash_and_scan_its_kind()
+    public async Task Get_prints_all_pages_of_a_collection_and_scan_its_kind()
     {
         await using var node = await HttpNode.StartAsync();
         // The first page ends with a name that is not text.
@@ -26,7 +26,10 @@ public class KeyValueCommandTests
         var at = $"--tenant orders --endpoint 127.0.0.1:{node.Port}";
         var lines = string.Concat(numbered.Select(f => $"{f.Name}\t{f.Value}\n"))
             + "base64:Zwk=\tbase64:YmFzZTY0Og==\nbase64:aP8=\tbase64:YQpi\ni\t\u20AC\n";
-        Assert.Equal((ExitCode.Ok, lines), await BuiltProgram.RunAsync($"$0 kv get h {at}", ("LC_ALL", "en_US.ISO-8859-1")));
+        await node.PutSortedSetAsync("z", ("b", 1.5), ("", 2));
+        await node.PutStreamAsync("x", (7UL, "\xFF"));
+        Assert.Equal((ExitCode.Ok, $"{lines}0\tb\t1.5\n1\t\t2\n7-1\tn\tbase64:/w==\tn\tagain\n"),
+            await BuiltProgram.RunAsync($"$0 kv get h {at} && $0 kv get z {at} && $0 kv get x {at}", ("LC_ALL", "en_US.ISO-8859-1")));
         await node.Tenants.Open("orders").PutAsync("s", "1");
         var (exit, text) = await BuiltProgram.RunAsync($"$0 kv scan h --json {at} && $0 kv get h --json {at} && $0 kv get s --json {at}");
         var printed = text.TrimEnd().Split('\n').Select(line => JsonElement.Parse(line)).ToList();
@@ -41,7 +44,7 @@ public class KeyValueCommandTests
         await using var node = new FakeNode(request =>
             request.Contains("/keys/", StringComparison.Ordinal) ? FakeNode.Answer("409 Conflict", "Use GET /v1/tenants/default/elements/KEY.")
             : request.Contains("&after=", StringComparison.Ordinal) ? FakeNode.Answer("404 Not Found", "gone")
-            : FakeNode.Answer("200 OK", """{"kind":"hash","revision":1,"count":2,"bytes":9,"elements":[{"name":"a","value":""}],"hasMore":true}"""));
+            : FakeNode.Answer("200 OK", """{"kind":"hash","revision":1,"count":2,"bytes":9,"elements":[{"name":"a","value":""}],"next":"AmE"}"""));
         var error = new StringWriter();
         Assert.Equal(ExitCode.Failed, await CommandLineRoot.RunAsync(["kv", "get", "h", "--endpoint", node.Endpoint], error));
         Assert.Equal($"raftkv: gone{Environment.NewLine}", error.ToString());

@@ -97,7 +97,7 @@ public sealed class ConsoleKeysTests(Browser browser) : IClassFixture<Browser>
     }
 
     [BrowserFact]
-    public async Task A_failed_read_of_the_open_key_is_repeated_and_a_hash_in_its_place_has_pages()
+    public async Task A_failed_read_of_the_open_key_is_repeated_and_a_collection_in_its_place_has_pages()
     {
         await using var node = await StartAsync();
         var page = await OpenKeyAsync(await browser.OpenAsync(node.Address));
@@ -136,6 +136,23 @@ public sealed class ConsoleKeysTests(Browser browser) : IClassFixture<Browser>
         Assert.Equal(412, refused.Status);
         await page.Locator("#keys button").ClickAsync();
         await Expect(cells).ToHaveCountAsync(200);
+
+        // The second page of the hash is no place in a sorted set, and the prefix of a member is none in a list.
+        await page.GetByRole(AriaRole.Button, new() { Name = "Next" }).ClickAsync();
+        await Expect(cells.First).ToHaveTextAsync("h");
+        await node.PutSortedSetAsync("k", ("<i>", 2.5), ("b", -1));
+        await WatchAsync(page);
+        await page.EvaluateAsync("void refresh(true)");
+        await Expect(cells).ToHaveTextAsync(["0", "b", "-1", "1", "<i>", "2.5"]);
+        await page.GetByLabel("Find members").FillAsync("<");
+        await Expect(cells).ToHaveTextAsync(["1", "<i>", "2.5"]);
+        await node.PutListAsync("k", "z", "\xFF");
+        await Expect(cells).ToHaveTextAsync(["0", "z", "1", "base64:/w=="]);
+        await node.PutSetAsync("k", "m");
+        await Expect(cells).ToHaveTextAsync(["m"]);
+        await node.PutStreamAsync("k", (86_400_000UL, "<b>"), (ulong.MaxValue, ""));
+        await Expect(cells).ToHaveTextAsync(["86400000-1", "1970-01-02 00:00:00", "n = <b>n = again", $"{ulong.MaxValue}-1", "", "n = n = again"]);
+        await Expect(page.Locator("#facts")).ToContainTextAsync("stream · 2 entries");
         await page.GetByRole(AriaRole.Button, new() { Name = "Delete" }).ClickAsync();
         await Expect(page.GetByText("This tenant has no keys yet.")).ToBeVisibleAsync();
         await Expect(ValueOf(page)).ToBeVisibleAsync();

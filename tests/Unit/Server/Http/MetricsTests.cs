@@ -87,6 +87,7 @@ public sealed partial class MetricsTests
             """raftkv_tenant_keys{db_namespace="default"} 1""",
             """raftkv_keys{raftkv_kind="string"} 2""",
             """raftkv_keys{raftkv_kind="hash"} 2""",
+            """raftkv_keys{raftkv_kind="zset"} 0""",
             """raftkv_keys{raftkv_kind="lock"} 0""",
             """raftkv_elements 100""",
             """raftkv_tenant_bytes{db_namespace="small"} 2""",
