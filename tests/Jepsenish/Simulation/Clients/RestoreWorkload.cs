@@ -42,8 +42,10 @@ internal sealed class RestoreWorkload(Cluster cluster, CutContent? source) : IWo
     private readonly ConditionalWeakTable<Process, TenantNode> _nodes = new();
     private readonly SimulatedArchive _archive = new();
     private Process? _archiving;
-    private readonly bool _areClocksRight =
-        cluster.Options.ClockErrors.All(e => e == 0) && cluster.Options.Faults.All(f => f.Kind != FaultKind.ClockJump);
+
+    // The isolation of a leader can also set the other nodes' clocks ahead.
+    private readonly bool _areClocksRight = cluster.Options.ClockErrors.All(e => e == 0)
+        && cluster.Options.Faults.All(f => f.Kind is not (FaultKind.ClockJump or FaultKind.IsolatedLeader));
 
     // Keys that may be left in databases of the default tenant, because a request for them got no answer.
     private readonly HashSet<(string Database, string Key)> _left = [];
