@@ -337,13 +337,21 @@ internal sealed record SimulationOptions
             UpgradedAt = 0,
         };
 
-    /// <summary>Makes a run with hashes in the place of the other workloads. In most of them partitions move, and some have backups.</summary>
+    /// <summary>
+    /// Makes a run with hashes and the other collections in the place of the other workloads. In most of them partitions move, and some have
+    /// backups.
+    /// </summary>
     private static SimulationOptions DrawHashes(SimulationOptions options, SeededRandom random)
     {
         if (!random.Chance(100))
             return options;
         var share = random.Below(1000);
-        options = options with { Workloads = WorkloadKinds.Hashes, UpgradedAt = random.Pick([0, 0, 0, Second]) };
+        options = options with
+        {
+            Workloads = WorkloadKinds.Hashes | WorkloadKinds.Collections,
+            Clients = Math.Max(options.Clients, 4),
+            UpgradedAt = random.Pick([0, 0, 0, Second]),
+        };
         if (share < 200)
             return options;
         options = options with { Groups = Math.Clamp(options.Groups, 2, 3), MovesPartitions = true };

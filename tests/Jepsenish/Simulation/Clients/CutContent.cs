@@ -44,7 +44,7 @@ internal sealed record CutContent(IReadOnlyDictionary<string, TenantContent> Ten
         }
 
         foreach (var (name, content) in tenants)
-            HashWorkload.Check($"tenant {name} at cut {cut.Id}", content.Hashes);
+            CutCollections.Check($"tenant {name} at cut {cut.Id}", content);
         if (writer.FindDifference() is { } difference)
             throw new SimulationViolationException($"the backup of cut {cut.Id} {difference}");
         var summary = await writer.CompleteAsync(CancellationToken.None);
@@ -57,13 +57,13 @@ internal sealed class TenantContent(CutTenant tenant)
 {
     private readonly Dictionary<string, Record> _records = new(StringComparer.Ordinal);
 
-    // The lists of Hashes that large hashes have.
+    // The lists of Collections that large collections have.
     private readonly Dictionary<(uint Partition, ulong Id), List<(string Name, string Value)>> _large = [];
 
     public CutTenant Tenant => tenant;
 
-    /// <summary>The fields of all hashes, by key. Elements without a key are left out.</summary>
-    public Dictionary<string, List<(string Name, string Value)>> Hashes { get; } = new(StringComparer.Ordinal);
+    /// <summary>The elements of all collections by key, with one character for each byte. Elements without a key are left out.</summary>
+    public Dictionary<string, List<(string Name, string Value)>> Collections { get; } = new(StringComparer.Ordinal);
 
     /// <summary>Highest revision and fencing token that the tenant has given.</summary>
     public ulong Revision => tenant.Partitions.Max(p => p.Revision);
@@ -82,29 +82,29 @@ internal sealed class TenantContent(CutTenant tenant)
             if (records.IsElement)
             {
                 _large.GetValueOrDefault((partition.Number, CollectionHead.IdOf(records.Key)))
-                    ?.Add((Encoding.UTF8.GetString(records.Key[CollectionHead.IdSize..]), Encoding.UTF8.GetString(records.Value)));
+                    ?.Add((Encoding.Latin1.GetString(records.Key[CollectionHead.IdSize..]), Encoding.Latin1.GetString(records.Value)));
                 continue;
             }
 
-            if (header.Kind == ValueKind.Hash)
-                AddHash(partition.Number, Encoding.UTF8.GetString(records.Key), records.Value);
+            if (header.Kind is ValueKind.Hash or ValueKind.List or ValueKind.Set or ValueKind.SortedSet or ValueKind.Stream)
+                AddCollection(partition.Number, header.Kind, Encoding.UTF8.GetString(records.Key), records.Value);
             _records.Add(Encoding.UTF8.GetString(records.Key), new Record(
                 Convert.ToBase64String(records.Value), header.Kind, header.Revision,
                 header.IsExpiring ? header.ExpireAt - partition.LogTime : null, partition.Number));
         }
     }
 
-    private void AddHash(uint partition, string key, ReadOnlySpan<byte> value)
+    private void AddCollection(uint partition, ValueKind kind, string key, ReadOnlySpan<byte> value)
     {
-        var fields = Hashes[key] = [];
-        if (CollectionHead.TryRead(ValueKind.Hash, value, out var head))
+        var elements = Collections[key] = [];
+        if (CollectionHead.TryRead(kind, value, out var head))
         {
-            _large.Add((partition, head.Id), fields);
+            _large.Add((partition, head.Id), elements);
             return;
         }
 
         for (var small = new ElementList(value[1..]); small.MoveNext();)
-            fields.Add((Encoding.UTF8.GetString(small.Name), Encoding.UTF8.GetString(small.Value)));
+            elements.Add((Encoding.Latin1.GetString(small.Name), Encoding.Latin1.GetString(small.Value)));
     }
 
     /// <summary>A record.</summary>

@@ -117,8 +117,8 @@ internal sealed class RestoreHistory
 
                 if ((copy.Value, copy.Kind, copy.Revision, copy.Life is null) != (record.Value, record.Kind, record.Revision, record.Life is null))
                     throw new SimulationViolationException($"{this} has \"{key}\" as {copy} and not as {record}");
-                if (expected.Hashes.TryGetValue(key, out var fields) && !fields.SequenceEqual(found.Hashes[key]))
-                    throw new SimulationViolationException($"{this} has other fields in \"{key}\" than the backup");
+                if (expected.Collections.TryGetValue(key, out var elements) && !elements.SequenceEqual(found.Collections[key]))
+                    throw new SimulationViolationException($"{this} has other elements in \"{key}\" than the backup");
                 if (record.Life - copy.Life is { } age && passed.TryAdd(copy.Partition, age) is false && passed[copy.Partition] != age)
                     throw new SimulationViolationException(
                         $"{this} has \"{key}\" with a time to live that is {age} ms shorter, and not {passed[copy.Partition]} ms as others");

@@ -39,6 +39,9 @@ internal enum WorkloadKinds
     /// <summary>Small and large hashes.</summary>
     Hashes = 1024,
 
-    /// <summary>All workloads except watches, notifications, tenants, cuts, restores and hashes, which are chosen separately.</summary>
+    /// <summary>Small and large lists, sets, sorted sets and streams.</summary>
+    Collections = 2048,
+
+    /// <summary>All workloads except watches, notifications, tenants, cuts, restores, hashes and collections, which are chosen separately.</summary>
     All = Registers | Bank | Lists | Expiry | Locks,
 }

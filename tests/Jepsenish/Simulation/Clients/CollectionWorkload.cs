@@ -1,0 +1,108 @@
+using RaftKv.Tests.Harness.Io;
+using RaftKv.Tests.Jepsenish.Histories;
+using RaftKv.Tests.Jepsenish.Workloads;
+
+namespace RaftKv.Tests.Jepsenish.Simulation.Clients;
+
+/// <summary>
+/// Small and large lists, sets, sorted sets and streams in all partitions of a tenant. Each client has keys of its own, and a
+/// <see cref="CollectionModel"/> that predicts every reply. All clients of a tenant also share a <see cref="JobQueue"/>.
+/// </summary>
+internal sealed class CollectionWorkload(Cluster cluster) : IWorkload
+{
+    /// <summary>Name of each tenant's queue.</summary>
+    public const string QueueName = "queue";
+
+    private readonly Dictionary<uint, JobQueue> _queues = [];
+    private readonly List<OwnedKeys> _owned = [];
+
+    // With small frames or chunks, a thousand elements do not fit or take minutes.
+    private readonly bool _mayFlood = cluster.Options is { LargePerMille: 0, ChunkBytes: >= 64 << 10 };
+
+    /// <inheritdoc/>
+    public Task StepAsync(Client client)
+    {
+        var random = client.Random;
+        if (!_queues.TryGetValue(client.Group, out var queue))
+            _queues[client.Group] = queue = new(QueueName, cluster.History.Count, problem => throw new SimulationViolationException(problem));
+        if (random.Chance(500))
+            return queue.StepAsync(client.AskAllAsync, client.Name, random.Below);
+        // A write without an answer can take effect at any later time, so its keys are not written again.
+        if (_owned.FindLast(keys => keys.Owner == client) is not { Possible: null } own)
+            _owned.Add(own = new OwnedKeys(client, new CollectionModel($"own {_owned.Count}")));
+        var next = own.Content.Copy();
+        return random.Below(100) switch
+        {
+            < 15 => ReadAsync(client, own),
+            < 25 => WriteAsync(own, next, "collection transfer", next.Transfer(random)),
+            25 when _mayFlood => WriteAsync(own, next, "collection flood", next.Flood()),
+            < 65 => WriteAsync(own, next, "collection write", next.Change(random)),
+            _ => WriteAsync(own, next, "collection transaction", [.. Enumerable.Range(0, random.Between(2, 5)).SelectMany(_ => next.Change(random))]),
+        };
+    }
+
+    /// <inheritdoc/>
+    public async Task FinishAsync(Client client)
+    {
+        if (_queues.TryGetValue(client.Group, out var queue))
+        {
+            var isRead = await queue.VerifyAsync(client.AskAllAsync, $"group {client.Group}");
+            cluster.History.Count("job check", isRead ? EventType.Ok : EventType.Fail);
+        }
+
+        var chosen = _owned.FindAll(keys => keys.Owner.Group == client.Group && (keys.Possible is null || client.Random.Chance(400)));
+        foreach (var own in chosen.TakeLast(8))
+            await ReadAsync(client, own);
+    }
+
+    /// <inheritdoc/>
+    public void Check()
+    {
+        // Each reply was checked when it arrived.
+    }
+
+    private async Task WriteAsync(OwnedKeys own, CollectionModel next, string kind, List<Request> requests)
+    {
+        var (outcome, replies) = await AskAsync(own.Owner, kind, requests);
+        if (outcome == EventType.Ok && FindDifference(requests, replies) is { } difference)
+            throw new SimulationViolationException($"{own.Owner.Name} of group {own.Owner.Group}: {difference}");
+        (own.Content, own.Possible) = (outcome == EventType.Ok ? next : own.Content, outcome == EventType.Info ? next : null);
+    }
+
+    /// <summary>Reads all keys at one moment. A write with an unknown outcome has changed all of its keys or none.</summary>
+    private async Task ReadAsync(Client client, OwnedKeys own)
+    {
+        var requests = own.Content.ReadAll();
+        var (outcome, replies) = await AskAsync(client, "collection read", requests);
+        if (outcome == EventType.Ok && FindDifference(requests, replies) is { } difference
+            && (own.Possible is null || FindDifference(own.Possible.ReadAll(), replies) is not null))
+            throw new SimulationViolationException($"{client.Name} of group {client.Group}: {difference}");
+    }
+
+    private async Task<(EventType Outcome, IReadOnlyList<RespReply> Replies)> AskAsync(Client client, string kind, List<Request> requests)
+    {
+        var commands = requests.ConvertAll(request => request.Words);
+        var reply = (await client.AskAllAsync(commands.Count == 1 ? commands : [["MULTI"], .. commands, ["EXEC"]]))?[^1];
+        if (JobQueue.FindMistake(reply) is { } mistake)
+            throw new SimulationViolationException($"{client.Name} gets \"{mistake}\" for a {kind} of {commands[0][1]}");
+        var outcome = JobQueue.Judge(reply);
+        cluster.History.Count(kind, outcome);
+        return (outcome, outcome != EventType.Ok ? [] : commands.Count == 1 ? [reply!] : reply!.Items!);
+    }
+
+    private static string? FindDifference(List<Request> requests, IReadOnlyList<RespReply> replies) => requests
+        .Select((request, i) => (request.Words, Expected: request.Reply, Found: CollectionModel.Show(replies[i])))
+        .Where(r => r.Expected is not null && r.Expected != r.Found)
+        .Select(r => $"{r.Words[0]} {r.Words[1]} is answered [{r.Found}], expected [{r.Expected}]".Replace("..", "", StringComparison.Ordinal))
+        .FirstOrDefault();
+
+    private sealed class OwnedKeys(Client owner, CollectionModel content)
+    {
+        public Client Owner => owner;
+
+        public CollectionModel Content { get; set; } = content;
+
+        /// <summary>The content after a write with an unknown outcome; null if there was none.</summary>
+        public CollectionModel? Possible { get; set; }
+    }
+}
