@@ -41,8 +41,8 @@ internal sealed record RealRunOptions
     public string? Keep { get; init; }
 
     /// <summary>
-    /// Number of clients per node. Half of them use registers, half the ledger. Each node has one more client for the bank and one for
-    /// locks.
+    /// Number of clients per node. Half of them use registers, half the ledger. Each node has one more client for locks, and one for
+    /// the bank and the queue.
     /// </summary>
     public int ClientsPerNode { get; init; } = 4;
 }
@@ -70,6 +70,9 @@ internal sealed class RealRun
     private string _directory = "";
     private long _looks;
     private Login? _login;
+
+    // Null if the cluster has no collections.
+    private QueueWorkload? _queue;
     private int _moves;
     private int _restored;
     private (int Added, int Removed) _groups;
@@ -181,6 +184,7 @@ internal sealed class RealRun
         var ledger = new LedgerWorkload(_recorder, _options.Seed);
         var bank = new BankWorkload(_recorder, _options.Seed);
         var locks = new LockWorkload(_recorder, _options.Seed);
+        _queue = await QueueWorkload.IsPossibleAsync(cluster, RecoveryTime) ? new QueueWorkload(_recorder, _options.Seed) : null;
         using var injector = new FaultInjector(cluster, new Random(_options.Seed), _options.Faults);
         _injected = injector.Injected;
         _healings = injector.Healings;
@@ -255,6 +259,8 @@ internal sealed class RealRun
             using var client = await RespClient.TryConnectAsync(node.RespPort, TimeSpan.FromSeconds(20), login)
                 ?? throw new IOException($"{node.Name} takes no connection for {name}");
             _problems.AddRange(await written.VerifyAsync(name, client));
+            if (_queue is not null && login == copy)
+                _problems.AddRange(await _queue.VerifyAsync(name, client));
         }
 
         _restored = restores.Restored;
@@ -292,7 +298,7 @@ internal sealed class RealRun
             var turn = i / cluster.Nodes.Count;
             var operations = turn == _options.ClientsPerNode + 1 ? locks.Operations(i) : turn == _options.ClientsPerNode
                 ? bank.Operations(i) : turn % 2 == 0 ? registers.Operations(i) : ledger.Operations(i);
-            await worker.RunAsync(operations, end);
+            await worker.RunAsync(turn == _options.ClientsPerNode && _queue is not null ? _queue.Beside(operations, i) : operations, end);
         }))];
     }
 
@@ -325,6 +331,8 @@ internal sealed class RealRun
             return;
         }
         _problems.AddRange(await ledger.VerifyAsync(node.Name, client));
+        if (_queue is not null)
+            _problems.AddRange(await _queue.VerifyAsync(node.Name, client));
     }
 
     /// <summary>Writes through every node at the end. Reads alone would miss a node whose forwarded writes are lost.</summary>
