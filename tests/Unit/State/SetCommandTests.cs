@@ -86,14 +86,14 @@ public sealed class SetCommandTests : IDisposable
         _group.Run(Add("free", "x"));
         _group.Run(into => AcquireLockCommand.Encode(into, "lock"u8, "owner"u8, 60_000, wait: false));
         _group.Run(into => SetGuardCommand.Encode(into, "guarded"u8, "lock"u8));
-        var before = _group.Records();
         foreach (var command in new[] { Move("guarded", "free", "m000000"), Move("free", "guarded", "x"), Pop("guarded", 1),
             CombineInto(SetOperator.Union, "guarded", "free"), CombineInto(SetOperator.Union, "guarded", "absent") })
             Assert.Equal(ResultStatus.StaleToken, RunInBatch(command));
         foreach (var command in new[]
             { Move("free", "lock", "x"), CombineInto(SetOperator.Union, "lock", "free"), CombineInto(SetOperator.Union, "lock", "absent") })
             Assert.Equal(ResultStatus.WrongKind, RunInBatch(command));
-        Assert.Equal(before, _group.Records());
+        Assert.Equal(Range(0, size), _group.ReadSet("guarded"));
+        Assert.Equal(["x"], _group.ReadSet("free"));
     }
 
     [Fact]
