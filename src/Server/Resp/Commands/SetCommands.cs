@@ -103,7 +103,7 @@ internal static class SetCommands
         if (a.Count == 3 && (!RespNumbers.TryParse(a[2], out count) || count < 0))
             return ReplyPlan.Fail("ERR value is out of range, must be positive");
         SetPopCommand.Encode(sink.BeginCommand(), a[1], count, Random.Shared.NextInt64(long.MaxValue));
-        return ReplyPlan.Of(a.Count == 3 ? ListedMembers : ListedMember);
+        return ReplyPlan.Of(a.Count == 3 ? ListedMembers : ListedMember) with { ReturnsValue = true };
     }
 
     public static ReplyPlan SMove(RespSession session, RespArguments a, CommandSink sink)

@@ -109,7 +109,7 @@ internal static class StreamPendingCommands
         if (ReadClaim(a, 5 + ids.Length, session.Server.WallTime, out var claim) is { } error)
             return StreamReplies.FailIfGroupExists(sink, a[1], a[2], error, StreamReplies.NoKeyOrGroup);
         StreamClaimCommand.Encode(sink.BeginCommand(), a[1], a[2], a[3], claim, ids);
-        return ReplyPlan.Of(Claimed) with { FirstNumber = claim.IdsOnly ? 1 : 0 };
+        return ReplyPlan.Of(Claimed) with { FirstNumber = claim.IdsOnly ? 1 : 0, ReturnsValue = true };
     }
 
     /// <summary>XAUTOCLAIM key group consumer min-idle start [COUNT count] [JUSTID]</summary>
@@ -132,7 +132,7 @@ internal static class StreamPendingCommands
 
         StreamClaimCommand.Encode(sink.BeginCommand(), a[1], a[2], a[3],
             new() { Now = now, MinIdle = minIdle, DeliveredAt = now, IdsOnly = idsOnly, Search = range with { MaxCount = count } });
-        return ReplyPlan.Of(Found) with { FirstNumber = idsOnly ? 1 : 0 };
+        return ReplyPlan.Of(Found) with { FirstNumber = idsOnly ? 1 : 0, ReturnsValue = true };
     }
 
     /// <summary>Reads the options of XCLAIM from a position on. Returns an error, or null.</summary>

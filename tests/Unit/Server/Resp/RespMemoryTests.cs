@@ -65,6 +65,22 @@ public sealed class RespMemoryTests
         Assert.Equal(string.Concat(Enumerable.Range(0, 100).Select(i => $"${Large}\r\n{Value(i % 10)}\r\n")), text.ToString());
     }
 
+    [Theory]
+    [InlineData("SPOP s")]
+    [InlineData("XCLAIM s g c 0 1-1")]
+    [InlineData("XAUTOCLAIM s g c 0 0")]
+    public void A_pipeline_of_pops_begins_with_a_few_and_is_whole_once_their_results_are_short(string command)
+    {
+        using var fixture = NewFixture();
+        fixture.Executor.FeatureLevel = FeatureLevel.Current;
+        var client = fixture.Connect();
+        client.Write(Commands(100, _ => command.Split(' ')));
+        Assert.InRange(fixture.Executor.Waiting, 1, 8);
+        ReceiveAll(fixture, client);
+        client.Write(Commands(100, _ => command.Split(' ')));
+        Assert.Equal(100, fixture.Executor.Waiting);
+    }
+
     [Fact]
     public void Writes_whose_results_do_not_fit_are_reported_as_unknown()
     {
