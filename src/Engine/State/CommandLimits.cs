@@ -88,7 +88,8 @@ public sealed class CommandLimits
         CeilingKind.Reads => $"The command would read more than the limit of {ReadCeiling} bytes.",
         CeilingKind.LockNames => $"The names of the transaction's locks are longer than the limit of {ValueCeiling} bytes.",
         CeilingKind.CopiedElements =>
-            $"The collection has more than {CopiedElementsCeiling} elements, the limit for a copy or a move to another partition or database.",
+            $"The collection has more than {CopiedElementsCeiling} elements, the limit for a copy or a move to another partition or database. "
+            + "A member of a sorted set counts as two. A stream counts itself, its entries, groups and consumers, and each pending entry twice.",
         _ => $"The command would access more than the limit of {AccessCeiling} records.",
     };
 

@@ -25,6 +25,9 @@ public interface IGroupState
     /// </summary>
     bool IsInMemory(Space space, ReadOnlySpan<byte> key) => true;
 
+    /// <summary>True if some records of the store may be on disk only. Differs between replicas.</summary>
+    bool HasRecordsOnDisk => false;
+
     /// <summary>Reads the header of a record. Thread-safe.</summary>
     bool TryGetHeader(Space space, ReadOnlySpan<byte> key, out RecordHeader header);
 

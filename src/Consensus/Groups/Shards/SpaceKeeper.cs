@@ -68,8 +68,8 @@ internal sealed partial class SpaceKeeper(ReplicaTable replicas, ShardTime time,
         // Usually true, and saves the estimate.
         if (store.HasRoomFor(LargestEntry + ended))
             return true;
-        var bytes = Overhead + ended + (entry.Kind == EntryKind.Command
-            ? CommandCost.Of(entry.Payload.Span, replica.Machine.State) : entry.Payload.Length);
+        var bytes = ended + Math.Min(LargestEntry, Overhead + (entry.Kind == EntryKind.Command
+            ? CommandCost.Of(entry.Payload.Span, replica.Machine.State, isWorstCase: true) : entry.Payload.Length));
         if (store.HasRoomFor(bytes))
             return true;
         Wait(replica, bytes);

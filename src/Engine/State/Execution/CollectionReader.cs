@@ -33,6 +33,9 @@ internal sealed class CollectionReader(CommandContext context, StagedState state
 
     public long Count => Head?.Count ?? CountSmall();
 
+    /// <summary>Bytes that the value of the key counts against a quota.</summary>
+    public long Bytes => _record.Length + (Head?.Bytes ?? 0);
+
     /// <summary>The elements of a small collection.</summary>
     public ElementList Small => new(_record.Span is [CollectionHead.SmallForm, .. var elements] ? elements : []);
 
@@ -72,8 +75,7 @@ internal sealed class CollectionReader(CommandContext context, StagedState state
     {
         context.Reply.Write(ResultStatus.Ok, Header.Revision);
         var body = context.Reply.Buffer.Length;
-        CollectionResult.WriteHead(
-            context.Reply.Buffer, Header.Kind, Head is not null, Header.ExpireAt, count ?? Count, _record.Length + (Head?.Bytes ?? 0));
+        CollectionResult.WriteHead(context.Reply.Buffer, Header.Kind, Head is not null, Header.ExpireAt, count ?? Count, Bytes);
         return body;
     }
 
@@ -149,6 +151,32 @@ internal sealed class CollectionReader(CommandContext context, StagedState state
     /// <summary>Like <see cref="TryGetNameAt"/>, with the value.</summary>
     public bool TryGetAt(long position, out ReadOnlySpan<byte> name, out ReadOnlySpan<byte> value) =>
         TryGetAt(position, namesOnly: false, out name, out value);
+
+    /// <summary>
+    /// Like <see cref="TryGetNameAt"/>, for a search by value. Only a value of the same length is read. Also returns false if a query should first
+    /// fetch the values that it has met on disk.
+    /// </summary>
+    public bool TryCompareAt(long position, ReadOnlySpan<byte> sought, out ReadOnlySpan<byte> name, out bool isEqual)
+    {
+        var isFound = TryGetAt(position, namesOnly: Head is not null, out name, out var value);
+        isEqual = isFound && (Head is null ? value.SequenceEqual(sought) : state.GetValueLength(Elements, _key.Span) == sought.Length);
+        if (!isEqual || Head is null || sought.IsEmpty)
+            return isFound;
+        isEqual = TryReadLarge(out value) && value.SequenceEqual(sought) && !state.IsPlaceholder(Elements, _key.Span);
+        return meter.CountRead(value.Length) && state.Fetched is not { ShouldEndSearch: true };
+    }
+
+    /// <summary>
+    /// Returns the bytes of the names and values of consecutive elements, without reading from disk. It stops when they exceed
+    /// <paramref name="maxBytes"/>. A small collection counts as 0. The accesses are not counted: the caller must go on to change as many elements.
+    /// </summary>
+    public long CountBytes(long first, long count, long maxBytes)
+    {
+        var bytes = 0L;
+        for (var i = 0L; Head is not null && i < count && bytes <= maxBytes && TryMoveTo(first + i) && meter.CountRead(_key.Length); i++)
+            bytes += _key.Length - CollectionHead.IdSize + state.GetValueLength(Elements, _key.Span);
+        return bytes;
+    }
 
     /// <summary>
     /// Appends the whole collection in the form of a small one, for a copy. Returns false if the command ends here, because that is longer than

@@ -21,6 +21,9 @@ internal sealed class CollectionWriter(CommandContext context, CollectionReader 
     /// </summary>
     public const int MaxSmallCount = 64, MaxSmallBytes = 1024;
 
+    /// <summary>Accesses for a key and the search of a range, and bytes that any record takes. Constants of the format, too.</summary>
+    private const int KeyAccesses = 8, RecordBytes = 64;
+
     private readonly ElementChanges _changes = new();
     private readonly PooledBuffer _merged = new();
     private readonly PooledBuffer _key = new();
@@ -33,6 +36,12 @@ internal sealed class CollectionWriter(CommandContext context, CollectionReader 
     /// <summary>Number of elements that it has removed.</summary>
     public long Removed { get; private set; }
 
+    /// <summary>True if a command may have so many accesses to elements.</summary>
+    public static bool CanAccess(long accesses) => accesses <= CommandLimits.AccessCeiling - KeyAccesses;
+
+    /// <summary>Returns the bytes up to which a copy of the elements that stay writes less than the removal of the others.</summary>
+    public static long MaxRestBytes(long removed, long kept) => (removed - kept) * RecordBytes;
+
     /// <summary>Like <see cref="CollectionReader.TryOpen"/>, for a command that may change the collection.</summary>
     public bool TryOpen(ReadOnlySpan<byte> key, ValueKind kind)
     {
@@ -41,14 +50,15 @@ internal sealed class CollectionWriter(CommandContext context, CollectionReader 
     }
 
     /// <summary>Sets the value of an element. Returns false if the command should stop collecting changes and call <see cref="Save"/>.</summary>
-    public bool Put(ReadOnlySpan<byte> name, ReadOnlySpan<byte> value)
+    /// <param name="isCopy">True if the value is stored already and only changes its place. A lowered quota for values does not refuse it.</param>
+    public bool Put(ReadOnlySpan<byte> name, ReadOnlySpan<byte> value, bool isCopy = false)
     {
         _isTooLarge |= name.Length > CommandLimits.NameCeiling || value.Length > CommandLimits.ValueCeiling;
-        return !_isTooLarge && TryAdd(name, value, isRemoval: false);
+        return !_isTooLarge && TryAdd(name, value, isRemoval: false, isCopy);
     }
 
     /// <summary>Like <see cref="Put"/>, for a removal.</summary>
-    public bool Remove(ReadOnlySpan<byte> name) => name.Length > CommandLimits.NameCeiling || TryAdd(name, [], isRemoval: true);
+    public bool Remove(ReadOnlySpan<byte> name) => name.Length > CommandLimits.NameCeiling || TryAdd(name, [], isRemoval: true, isCopy: false);
 
     /// <summary>Writes the changes; the key keeps its expiry. Returns false if the command ends here; its result is written then.</summary>
     public bool Save(ReadOnlySpan<byte> key) => Save(key, Expiry.Keep, opened.Header);
@@ -57,13 +67,13 @@ internal sealed class CollectionWriter(CommandContext context, CollectionReader 
     /// Like <see cref="Save(ReadOnlySpan{byte})"/>, for a new collection in the place of any value. <paramref name="whole"/> comes from
     /// <see cref="CollectionReader.TryWriteWhole"/>.
     /// </summary>
-    public bool Replace(ReadOnlySpan<byte> key, ValueKind kind, Expiry expiry, in RecordHeader before, ReadOnlySpan<byte> whole)
+    public bool Replace(ReadOnlySpan<byte> key, ValueKind kind, Expiry expiry, in RecordHeader before, ReadOnlySpan<byte> whole, bool isCopy = false)
     {
         if (whole is not [CollectionHead.SmallForm, .. var elements] || !ElementList.TryCount(elements, out var count) || count == 0)
             return !context.Reply.Write(ResultStatus.Malformed);
         Begin(kind);
         opened.Open(default, []);
-        for (var list = new ElementList(elements); list.MoveNext() && Put(list.Name, list.Value);)
+        for (var list = new ElementList(elements); list.MoveNext() && Put(list.Name, list.Value, isCopy);)
         {
         }
 
@@ -99,10 +109,10 @@ internal sealed class CollectionWriter(CommandContext context, CollectionReader 
         (_kind, _isTooLarge, Added, Removed) = (kind, false, 0, 0);
     }
 
-    private bool TryAdd(ReadOnlySpan<byte> name, ReadOnlySpan<byte> value, bool isRemoval)
+    private bool TryAdd(ReadOnlySpan<byte> name, ReadOnlySpan<byte> value, bool isRemoval, bool isCopy)
     {
         if (meter.CountAccess() && meter.CountWritten(name.Length + (long)value.Length))
-            _changes.Add(name, value, isRemoval);
+            _changes.Add(name, value, isRemoval, isCopy);
         return !meter.IsExceeded;
     }
 
@@ -214,7 +224,7 @@ internal sealed class CollectionWriter(CommandContext context, CollectionReader 
         }
 
         Added += length < 0 ? 1 : 0;
-        if (!context.Quota.AdmitsElement(context.Partition, _changes.ValueAt(change).Length, length))
+        if (!_changes.IsCopyAt(change) && !context.Quota.AdmitsElement(context.Partition, _changes.ValueAt(change).Length, length))
             context.Reply.Refuse(ResultStatus.QuotaExceeded);
         // As in Redis, a member that a set already has is no change for WATCH and notifications, but the same value of a field is one.
         return _kind != ValueKind.Set || length != 0 || !_changes.ValueAt(change).IsEmpty;

@@ -25,9 +25,11 @@ internal sealed class ElementChanges : IDisposable
 
     public bool IsRemovalAt(int index) => _changes[index].ValueLength < 0;
 
-    public void Add(ReadOnlySpan<byte> name, ReadOnlySpan<byte> value, bool isRemoval)
+    public bool IsCopyAt(int index) => _changes[index].IsCopy;
+
+    public void Add(ReadOnlySpan<byte> name, ReadOnlySpan<byte> value, bool isRemoval, bool isCopy)
     {
-        _changes.Add(new Change(_changes.Count, _bytes.Length, name.Length, isRemoval ? -1 : value.Length));
+        _changes.Add(new Change(_changes.Count, _bytes.Length, name.Length, isRemoval ? -1 : value.Length, isCopy));
         _bytes.Write(name);
         _bytes.Write(value);
     }
@@ -64,5 +66,5 @@ internal sealed class ElementChanges : IDisposable
     private ReadOnlySpan<byte> NameOf(Change change) => _bytes.Span.Slice(change.Start, change.NameLength);
 
     /// <param name="ValueLength">-1 for a removal.</param>
-    private readonly record struct Change(int Number, int Start, int NameLength, int ValueLength);
+    private readonly record struct Change(int Number, int Start, int NameLength, int ValueLength, bool IsCopy);
 }

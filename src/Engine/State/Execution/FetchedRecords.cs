@@ -14,6 +14,9 @@ namespace RaftKv.Engine.State.Execution;
 /// </remarks>
 public sealed class FetchedRecords
 {
+    /// <summary>Number of records that a search fetches first.</summary>
+    private const int FirstSearched = 16;
+
     private readonly Dictionary<long, Copy> _copies = [];
 
     // By address, in the order of the query. True if the value is needed, not only the header.
@@ -25,6 +28,12 @@ public sealed class FetchedRecords
 
     /// <summary>True if records were read for the query.</summary>
     public bool HasAny => _copies.Count > 0;
+
+    /// <summary>
+    /// True if a search should end this run, because one of the missing records may be its match. Each run doubles the fetched records, so a
+    /// search runs O(log n) times and reads at most twice the records that it needs.
+    /// </summary>
+    internal bool ShouldEndSearch => _missing.Count >= Math.Max(FirstSearched, _copies.Count);
 
     /// <summary>
     /// Names of random elements, by the seed of their command. The next run keeps them: positions change with each new element, and would lead to

@@ -21,8 +21,15 @@ internal sealed class QuotaCheck(IGroupState state, KeyHolds holds, LargeCollect
     /// <summary>Counts a record of this size as removed, because the command removes it after its write.</summary>
     public void WillRemove(long bytes) => _freed = bytes;
 
-    /// <summary>Like <see cref="WillRemove"/>, for bytes of a record that stays.</summary>
-    public void WillShrink(long bytes) => _shrunk = bytes;
+    /// <summary>
+    /// Like <see cref="WillRemove"/>, for an element that moves to another collection, so that workers can go on at a full quota. In a target that
+    /// exists the element may take a few bytes more: the lengths in a small collection, or the head of one that becomes large.
+    /// </summary>
+    /// <param name="elementBytes">Bytes of its name and value.</param>
+    /// <param name="removedBytes">Bytes of the source's key and value if this is its last element; otherwise 0.</param>
+    /// <param name="hasTarget">True if the target exists.</param>
+    public void WillMoveElement(long elementBytes, long removedBytes, bool hasTarget) =>
+        (_freed, _shrunk) = (removedBytes, (removedBytes > 0 ? 0 : elementBytes) + (hasTarget ? CollectionHead.Size : 0));
 
     /// <summary>True if the partition may store a value under the key, in place of the current one.</summary>
     public bool Admits(Partition partition, ReadOnlySpan<byte> key, ValueKind kind, ReadOnlySpan<byte> value)

@@ -92,8 +92,11 @@ internal sealed class StagedState(IGroupState state) : IGroupState
     }
 
     /// <summary>True if a query has fetched records before, and this one is on disk and not among them.</summary>
-    public bool IsLeftOnDisk(Space space, ReadOnlySpan<byte> key) =>
-        Fetched is { HasAny: true } && state.MustReadDisk(space, key, out var record) && !Fetched.Contains(record);
+    public bool IsLeftOnDisk(Space space, ReadOnlySpan<byte> key) => Fetched is { HasAny: true } && IsPlaceholder(space, key);
+
+    /// <summary>True if a query sees a placeholder for this record.</summary>
+    public bool IsPlaceholder(Space space, ReadOnlySpan<byte> key) =>
+        Fetched is not null && state.MustReadDisk(space, key, out var record) && !Fetched.Contains(record);
 
     public int GetValueLength(Space space, ReadOnlySpan<byte> key) =>
         FindStaged(space, key) is { } change ? change.Value?.Length ?? -1 : state.GetValueLength(space, key);

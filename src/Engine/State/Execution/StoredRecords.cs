@@ -5,12 +5,21 @@ using RaftKv.Engine.Store;
 namespace RaftKv.Engine.State.Execution;
 
 /// <summary>Read access to the stored user records of a partition, for code that inspects a command before it is applied.</summary>
-internal readonly struct StoredRecords(IGroupState state, uint partition)
+/// <param name="isWorstCase">True to estimate the most that a command may write, false for its likely work.</param>
+internal readonly struct StoredRecords(IGroupState state, uint partition, bool isWorstCase = false)
 {
     /// <summary>Bytes that the record of an element takes in the store beside its name and value.</summary>
     private const int ElementOverhead = 64;
 
+    /// <summary>Cost of a record that is read from disk: one block.</summary>
+    private const int DiskReadCost = 4 << 10;
+
+    /// <summary>Likely number of elements in a range that cannot be counted.</summary>
+    private const int LikelyRange = 64;
+
     private readonly Space _users = new(partition, Keyspace.User);
+
+    private Space Elements => _users with { Keyspace = Keyspace.Elements };
 
     /// <summary>Returns the length of the value at a key; 0 if there is none.</summary>
     public long GetLength(ReadOnlySpan<byte> key) => key.Length > CommandLimits.KeyCeiling ? 0 : Math.Max(0, state.GetValueLength(_users, key));
@@ -29,14 +38,32 @@ internal readonly struct StoredRecords(IGroupState state, uint partition)
     public long GetAverageLength(ReadOnlySpan<byte> key, long elements) => (long)Math.Min(CommandLimits.ResultCeiling,
         FindHead(key) is { Count: > 0 } head ? elements * (((double)head.Bytes / head.Count) + 2) : (double)elements * GetLength(key));
 
-    /// <summary>Returns the head of a large collection; null for other keys, and if it is on disk.</summary>
-    public CollectionHead? FindHead(ReadOnlySpan<byte> key) =>
-        key.Length <= CommandLimits.KeyCeiling && !IsHeadOnDisk(key) && CollectionHead.TryReadStored(state, _users, key, out var head) ? head : null;
+    /// <summary>Like <see cref="GetAverageLength"/>, for elements that are written. In the worst case each has the greatest length.</summary>
+    public long GetWrittenLength(ReadOnlySpan<byte> key, long elements, int greatestLength) => isWorstCase && FindHead(key) is { } head
+        ? Math.Clamp(Math.Min(head.Bytes, Math.Min(elements, CommandLimits.AccessCeiling) * greatestLength), 0, CommandLimits.WriteCeiling)
+        : GetAverageLength(key, elements);
 
-    /// <summary>Like <see cref="CollectionReader.CountBelow"/>, for a large collection.</summary>
+    /// <summary>Returns the cost of waiting for values that a write reads and that may be on disk. Any write may wait for one.</summary>
+    public long GetDiskCost(ReadOnlySpan<byte> key, long values) => values > 1 && !isWorstCase && state.HasRecordsOnDisk && FindHead(key) is { } head
+        ? Math.Clamp(Math.Min(values, head.Count) - 1, 0, CommandLimits.ReadCeiling / DiskReadCost) * DiskReadCost : 0;
+
+    /// <summary>
+    /// Returns the head of a large collection; null for other keys. A head on disk is replaced by an upper bound without an id: all elements of
+    /// the partition.
+    /// </summary>
+    public CollectionHead? FindHead(ReadOnlySpan<byte> key) =>
+        IsHeadOnDisk(key) ? new CollectionHead(0, state.Count(Elements), state.DataBytes(Elements)) : ReadHead(key);
+
+    /// <summary>
+    /// Returns the number of elements that a trim or a poll selects, given a count by <see cref="FindHead"/>. Both usually select few. With the
+    /// upper bound, each one on a cold key would be the only write of its partition under way.
+    /// </summary>
+    public long GuessRange(ReadOnlySpan<byte> key, long count) => count > LikelyRange && !isWorstCase && IsHeadOnDisk(key) ? LikelyRange : count;
+
+    /// <summary>Like <see cref="CollectionReader.CountBelow"/>, for a large collection whose head is in memory.</summary>
     public long CountElementsBelow(in CollectionHead head, ReadOnlySpan<byte> name)
     {
-        var (elements, key) = (_users with { Keyspace = Keyspace.Elements }, PooledBuffer.Rent(0));
+        var (elements, key) = (Elements, PooledBuffer.Rent(0));
         CollectionHead.WriteElementKey(key, head.Id, name);
         var count = state.CountBelow(elements, key.Span) - state.CountBelow(elements, key.Span[..CollectionHead.IdSize]);
         key.Return();
@@ -46,14 +73,14 @@ internal readonly struct StoredRecords(IGroupState state, uint partition)
     /// <summary>Returns the bytes of the values of a collection's elements. Each one of a small collection counts as the whole.</summary>
     public long GetElementLengths(ReadOnlySpan<byte> key, ByteReader names)
     {
-        var (head, length, bytes) = (FindHead(key), GetLength(key), 0L);
+        var (head, length, bytes) = (ReadHead(key), GetAverageLength(key, 1), 0L);
         var element = PooledBuffer.Rent(0);
         for (var i = 0; i < CommandLimits.AccessCeiling && bytes < CommandLimits.ResultCeiling && names.TryReadBytes(out var name); i++)
         {
             if (head is not null && name.Length <= CommandLimits.NameCeiling)
             {
                 CollectionHead.WriteElementKey(element, head.Value.Id, name);
-                length = Math.Max(0, state.GetValueLength(_users with { Keyspace = Keyspace.Elements }, element.Span));
+                length = Math.Max(0, state.GetValueLength(Elements, element.Span));
             }
 
             // Absent elements count too, so that the estimate of a batch ends.
@@ -64,12 +91,12 @@ internal readonly struct StoredRecords(IGroupState state, uint partition)
         return bytes;
     }
 
-    /// <summary>Counts the elements of a large collection from one name to before another. Returns 0 without <see cref="FindHead"/>.</summary>
+    /// <summary>Counts the elements of a large collection from one name to before another. Returns 0 for other keys.</summary>
     public long CountElements(ReadOnlySpan<byte> key, ReadOnlySpan<byte> from, ReadOnlySpan<byte> before)
     {
-        if (FindHead(key) is not { } head)
-            return 0;
-        var (elements, element) = (_users with { Keyspace = Keyspace.Elements }, PooledBuffer.Rent(0));
+        if (ReadHead(key) is not { } head)
+            return GuessRange(key, FindHead(key)?.Count ?? 0);
+        var (elements, element) = (Elements, PooledBuffer.Rent(0));
         CollectionHead.WriteElementKey(element, head.Id, before);
         var count = state.CountBelow(elements, element.Span);
         CollectionHead.WriteElementKey(element, head.Id, from);
@@ -81,9 +108,9 @@ internal readonly struct StoredRecords(IGroupState state, uint partition)
     /// <summary>Returns the value of an element of a large collection; nothing if it is absent, on disk or longer than 1 KiB.</summary>
     public byte[] FindElement(ReadOnlySpan<byte> key, ReadOnlySpan<byte> name)
     {
-        if (FindHead(key) is not { } head)
+        if (ReadHead(key) is not { } head)
             return [];
-        var (elements, element, value) = (_users with { Keyspace = Keyspace.Elements }, PooledBuffer.Rent(0), PooledBuffer.Rent(0));
+        var (elements, element, value) = (Elements, PooledBuffer.Rent(0), PooledBuffer.Rent(0));
         CollectionHead.WriteElementKey(element, head.Id, name);
         if (state.GetValueLength(elements, element.Span) is > 0 and <= 1024 && !state.MustReadDisk(elements, element.Span, out _))
             state.Read(elements, element.Span, value, out _);
@@ -100,7 +127,10 @@ internal readonly struct StoredRecords(IGroupState state, uint partition)
     /// An estimate must not read from disk: it is repeated while a command waits, and nothing would handle a damaged record. The state of a
     /// query has the records that other threads have read, and placeholders for the rest.
     /// </summary>
-    private bool IsHeadOnDisk(ReadOnlySpan<byte> key) =>
+    public bool IsHeadOnDisk(ReadOnlySpan<byte> key) =>
         state is not StagedState { Fetched: not null } && GetLength(key) == CollectionHead.Size
         && state.MustReadDisk(_users, key, out var record) && record.Listed.Kind.HasElements();
+
+    private CollectionHead? ReadHead(ReadOnlySpan<byte> key) =>
+        key.Length <= CommandLimits.KeyCeiling && !IsHeadOnDisk(key) && CollectionHead.TryReadStored(state, _users, key, out var head) ? head : null;
 }

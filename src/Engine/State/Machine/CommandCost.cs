@@ -16,29 +16,34 @@ public static class CommandCost
         CommandTable.Find(CommandEnvelope.Kind(command)) is { EstimateCost: null, ReadBatches: null, Kind: not CommandKind.Batch };
 
     /// <summary>Estimates the cost of an encoded command in bytes. For the thread that applies.</summary>
-    public static long Of(ReadOnlySpan<byte> command, IGroupState state)
+    /// <param name="isWorstCase">True to assume the longest elements and ranges that a collection may have, instead of likely ones.</param>
+    public static long Of(ReadOnlySpan<byte> command, IGroupState state, bool isWorstCase = false)
     {
         var cost = (long)command.Length;
         if (!CommandBatches.TryRead(command, out var batches))
-            return cost + Of(CommandEnvelope.Kind(command), command[CommandEnvelope.Size..], CommandEnvelope.Partition(command), state);
+        {
+            var records = new StoredRecords(state, CommandEnvelope.Partition(command), isWorstCase);
+            return cost + Of(CommandEnvelope.Kind(command), command[CommandEnvelope.Size..], records);
+        }
+
         while (batches.TryReadNext(out var partition, out var batch))
-            cost += Of(batch, partition, state);
+            cost += Of(batch, new StoredRecords(state, partition, isWorstCase));
         return cost;
     }
 
-    private static long Of(in BatchCommand batch, uint partition, IGroupState state)
+    private static long Of(in BatchCommand batch, StoredRecords records)
     {
         var cost = 0L;
         var commands = batch.Commands;
         // A batch that reads more is refused, and costs no more.
         while (cost < CommandLimits.ReadCeiling && BatchCommand.TryReadCommand(ref commands, out var kind, out var body))
-            cost += Of(kind, body, partition, state);
+            cost += Of(kind, body, records);
         return cost;
     }
 
-    private static long Of(CommandKind kind, ReadOnlySpan<byte> body, uint partition, IGroupState state)
+    private static long Of(CommandKind kind, ReadOnlySpan<byte> body, StoredRecords records)
     {
         RequiredCommand.Unwrap(ref kind, ref body);
-        return CommandTable.Find(kind)?.EstimateCost is { } estimate ? estimate(new StoredRecords(state, partition), body) : 0;
+        return CommandTable.Find(kind)?.EstimateCost is { } estimate ? estimate(records, body) : 0;
     }
 }

@@ -75,6 +75,8 @@ internal sealed class FasterGroupState : IGroupState, IDisposable
         return isListed;
     }
 
+    public bool HasRecordsOnDisk => !_store.IsWholeInMemory;
+
     public bool MustReadDisk(Space space, ReadOnlySpan<byte> key, out DiskRecord record)
     {
         record = default;

@@ -77,9 +77,9 @@ public readonly ref struct HyperLogLogMergeCommand : ICommand<HyperLogLogMergeCo
     private long EstimateCost(StoredRecords records)
     {
         var bytes = 0L;
-        var keys = Keys;
-        for (var i = 0; i < CommandLimits.AccessCeiling && bytes < CommandLimits.ReadCeiling && keys.TryReadBytes(out var key); i++)
-            bytes += records.GetLength(key) + HyperLogLog.HeaderSize;
-        return bytes + HyperLogLogEditor.EstimateCost(records.GetLength(Target), bytes);
+        var keys = new KeyWalk(Keys);
+        while (bytes < CommandLimits.ReadCeiling && keys.MoveNext())
+            bytes += records.GetLength(keys.Key) + HyperLogLog.HeaderSize;
+        return keys.Cost + bytes + HyperLogLogEditor.EstimateCost(records.GetLength(Target), bytes);
     }
 }

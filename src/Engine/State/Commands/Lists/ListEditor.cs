@@ -55,27 +55,29 @@ internal struct ListEditor
         return isOpen;
     }
 
-    /// <summary>Returns the number of elements that <see cref="Keep"/> removes or copies at most.</summary>
-    public static long CountChanges(long count, long kept) => kept == 0 ? 0 : count - kept < MaxChanges ? count - kept : kept;
-
     /// <summary>Removes a number of elements at one end.</summary>
-    public void Drop(ListEnd end, long count) => Keep(end == ListEnd.First ? count : 0, Count - count);
+    public void Drop(ListEnd end, long count, long otherAccesses = 0) => Keep(end == ListEnd.First ? count : 0, Count - count, otherAccesses);
 
-    /// <summary>Removes all elements but a range. If that is cheaper, the range is copied, and the old list becomes garbage.</summary>
-    public void Keep(long first, long count)
+    /// <summary>
+    /// Removes all elements but a range. If that writes less, or the removals would exceed the ceiling, the range is copied, and the old list
+    /// becomes garbage.
+    /// </summary>
+    /// <param name="otherAccesses">Accesses that the command needs afterwards.</param>
+    public void Keep(long first, long count, long otherAccesses = 0)
     {
         var removed = Count - count;
         (_from, _to) = (first, first + count);
-        _isReplaced = removed > 0
-            && (count == 0 || removed >= MaxChanges || (removed > FewRemovals && count < removed && count < MovedBytes / AverageBytes));
-        if ((_isReplaced ? count : removed) >= MaxChanges)
+        var most = CollectionWriter.MaxRestBytes(removed, count);
+        _isReplaced = removed > 0 && (count == 0 || !CollectionWriter.CanAccess((2 * removed) + otherAccesses)
+            || (removed > FewRemovals && count < removed && _context.Collection.CountBytes(first, count, most) <= most));
+        if (!CollectionWriter.CanAccess((2 * (_isReplaced ? count : removed)) + otherAccesses))
         {
             _context.Meter.Exceed(CeilingKind.Accesses);
         }
         else if (_isReplaced)
         {
             for (var i = _from; i < _to && _context.Collection.TryGetAt(i, out var name, out var value); i++)
-                _context.CollectionWriter.Put(name, value);
+                _context.CollectionWriter.Put(name, value, isCopy: true);
         }
         else
         {
@@ -110,7 +112,7 @@ internal struct ListEditor
             // All removals come first, because a new position may be the old one of a neighbour.
             Remove(from, to);
             for (var i = from; i < to && _context.Collection.TryGetAt(i, out _, out var value); i++)
-                Put(i - index + (i < index ? 0 : count), value);
+                Put(i - index + (i < index ? 0 : count), value, isCopy: true);
             return;
         }
 
@@ -118,11 +120,12 @@ internal struct ListEditor
     }
 
     /// <summary>Sets a new element by its place among the new ones, from 0. Returns false if the command should stop and save.</summary>
-    public readonly bool Put(long place, ReadOnlySpan<byte> value)
+    /// <param name="isCopy">See <see cref="CollectionWriter.Put"/>.</param>
+    public readonly bool Put(long place, ReadOnlySpan<byte> value, bool isCopy = false)
     {
         Span<byte> name = stackalloc byte[sizeof(ulong)];
         BinaryPrimitives.WriteUInt64BigEndian(name, unchecked(_room + (_step * (ulong)place)));
-        return _context.CollectionWriter.Put(name, value);
+        return _context.CollectionWriter.Put(name, value, isCopy);
     }
 
     /// <inheritdoc cref="CollectionWriter.Save(ReadOnlySpan{byte})"/>

@@ -67,9 +67,9 @@ public readonly ref struct ListFindCommand : IRecordCommand<ListFindCommand>
             return;
         list.WriteResult();
         var (count, found) = (list.Count, -Skipped);
-        for (var i = 0L; i < MaxCompared && found < MaxCount && list.TryGetAt(End.IndexFrom(i, count), out _, out var value); i++)
+        for (var i = 0L; i < MaxCompared && found < MaxCount && list.TryCompareAt(End.IndexFrom(i, count), Value, out _, out var isEqual); i++)
         {
-            if (value.SequenceEqual(Value) && ++found > 0)
+            if (isEqual && ++found > 0)
                 context.Reply.Buffer.WriteInt64(End.IndexFrom(i, count));
         }
     }

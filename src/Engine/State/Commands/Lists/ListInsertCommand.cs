@@ -49,9 +49,9 @@ public readonly ref struct ListInsertCommand : IRecordCommand<ListInsertCommand>
     {
         if (!ListEditor.TryOpen(context, Key, out var list))
             return;
-        for (var i = 0L; context.Collection.TryGetAt(i, out _, out var value); i++)
+        for (var i = 0L; context.Collection.TryCompareAt(i, Pivot, out _, out var isEqual); i++)
         {
-            if (!value.SequenceEqual(Pivot))
+            if (!isEqual)
                 continue;
             list.MakeRoom(Side == ListEnd.First ? i : i + 1, 1);
             list.Put(0, Value);

@@ -15,8 +15,7 @@ public readonly ref struct ListMoveCommand : ICommand<ListMoveCommand>
         CommandDefinition.For<ListMoveCommand>(CommandKind.ListMove, CommandTraits.InBatch | CommandTraits.ChangesSeveral) with
         {
             ReadKeys = static body => TryRead(body, out var command) ? new CommandKeys(command.From, command.To) : default,
-            EstimateCost = static (records, body) =>
-                TryRead(body, out var command) ? (2 * records.GetListCost(command.From, 1)) + records.GetChangeCost(command.To, 1) : 0,
+            EstimateCost = static (records, body) => TryRead(body, out var command) ? command.EstimateCost(records) : 0,
         };
 
     public ReadOnlySpan<byte> From { get; private init; }
@@ -51,7 +50,7 @@ public readonly ref struct ListMoveCommand : ICommand<ListMoveCommand>
     {
         if (!ListEditor.TryOpen(context, From, out var list))
             return;
-        if (!context.Collection.TryGetAt(FromEnd.IndexFrom(0, list.Count), out var name, out var found))
+        if (!context.Collection.TryGetAt(FromEnd.IndexFrom(0, list.Count), out _, out var found))
         {
             context.Reply.Write(ResultStatus.NotFound);
             return;
@@ -60,9 +59,8 @@ public readonly ref struct ListMoveCommand : ICommand<ListMoveCommand>
         var value = context.Scratch;
         value.Clear();
         value.Write(found);
-        // An element of a small list also has two lengths.
-        var freed = name.Length + found.Length + (context.Collection.Head is null ? 2 : 0);
-        if ((From.SequenceEqual(To) ? TryRotate(list, value.Span) : TryMove(context, list.Count == 1, freed, value.Span))
+        var removedBytes = list.Count == 1 ? From.Length + context.Collection.Bytes : 0;
+        if ((From.SequenceEqual(To) ? TryRotate(list, value.Span) : TryMove(context, removedBytes, value.Span))
             && context.Reply.Write(ResultStatus.Ok))
             context.Reply.Buffer.Write(value.Span);
     }
@@ -74,13 +72,11 @@ public readonly ref struct ListMoveCommand : ICommand<ListMoveCommand>
     }
 
     /// <summary>The target is written first. Nothing refuses the removal afterwards but a ceiling, which undoes the entry.</summary>
-    private bool TryMove(CommandContext context, bool isOnlyElement, long freed, ReadOnlySpan<byte> value)
+    private bool TryMove(CommandContext context, long removedBytes, ReadOnlySpan<byte> value)
     {
         if (!ListEditor.TryOpen(context, To, out var target) || !context.Keys.GuardsAllow(From))
             return false;
-        // Workers can go on at a full quota, unless they add a key.
-        if (isOnlyElement || target.Count > 0)
-            context.Quota.WillRemove(freed + (isOnlyElement ? From.Length + 1 : 0));
+        context.Quota.WillMoveElement(sizeof(ulong) + value.Length, removedBytes, hasTarget: target.Count > 0);
         if (!TryPush(target, value) || !ListEditor.TryOpen(context, From, out var source))
             return false;
         source.Drop(FromEnd, 1);
@@ -90,7 +86,10 @@ public readonly ref struct ListMoveCommand : ICommand<ListMoveCommand>
     private bool TryPush(ListEditor target, ReadOnlySpan<byte> value)
     {
         target.MakeRoom(ToEnd, 1);
-        target.Put(0, value);
+        target.Put(0, value, isCopy: true);
         return target.Save(To);
     }
+
+    private long EstimateCost(StoredRecords records) =>
+        records.GetListCost(From, 1) + records.GetWrittenLength(From, 1, CommandLimits.ValueCeiling) + records.GetChangeCost(To, 1);
 }

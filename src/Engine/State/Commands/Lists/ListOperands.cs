@@ -26,7 +26,14 @@ internal static class ListOperands
     /// <summary>Returns the cost of reading or changing up to a number of a list's elements.</summary>
     public static long GetListCost(this StoredRecords records, ReadOnlySpan<byte> key, long elements)
     {
-        elements = Math.Clamp(Math.Min(elements, records.FindHead(key)?.Count ?? 0), 0, CommandLimits.AccessCeiling);
-        return records.GetChangeCost(key, elements) + records.GetAverageLength(key, elements);
+        var count = records.FindHead(key)?.Count ?? 0;
+        elements = Math.Clamp(Math.Min(elements, count), 0, CommandLimits.AccessCeiling);
+        // A command that cannot remove so many elements copies the others.
+        var touched = elements < CommandLimits.AccessCeiling / 4 ? elements : count;
+        return records.GetChangeCost(key, elements) + records.GetAverageLength(key, touched) + records.GetDiskCost(key, elements);
     }
+
+    /// <summary>Returns the cost of keeping a number of elements. The count of all is that of <see cref="StoredRecords.FindHead"/>.</summary>
+    public static long GetTrimCost(this StoredRecords records, ReadOnlySpan<byte> key, long count, long kept) =>
+        records.GetListCost(key, kept == 0 && !records.IsHeadOnDisk(key) ? 0 : records.GuessRange(key, count - kept));
 }

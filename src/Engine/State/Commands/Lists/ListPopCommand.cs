@@ -75,7 +75,7 @@ public readonly ref struct ListPopCommand : ICommand<ListPopCommand>
         var (count, body) = (Math.Min(Count, list.Count), context.Scratch);
         if (count >= CommandLimits.AccessCeiling)
             context.Meter.Exceed(CeilingKind.Accesses);
-        list.Drop(End, count);
+        list.Drop(End, count, otherAccesses: count);
         body.Clear();
         body.WriteBytes(key);
         for (var i = 0L; i < count && context.Collection.TryGetAt(End.IndexFrom(i, list.Count), out _, out var value); i++)
@@ -93,9 +93,10 @@ public readonly ref struct ListPopCommand : ICommand<ListPopCommand>
     // Any of the lists may be the first that exists when the command is applied.
     private long EstimateCost(StoredRecords records)
     {
-        var (most, looked) = (0L, 0);
-        for (var keys = Keys; looked < CommandLimits.AccessCeiling && keys.TryReadBytes(out var key); looked++)
-            most = Math.Max(most, records.GetListCost(key, Count));
-        return most + looked;
+        var most = 0L;
+        var keys = new KeyWalk(Keys);
+        while (keys.MoveNext())
+            most = Math.Max(most, records.GetListCost(keys.Key, Count));
+        return most + keys.Cost;
     }
 }

@@ -72,7 +72,7 @@ public readonly ref struct ListPushCommand : IRecordCommand<ListPushCommand>
         }
 
         var kept = Math.Min(list.Count, MaxCount - Added);
-        list.Drop(End == ListEnd.First ? ListEnd.Last : ListEnd.First, list.Count - kept);
+        list.Drop(End == ListEnd.First ? ListEnd.Last : ListEnd.First, list.Count - kept, otherAccesses: Added);
         list.MakeRoom(End, Added);
         var values = Values;
         for (var distance = ValueCount - 1; values.TryReadBytes(out var value); distance--)
@@ -87,5 +87,5 @@ public readonly ref struct ListPushCommand : IRecordCommand<ListPushCommand>
 
     private long EstimateCost(StoredRecords records) => records.GetChangeCost(Key, Added)
         + (MaxCount < long.MaxValue && records.FindHead(Key) is { } head
-            ? records.GetListCost(Key, ListEditor.CountChanges(head.Count, Math.Min(head.Count, MaxCount - Added))) : 0);
+            ? records.GetTrimCost(Key, head.Count, Math.Min(head.Count, MaxCount - Added)) : 0);
 }

@@ -52,10 +52,10 @@ public readonly ref struct ListRemoveCommand : IRecordCommand<ListRemoveCommand>
             return;
         if (Math.Min(MaxCount, list.Count) >= CommandLimits.AccessCeiling)
             context.Meter.Exceed(CeilingKind.Accesses);
-        var removed = 0L;
-        for (var i = 0L; removed < MaxCount && context.Collection.TryGetAt(End.IndexFrom(i, list.Count), out var name, out var value); i++)
+        var (elements, removed) = (context.Collection, 0L);
+        for (var i = 0L; removed < MaxCount && elements.TryCompareAt(End.IndexFrom(i, list.Count), Value, out var name, out var isEqual); i++)
         {
-            if (value.SequenceEqual(Value) && context.CollectionWriter.Remove(name))
+            if (isEqual && context.CollectionWriter.Remove(name))
                 removed++;
         }
 

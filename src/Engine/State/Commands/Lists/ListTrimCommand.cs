@@ -56,6 +56,6 @@ public readonly ref struct ListTrimCommand : IRecordCommand<ListTrimCommand>
     private long EstimateCost(StoredRecords records)
     {
         var count = records.FindHead(Key)?.Count ?? 0;
-        return records.GetListCost(Key, ListEditor.CountChanges(count, ListOperands.Resolve(Start, Stop, count).Count));
+        return records.GetTrimCost(Key, count, ListOperands.Resolve(Start, Stop, count).Count);
     }
 }

@@ -39,11 +39,13 @@ internal readonly ref struct SetCombination
 
     public long EstimateCost(StoredRecords records)
     {
-        var (sum, count, first, smallest) = (0L, 0L, 0L, long.MaxValue);
-        for (var keys = Keys; count < CommandLimits.AccessCeiling && keys.TryReadBytes(out var key); count++)
+        var (sum, first, smallest) = (0L, 0L, long.MaxValue);
+        var keys = new KeyWalk(Keys);
+        while (keys.MoveNext())
         {
+            var key = keys.Key;
             var cost = SetCost.OfMembers(records, key);
-            (first, smallest) = (count == 0 ? cost : first, Math.Min(smallest, cost));
+            (first, smallest) = (keys.Count == 1 ? cost : first, Math.Min(smallest, cost));
             sum += Operator switch
             {
                 SetOperator.Union => cost,
@@ -52,7 +54,7 @@ internal readonly ref struct SetCombination
             };
         }
 
-        return Math.Min(sum + (Operator == SetOperator.Intersection ? count * smallest : 0), CommandLimits.ReadCeiling);
+        return Math.Min(sum + keys.Cost + (Operator == SetOperator.Intersection ? keys.Count * smallest : 0), CommandLimits.ReadCeiling);
     }
 
     /// <summary>Returns the members; null if the command ends here, and its result is written.</summary>

@@ -8,14 +8,9 @@ internal static class SetCost
     /// <summary>Returns the cost of reading or changing up to <paramref name="count"/> members. It is above 0 also for an absent key.</summary>
     public static long OfMembers(StoredRecords records, ReadOnlySpan<byte> key, long count = long.MaxValue)
     {
-        if (records.FindHead(key) is { } head)
-        {
-            count = Math.Clamp(Math.Min(count, head.Count), 1, CommandLimits.AccessCeiling);
-            return records.GetChangeCost(key, count) + Math.Max(records.GetAverageLength(key, count), 0);
-        }
-
-        // The set is small, or the record with its size is on disk.
-        var all = records.GetCopiedLength(key);
-        return records.GetChangeCost(key, 1) + (count < all / CommandLimits.NameCeiling ? count * CommandLimits.NameCeiling : all);
+        if (records.FindHead(key) is not { } head)
+            return records.GetChangeCost(key, 1) + records.GetLength(key);
+        count = Math.Clamp(Math.Min(count, head.Count), 1, CommandLimits.AccessCeiling);
+        return records.GetChangeCost(key, count) + Math.Max(records.GetWrittenLength(key, count, CommandLimits.NameCeiling), 0);
     }
 }

@@ -50,13 +50,13 @@ public readonly ref struct SetMoveCommand : ICommand<SetMoveCommand>
         if (!set.TryOpen(From, ValueKind.Set))
             return;
         var isMember = set.GetLength(Member) >= 0;
-        if (isMember)
-            AnnounceRemoval(context);
+        var removedBytes = set.Count == 1 ? From.Length + set.Bytes : 0;
         if ((isMember || set.Count > 0) && !writer.TryOpen(To, ValueKind.Set))
             return;
         if (isMember && !From.SequenceEqual(To))
         {
             // The target comes first: a quota can refuse it, but not the removal.
+            context.Quota.WillMoveElement(Member.Length, removedBytes, hasTarget: set.Count > 0);
             writer.Put(Member, []);
             if (!context.Keys.GuardsAllow(From) || !writer.Save(To) || !writer.TryOpen(From, ValueKind.Set))
                 return;
@@ -66,16 +66,5 @@ public readonly ref struct SetMoveCommand : ICommand<SetMoveCommand>
         }
 
         context.Reply.WriteNumber(isMember ? 1 : 0);
-    }
-
-    /// <summary>Tells the quota what the open source will free, so that a partition that is full can still move members.</summary>
-    private void AnnounceRemoval(CommandContext context)
-    {
-        // A small set also stores the lengths of the name and of the value, and its form.
-        var (memberBytes, setBytes) = context.Collection.Head is null ? (Member.Length + 2, 1) : (Member.Length, CollectionHead.Size);
-        if (context.Collection.Count == 1)
-            context.Quota.WillRemove(From.Length + setBytes + memberBytes);
-        else
-            context.Quota.WillShrink(memberBytes);
     }
 }

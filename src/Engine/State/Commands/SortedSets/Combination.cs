@@ -76,20 +76,24 @@ internal readonly ref struct Combination
     {
         // An intersection looks up the members of its smallest source in the others, and a difference those of its first source.
         var (bound, cost) = (long.MaxValue, 0L);
-        for (var sources = Sources; Operation != CombineOperation.Union && sources.TryReadBytes(out var key);)
+        for (var first = new KeyWalk(Sources); Operation != CombineOperation.Union && first.MoveNext();)
         {
-            bound = Math.Min(bound, CountElements(records, key));
+            bound = Math.Min(bound, CountElements(records, first.Key));
             if (Operation == CombineOperation.Difference)
                 break;
         }
 
-        for (var sources = Sources; cost < CommandLimits.ReadCeiling && sources.TryReadBytes(out var key);)
+        var sources = new KeyWalk(Sources);
+        while (cost < CommandLimits.ReadCeiling && sources.MoveNext())
         {
+            var key = sources.Key;
             var members = Math.Min(bound, CountElements(records, key));
             cost += isStored ? SortedSetCost.OfChanging(records, key, members) : SortedSetCost.OfReading(records, key, members);
+            // The other operations read names only.
+            cost += Operation == CombineOperation.Intersection ? records.GetDiskCost(key, members) : 0;
         }
 
-        return cost;
+        return cost + sources.Cost;
     }
 
     private static long CountElements(StoredRecords records, ReadOnlySpan<byte> key) =>

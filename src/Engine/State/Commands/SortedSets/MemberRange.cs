@@ -96,6 +96,10 @@ public readonly ref struct MemberRange
         return start > stop ? (low, 0) : (low + (Descending ? size - 1 - stop : start), stop - start + 1);
     }
 
+    /// <summary>Returns the most members that the indexes select in a set of up to <paramref name="members"/>.</summary>
+    internal long CountAtMost(long members) =>
+        Start < 0 ? -Math.Max(Start, -members) : Stop < 0 ? members : Math.Max(0, Math.Min(Stop, members - 1) + 1 - Start);
+
     private static byte[] BoundOf(ReadOnlySpan<byte> member, bool isBehind) => [SortedSetFormat.ByMember, .. member, .. isBehind ? "\0"u8 : ""u8];
 
     /// <summary>Further bytes do not change the order of a bound among the names.</summary>

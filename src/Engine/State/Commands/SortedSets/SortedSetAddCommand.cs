@@ -39,8 +39,8 @@ public readonly ref struct SortedSetAddCommand : IRecordCommand<SortedSetAddComm
         CommandDefinition.ForRecord<SortedSetAddCommand>(CommandKind.SortedSetAdd, CommandTraits.InBatch | CommandTraits.ChangesSeveral) with
         {
             // Each member is in three names.
-            EstimateCost = static (records, body) =>
-                TryRead(body, out var command) ? records.GetChangeCost(command.Key, 3L * command.Count) + (2L * body.Length) : 0,
+            EstimateCost = static (records, body) => TryRead(body, out var command)
+                ? records.GetChangeCost(command.Key, 3L * command.Count) + (2L * body.Length) + records.GetDiskCost(command.Key, command.Count) : 0,
         };
 
     public ReadOnlySpan<byte> Key { get; private init; }

@@ -17,13 +17,14 @@ internal static class SortedSetCost
         return context.Meter.IsExceeded && context.Reply.Write(ResultStatus.LimitExceeded);
     }
 
-    /// <summary>Returns the number of members in a range of a large set, and in all of it. Both are the maximum for a small one.</summary>
+    /// <summary>Returns the number of members in a range of a large set, and in all of it. Both are upper bounds without its head.</summary>
     public static (long Selected, long All) CountMembers(StoredRecords records, ReadOnlySpan<byte> key, in MemberRange range)
     {
         if (records.FindHead(key) is not { } head)
             return (CollectionWriter.MaxSmallCount / 2, CollectionWriter.MaxSmallCount / 2);
         var members = SortedSetFormat.CountMembers(head.Count);
-        return (range.Find(members, name => records.CountElementsBelow(head, name)).Count, members);
+        return (records.IsHeadOnDisk(key) ? range.CountAtMost(members) : range.Find(members, name => records.CountElementsBelow(head, name)).Count,
+            members);
     }
 
     public static long OfReading(StoredRecords records, ReadOnlySpan<byte> key, long members) =>
@@ -31,5 +32,11 @@ internal static class SortedSetCost
 
     /// <summary>Returns the cost of copying or removing members.</summary>
     public static long OfChanging(StoredRecords records, ReadOnlySpan<byte> key, long members) =>
-        (AccessesPerChange * OfReading(records, key, members)) + records.GetChangeCost(key, Math.Min(2 * members, CommandLimits.AccessCeiling));
+        (AccessesPerChange * (records.FindHead(key) is null ? records.GetLength(key)
+            : records.GetWrittenLength(key, Math.Min(members, CommandLimits.AccessCeiling), CommandLimits.NameCeiling)))
+        + records.GetChangeCost(key, Math.Min(2 * members, CommandLimits.AccessCeiling));
+
+    /// <summary>Like the other overload, for members of a range. In the order of the members, their scores may be on disk.</summary>
+    public static long OfChanging(StoredRecords records, ReadOnlySpan<byte> key, long members, in MemberRange range) =>
+        OfChanging(records, key, members) + (range.IsByScore ? 0 : records.GetDiskCost(key, members));
 }

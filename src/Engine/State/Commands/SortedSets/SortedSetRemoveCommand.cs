@@ -16,7 +16,7 @@ public readonly ref struct SortedSetRemoveCommand : IRecordCommand<SortedSetRemo
         CommandKind.SortedSetRemove, CommandTraits.InBatch | CommandTraits.ChangesSeveral | CommandTraits.NeedsNoSpace) with
     {
         EstimateCost = static (records, body) => TryRead(body, out var command) && command.Members.TryCountBytes(out var count)
-            ? records.GetChangeCost(command.Key, 2L * count) + (2L * body.Length) : 0,
+            ? records.GetChangeCost(command.Key, 2L * count) + (2L * body.Length) + records.GetDiskCost(command.Key, count) : 0,
     };
 
     public ReadOnlySpan<byte> Key { get; private init; }

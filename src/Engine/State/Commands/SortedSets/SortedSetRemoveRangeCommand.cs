@@ -6,8 +6,8 @@ using RaftKv.Engine.Store;
 namespace RaftKv.Engine.State.Commands.SortedSets;
 
 /// <summary>
-/// Removes a range of members from the first of some keys that exists, like Redis ZREMRANGEBYSCORE, ZPOPMIN and ZMPOP. If fewer members stay than
-/// go, they become a new collection. So the work depends on the smaller part. The key keeps its expiry time.
+/// Removes a range of members from the first of some keys that exists, like Redis ZREMRANGEBYSCORE, ZPOPMIN and ZMPOP. The other members become a
+/// new collection if that writes less, or if the removal would exceed a ceiling. The key keeps its expiry time.
 /// Result: NotFound if no key exists. Else Ok, the number of removed members (8), their key (length, bytes), and on request the members in the
 /// order of the range (<see cref="MemberList"/>).
 /// Body: whether the members are returned (1), <see cref="MemberRange"/>, at least one key (length, bytes each) to the end.
@@ -76,10 +76,11 @@ public readonly ref struct SortedSetRemoveRangeCommand : ICommand<SortedSetRemov
     private void Remove(CommandContext context, in SortedSetReader set, ReadOnlySpan<byte> key)
     {
         var (first, count) = set.Find(Range);
-        var copiesRest = set.Count - count < count;
-        var accesses = copiesRest ? (SortedSetCost.AccessesPerChange * (set.Count - count)) + (ReturnsMembers ? count : 0)
-            : SortedSetCost.AccessesPerChange * count;
-        if (SortedSetCost.Refuses(context, accesses))
+        var toRemove = SortedSetCost.AccessesPerChange * count;
+        var toCopy = (SortedSetCost.AccessesPerChange * (set.Count - count)) + (ReturnsMembers ? count : 0);
+        var copiesRest = CollectionWriter.CanAccess(toCopy)
+            && (!CollectionWriter.CanAccess(toRemove) || ShouldCopyRest(context.Collection, set.Count, first, count));
+        if (SortedSetCost.Refuses(context, copiesRest ? toCopy : toRemove))
             return;
         using var removed = new PooledBuffer();
         for (var i = 0L; i < count && (ReturnsMembers || !copiesRest); i++)
@@ -99,6 +100,18 @@ public readonly ref struct SortedSetRemoveRangeCommand : ICommand<SortedSetRemov
         context.Reply.Buffer.Write(removed.Span);
     }
 
+    /// <summary>Both elements of a member have the same bytes, so one half of the collection is measured.</summary>
+    private bool ShouldCopyRest(CollectionReader set, long all, long first, long count)
+    {
+        var (half, kept) = (Range.IsByScore ? all : 0, all - count);
+        var most = CollectionWriter.MaxRestBytes(count, kept);
+        if (kept < count && set.CountBytes(half, first - half, most) + set.CountBytes(first + count, half + all - first - count, most) <= most)
+            return true;
+        // The removal writes the key and its head, and both elements of each member but for one score.
+        var limit = (CommandLimits.WriteCeiling - CommandLimits.KeyCeiling - CollectionHead.Size + (count * SortedSetFormat.ScoreSize)) / 2;
+        return Math.Min(set.Bytes / 2, count * CommandLimits.NameCeiling) > limit && set.CountBytes(first, count, limit) > limit;
+    }
+
     private bool TryKeepRest(CommandContext context, in SortedSetReader set, ReadOnlySpan<byte> key, long first, long count)
     {
         var half = Range.IsByScore ? set.Count : 0;
@@ -112,13 +125,16 @@ public readonly ref struct SortedSetRemoveRangeCommand : ICommand<SortedSetRemov
     private long EstimateCost(StoredRecords records)
     {
         var cost = 0L;
-        for (var keys = Keys; keys.TryReadBytes(out var key);)
+        var keys = new KeyWalk(Keys);
+        while (keys.MoveNext())
         {
+            var key = keys.Key;
             var (count, all) = SortedSetCost.CountMembers(records, key, Range);
             var returned = ReturnsMembers ? SortedSetCost.OfReading(records, key, count) : 0;
-            cost = Math.Max(cost, returned + SortedSetCost.OfChanging(records, key, Math.Min(count, all - count)));
+            var changed = count == all && !records.IsHeadOnDisk(key) ? 0 : records.GuessRange(key, count);
+            cost = Math.Max(cost, returned + SortedSetCost.OfChanging(records, key, changed, Range));
         }
 
-        return cost;
+        return cost + keys.Cost;
     }
 }

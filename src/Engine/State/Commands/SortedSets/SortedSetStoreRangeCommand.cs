@@ -16,8 +16,7 @@ public readonly ref struct SortedSetStoreRangeCommand : ICommand<SortedSetStoreR
         CommandDefinition.For<SortedSetStoreRangeCommand>(CommandKind.SortedSetStoreRange, CommandTraits.InBatch | CommandTraits.ChangesSeveral) with
         {
             ReadKeys = static body => TryRead(body, out var command) ? new CommandKeys(command.From, command.To) : default,
-            EstimateCost = static (records, body) => TryRead(body, out var command)
-                ? SortedSetCost.OfChanging(records, command.From, SortedSetCost.CountMembers(records, command.From, command.Range).Selected) : 0,
+            EstimateCost = static (records, body) => TryRead(body, out var command) ? command.EstimateCost(records) : 0,
         };
 
     public ReadOnlySpan<byte> From { get; private init; }
@@ -56,4 +55,7 @@ public readonly ref struct SortedSetStoreRangeCommand : ICommand<SortedSetStoreR
         copy.Add(set, first, count);
         copy.Store(To);
     }
+
+    private long EstimateCost(StoredRecords records) =>
+        SortedSetCost.OfChanging(records, From, SortedSetCost.CountMembers(records, From, Range).Selected, Range);
 }

@@ -13,7 +13,7 @@ internal ref struct StreamChanges(CommandContext context, OpenStream stream)
     /// A command that removes more elements than this, and keeps no more than this and <see cref="MaxKeptBytes"/>, writes the kept ones into a new
     /// collection. The old one is garbage then. Constants of the format: all replicas must decide the same.
     /// </summary>
-    private const int MaxKept = 10_000, MaxKeptBytes = 4 << 20;
+    public const int MaxKept = 10_000, MaxKeptBytes = 4 << 20;
 
     private readonly OpenStream _stream = stream;
 
@@ -128,7 +128,7 @@ internal ref struct StreamChanges(CommandContext context, OpenStream stream)
         foreach (var name in names)
         {
             if (elements.TryGet(name, out var value))
-                Put(name, value);
+                context.CollectionWriter.Put(name, value, isCopy: true);
         }
 
         return names.Count > 0;

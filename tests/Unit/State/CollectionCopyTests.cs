@@ -1,0 +1,101 @@
+using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Control;
+using RaftKv.Engine.State.Commands.Elements;
+using RaftKv.Engine.State.Commands.Keys;
+using RaftKv.Engine.State.Commands.Lists;
+using RaftKv.Engine.State.Commands.Sets;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Partitions;
+using RaftKv.Engine.Store;
+using RaftKv.Tests.Harness.State;
+using Xunit;
+using static RaftKv.Tests.Unit.State.CollectionCommands;
+using static RaftKv.Tests.Unit.State.HashDriver;
+
+namespace RaftKv.Tests.Unit.State;
+
+/// <summary>Commands that copy or move stored elements: when a trim copies the rest, and what quotas allow.</summary>
+public sealed class CollectionCopyTests : IDisposable
+{
+    private readonly CommandDriver _group = new();
+
+    public CollectionCopyTests()
+    {
+        _group.Apply(into => SetFeatureLevelCommand.Encode(into, FeatureLevel.Current));
+        _group.Partition = 5;
+        SetQuota(default);
+    }
+
+    public void Dispose() => _group.Dispose();
+
+    [Fact]
+    public void A_trim_of_many_short_elements_does_not_copy_a_few_long_ones()
+    {
+        Succeed(PushValues("l", 2_000, 1), PushValues("l", 2, 1 << 20), into => ListTrimCommand.Encode(into, "l"u8, -2, -1));
+        Assert.InRange(_group.Machine.TouchedBytes, 1, 100_000);
+        Succeed(AddMembers(0, 21), AddMembers(21, 20, 60_000), RemoveMembers(21));
+        Assert.InRange(_group.Machine.TouchedBytes, 1, 200_000);
+        Assert.Equal(2 + 40, _group.CountElements());
+    }
+
+    [Fact]
+    public void A_removal_whose_names_exceed_the_ceiling_copies_the_rest()
+    {
+        Succeed(AddMembers(0, 130, 65_000), AddMembers(130, 130, 65_000), AddMembers(260, 300));
+        Assert.Equal(260, new CommandResult(_group.Apply(RemoveMembers(260))).Number);
+        _group.CollectGarbage();
+        Assert.Equal(600, _group.CountElements());
+    }
+
+    [Fact]
+    public void A_lowered_quota_for_values_refuses_new_elements_but_no_stored_ones()
+    {
+        Succeed(PushValues("l", 2_000, 100), AddMembers(0, 100));
+        _group.AddEntries("s", 10_010, bytes: 100);
+        SetQuota(new PartitionQuota(0, 0, MaxValueBytes: 4));
+        Assert.Equal(QuotaKind.ValueBytes, _group.Run(PushValues("l", 1, 5)).Quota);
+        Succeed(into => ListTrimCommand.Encode(into, "l"u8, 0, 9), MoveValue("l", "m"), MoveValue("l", "l"), RemoveMembers(99));
+        // So many insertions at one place move the neighbours.
+        Succeed(PushValues("m", 1, 1), MoveValue("l", "m"));
+        for (var i = 0; i < 25; i++)
+            Succeed(into => ListInsertCommand.Encode(into, "m"u8, ListEnd.First, [1], "x"u8));
+        SetQuota(new PartitionQuota(0, 0, MaxValueBytes: 90));
+        Succeed(StreamDriver.Trim("s", new() { MaxLength = 2 }));
+    }
+
+    [Theory]
+    [InlineData(2, 200, 1)]
+    [InlineData(1, 2_000, 0)]
+    [InlineData(1, 2_000, 1)]
+    [InlineData(100, 200, 1)]
+    [InlineData(2, 200, 64)]
+    public void An_element_moves_at_a_full_quota(int count, int length, int inTarget)
+    {
+        Succeed(PushValues("l", count, length));
+        for (var i = 0; i < count; i++)
+            Succeed(into => ElementPutCommand.Encode(into, ValueKind.Set, "s"u8, Bytes($"{i}".PadRight(length)), []));
+        for (var i = 0; i < inTarget; i++)
+            Succeed(PushValues("m", 1, 1), into => ElementPutCommand.Encode(into, ValueKind.Set, "t"u8, [(byte)i], []));
+        var member = Bytes("0".PadRight(length));
+        foreach (var move in new[] { MoveValue("l", "m"), into => SetMoveCommand.Encode(into, "s"u8, "t"u8, member) })
+        {
+            FillQuota();
+            Succeed(move);
+        }
+
+        FillQuota();
+        Assert.Equal(QuotaKind.Bytes, _group.Run(MoveValue("m", "a key that is much longer")).Quota);
+
+        void FillQuota() => SetQuota(new PartitionQuota(_group.Run(UsageCommand.Encode).UsedBytes, 0));
+    }
+
+    [Fact]
+    public void The_refusal_of_a_copy_says_how_members_are_counted() =>
+        Assert.Contains("sorted set counts as two", CommandLimits.Describe(CeilingKind.CopiedElements), StringComparison.Ordinal);
+
+    private void Succeed(params Action<PooledBuffer>[] commands) =>
+        Assert.All(commands, command => Assert.Equal(ResultStatus.Ok, new CommandResult(_group.Apply(command)).Status));
+
+    private void SetQuota(PartitionQuota quota) => _group.Apply(into => SetPartitionCommand.Encode(into, quota));
+}
