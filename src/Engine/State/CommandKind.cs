@@ -88,6 +88,9 @@ public enum CommandKind : byte
     [SinceLevel(3)]
     ElementBrowse = 53,
 
+    [SinceLevel(3)]
+    Preview = 54,
+
     // Commands of nodes and operators
     OpenSession = 64,
     ResolveOutcome = 65,

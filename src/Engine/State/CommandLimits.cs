@@ -72,8 +72,8 @@ public sealed class CommandLimits
         length <= _maxKeyBytes ? null : $"The key is {length} bytes long; the limit is {_maxKeyBytes} bytes.";
 
     /// <summary>Returns null if the name of an element, such as a field, is short enough, or a sentence that names the limit.</summary>
-    public string? CheckName(int length) =>
-        Math.Min(_maxKeyBytes, NameCeiling) is var limit && length <= limit ? null : $"The field is {length} bytes long; the limit is {limit} bytes.";
+    public string? CheckName(int length, string what = "field", int ceiling = NameCeiling) =>
+        Math.Min(_maxKeyBytes, ceiling) is var limit && length <= limit ? null : $"The {what} is {length} bytes long; the limit is {limit} bytes.";
 
     /// <summary>Returns null if a value is short enough, or a sentence that names the limit.</summary>
     public string? CheckValue(long length) =>

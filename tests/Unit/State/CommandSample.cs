@@ -81,6 +81,7 @@ internal sealed record CommandSample(Action<PooledBuffer> Encode)
             new(into => ElementRandomCommand.Encode(into, ValueKind.Hash, "hash"u8, -2, 1, namesOnly: false)) { Before = PutHash },
         [CommandKind.ElementRequire] =
             new(into => ElementRequireCommand.Encode(into, ValueKind.Hash, "hash"u8, "other"u8, exists: false, [])) { Before = PutHash },
+        [CommandKind.Preview] = new(PreviewCommandTests.Preview("list", PreviewCommandTests.Push("a"))),
         [CommandKind.SetPop] = new(SetDriver.Pop("set", 1)) { Before = SetDriver.AddSample },
         [CommandKind.SetMove] = new(SetDriver.Move("set", "other", "a")) { Before = SetDriver.AddSample },
         [CommandKind.SetCombine] = new(SetDriver.Combine(default, "set", "other")) { Before = SetDriver.AddSample },

@@ -111,6 +111,9 @@ public readonly ref struct CommandResult
     /// <summary>The results of an Ok result of Batch.</summary>
     public BatchResult Batch => new(Body);
 
+    /// <summary>Returns a copy of the encoded result.</summary>
+    public byte[] ToArray() => _encoded.ToArray();
+
     private ReadOnlySpan<byte> At(int offset, int length) =>
         Body.Length >= offset + length ? Body[offset..] : throw InvalidResult();
 

@@ -12,7 +12,7 @@ namespace RaftKv.Engine.State.Execution;
 /// </summary>
 /// <remarks>
 /// Invariant: only a command of a log entry (<see cref="MayWrite"/>) changes records, and only through <see cref="Records"/>
-/// (<c>ReadCommandTests</c>).
+/// (<c>ReadCommandTests</c>). A preview changes <see cref="Staged"/> alone.
 /// </remarks>
 internal sealed class CommandContext : IDisposable
 {
@@ -100,9 +100,9 @@ internal sealed class CommandContext : IDisposable
 
     /// <summary>
     /// Feature level of the group. A command whose effect depends on the level reads it here, so that all replicas switch at the same
-    /// entry.
+    /// entry. A preview has the current level: it changes nothing, and its commit waits until the group has that level.
     /// </summary>
-    public int Level => GroupLevel.Value;
+    public int Level => MayWrite || !Staged.IsActive ? GroupLevel.Value : FeatureLevel.Current;
 
     public StateHash Hash { get; }
 

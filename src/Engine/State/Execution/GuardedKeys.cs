@@ -45,6 +45,9 @@ internal sealed class GuardedKeys(IGroupState state, RecordWriter records)
         (_partition, Current) = (partition,
             _partitions.Count == 0 ? PartitionGuards.None : _partitions.GetValueOrDefault(partition, PartitionGuards.None));
 
+    /// <summary>Allows all changes until the next <see cref="SelectPartition"/>, for a query that forgets them.</summary>
+    public void IgnoreAll() => Current = PartitionGuards.None;
+
     /// <summary>Notes that the entry has shown the token of a lock that is held exclusively.</summary>
     public void AddShownToken(ReadOnlySpan<byte> name, ulong token)
     {

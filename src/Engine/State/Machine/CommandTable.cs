@@ -10,6 +10,7 @@ using RaftKv.Engine.State.Commands.HyperLogLogs;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Lists;
 using RaftKv.Engine.State.Commands.Locks;
+using RaftKv.Engine.State.Commands.Previews;
 using RaftKv.Engine.State.Commands.Sets;
 using RaftKv.Engine.State.Commands.SortedSets;
 using RaftKv.Engine.State.Commands.Streams;
@@ -70,6 +71,7 @@ public static class CommandTable
         ElementRandomCommand.Definition,
         ElementRequireCommand.Definition,
         ElementBrowseCommand.Definition,
+        PreviewCommand.Definition,
         CustomCommand.Definition,
         ListPushCommand.Definition,
         ListPopCommand.Definition,

@@ -7,8 +7,14 @@ public readonly ref struct MemberPage
 {
     /// <exception cref="InvalidDataException">It is the result of another command.</exception>
     public MemberPage(CollectionResult result)
+        : this(result.Items)
     {
-        var reader = new ByteReader(result.Items);
+    }
+
+    /// <exception cref="InvalidDataException">They are the items of another command.</exception>
+    public MemberPage(ReadOnlySpan<byte> items)
+    {
+        var reader = new ByteReader(items);
         if (!reader.TryReadInt64(out var matches) || !reader.TryReadInt64(out var index) || !reader.TryReadInt64(out var rank))
             throw CommandResult.InvalidResult();
         (Matches, FirstIndex, FirstRank) = (matches, index, rank);
