@@ -30,7 +30,7 @@ public sealed class Entry<T>
     /// <summary>Time at which the key expires, by the wall clocks of a majority of the nodes; null for never.</summary>
     public DateTimeOffset? ExpiresAt { get; init; }
 
-    internal static Entry<T> Of(string key, Entry entry, IValueSerializer<T> serializer, string? field = null)
+    internal static Entry<T> Of(string key, Entry entry, IValueSerializer<T> serializer, string? field = null, string? entryId = null)
     {
         try
         {
@@ -38,7 +38,8 @@ public sealed class Entry<T>
         }
         catch (JsonException e) when (serializer is JsonValueSerializer<T>)
         {
-            var place = field is null ? "" : $"field '{PrintableText.OfKey(Encoding.UTF8.GetBytes(field))}' of ";
+            var place = entryId is not null ? $"entry {entryId} of "
+                : field is null ? "" : $"field '{PrintableText.OfKey(Encoding.UTF8.GetBytes(field))}' of ";
             throw new JsonException(
                 $"The value of {place}key '{PrintableText.OfKey(Encoding.UTF8.GetBytes(key))}' is no JSON of the type {typeof(T).Name}: {e.Message}",
                 e.Path, e.LineNumber, e.BytePositionInLine, e);

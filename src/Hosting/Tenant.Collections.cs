@@ -3,6 +3,7 @@ using RaftKv.Consensus.Groups;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.Store;
 using RaftKv.Hosting.Collections;
 using RaftKv.Hosting.Node;
 using RaftKv.Hosting.Requests;
@@ -19,6 +20,9 @@ public sealed partial class Tenant
 
     internal CommandLimits Limits => _limits;
 
+    /// <inheritdoc cref="WallTime.Of"/>
+    internal long WallNow => WallTime.Of(_executor);
+
     /// <summary>Returns a hash: fields with texts as values. Sends no request.</summary>
     /// <exception cref="ArgumentException">The key is too long, or no valid UTF-16.</exception>
     public TenantHash<string> Hash(string key) => Hash(key, TextValueSerializer.Instance);
@@ -34,9 +38,54 @@ public sealed partial class Tenant
     public TenantHash<T> Hash<T>(string key, IValueSerializer<T> serializer)
     {
         ArgumentNullException.ThrowIfNull(serializer);
-        var encoded = StrictText.Encode(key, nameof(key));
-        CheckKey(encoded);
-        return new TenantHash<T>(this, key, serializer, new StoredHash(this, encoded));
+        return new TenantHash<T>(this, key, serializer, new StoredHash(this, EncodeCollectionKey(key), ValueKind.Hash));
+    }
+
+    /// <summary>Returns a list of texts. Sends no request.</summary>
+    /// <exception cref="ArgumentException">The key is too long, or no valid UTF-16.</exception>
+    public TenantList<string> List(string key) => List(key, TextValueSerializer.Instance);
+
+    /// <summary>Returns a list of elements that are stored as JSON. Sends no request.</summary>
+    /// <param name="key">Key of the list.</param>
+    /// <param name="type">Type of the values, from a <c>JsonSerializerContext</c>.</param>
+    public TenantList<T> List<T>(string key, JsonTypeInfo<T> type) => List(key, new JsonValueSerializer<T>(type));
+
+    /// <summary>Returns a list of elements that a serializer of the application stores. Sends no request.</summary>
+    /// <param name="key">Key of the list.</param>
+    /// <param name="serializer">Serializer of the values.</param>
+    public TenantList<T> List<T>(string key, IValueSerializer<T> serializer)
+    {
+        ArgumentNullException.ThrowIfNull(serializer);
+        return new TenantList<T>(this, key, serializer, new StoredCollection(this, EncodeCollectionKey(key), ValueKind.List));
+    }
+
+    /// <summary>Returns a set of different texts. Sends no request.</summary>
+    /// <exception cref="ArgumentException">The key is too long, or no valid UTF-16.</exception>
+    public TenantSet Set(string key) => new(this, key, new StoredHash(this, EncodeCollectionKey(key), ValueKind.Set));
+
+    /// <summary>Returns a set whose members are ordered by a score. Sends no request.</summary>
+    /// <param name="key">Key of the set.</param>
+    /// <param name="descending">True if the highest score comes first. The order belongs to the handle, and is not stored.</param>
+    /// <exception cref="ArgumentException">The key is too long, or no valid UTF-16.</exception>
+    public TenantSortedSet SortedSet(string key, bool descending = false) =>
+        new(this, key, descending, new StoredCollection(this, EncodeCollectionKey(key), ValueKind.SortedSet));
+
+    /// <summary>Returns a stream of texts: a log that many readers follow. Sends no request.</summary>
+    /// <exception cref="ArgumentException">The key is too long, or no valid UTF-16.</exception>
+    public TenantStream<string> Stream(string key) => Stream(key, TextValueSerializer.Instance);
+
+    /// <summary>Returns a stream of entries that are stored as JSON. Sends no request.</summary>
+    /// <param name="key">Key of the stream.</param>
+    /// <param name="type">Type of the values, from a <c>JsonSerializerContext</c>.</param>
+    public TenantStream<T> Stream<T>(string key, JsonTypeInfo<T> type) => Stream(key, new JsonValueSerializer<T>(type));
+
+    /// <summary>Returns a stream of entries that a serializer of the application stores. Sends no request.</summary>
+    /// <param name="key">Key of the stream.</param>
+    /// <param name="serializer">Serializer of the values.</param>
+    public TenantStream<T> Stream<T>(string key, IValueSerializer<T> serializer)
+    {
+        ArgumentNullException.ThrowIfNull(serializer);
+        return new TenantStream<T>(this, key, serializer, new StoredCollection(this, EncodeCollectionKey(key), ValueKind.Stream));
     }
 
     /// <summary>True if the other object stands for the same tenant.</summary>
@@ -63,6 +112,27 @@ public sealed partial class Tenant
             : RunAtLevelAsync(operation, read, cancellationToken);
     }
 
+    /// <summary>Sends an encoded write of a collection. Returns its encoded result, which is Ok or NotFound.</summary>
+    internal ValueTask<byte[]> CallAsync(byte[] key, byte[] command, RequestOptions options, CancellationToken cancellationToken)
+    {
+        var operation = Rent<byte[]>(key, OperationKind.Write, options.Timeout);
+        operation.Command.Write(command);
+        return AddConditions(operation, key, options.Lock) is { } locksApart
+            ? RunAcrossPartitionsAsync(operation, locksApart, CopyResult, cancellationToken)
+            : RunAtLevelAsync(operation, CopyResult, cancellationToken);
+    }
+
+    /// <summary>Like <see cref="CallAsync"/>, for an encoded preview.</summary>
+    internal ValueTask<byte[]> PreviewAsync(byte[] key, byte[] preview, ReadOptions options, CancellationToken cancellationToken)
+    {
+        var operation = Rent<byte[]>(key, OperationKind.Read, options.Timeout);
+        operation.Command.Write(preview);
+        return RunAtLevelAsync(operation, CopyResult, cancellationToken);
+    }
+
+    private static byte[] CopyResult(PendingOperation<byte[]> operation) =>
+        (ReadResult(operation) is { Status: ResultStatus.NotFound } missing ? missing : ReadOk(operation)).ToArray();
+
     private static (long, PutResult) ReadChanged(PendingOperation<(long, PutResult)> operation) =>
         ReadResult(operation) is { Status: ResultStatus.ConditionFailed } failed
             ? (0, new PutResult(false, failed.Revision))
@@ -70,6 +140,13 @@ public sealed partial class Tenant
 
     private static (long, PutResult) ReadChecked(PendingOperation<(long, PutResult)> operation) =>
         ReadResult(operation) is { Status: not ResultStatus.Ok } failed ? throw TenantChecks.ErrorOf(failed, operation.Request) : default;
+
+    private byte[] EncodeCollectionKey(string key)
+    {
+        var encoded = StrictText.Encode(key, nameof(key));
+        CheckKey(encoded);
+        return encoded;
+    }
 
     private CollectionAnswer ToAnswer(uint group, CommandResult result)
     {

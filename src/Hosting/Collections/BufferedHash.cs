@@ -3,7 +3,6 @@ using System.Text;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Elements;
-using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
 using RaftKv.Hosting.Requests;
@@ -12,18 +11,14 @@ using RaftKv.Hosting.Transactions;
 namespace RaftKv.Hosting.Collections;
 
 /// <summary>
-/// A hash in one attempt of a transaction. Writes are kept for the commit, and are laid over the answers of later reads. All handles of the key
-/// share this object.
+/// A hash or a set in a transaction. The written fields are laid over the answers of later reads.
 /// </summary>
 /// <remarks>
-/// Invariant: the commit sends the writes in the order of the calls. So they have the same effect as outside of a transaction, also on the
-/// expiry of a hash that is missing or empty in between (<c>HashModelTests</c>).
 /// Invariant: a call about one field depends on the value of this field only (<c>HashTransactionTests</c>).
 /// </remarks>
-internal sealed class BufferedHash(TenantTransaction transaction, byte[] key) : IHashAccess, IBufferedCollection
+internal sealed class BufferedHash(TenantTransaction transaction, byte[] key, ValueKind kind)
+    : BufferedCollection(transaction, key, kind), IHashAccess
 {
-    private readonly List<Action<PooledBuffer>> _commands = [];
-
     // Fields that were written since the hash was last cleared; null for a removed one.
     private readonly Dictionary<byte[], byte[]?> _written = new(BytesComparer.Instance);
 
@@ -36,41 +31,16 @@ internal sealed class BufferedHash(TenantTransaction transaction, byte[] key) : 
     // Fields of the last command if that is a put. Further puts join it.
     private Dictionary<byte[], byte[]>? _lastPut;
     private long? _storedCount;
-    private bool _isCleared;
 
-    public byte[] Key => key;
-
-    public bool IsChanged => _commands.Count > 0;
-
-    public async ValueTask<long> CountAsync(ReadOptions options, CancellationToken cancellationToken)
+    public override async ValueTask<long> CountAsync(ReadOptions options, CancellationToken cancellationToken)
     {
-        using var call = transaction.BeginCall(key, default, cancellationToken);
+        using var call = Transaction.BeginCall(Key, default, cancellationToken);
         return await CountFieldsAsync(cancellationToken).ConfigureAwait(false);
-    }
-
-    public ValueTask ClearAsync(RequestOptions options, CancellationToken cancellationToken)
-    {
-        if (cancellationToken.IsCancellationRequested)
-            return ValueTask.FromCanceled(cancellationToken);
-        using var call = transaction.BeginCall(key, options.Lock, CancellationToken.None);
-        PrepareKeyCommand();
-        Delete();
-        return default;
-    }
-
-    public ValueTask ExpireAsync(Expiry expiry, RequestOptions options, CancellationToken cancellationToken)
-    {
-        if (cancellationToken.IsCancellationRequested)
-            return ValueTask.FromCanceled(cancellationToken);
-        using var call = transaction.BeginCall(key, options.Lock, CancellationToken.None);
-        PrepareKeyCommand();
-        Add(into => ExpireCommand.Encode(into, key, expiry));
-        return default;
     }
 
     public async ValueTask<Entry?> GetAsync(byte[] field, ReadOptions options, CancellationToken cancellationToken)
     {
-        using var call = transaction.BeginCall(key, default, cancellationToken);
+        using var call = Transaction.BeginCall(Key, default, cancellationToken);
         // The commit does not check revision and expiry, so the delegate must not see them. A serializer may change the copy.
         return await ReadFieldAsync(field, cancellationToken).ConfigureAwait(false) is { } value ? new Entry(value.ToArray(), 0, null) : null;
     }
@@ -78,7 +48,7 @@ internal sealed class BufferedHash(TenantTransaction transaction, byte[] key) : 
     public async ValueTask<PutResult> PutAsync(
         byte[] field, byte[] value, WriteCondition condition, RequestOptions options, CancellationToken cancellationToken)
     {
-        using var call = transaction.BeginCall(key, options.Lock, cancellationToken);
+        using var call = Transaction.BeginCall(Key, options.Lock, cancellationToken);
         var isAllowed = condition == WriteCondition.None
             || (await ReadFieldAsync(field, cancellationToken).ConfigureAwait(false) is null) == (condition == WriteCondition.IfAbsent);
         if (isAllowed)
@@ -88,34 +58,34 @@ internal sealed class BufferedHash(TenantTransaction transaction, byte[] key) : 
 
     public async ValueTask<long> IncrementAsync(byte[] field, long delta, RequestOptions options, CancellationToken cancellationToken)
     {
-        using var call = transaction.BeginCall(key, options.Lock, cancellationToken);
+        using var call = Transaction.BeginCall(Key, options.Lock, cancellationToken);
         var number = 0L;
         if (await ReadFieldAsync(field, cancellationToken).ConfigureAwait(false) is { } value && !Numbers.TryParse(value, out number))
-            throw TenantChecks.WrongValue(ResultStatus.NotAnInteger, key);
+            throw TenantChecks.WrongValue(ResultStatus.NotAnInteger, Key);
         if (!Numbers.TryAdd(number, delta, out var sum))
-            throw TenantChecks.WrongValue(ResultStatus.Overflow, key);
+            throw TenantChecks.WrongValue(ResultStatus.Overflow, Key);
         Put(field, Encoding.ASCII.GetBytes(sum.ToString(CultureInfo.InvariantCulture)));
         return sum;
     }
 
     public async ValueTask<bool> RemoveAsync(byte[] field, RequestOptions options, CancellationToken cancellationToken)
     {
-        using var call = transaction.BeginCall(key, options.Lock, cancellationToken);
+        using var call = Transaction.BeginCall(Key, options.Lock, cancellationToken);
         if (await ReadFieldAsync(field, cancellationToken).ConfigureAwait(false) is null)
             return false;
-        transaction.CountCommand(key.Length + field.Length);
-        Add(into => ElementRemoveCommand.Encode(into, ValueKind.Hash, key, field));
+        Transaction.CountCommand(Key.Length + field.Length);
+        Add(into => ElementRemoveCommand.Encode(into, Kind, Key, field));
         _written[field] = null;
         return true;
     }
 
     public async ValueTask<FieldPage> ReadPageAsync(byte[] prefix, byte[]? cursor, CancellationToken cancellationToken)
     {
-        using var call = transaction.BeginCall(key, default, cancellationToken);
-        var page = _isCleared
+        using var call = Transaction.BeginCall(Key, default, cancellationToken);
+        var page = IsCleared
             ? new FieldPage([], null)
-            : HashQueries.ReadPage(await transaction.QueryAsync(
-                key, HashQueries.Page(key, prefix, cursor), isOfElement: false, cancellationToken, isLaterPage: cursor is not null)
+            : HashQueries.ReadPage(await Transaction.QueryAsync(
+                Key, HashQueries.Page(Kind, Key, prefix, cursor), isOfElement: false, cancellationToken, isLaterPage: cursor is not null)
                 .ConfigureAwait(false));
         page.Fields.RemoveAll(stored => _written.ContainsKey(stored.Field));
         foreach (var (field, value) in _written)
@@ -129,46 +99,50 @@ internal sealed class BufferedHash(TenantTransaction transaction, byte[] key) : 
         return page;
     }
 
-    public async ValueTask<bool> ExistsAsync() =>
+    public override async ValueTask<bool> ExistsAsync() =>
         _written.Values.Any(value => value is not null) || await CountFieldsAsync(CancellationToken.None).ConfigureAwait(false) > 0;
 
-    public void Delete()
+    public override void Delete()
     {
-        Add(into => DeleteCommand.Encode(into, key));
+        base.Delete();
         _written.Clear();
-        _isCleared = true;
     }
 
-    public void AddConditions(TenantBatch batch)
+    public override void AddConditions(TenantBatch batch)
     {
         foreach (var (field, value) in _required)
         {
             batch.AddForCollection(
-                key, into => ElementRequireCommand.Encode(into, ValueKind.Hash, key, field, value is not null, value), isWrite: false);
+                Key, into => ElementRequireCommand.Encode(into, Kind, Key, field, value is not null, value), isWrite: false);
         }
     }
 
-    public void AddWrites(TenantBatch batch) => _commands.ForEach(command => batch.AddForCollection(key, command, isWrite: true));
+    protected override void Add(Action<PooledBuffer> command)
+    {
+        base.Add(command);
+        _lastPut = null;
+    }
 
     private static int Compare(byte[] left, byte[] right) => left.AsSpan().SequenceCompareTo(right);
 
     private async ValueTask<byte[]?> ReadFieldAsync(byte[] field, CancellationToken cancellationToken)
     {
-        if (_written.TryGetValue(field, out var value) || _isCleared || _required.TryGetValue(field, out value))
+        if (_written.TryGetValue(field, out var value) || IsCleared || _required.TryGetValue(field, out value))
             return value;
-        var answer = await transaction.QueryAsync(key, HashQueries.Value(key, field), isOfElement: true, cancellationToken).ConfigureAwait(false);
+        var answer = await Transaction.QueryAsync(Key, HashQueries.Value(Kind, Key, field), isOfElement: true, cancellationToken)
+            .ConfigureAwait(false);
         return _required[field] = HashQueries.ReadValue(answer);
     }
 
     private async ValueTask<long> CountFieldsAsync(CancellationToken cancellationToken)
     {
         var count = (long)_written.Values.Count(value => value is not null);
-        if (_isCleared)
+        if (IsCleared)
             return count;
         var unknown = _written.Keys.Where(field => !_isStored.ContainsKey(field)).ToList();
         if (_storedCount is null || unknown.Count > 0)
         {
-            var answer = await transaction.QueryAsync(key, HashQueries.Count(key, unknown), isOfElement: false, cancellationToken)
+            var answer = await Transaction.QueryAsync(Key, HashQueries.Count(Kind, Key, unknown), isOfElement: false, cancellationToken)
                 .ConfigureAwait(false);
             _storedCount = answer.Count;
             foreach (var (field, exists) in unknown.Zip(HashQueries.ReadExistence(answer)))
@@ -182,9 +156,9 @@ internal sealed class BufferedHash(TenantTransaction transaction, byte[] key) : 
     private void Put(byte[] field, byte[] value)
     {
         if (_lastPut is not null && _lastPut.TryGetValue(field, out var before))
-            transaction.CountCommandBytes(value.Length - before.Length);
+            Transaction.CountCommandBytes(value.Length - before.Length);
         else
-            transaction.CountCommand((_lastPut is null ? key.Length : 0) + field.Length + value.Length);
+            Transaction.CountCommand((_lastPut is null ? Key.Length : 0) + field.Length + value.Length);
         if (_lastPut is null)
         {
             var fields = new Dictionary<byte[], byte[]>(BytesComparer.Instance);
@@ -198,22 +172,8 @@ internal sealed class BufferedHash(TenantTransaction transaction, byte[] key) : 
     private void EncodePut(PooledBuffer into, Dictionary<byte[], byte[]> fields)
     {
         var first = fields.First();
-        ElementPutCommand.Encode(into, ValueKind.Hash, key, first.Key, first.Value);
+        ElementPutCommand.Encode(into, Kind, Key, first.Key, first.Value);
         foreach (var (field, value) in fields.Skip(1))
             ElementPutCommand.AddElement(into, field, value);
-    }
-
-    /// <summary>Delete and Expire accept a key of any kind. Unless an earlier command checks the kind, a query of the hash comes first.</summary>
-    private void PrepareKeyCommand()
-    {
-        transaction.CountCommand(2 * key.Length);
-        if (!IsChanged)
-            Add(into => into.Write(HashQueries.Count(key)));
-    }
-
-    private void Add(Action<PooledBuffer> command)
-    {
-        _commands.Add(command);
-        _lastPut = null;
     }
 }

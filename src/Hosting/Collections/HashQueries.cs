@@ -6,16 +6,14 @@ using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting.Collections;
 
-/// <summary>Encodes the queries of a hash, and reads their answers.</summary>
+/// <summary>Encodes the queries of a hash or a set, and reads their answers.</summary>
 internal static class HashQueries
 {
-    private const int PageBytes = 1 << 20;
-
     /// <summary>Asks for the number of fields, and which of some fields exist. Like each query, it fails for a key of another kind.</summary>
-    public static byte[] Count(byte[] key, params IEnumerable<byte[]> fields)
+    public static byte[] Count(ValueKind kind, byte[] key, IEnumerable<byte[]> fields)
     {
         using var query = new PooledBuffer();
-        ElementGetCommand.Encode(query, ValueKind.Hash, key, lengthsOnly: true);
+        ElementGetCommand.Encode(query, kind, key, lengthsOnly: true);
         foreach (var field in fields)
             ElementGetCommand.AddElement(query, field);
         return query.Span.ToArray();
@@ -30,10 +28,10 @@ internal static class HashQueries
         return exists;
     }
 
-    public static byte[] Value(byte[] key, byte[] field)
+    public static byte[] Value(ValueKind kind, byte[] key, byte[] field)
     {
         using var query = new PooledBuffer();
-        ElementGetCommand.Encode(query, ValueKind.Hash, key);
+        ElementGetCommand.Encode(query, kind, key);
         ElementGetCommand.AddElement(query, field);
         return query.Span.ToArray();
     }
@@ -45,12 +43,13 @@ internal static class HashQueries
         return ElementGetCommand.ReadValue(ref items, out var value) ? value.ToArray() : null;
     }
 
-    public static byte[] Page(byte[] key, byte[] prefix, byte[]? cursor)
+    public static byte[] Page(ValueKind kind, byte[] key, byte[] prefix, byte[]? cursor)
     {
         using var query = new PooledBuffer();
-        ElementScanCommand.Encode(query, ValueKind.Hash, key, new ElementPage
+        ElementScanCommand.Encode(query, kind, key, new ElementPage
         {
-            Prefix = prefix, From = cursor, Exclusive = cursor is not null, MaxCount = ScanOptions.DefaultPageSize, MaxBytes = PageBytes,
+            Prefix = prefix, From = cursor, Exclusive = cursor is not null,
+            MaxCount = CollectionCommands.PageCount, MaxBytes = CollectionCommands.PageBytes,
         });
         return query.Span.ToArray();
     }

@@ -1,6 +1,6 @@
 namespace RaftKv.Hosting.Collections;
 
-/// <summary>Executes the calls of a <see cref="TenantHash{T}"/> on bytes. It may keep the arguments.</summary>
+/// <summary>Executes the calls of a <see cref="TenantHash{T}"/> or a <see cref="TenantSet"/> on bytes. It may keep the arguments.</summary>
 internal interface IHashAccess : ICollectionAccess
 {
     ValueTask<Entry?> GetAsync(byte[] field, ReadOptions options, CancellationToken cancellationToken);

@@ -1,5 +1,11 @@
 using System.Diagnostics.CodeAnalysis;
+using System.Text;
+using System.Text.Unicode;
+using RaftKv.Engine;
+using RaftKv.Engine.State;
+using RaftKv.Engine.Store;
 using RaftKv.Hosting.Requests;
+using RaftKv.Hosting.Transactions;
 
 namespace RaftKv.Hosting.Collections;
 
@@ -13,10 +19,12 @@ public abstract class TenantCollection
 {
     private readonly ICollectionAccess _access;
 
-    private protected TenantCollection(string key, ICollectionAccess access) => (Key, _access) = (key, access);
+    private protected TenantCollection(Tenant tenant, string key, ICollectionAccess access) => (Tenant, Key, _access) = (tenant, key, access);
 
     /// <summary>Key of the collection in the tenant.</summary>
     public string Key { get; }
+
+    private protected Tenant Tenant { get; }
 
     /// <summary>Returns the number of elements, 0 for a missing key.</summary>
     public ValueTask<long> CountAsync(ReadOptions options = default, CancellationToken cancellationToken = default) =>
@@ -37,4 +45,35 @@ public abstract class TenantCollection
             ArgumentOutOfRangeException.ThrowIfLessThan(time, TimeSpan.FromMilliseconds(1), nameof(after));
         return _access.ExpireAsync(TenantChecks.Expiry(new WriteOptions { ExpiresAfter = after }), options, cancellationToken);
     }
+
+    /// <summary>Returns the buffer of this key in a transaction.</summary>
+    private protected TBuffer Open<TBuffer>(TenantTransaction transaction, ValueKind kind, Func<byte[], TBuffer> create)
+        where TBuffer : IBufferedCollection
+    {
+        ArgumentNullException.ThrowIfNull(transaction);
+        return transaction.IsFor(Tenant)
+            ? transaction.Open(_access.Key, kind, create)
+            : throw new ArgumentException("The transaction belongs to another tenant than the collection.", nameof(transaction));
+    }
+
+    /// <summary>Checks and encodes a field, a member or a prefix of them. <paramref name="what"/> is the name of the parameter.</summary>
+    private protected byte[] EncodeName(string name, string what, int ceiling = CommandLimits.NameCeiling)
+    {
+        var encoded = StrictText.Encode(name, what);
+        return Tenant.Limits.CheckName(encoded.Length, what, ceiling) is { } sentence ? throw new TooLongException(sentence) : encoded;
+    }
+
+    /// <summary>Refuses bytes that are no UTF-8, because a text with replaced characters would name another element.</summary>
+    private protected string DecodeName(byte[] name, string what) => Utf8.IsValid(name)
+        ? Encoding.UTF8.GetString(name)
+        : throw WrongValue($"The {what} '{PrintableText.OfKey(name)}' is no UTF-8 text, so only Redis clients can use it.");
+
+    private protected ReadOnlyMemory<byte> EncodeValue<T>(T value, IValueSerializer<T> serializer)
+    {
+        var bytes = Tenant.Serialize(value, serializer);
+        TenantChecks.Value(Tenant.Limits, bytes.Length);
+        return bytes;
+    }
+
+    private protected WrongValueException WrongValue(string sentence) => TenantChecks.WrongValue(sentence, [.. _access.Key]);
 }

@@ -1,5 +1,5 @@
 using System.Runtime.CompilerServices;
-using System.Text;
+using RaftKv.Engine.Store;
 using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Transactions;
 
@@ -12,19 +12,18 @@ namespace RaftKv.Hosting.Collections;
 /// <typeparam name="T">Type of the values.</typeparam>
 public sealed class TenantHash<T> : TenantCollection
 {
-    private readonly Tenant _tenant;
     private readonly IValueSerializer<T> _serializer;
     private readonly IHashAccess _access;
 
     internal TenantHash(Tenant tenant, string key, IValueSerializer<T> serializer, IHashAccess access)
-        : base(key, access) => (_tenant, _serializer, _access) = (tenant, serializer, access);
+        : base(tenant, key, access) => (_serializer, _access) = (serializer, access);
 
     /// <summary>Reads a field.</summary>
     /// <returns>The value; null if the field does not exist. Revision and expiry are those of the hash, but 0 and null in a transaction.</returns>
     /// <exception cref="System.Text.Json.JsonException">The value is no JSON of the type. The message names key and field.</exception>
     public ValueTask<Entry<T>?> GetAsync(string field, ReadOptions options = default, CancellationToken cancellationToken = default)
     {
-        return ReadAsync(_access.GetAsync(Encode(field, nameof(field)), options, cancellationToken));
+        return ReadAsync(_access.GetAsync(EncodeName(field, nameof(field)), options, cancellationToken));
 
         async ValueTask<Entry<T>?> ReadAsync(ValueTask<Entry?> reading) =>
             await reading.ConfigureAwait(false) is { } entry ? Entry<T>.Of(Key, entry, _serializer, field) : null;
@@ -38,8 +37,7 @@ public sealed class TenantHash<T> : TenantCollection
         if (options.ExpiresAfter is not null || options.KeepExpiry || options.Lease != default)
             throw new ArgumentException(
                 "A field has no ExpiresAfter, KeepExpiry or Lease: call ExpireAsync for the whole hash instead.", nameof(options));
-        var (name, bytes) = (Encode(field, nameof(field)), Tenant.Serialize(value, _serializer));
-        TenantChecks.Value(_tenant.Limits, bytes.Length);
+        var (name, bytes) = (EncodeName(field, nameof(field)), EncodeValue(value, _serializer));
         return _access.PutAsync(
             name, bytes.ToArray(), options.Condition, new RequestOptions { Timeout = options.Timeout, Lock = options.Lock }, cancellationToken);
     }
@@ -52,8 +50,8 @@ public sealed class TenantHash<T> : TenantCollection
         string field, Func<Entry<T>?, T> update, RequestOptions options = default, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(update);
-        Encode(field, nameof(field));
-        return _access is BufferedHash ? ReplaceAsync(this) : _tenant.TransactAsync(tx => ReplaceAsync(In(tx)), options, cancellationToken);
+        EncodeName(field, nameof(field));
+        return _access is BufferedHash ? ReplaceAsync(this) : Tenant.TransactAsync(tx => ReplaceAsync(In(tx)), options, cancellationToken);
 
         async Task<T> ReplaceAsync(TenantHash<T> hash)
         {
@@ -68,12 +66,12 @@ public sealed class TenantHash<T> : TenantCollection
     /// <exception cref="WrongValueException">The value is no integer, or the sum is out of range. Nothing was changed.</exception>
     public ValueTask<long> IncrementAsync(
         string field, long delta = 1, RequestOptions options = default, CancellationToken cancellationToken = default) =>
-        _access.IncrementAsync(Encode(field, nameof(field)), delta, options, cancellationToken);
+        _access.IncrementAsync(EncodeName(field, nameof(field)), delta, options, cancellationToken);
 
     /// <summary>Removes a field, and with the last one the key and its expiry.</summary>
     /// <returns>True if the field existed.</returns>
     public ValueTask<bool> RemoveAsync(string field, RequestOptions options = default, CancellationToken cancellationToken = default) =>
-        _access.RemoveAsync(Encode(field, nameof(field)), options, cancellationToken);
+        _access.RemoveAsync(EncodeName(field, nameof(field)), options, cancellationToken);
 
     /// <summary>Lists the fields that begin with a prefix, in byte order.</summary>
     /// <remarks>
@@ -81,8 +79,9 @@ public sealed class TenantHash<T> : TenantCollection
     /// may change the hash meanwhile.
     /// </remarks>
     /// <exception cref="System.Text.Json.JsonException">During the enumeration: a value is no JSON of the type.</exception>
+    /// <exception cref="WrongValueException">During the enumeration: a Redis client has added a field that is no UTF-8.</exception>
     public IAsyncEnumerable<KeyValuePair<string, T>> ScanAsync(string prefix = "", CancellationToken cancellationToken = default) =>
-        new GuardedEnumerable<KeyValuePair<string, T>>(ReadAllAsync(Encode(prefix, nameof(prefix)), cancellationToken));
+        new GuardedEnumerable<KeyValuePair<string, T>>(ReadAllAsync(EncodeName(prefix, nameof(prefix)), cancellationToken));
 
     /// <summary>Returns the same hash as part of a transaction: writes are kept until the delegate ends, and later reads see them.</summary>
     /// <remarks>
@@ -93,13 +92,9 @@ public sealed class TenantHash<T> : TenantCollection
     /// </remarks>
     /// <exception cref="ArgumentException">The transaction belongs to another tenant.</exception>
     /// <exception cref="InvalidOperationException">The transaction has ended, or is reading. The methods of the result throw this too.</exception>
-    public TenantHash<T> In(TenantTransaction transaction)
-    {
-        ArgumentNullException.ThrowIfNull(transaction);
-        if (!transaction.IsFor(_tenant))
-            throw new ArgumentException("The transaction belongs to another tenant than the hash.", nameof(transaction));
-        return new TenantHash<T>(_tenant, Key, _serializer, transaction.Open(_access.Key, () => new BufferedHash(transaction, _access.Key)));
-    }
+    /// <exception cref="WrongValueException">The transaction already uses the key as another kind of collection.</exception>
+    public TenantHash<T> In(TenantTransaction transaction) =>
+        new(Tenant, Key, _serializer, Open(transaction, ValueKind.Hash, key => new BufferedHash(transaction, key, ValueKind.Hash)));
 
     private async IAsyncEnumerable<KeyValuePair<string, T>> ReadAllAsync(byte[] prefix, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
@@ -109,18 +104,12 @@ public sealed class TenantHash<T> : TenantCollection
             var page = await _access.ReadPageAsync(prefix, cursor, cancellationToken).ConfigureAwait(false);
             foreach (var (field, value) in page.Fields)
             {
-                var name = Encoding.UTF8.GetString(field);
+                var name = DecodeName(field, nameof(field));
                 yield return new(name, Entry<T>.Of(Key, new Entry(value, 0, null), _serializer, name).Value);
             }
 
             cursor = page.Cursor;
         }
         while (cursor is not null);
-    }
-
-    private byte[] Encode(string field, string name)
-    {
-        var encoded = StrictText.Encode(field, name);
-        return _tenant.Limits.CheckName(encoded.Length) is { } sentence ? throw new TooLongException(sentence) : encoded;
     }
 }

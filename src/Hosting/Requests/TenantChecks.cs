@@ -141,6 +141,10 @@ internal static class TenantChecks
         return WithKey(ErrorOf(new CommandResult(result), default), key.ToArray());
     }
 
+    /// <summary>Returns an exception that names a key.</summary>
+    public static WrongValueException WrongValue(string sentence, byte[] key) =>
+        new($"{sentence} Key: '{Engine.PrintableText.OfKey(key)}'.") { Key = key };
+
     /// <summary>Returns the exception for a call of a disposed node.</summary>
     public static ObjectDisposedException NodeDisposed() => new("RaftKvNode", "The node is disposed. The request had no effect.");
 
@@ -153,6 +157,7 @@ internal static class TenantChecks
         ResultStatus.NotAnInteger => new WrongValueException("The value is not a decimal 64-bit integer."),
         ResultStatus.NotAFloat => new WrongValueException("The value is not a decimal number."),
         ResultStatus.Overflow => new WrongValueException("The result would be out of range."),
+        ResultStatus.StreamRefused => new WrongValueException("The stream has used the greatest id that an entry can have."),
         ResultStatus.TooLarge => new WrongValueException("A key or value would be longer than the store's format allows."),
         ResultStatus.Cancelled => new UnavailableException($"Write {request} was cancelled by a request for its outcome, and had no effect."),
         ResultStatus.Forgotten or ResultStatus.UnknownSession =>
@@ -205,8 +210,7 @@ internal static class TenantChecks
         return null;
     }
 
-    private static WrongValueException WithKey(Exception error, byte[] key) =>
-        new($"{error.Message} Key: '{Engine.PrintableText.OfKey(key)}'.") { Key = key };
+    private static WrongValueException WithKey(Exception error, byte[] key) => WrongValue(error.Message, key);
 
     private static byte[]? OnlyKeyOf(CommandKind kind, ReadOnlySpan<byte> body)
     {

@@ -1,8 +1,12 @@
+using RaftKv.Engine.Store;
+
 namespace RaftKv.Hosting.Transactions;
 
 /// <summary>What one attempt of a transaction has read and written of a collection.</summary>
 internal interface IBufferedCollection
 {
+    ValueKind Kind { get; }
+
     /// <summary>True if there are writes for the commit.</summary>
     bool IsChanged { get; }
 

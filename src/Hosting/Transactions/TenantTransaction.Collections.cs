@@ -1,4 +1,5 @@
 using RaftKv.Engine.State;
+using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
 using RaftKv.Hosting.Locks;
 using RaftKv.Hosting.Requests;
@@ -36,14 +37,17 @@ public sealed partial class TenantTransaction
     internal bool IsFor(Tenant tenant) => _tenant.IsSameTenant(tenant);
 
     /// <summary>Returns the only buffer of a key's collection.</summary>
-    internal T Open<T>(byte[] key, Func<T> create)
+    /// <exception cref="WrongValueException">The transaction has opened the key as another kind.</exception>
+    internal T Open<T>(byte[] key, ValueKind kind, Func<byte[], T> create)
         where T : IBufferedCollection
     {
         Enter();
         using var call = new Call(this);
         if (!_collections.TryGetValue(key, out var collection))
-            _collections.Add(key, collection = create());
-        return (T)collection;
+            _collections.Add(key, collection = create(key));
+        return collection.Kind == kind
+            ? (T)collection
+            : throw TenantChecks.WrongValue($"The transaction uses the key as a {collection.Kind}, so it cannot use it as a {kind}.", key.ToArray());
     }
 
     /// <summary>Marks the transaction as in use for a call of an opened collection. The commit will require the lock.</summary>
@@ -78,25 +82,27 @@ public sealed partial class TenantTransaction
             return known.Answer;
         if (_snapshot is null || !_snapshot.Answers.TryGetValue(query, out var answer))
         {
-            using var either = cancellationToken.CanBeCanceled
-                ? CancellationTokenSource.CreateLinkedTokenSource(_cancellation, cancellationToken)
-                : null;
             _ownReads++;
-            try
-            {
-                answer = await _tenant.QueryAsync(key, query, new ReadOptions { Timeout = _retry.Left }, either?.Token ?? _cancellation)
-                    .ConfigureAwait(false);
-            }
-            catch (WrongValueException e)
-            {
-                (FailedQuery, _hasSeenOtherKind) = (e, true);
-                throw;
-            }
+            answer = await SendAsync((options, token) => _tenant.QueryAsync(key, query, options, token), cancellationToken).ConfigureAwait(false);
         }
 
         CountRead(query.Length, answer.Items.Length);
         _queries.Add(query, new CollectionRead(key, answer, isOfElement, IsRepeated: !isLaterPage && !answer.HasMore));
         return answer;
+    }
+
+    /// <summary>Sends a preview during a call, and returns its encoded result. The transaction then depends on the revision of the key.</summary>
+    /// <remarks>No preview is kept or repeated: each contains all earlier writes of its collection.</remarks>
+    internal async ValueTask<byte[]> PreviewAsync(byte[] key, byte[] preview, bool dependsOnStored, CancellationToken cancellationToken)
+    {
+        var result = await SendAsync((options, token) => _tenant.PreviewAsync(key, preview, options, token), cancellationToken).ConfigureAwait(false);
+        if (dependsOnStored)
+        {
+            _ownReads++;
+            DependOn(key, new CommandResult(result).Revision);
+        }
+
+        return result;
     }
 
     /// <summary>Adds a command or an element to the length of the commit.</summary>
@@ -125,14 +131,34 @@ public sealed partial class TenantTransaction
             }
         }
 
-        var query = Tenant.HeaderQuery(key);
-        if (!_queries.ContainsKey(query))
-        {
-            CountRead(query.Length, 0);
-            _queries.Add(query, new CollectionRead(key, new CollectionAnswer(revision, null, 0, false, []), IsOfElement: false, IsRepeated: false));
-        }
-
+        DependOn(key, revision);
         throw TenantChecks.WrongValue(ResultStatus.WrongKind, key);
+    }
+
+    /// <summary>Notes that the transaction has seen a revision of a collection. If it sees two, it cannot succeed.</summary>
+    private void DependOn(byte[] key, ulong revision)
+    {
+        // The name is never sent. No query begins with 0.
+        byte[] name = [0, .. BitConverter.GetBytes(revision), .. key];
+        if (_queries.ContainsKey(name))
+            return;
+        CountRead(name.Length, 0);
+        _queries.Add(name, new CollectionRead(key, new CollectionAnswer(revision, null, 0, false, []), IsOfElement: false, IsRepeated: false));
+    }
+
+    /// <summary>Sends a read of a collection within the timeout of the transaction.</summary>
+    private async ValueTask<T> SendAsync<T>(Func<ReadOptions, CancellationToken, ValueTask<T>> send, CancellationToken cancellationToken)
+    {
+        using var either = cancellationToken.CanBeCanceled ? CancellationTokenSource.CreateLinkedTokenSource(_cancellation, cancellationToken) : null;
+        try
+        {
+            return await send(new ReadOptions { Timeout = _retry.Left }, either?.Token ?? _cancellation).ConfigureAwait(false);
+        }
+        catch (WrongValueException e)
+        {
+            (FailedQuery, _hasSeenOtherKind) = (e, true);
+            throw;
+        }
     }
 
     /// <summary>Reads a key as a plain value after writes to its collection.</summary>
