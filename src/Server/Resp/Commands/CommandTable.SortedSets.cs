@@ -13,9 +13,13 @@ internal static partial class CommandTable
         OnSortedSet("zadd", -4, FastGrow, "Adds members to a sorted set, or changes their scores.", SortedSetCommands.ZAdd),
         OnSortedSet("zincrby", 4, FastGrow, "Adds to the score of a member.", SortedSetCommands.ZIncrBy, "RW access update"),
         OnSortedSet("zrem", -3, FastWrite, "Removes members, and the key with its last member.", SortedSetCommands.ZRem, "RW delete"),
-        OnSortedSet("zpopmin", -2, FastWrite, "Removes and returns the lowest members.", SortedSetCommands.ZPopMin, "RW access delete"),
-        OnSortedSet("zpopmax", -2, FastWrite, "Removes and returns the highest members.", SortedSetCommands.ZPopMax, "RW access delete"),
-        OnSortedSets("zmpop", -4, Write, "Pops members from the first sorted set that exists.", SortedSetCommands.ZMPop, "RW access delete"),
+        OnSortedSet("zpopmin", -2, FastWrite, "Removes and returns the lowest members.", SortedSetPops.Pop(highest: false), Takes),
+        OnSortedSet("zpopmax", -2, FastWrite, "Removes and returns the highest members.", SortedSetPops.Pop(highest: true), Takes),
+        OnSortedSets("zmpop", -4, Write, "Pops members from the first sorted set that exists.", SortedSetPops.MultiPop(waits: false), Takes),
+        BlockingPopOfSortedSets("bzpopmin", "Waits for a member and takes the lowest one.", highest: false),
+        BlockingPopOfSortedSets("bzpopmax", "Waits for a member and takes the highest one.", highest: true),
+        OnSortedSets("bzmpop", -5, Write | CommandFlags.Blocking, "Like ZMPOP, and waits for members.", SortedSetPops.MultiPop(waits: true), Takes,
+            countAt: 2),
         OnSortedSet("zcard", 2, FastRead, "Counts the members of a sorted set.", SortedSetCommands.ZCard, "RO"),
         OnSortedSet("zscore", 3, FastRead, "Gets the score of a member.", SortedSetCommands.ZScore),
         OnSortedSet("zmscore", -3, FastRead, "Gets the scores of several members.", SortedSetCommands.ZMScore),
@@ -53,8 +57,13 @@ internal static partial class CommandTable
         OnCollection(new(name, arity, flags, OneKey, SortedSetGroup, summary) { KeyUse = use }, encode,
             flags == FastGrow ? SortedSetCommands.CheckLevelAndMembers : CollectionLevel.Check);
 
-    private static RespCommand OnSortedSets(string name, int arity, CommandFlags flags, string summary, CommandEncoder encode, string? use = null) =>
-        InOnePartition(new(name, arity, flags, NoKeys, SortedSetGroup, summary) { FindKeys = CountedKeys, KeyUse = use }, encode);
+    private static RespCommand OnSortedSets(
+        string name, int arity, CommandFlags flags, string summary, CommandEncoder encode, string? use = null, int countAt = 1) => InOnePartition(
+        new(name, arity, flags, NoKeys, SortedSetGroup, summary) { FindKeys = a => KeyPositions.Counted(a, countAt), KeyUse = use }, encode);
+
+    private static RespCommand BlockingPopOfSortedSets(string name, string summary, bool highest) =>
+        InOnePartition(new(name, -3, FastWrite | Blocks, new(1, -2, 1), SortedSetGroup, summary) { KeyUse = Takes },
+            SortedSetPops.BlockingPop(highest));
 
     private static RespCommand StoreOfSortedSets(string name, string summary, CombineOperation operation) => InOnePartition(
         new(name, -4, Grow, OneKey, SortedSetGroup, summary)

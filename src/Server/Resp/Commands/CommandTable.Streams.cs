@@ -44,7 +44,12 @@ internal static partial class CommandTable
         OnCollection(new(name, arity, flags, OneKey, "stream", summary) { KeyUse = keyUse }, encode, CollectionLevel.Check);
 
     private static RespCommand OnStreams(string name, int arity, CommandFlags flags, string summary, CommandEncoder encode) =>
-        OnCollection(new(name, arity, flags, NoKeys, "stream", summary) { KeyUse = "RO access", FindKeys = StreamRead.FindKeys }, encode,
+        OnCollection(
+            new(name, arity, flags | CommandFlags.Blocking, NoKeys, "stream", summary)
+            {
+                KeyUse = "RO access", FindKeys = StreamRead.FindKeys, WaitsWhen = StreamRead.HasBlock,
+            },
+            encode,
             static (s, a) => StreamArguments.CheckLevelAndNames(s, a, 1, StreamRead.FindKeys(a).First));
 
     /// <summary>A command that may name a group and a consumer. It is a subcommand if it has a <paramref name="usage"/>.</summary>

@@ -117,9 +117,7 @@ internal static class ListPops
     {
         protected override void EncodeAttempt(PooledBuffer into, ReadOnlySpan<byte> key) => ListPopCommand.Encode(into, key, end, count);
 
-        // As in Redis, a client goes on waiting if the key gets another kind of value.
-        protected override bool HasFoundNothing(ResultCursor results) => results.Next().Status is var status
-            && (status == ResultStatus.NotFound || (status == ResultStatus.WrongKind && AttemptedKey is not null));
+        protected override bool HasFoundNothing(ResultCursor results) => IsAbsent(results.Next().Status);
     }
 
     private sealed class WaitingMove(ListEnd from, byte[] target, ListEnd to) : BlockingCommand(WaitRule.ForPop(ValueKind.List))

@@ -196,7 +196,13 @@ internal static class LockCommands
         if (!TryReadToken(a[2], out var token))
             return ReplyPlan.Fail("ERR the fencing token must be a number above 0 that LOCK.ACQUIRE returned");
         if (InnerOf(a) is not { } inner)
-            return ReplyPlan.Fail("ERR LOCK.WITH needs a command that writes keys: LOCK.WITH name token SET key value");
+        {
+            var rest = a.From(RespCommand.InnerCommandIndex);
+            return ReplyPlan.Fail(CommandTable.Index.Find(rest)?.CanWait(rest) is true
+                ? "ERR LOCK.WITH cannot wait for data; use the form of the command that does not block"
+                : "ERR LOCK.WITH needs a command that writes keys: LOCK.WITH name token SET key value");
+        }
+
         var plan = inner.Encode!(session, a.From(RespCommand.InnerCommandIndex), sink);
         // A write in two steps would check the token only in one of them.
         if (plan.State is ReadThenWrite)
@@ -214,7 +220,7 @@ internal static class LockCommands
         var command = a.Count > RespCommand.InnerCommandIndex ? CommandTable.Index.Find(a.From(RespCommand.InnerCommandIndex)) : null;
         // The later attempts of a command that waits would not check the token.
         return command is { IsWrite: true, Encode: not null, FindInnerCommand: null } and ({ Keys.First: > 0 } or { FindKeys: not null })
-            && (command.Flags & (CommandFlags.NoMulti | CommandFlags.Blocking)) == 0
+            && (command.Flags & CommandFlags.NoMulti) == 0 && !command.CanWait(a.From(RespCommand.InnerCommandIndex))
             && command.AcceptsCount(a.Count - RespCommand.InnerCommandIndex) ? command : null;
     }
 

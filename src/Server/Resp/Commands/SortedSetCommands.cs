@@ -6,7 +6,7 @@ using RaftKv.Server.Resp.Protocol;
 
 namespace RaftKv.Server.Resp.Commands;
 
-/// <summary>The commands that add, find, draw and pop members of sorted sets. Each is one command of the state machine.</summary>
+/// <summary>The commands that add, remove, find and draw members of sorted sets. Each is one command of the state machine.</summary>
 internal static class SortedSetCommands
 {
     public static CollectionScan Scan { get; } =
@@ -58,45 +58,6 @@ internal static class SortedSetCommands
             return ReplyPlan.Fail(error);
         SortedSetRandomCommand.Encode(sink.BeginCommand(), a[1], count, Random.Shared.NextInt64(long.MaxValue));
         return SortedSetReplies.Listing(a.Count > 2 ? SortedSetReplies.Drawn : SortedSetReplies.MemberOrNull, withScores: a.Count > 3);
-    }
-
-    public static ReplyPlan ZPopMin(RespSession session, RespArguments a, CommandSink sink) => Pop(a, sink, highest: false);
-
-    public static ReplyPlan ZPopMax(RespSession session, RespArguments a, CommandSink sink) => Pop(a, sink, highest: true);
-
-    /// <summary>ZMPOP numkeys key [key ...] MIN | MAX [COUNT count]</summary>
-    public static ReplyPlan ZMPop(RespSession session, RespArguments a, CommandSink sink)
-    {
-        if (!RespNumbers.TryParse(a[1], out var keys) || keys < 1)
-            return ReplyPlan.Fail("ERR numkeys should be greater than 0");
-        if (keys > a.Count - 3)
-            return ReplyPlan.Fail(Replies.Syntax);
-        var (end, count) = (2 + (int)keys, 1L);
-        if (!a.Is(end, "MIN"u8) && !a.Is(end, "MAX"u8))
-            return ReplyPlan.Fail(Replies.Syntax);
-        var hasCount = a.Count > end + 2 && a.Is(end + 1, "COUNT"u8);
-        if (hasCount && (!RespNumbers.TryParse(a[end + 2], out count) || count < 1))
-            return ReplyPlan.Fail("ERR count should be greater than 0");
-        if (a.Count != end + (hasCount ? 3 : 1))
-            return ReplyPlan.Fail(Replies.Syntax);
-        var into = sink.BeginCommand();
-        SortedSetRemoveRangeCommand.Encode(into, a[2], End(count, a.Is(end, "MAX"u8)), returnsMembers: true);
-        for (var i = 3; i < end; i++)
-            SortedSetRemoveRangeCommand.AddKey(into, a[i]);
-        return ReplyPlan.Of(SortedSetReplies.PoppedWithKey);
-    }
-
-    private static MemberRange End(long count, bool highest) => MemberRange.All.Limit(0, count) with { Descending = highest };
-
-    private static ReplyPlan Pop(RespArguments a, CommandSink sink, bool highest)
-    {
-        var count = 1L;
-        if (a.Count > 3)
-            return ReplyPlan.Fail(Replies.Syntax);
-        if (a.Count == 3 && (!RespNumbers.TryParse(a[2], out count) || count < 0))
-            return ReplyPlan.Fail("ERR value is out of range, must be positive");
-        SortedSetRemoveRangeCommand.Encode(sink.BeginCommand(), a[1], End(count, highest), returnsMembers: true);
-        return ReplyPlan.Of(SortedSetReplies.Popped) with { FirstNumber = (long)(a.Count == 3 ? MemberForm.WithScores : MemberForm.Flat) };
     }
 
     private static ReplyPlan Add(RespArguments a, CommandSink sink, bool isIncrement)

@@ -64,7 +64,8 @@ internal static class SortedSetReplies
         return true;
     };
 
-    public static readonly ReplyFormat PoppedWithKey = static (RespSession s, RespOperation _, in ReplyPlan _, ref ResultCursor results) =>
+    /// <summary>In the flat form the key and the only member are in one array.</summary>
+    public static readonly ReplyFormat PoppedWithKey = static (RespSession s, RespOperation _, in ReplyPlan plan, ref ResultCursor results) =>
     {
         var result = results.Next();
         if (result.Status == ResultStatus.NotFound)
@@ -74,9 +75,18 @@ internal static class SortedSetReplies
         else if (!Replies.TryWriteError(s, result))
         {
             var members = SortedSetRemoveRangeCommand.ReadMembers(result, out var key);
-            s.Writer.Array(2);
+            var isFlat = (MemberForm)plan.FirstNumber == MemberForm.Flat && members.MoveNext();
+            s.Writer.Array(isFlat ? 3 : 2);
             s.Writer.Bulk(key);
-            WriteMembers(s.Writer, members, MemberForm.Pairs);
+            if (isFlat)
+            {
+                s.Writer.Bulk(members.Member);
+                Scores.Write(s.Writer, members.Score);
+            }
+            else
+            {
+                WriteMembers(s.Writer, members, MemberForm.Pairs);
+            }
         }
 
         return true;

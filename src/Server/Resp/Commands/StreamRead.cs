@@ -1,7 +1,10 @@
+using System.Text;
+using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Streams;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Streams;
+using RaftKv.Engine.Store;
 using RaftKv.Server.Resp.Execution;
 using RaftKv.Server.Resp.Protocol;
 
@@ -18,13 +21,12 @@ internal sealed class StreamRead
 
     private static readonly ReplyFormat Reply = static (RespSession s, RespOperation _, in ReplyPlan plan, ref ResultCursor results) =>
     {
-        if (!((StreamRead)plan.State!).TryWrite(s, ref results))
-            s.Writer.NullArray();
+        ((StreamRead)plan.State!).WriteReply(s.Writer, ref results);
         return true;
     };
 
     // The id is null for $ until the first result has resolved it, and for >.
-    private readonly List<(byte[] Key, StreamId? After)> _streams = [];
+    private List<(byte[] Key, StreamId? After)> _streams = [];
     private byte[]? _group;
     private byte[] _consumer = [];
     private long _count;
@@ -33,8 +35,9 @@ internal sealed class StreamRead
     // Error in the id of the last stream. Redis looks at the keys up to that one first.
     private string? _idError;
 
-    /// <summary>Milliseconds of BLOCK, 0 for no limit; null without BLOCK.</summary>
-    public long? Timeout { get; private set; }
+    // Milliseconds of BLOCK, 0 for no limit; null without BLOCK.
+    private long? _timeout;
+    private bool _hasWaited;
 
     /// <summary>XREAD [COUNT count] [BLOCK milliseconds] STREAMS key ... id ...</summary>
     public static ReplyPlan XRead(RespSession session, RespArguments a, CommandSink sink) => Begin(session, a, sink, hasGroup: false);
@@ -43,58 +46,18 @@ internal sealed class StreamRead
     public static ReplyPlan XReadGroup(RespSession session, RespArguments a, CommandSink sink) => Begin(session, a, sink, hasGroup: true);
 
     /// <summary>Finds the keys. A command without them is routed by its first argument, so that a MULTI answers with its syntax error.</summary>
-    public static KeyPositions FindKeys(RespArguments a)
+    public static KeyPositions FindKeys(RespArguments a) =>
+        FindOption(a, "STREAMS"u8) is var at && at + 2 < a.Count ? new(at + 1, at + ((a.Count - at - 1) / 2), 1) : new(1, 1, 1);
+
+    public static bool HasBlock(RespArguments a) => FindOption(a, "BLOCK"u8) < FindOption(a, "STREAMS"u8);
+
+    /// <summary>Returns the index of an option, or one behind the arguments. The values of options are skipped.</summary>
+    private static int FindOption(RespArguments a, ReadOnlySpan<byte> option)
     {
         var at = 1;
-        while (at < a.Count && !a.Is(at, "STREAMS"u8))
+        while (at < a.Count && !a.Is(at, option))
             at += a.Is(at, "GROUP"u8) ? 3 : a.Is(at, "COUNT"u8) || a.Is(at, "BLOCK"u8) ? 2 : 1;
-        return at + 2 < a.Count ? new(at + 1, at + ((a.Count - at - 1) / 2), 1) : new(1, 1, 1);
-    }
-
-    /// <summary>Encodes an attempt.</summary>
-    public ReplyPlan Encode(RespSession session, CommandSink sink)
-    {
-        var (count, bytes, now) = (_count > 0 ? _count : long.MaxValue, MaxBytes / (uint)_streams.Count, session.Server.WallTime);
-        foreach (var (key, after) in _streams)
-        {
-            var into = sink.BeginCommand();
-            if (_group is null)
-                StreamRangeCommand.Encode(into, key, after is { } id && _idError is null ? StreamRange.After(id, count) : StreamRange.None, bytes);
-            else if (_idError is null)
-                StreamDeliverCommand.Encode(into, key, _group, _consumer, now, count, bytes, after, _needsAcknowledgement);
-            else
-                StreamPendingCommand.Encode(into, key, _group, StreamRange.None);
-        }
-
-        // If one stream refuses, the entries of the others must not count as delivered.
-        sink.IsAllOrNothing = _group is not null;
-        return ReplyPlan.Of(Reply, _streams.Count) with { State = this };
-    }
-
-    /// <summary>Writes the reply. Returns false, and writes nothing, if there are no entries yet. Then $ has become an id.</summary>
-    public bool TryWrite(RespSession session, ref ResultCursor results)
-    {
-        if (results.Overall.Status != ResultStatus.Ok)
-            return Replies.TryWriteError(session, results.Failure);
-        var again = results;
-        var (found, error) = (0, (string?)null);
-        for (var i = 0; i < _streams.Count; i++)
-        {
-            var result = results.Next();
-            if (result.Status != ResultStatus.Ok)
-                error ??= Replies.Describe(result);
-            else if (IsListed(i, result))
-                found++;
-            else if (_group is null && _streams[i].After is null)
-                _streams[i] = (_streams[i].Key, new StreamPage(result).Head.LastId);
-        }
-
-        error ??= _idError;
-        if (error is not null)
-            session.Writer.Error(error);
-        else if (found > 0)
-            Write(session.Writer, found, again);
-        return error is not null || found > 0;
+        return at;
     }
 
     private static ReplyPlan Begin(RespSession session, RespArguments a, CommandSink sink, bool hasGroup)
@@ -104,10 +67,61 @@ internal sealed class StreamRead
             return ReplyPlan.Fail(error);
         if (hasGroup && read._group is null)
             return ReplyPlan.Fail("ERR Missing GROUP option for XREADGROUP");
-        for (var (i, count) = (0, (a.Count - first) / 2); i < count && read._idError is null; i++)
+        var count = (a.Count - first) / 2;
+        for (var i = 0; i < count && read._idError is null; i++)
             read.AddStream(a[first + i], a[first + count + i]);
-        return read.Encode(session, sink);
+        var now = session.Server.WallTime;
+        for (var i = 0; i < read._streams.Count; i++)
+            read.Encode(sink.BeginCommand(), i, MaxBytes / (uint)read._streams.Count, now);
+        // If one stream refuses, the entries of the others must not count as delivered.
+        sink.IsAllOrNothing = hasGroup;
+        var reply = ReplyPlan.Of(Reply, read._streams.Count) with { State = read, ReturnsValue = true };
+        return read is { _timeout: { } timeout, _idError: null }
+            ? new WaitingRead(read, session.Server).Begin(session, sink, reply, a, new(first, first + count - 1, 1), timeout) : reply;
     }
+
+    private void Encode(PooledBuffer into, int stream, uint bytes, long now)
+    {
+        var ((key, after), count) = (_streams[stream], _count > 0 ? _count : long.MaxValue);
+        if (_group is null)
+            StreamRangeCommand.Encode(into, key, after is { } id && _idError is null ? StreamRange.After(id, count) : StreamRange.None, bytes);
+        else if (_idError is null)
+            StreamDeliverCommand.Encode(into, key, _group, _consumer, now, count, bytes, after, _needsAcknowledgement);
+        else
+            StreamPendingCommand.Encode(into, key, _group, StreamRange.None);
+    }
+
+    private void WriteReply(RespWriter writer, ref ResultCursor results)
+    {
+        if (results.Overall.Status != ResultStatus.Ok)
+        {
+            writer.Error(Describe(results.Failure));
+            return;
+        }
+
+        var again = results;
+        var (found, error) = (0, (string?)null);
+        for (var i = 0; i < _streams.Count; i++)
+        {
+            var result = results.Next();
+            if (result.Status != ResultStatus.Ok)
+                error ??= Describe(result);
+            else if (IsListed(i, result))
+                found++;
+        }
+
+        if ((error ?? _idError) is { } text)
+            writer.Error(text);
+        else if (found > 0)
+            Write(writer, found, again);
+        else
+            writer.NullArray();
+    }
+
+    private string Describe(CommandResult result) =>
+        !_hasWaited || result.Status is not (ResultStatus.StreamRefused or ResultStatus.WrongKind) ? Replies.Describe(result)
+        : result.Status == ResultStatus.StreamRefused && new StreamRefusal(result).Problem == StreamProblem.NoGroup
+            ? "NOGROUP the consumer group this client was blocked on no longer exists" : "UNBLOCKED the stream key no longer exists";
 
     private string? ReadOptions(RespArguments a, bool hasGroup, out int first)
     {
@@ -127,7 +141,7 @@ internal sealed class StreamRead
                     return "ERR timeout is not an integer or out of range";
                 if (timeout < 0)
                     return "ERR timeout is negative";
-                Timeout = timeout;
+                _timeout = timeout;
             }
             else if (rest > 0 && a.Is(i, "COUNT"u8))
             {
@@ -184,6 +198,41 @@ internal sealed class StreamRead
                 writer.Array(2);
             writer.Bulk(_streams[i].Key);
             writer.Entries(EntriesOf(result));
+        }
+    }
+
+    /// <summary>The consumers of a group take turns, and the removal of their stream ends their wait. Other readers wait for a new stream.</summary>
+    private sealed class WaitingRead(StreamRead read, ServerContext server)
+        : BlockingCommand(read._group is null ? new(ValueKind.Stream, Rivals: null) : new(Kind: null, Encoding.Latin1.GetString(read._group)))
+    {
+        protected override void EncodeAttempt(PooledBuffer into, ReadOnlySpan<byte> key) =>
+            read.Encode(into, AttemptedKey!.Value, MaxBytes, server.WallTime);
+
+        protected override bool HasFoundNothing(ResultCursor results)
+        {
+            if (AttemptedKey is not { } stream)
+                return AreAllEmpty(results);
+            var result = results.Next();
+            if (result.Status == ResultStatus.Ok ? !read.IsListed(stream, result) : read._group is null && IsAbsent(result.Status))
+                return true;
+            // The reply is that of a command for this stream only.
+            (read._streams, read._hasWaited) = ([read._streams[stream]], true);
+            return false;
+        }
+
+        /// <summary>Also replaces each $ by the last id of its stream.</summary>
+        private bool AreAllEmpty(ResultCursor results)
+        {
+            for (var i = 0; i < read._streams.Count; i++)
+            {
+                var result = results.Next();
+                if (result.Status != ResultStatus.Ok || read.IsListed(i, result))
+                    return false;
+                if (read._group is null && read._streams[i].After is null)
+                    read._streams[i] = (read._streams[i].Key, new StreamPage(result).Head.LastId);
+            }
+
+            return true;
         }
     }
 }

@@ -110,6 +110,9 @@ internal abstract class BlockingCommand(WaitRule rule) : IPartialReply
     /// <summary>True if the client should go on waiting after the results of an attempt.</summary>
     protected abstract bool HasFoundNothing(ResultCursor results);
 
+    /// <summary>True if the key of an attempt is missing. As in Redis, a client that waits also goes on if the key has another kind.</summary>
+    protected bool IsAbsent(ResultStatus status) => status == ResultStatus.NotFound || (status == ResultStatus.WrongKind && AttemptedKey is not null);
+
     /// <summary>Returns true if the command is answered.</summary>
     private bool Continue(RespSession session, RespOperation operation)
     {

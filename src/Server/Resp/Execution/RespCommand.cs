@@ -64,6 +64,9 @@ internal sealed record RespCommand(string Name, int Arity, CommandFlags Flags, K
     /// <summary>True if the first argument is a key too, before those of <see cref="FindKeys"/>.</summary>
     public bool HasTarget { get; init; }
 
+    /// <summary>For a command with <see cref="CommandFlags.Blocking"/>: true if it can wait with these arguments; null for always.</summary>
+    public Func<RespArguments, bool>? WaitsWhen { get; init; }
+
     /// <summary>Handler of a command that is answered at once.</summary>
     public LocalHandler? Handle { get; init; }
 
@@ -161,6 +164,8 @@ internal sealed record RespCommand(string Name, int Arity, CommandFlags Flags, K
 
     public bool NeedsGroup(RespSession session, RespArguments arguments) =>
         Encode is not null && NeedsGroupWhen?.Invoke(session, arguments) is not false;
+
+    public bool CanWait(RespArguments arguments) => (Flags & CommandFlags.Blocking) != 0 && WaitsWhen?.Invoke(arguments) is not false;
 
     /// <summary>Encoder inside MULTI; null for a command that the node answers itself there.</summary>
     public CommandEncoder? EncodeInMulti => IsLocalInMulti ? null : Encode;

@@ -1,7 +1,6 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Encoding;
-using RaftKv.Engine.Store;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Server.Resp.Execution;
 using RaftKv.Server.Resp.Protocol;
@@ -13,7 +12,7 @@ using Client = RaftKv.Tests.Unit.Server.Resp.RespFixture.Client;
 namespace RaftKv.Tests.Unit.Server.Resp;
 
 /// <summary>Clients that wait for data. The test decides when operations are applied and when timers fire.</summary>
-public sealed class BlockingTests : IDisposable
+public sealed partial class BlockingTests : IDisposable
 {
     private const string TimedOut = "*-1\r\n";
 
@@ -29,7 +28,7 @@ public sealed class BlockingTests : IDisposable
         (_node.Executor.FeatureLevel, _node.Executor.ParksWatches) = (FeatureLevel.Current, true);
         _node.Executor.Fault = operation =>
         {
-            _attempts += KindOf(operation) == CommandKind.ListPop ? 1 : 0;
+            _attempts += KindOf(operation) is CommandKind.ListPop or CommandKind.StreamDeliver ? 1 : 0;
             return _fault(operation);
         };
         _producer = _node.Connect();
@@ -185,23 +184,6 @@ public sealed class BlockingTests : IDisposable
         Do("SET a text");
         Block("BLPOP h 0");
         Assert.EndsWith("the limit is 1024 keys\r\n", Do($"BLPOP {string.Join(' ', Enumerable.Range(0, 1_025))} 0"), StringComparison.Ordinal);
-    }
-
-    [Fact]
-    public void All_clients_of_a_read_are_served_by_one_change()
-    {
-        var readers = Enumerable.Range(0, 3).Select(_ => _node.Connect()).ToList();
-        var sessions = _node.Server.Sessions.Where(s => s.Id > 1).ToList();
-        var queues = _node.Server.Context.WaitQueues;
-        var waiters = sessions.ConvertAll(s => queues.TryJoin(s, ["q"u8.ToArray()], new WaitRule(ValueKind.List, null), queues.Now, 0)!);
-        for (var round = 0; round < 2; round++)
-        {
-            // The first report comes with the beginning of the watch.
-            Do(round == 0 ? "" : "RPUSH q a");
-            Assert.Equal(readers.Count, waiters.Count(w => w.Turn is not null));
-            waiters.ForEach(w => queues.EndTurn(w, w.Turn!, queues.Now, wasAnswered: true));
-            Assert.All(waiters, w => Assert.Null(w.Turn));
-        }
     }
 
     [SeededProperty(5)]
