@@ -163,9 +163,6 @@ public sealed class FencedCommandTests
             fixture.Executor.Time = Time;
             var needsCollections = CommandTable.Index.Find(Encoding.ASCII.GetBytes(plain.Split(' ')[0]))!.Group is not ("string" or "generic");
             fixture.Executor.FeatureLevel = needsCollections ? FeatureLevel.Current : FeatureLevel.First;
-            fixture.Executor.FeatureLevel = CommandTable.All.Any(c => c.Group is "string" or "generic"
-                && plain.StartsWith($"{c.Name} ", StringComparison.OrdinalIgnoreCase)) ? FeatureLevel.First : FeatureLevel.Current;
-            fixture.Executor.FeatureLevel = plain[0] is 'h' or 'x' ? FeatureLevel.Current : FeatureLevel.First;
             var (one, other) = (await Side.CreateAsync(fixture, "fenced", partitions), await Side.CreateAsync(fixture, "plain", partitions));
             var (replies, expected) = ("", "");
             foreach (var step in way.Split(" / "))
