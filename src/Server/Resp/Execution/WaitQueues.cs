@@ -69,6 +69,10 @@ internal sealed class WaitQueues
             turn.Queue.Watch.ReportWhenAvailable();
         turn.NoteEmpty(attemptedAt);
         waiter.Turn = null;
+        // The other keys go first. This one may change during each attempt, such as a stream whose entries are acknowledged.
+        var index = waiter.Places.FindIndex(node => node.Value == turn);
+        waiter.Places.Add(waiter.Places[index]);
+        waiter.Places.RemoveAt(index);
     });
 
     /// <summary>Lets later clients pass a client that cannot attempt for now, or ends that.</summary>
@@ -152,7 +156,7 @@ internal sealed class WaitQueues
 
         public Action Wake => wake;
 
-        /// <summary>In the order of the command's keys.</summary>
+        /// <summary>In the order in which the keys get a turn.</summary>
         public List<LinkedListNode<Place>> Places { get; } = [];
 
         /// <summary>The place of the key that the client should attempt, or is attempting; null while it rests.</summary>

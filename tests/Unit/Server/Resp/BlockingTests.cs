@@ -1,6 +1,7 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.Store;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Server.Resp.Execution;
 using RaftKv.Server.Resp.Protocol;
@@ -184,6 +185,22 @@ public sealed partial class BlockingTests : IDisposable
         Do("SET a text");
         Block("BLPOP h 0");
         Assert.EndsWith("the limit is 1024 keys\r\n", Do($"BLPOP {string.Join(' ', Enumerable.Range(0, 1_025))} 0"), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void A_key_that_changes_during_each_attempt_does_not_starve_the_others()
+    {
+        var queues = _node.Server.Context.WaitQueues;
+        var waiter = queues.TryJoin(_node.Server.Sessions.Single(), ["a"u8.ToArray(), "b"u8.ToArray()], WaitRule.ForPop(ValueKind.List), 0, 0)!;
+        Do("RPUSH a x\r\nRPUSH b x");
+        var turns = new List<int>();
+        for (var i = 0; i < 4; i++)
+        {
+            turns.Add(waiter.Turn!.KeyIndex);
+            queues.EndTurn(waiter, waiter.Turn, attemptedAt: 0, wasAnswered: true);
+        }
+
+        Assert.Equal([0, 1, 0, 1], turns);
     }
 
     [SeededProperty(5)]
