@@ -39,10 +39,8 @@ internal sealed class KeyWatch(ServerContext server, IKeyRouter keys, byte[] key
 
     protected override void OnCompleted()
     {
-        var status = Status == OperationStatus.Completed ? new CommandResult(Result.Span).Status : (ResultStatus?)null;
-        var isAnswered = status is ResultStatus.Ok or ResultStatus.NotYet or ResultStatus.Compacted;
-        // Without its tenant, an attempt tells the client the reason.
-        var hasChanged = isAnswered ? ReadChanges(new CommandResult(Result.Span)) : IsTenantMissing;
+        var (status, hasChanged) = ReadResult();
+        var isAnswered = status is not null;
         if (Status == OperationStatus.Deferred)
             _revision = 0;
         Result.Dispose();
@@ -60,6 +58,28 @@ internal sealed class KeyWatch(ServerContext server, IKeyRouter keys, byte[] key
             _pause ??= server.Clock.CreateTimer(static w => ((KeyWatch)w!).Submit(), this, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
             _pause.Change(Pause, Timeout.InfiniteTimeSpan);
         }
+    }
+
+    /// <summary>The status is null if the read has failed. An exception would end the shard.</summary>
+    private (ResultStatus? Status, bool HasChanged) ReadResult()
+    {
+        // Without its tenant, an attempt tells the client the reason.
+        if (Status != OperationStatus.Completed && Defect is null)
+            return (null, IsTenantMissing);
+        try
+        {
+            if (Defect is null && new CommandResult(Result.Span) is var result
+                && result.Status is ResultStatus.Ok or ResultStatus.NotYet or ResultStatus.Compacted)
+                return (result.Status, ReadChanges(result));
+        }
+        catch (InvalidDataException)
+        {
+            // Treated like a refusal.
+        }
+
+        // The same read would fail again, and the clients would never wake. The next one skips the changes.
+        _revision = 0;
+        return (null, false);
     }
 
     private bool HasWaited() => server.Executor.Now - _submittedAt >= Pause.TotalNanoseconds;

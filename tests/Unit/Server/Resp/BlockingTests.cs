@@ -1,5 +1,6 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Watches;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
 using RaftKv.Hosting.Tenants;
@@ -173,6 +174,25 @@ public sealed partial class BlockingTests : IDisposable
         for (var i = 0; i < 8; i++)
             Do(Client.Encode("SET", "long", new string('v', 300_000))[..^2]);
         _fault = static _ => null;
+        _clock.Tick();
+        Assert.Equal(Pair("q", "a"), Do("", worker));
+    }
+
+    [Theory]
+    [InlineData(ResultStatus.Ok)]
+    [InlineData(ResultStatus.LimitExceeded)]
+    public void A_change_that_cannot_be_read_ends_no_shard_and_no_wait(ResultStatus status)
+    {
+        var worker = Block("BLPOP q 0");
+        _fault = operation =>
+        {
+            if (KindOf(operation) != CommandKind.Watch || WatchCommand.StartRevisionOf(operation.Command.Span) == 0)
+                return null;
+            // An Ok without a body is malformed.
+            CommandResult.Write(operation.Result, status);
+            return (OperationStatus.Completed, "");
+        };
+        Do("RPUSH q a");
         _clock.Tick();
         Assert.Equal(Pair("q", "a"), Do("", worker));
     }
