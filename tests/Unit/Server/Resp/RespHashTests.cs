@@ -115,6 +115,24 @@ public sealed class RespHashTests : IDisposable
         Assert.Equal(100, await database.HashScanAsync("cart", pageSize: 9).CountAsync());
         Assert.Equal(5, (await database.HashRandomFieldsWithValuesAsync("cart", 5)).Distinct().Count());
         Assert.Equal(100, (await database.HashGetAllAsync("cart")).Length);
+
+        await database.ListRightPushAsync("jobs", ["a", "b", "c"]);
+        Assert.Equal("c", await database.ListMoveAsync("jobs", "done", ListSide.Right, ListSide.Left));
+        Assert.Equal("a b", string.Join(' ', (await database.ListLeftPopAsync(["none", "jobs"], 5)).Values));
+
+        await database.SetAddAsync("tags", ["a", "b", "c"]);
+        Assert.Equal("True False", string.Join(' ', await database.SetContainsAsync("tags", ["a", "x"])));
+        Assert.Equal(3, await database.SetScanAsync("tags", pageSize: 2).CountAsync());
+
+        await database.SortedSetAddAsync("scores", [new("a", 1.5), new("b", double.PositiveInfinity)]);
+        Assert.Equal(1, await database.SortedSetRankAsync("scores", "a", Order.Descending));
+        Assert.Equal(new SortedSetEntry("b", double.PositiveInfinity), await database.SortedSetPopAsync("scores", Order.Descending));
+
+        await database.StreamCreateConsumerGroupAsync("events", "group");
+        var id = await database.StreamAddAsync("events", "f", "v");
+        Assert.Equal(id, Assert.Single(await database.StreamReadGroupAsync("events", "group", "me")).Id);
+        Assert.Equal(1, Assert.Single(await database.StreamGroupInfoAsync("events")).PendingMessageCount);
+        Assert.Equal(1, await database.StreamAcknowledgeAsync("events", "group", id));
     }
 
     /// <summary>The table has room for 4,096 cursors.</summary>
