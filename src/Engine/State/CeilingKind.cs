@@ -23,4 +23,10 @@ public enum CeilingKind : byte
 
     /// <summary><see cref="CommandLimits.CopiedElementsCeiling"/>. From feature level 3.</summary>
     CopiedElements = 6,
+
+    /// <summary>Any ceiling, exceeded by trimming a stream without a limit. From feature level 3.</summary>
+    TrimmedEntries = 7,
+
+    /// <summary>Any ceiling, exceeded by removing a group or consumer of a stream. From feature level 3.</summary>
+    PendingEntries = 8,
 }

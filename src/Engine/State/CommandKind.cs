@@ -230,6 +230,9 @@ public enum CommandKind : byte
     [SinceLevel(3)]
     StreamInfo = 159,
 
+    [SinceLevel(3)]
+    StreamGroupRemove = 160,
+
     // HyperLogLog: 180 to 184
     [SinceLevel(3)]
     HyperLogLogAdd = 180,

@@ -86,6 +86,10 @@ public sealed class CommandLimits
         CeilingKind.Result => $"The result would be longer than the limit of {ResultCeiling} bytes.",
         CeilingKind.Writes => $"The command would write more than the limit of {WriteCeiling} bytes.",
         CeilingKind.Reads => $"The command would read more than the limit of {ReadCeiling} bytes.",
+        CeilingKind.TrimmedEntries =>
+            "The command would trim too many entries at once. Trim the stream in steps: repeat XTRIM with ~ and a LIMIT above 0 until it returns 0.",
+        CeilingKind.PendingEntries =>
+            "The command would remove too many pending entries or consumers at once. Remove them in pieces first, with XACK and XGROUP DELCONSUMER.",
         CeilingKind.LockNames => $"The names of the transaction's locks are longer than the limit of {ValueCeiling} bytes.",
         CeilingKind.CopiedElements =>
             $"The collection has more than {CopiedElementsCeiling} elements, the limit for a copy or a move to another partition or database. "

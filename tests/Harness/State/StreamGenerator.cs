@@ -32,13 +32,13 @@ public static class StreamGenerator
                 break;
             case 3 or 4 or 5:
                 var change = isSet ? GroupChange.CreateWithStream : (GroupChange)random.Next(6);
-                StreamGroupCommand.Encode(into, key, group, change, count == 0 ? null : id, count - 1, consumer, now);
+                StreamGroupCommand.Encode(into, key, group, change, count == 0 ? null : id, count - 1, consumer);
                 break;
             case 6 or 7:
-                StreamDeliverCommand.Encode(into, key, group, consumer, now, count, 100, isSet ? id : null);
+                StreamDeliverCommand.Encode(into, key, group, consumer, count, 100, isSet ? id : null);
                 break;
             case 8:
-                StreamClaimCommand.Encode(into, key, group, consumer, new() { Now = now, MinIdle = count, IsForced = isSet, Search = range }, id);
+                StreamClaimCommand.Encode(into, key, group, consumer, new() { Idle = now, MinIdle = count, IsForced = isSet, Search = range }, id);
                 break;
             case 9:
                 StreamRangeCommand.Encode(into, key, range, 100, isSet);

@@ -1,9 +1,11 @@
+using RaftKv.Consensus.Groups.Status;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Locks;
 using RaftKv.Engine.State.Commands.Streams;
+using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Machine;
 using RaftKv.Engine.State.Partitions;
@@ -34,12 +36,18 @@ public sealed class StreamCommandTests : IDisposable
     public void Dispose() => _group.Dispose();
 
     [Fact]
-    public void Ids_do_not_go_back_with_the_clock_of_a_sender()
+    public void Ids_do_not_go_back_with_the_wall_clocks()
     {
-        Assert.Equal(new(500, 0), StreamId.Read(_group.Run(Add("s", 500)).Body));
-        Assert.Equal(new(500, 1), StreamId.Read(_group.Run(Add("s", 400)).Body));
+        Assert.Equal(new(500, 0), AddAt(500));
+        Assert.Equal(new(500, 1), AddAt(400));
         _group.Run(Trim("s", new() { MaxLength = 0 }));
-        Assert.Equal(new(500, 2), StreamId.Read(_group.Run(Add("s", 500)).Body));
+        Assert.Equal(new(500, 2), AddAt(500));
+
+        StreamId AddAt(long date) => StreamId.Read(_group.Run(into =>
+        {
+            Add("s", 0)(into);
+            CommandTable.ShiftDates(into.WritableSpan, _group.Time - date);
+        }).Body);
     }
 
     [Theory]
@@ -88,7 +96,6 @@ public sealed class StreamCommandTests : IDisposable
         var before = _group.Query(Describe("s"));
         SetQuota(new(_group.Run(UsageCommand.Encode).UsedBytes + 10, 0));
         Assert.Equal(QuotaKind.Bytes, _group.Run(Add("s", 0, new() { MaxLength = size }, bytes: 100)).Quota);
-        Assert.Equal(QuotaKind.Bytes, _group.Run(Deliver("s")).Quota);
         Assert.Equal(before, _group.Query(Describe("s")));
         Assert.Equal(ResultStatus.Ok, _group.Run(Add("s", 0, new() { MaxLength = size })).Status);
 
@@ -100,20 +107,53 @@ public sealed class StreamCommandTests : IDisposable
         Assert.Equal(before, _group.Query(Describe("s")));
     }
 
+    [Theory]
+    [InlineData(10)]
+    [InlineData(100)]
+    public void A_full_tenant_can_deliver_and_claim_up_to_twice_its_quota(int size)
+    {
+        _group.AddEntries("s", size);
+        _group.Run(Group("s", GroupChange.Create));
+        var quota = _group.Run(UsageCommand.Encode).UsedBytes;
+        SetQuota(new(quota, 0));
+        Assert.Equal(ResultStatus.Ok, _group.Run(Deliver("s")).Status);
+        Assert.Equal(ResultStatus.Ok, _group.Run(Claim("s")).Status);
+        Assert.Equal(QuotaKind.Bytes, _group.Run(Add("s", 0)).Quota);
+
+        // The consumer acknowledges nothing.
+        for (var i = 0; i < size && _group.Run(Deliver("s")).Status == ResultStatus.Ok;)
+            i++;
+        var before = _group.Query(Describe("s"));
+        Assert.Equal(ResultStatus.QuotaExceeded, _group.Run(Deliver("s")).Status);
+        Assert.Equal(before, _group.Query(Describe("s")));
+        Assert.InRange(_group.Run(UsageCommand.Encode).UsedBytes, (2 * quota) - 80, 2 * quota);
+    }
+
+    [Theory]
+    [InlineData(GroupChange.Destroy, true)]
+    [InlineData(GroupChange.RemoveConsumer, true)]
+    [InlineData(GroupChange.Create, false)]
+    [InlineData(GroupChange.AddConsumer, false)]
+    public void A_nearly_full_disk_accepts_the_removal_of_a_group_or_consumer(GroupChange change, bool isAccepted)
+    {
+        using var command = new PooledBuffer();
+        Group("s", change)(command);
+        Assert.Equal(isAccepted, DiskHealth.NeedsNoSpace(1, command.Span));
+    }
+
     [Fact]
     public void A_stream_beyond_the_ceilings_is_trimmed_in_steps_or_rebuilt()
     {
-        const int Count = (CommandLimits.AccessCeiling / 2) + 11_000;
+        const int Count = 21_000;
         _group.AddEntries("s", Count);
         _group.Apply(into => ExpireCommand.Encode(into, "s"u8, Expiry.At(5_000)));
         _group.Apply(Group("s", GroupChange.Create));
-        Assert.Equal(CeilingKind.Accesses, new CommandResult(_group.Apply(Trim("s", new() { MaxLength = 10_500 }))).Ceiling);
-        Assert.InRange(_group.Machine.TouchedBytes, 0, 1_000);
+        AssertRefusedAtOnce(Trim("s", new() { MaxLength = 10_500 }), "XTRIM with ~");
+        AssertRefusedAtOnce(Add("s", 0, new() { MaxLength = 10_500 }), "XTRIM with ~");
 
-        // Together the limits exceed a ceiling. The read uses almost half of it.
-        Action<PooledBuffer> read = into => StreamRangeCommand.Encode(into, "s"u8, StreamRange.All with { MaxCount = 125_000 });
+        // With a limit, trimming stops at half of a ceiling.
         var adds = Enumerable.Repeat(Add("s", 0, new() { MaxLength = 10_500, Limit = 10_000 }), 20);
-        Assert.Equal(ResultStatus.Ok, new CommandResult(_group.Apply(Batch(adds.Prepend(read)))).Status);
+        Assert.Equal(ResultStatus.Ok, new CommandResult(_group.Apply(Batch(adds.Prepend(Spend(125_000))))).Status);
         Assert.InRange(Length, Count - 4_000, Count - 2_000);
 
         // The few entries that stay are written again, and the others are garbage.
@@ -130,8 +170,14 @@ public sealed class StreamCommandTests : IDisposable
     {
         _group.AddEntries("s", 9_000);
         _group.Apply(Group("s", GroupChange.Create));
-        var delivered = _group.Apply(into => StreamDeliverCommand.Encode(into, "s"u8, "g"u8, new byte[1_024], 1, long.MaxValue, uint.MaxValue));
-        Assert.InRange(new StreamEntries(new CommandResult(delivered).Body).Count(), 6_000, 8_999);
+        // The value leaves 1 MiB until half of the ceiling for writes.
+        var results = new CommandResult(_group.Apply(Batch([into => PutCommand.Encode(into, "big"u8, new byte[15 << 20]),
+            into => StreamDeliverCommand.Encode(into, "s"u8, "g"u8, new byte[1_024], long.MaxValue, uint.MaxValue)]))).Batch;
+        Assert.True(results.MoveNext() && results.MoveNext());
+        Assert.InRange(new StreamEntries(results.Current.Body).Count(), 400, 550);
+        _group.Apply(Deliver("s"));
+        AssertRefusedAtOnce(Group("s", GroupChange.Destroy), "XACK");
+        AssertRefusedAtOnce(Group("s", GroupChange.RemoveConsumer), "XACK");
         _group.Apply(Trim("s", new() { MaxLength = 100 }));
         Assert.Equal(ResultStatus.Ok, new CommandResult(_group.Apply(Group("s", GroupChange.Destroy))).Status);
         Assert.InRange(_group.Machine.TouchedBytes, 0, 20_000);
@@ -172,6 +218,15 @@ public sealed class StreamCommandTests : IDisposable
         }
 
         Assert.Equal(ValueKind.Stream, _group.ReadStream("s", StreamRange.All).Collection.Kind);
+    }
+
+    /// <summary>Applies a command that has only 15,000 accesses left.</summary>
+    private void AssertRefusedAtOnce(Action<PooledBuffer> command, string advice)
+    {
+        var result = new CommandResult(_group.Apply(Batch([Spend(CommandLimits.AccessCeiling - 15_000), command])));
+        Assert.Equal(ResultStatus.LimitExceeded, result.Status);
+        Assert.Contains(advice, CommandLimits.Describe(result.Ceiling), StringComparison.Ordinal);
+        Assert.InRange(_group.Machine.TouchedBytes, 0, 2_000);
     }
 
     private long CostOf(Action<PooledBuffer> encode)

@@ -15,10 +15,10 @@ namespace RaftKv.Tests.Unit.State;
 /// <summary>Commands on streams with the group "g", for a <see cref="CommandDriver"/>.</summary>
 internal static class StreamDriver
 {
-    /// <summary>Adds an entry at a date, or after the last one.</summary>
+    /// <summary>Adds an entry with the id of a date; for 0, with a generated id.</summary>
     public static Action<PooledBuffer> Add(string key, ulong date, StreamTrim trim = default, int bytes = 1) => into =>
     {
-        StreamAddCommand.Encode(into, Bytes(key), IdSource.Clock, new(date, 0), trim);
+        StreamAddCommand.Encode(into, Bytes(key), date == 0 ? IdSource.Clock : IdSource.Given, new(date, 0), trim);
         StreamAddCommand.AddField(into, "f"u8, new byte[bytes]);
     };
 
@@ -28,10 +28,13 @@ internal static class StreamDriver
         into => StreamGroupCommand.Encode(into, Bytes(key), "g"u8, change, default(StreamId), consumer: "c"u8);
 
     public static Action<PooledBuffer> Deliver(string key, long count = long.MaxValue, StreamId? pendingAfter = null) =>
-        into => StreamDeliverCommand.Encode(into, Bytes(key), "g"u8, "c"u8, 1, count, uint.MaxValue, pendingAfter);
+        into => StreamDeliverCommand.Encode(into, Bytes(key), "g"u8, "c"u8, count, uint.MaxValue, pendingAfter);
 
     public static Action<PooledBuffer> Claim(string key) =>
         into => StreamClaimCommand.Encode(into, Bytes(key), "g"u8, "other"u8, new() { Search = StreamRange.All });
+
+    /// <summary>Uses up accesses of a batch in little time.</summary>
+    public static Action<PooledBuffer> Spend(int accesses) => into => StreamRemoveCommand.EncodeDelete(into, "absent"u8, new StreamId[accesses]);
 
     public static Action<PooledBuffer> Describe(string key) => into => StreamInfoCommand.Encode(into, Bytes(key), StreamDetail.Full, [], 1_000);
 

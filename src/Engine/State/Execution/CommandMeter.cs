@@ -25,6 +25,8 @@ internal sealed class CommandMeter
     public bool HasRoom => _accesses < CommandLimits.AccessCeiling / 2 && ReadBytes < CommandLimits.ReadCeiling / 2
         && WrittenBytes < CommandLimits.WriteCeiling / 2;
 
+    public int AccessesLeft => CommandLimits.AccessCeiling - _accesses;
+
     public void Reset() => (ReadBytes, WrittenBytes, _accesses, IsExceeded) = (0, 0, 0, false);
 
     public void Exceed(CeilingKind ceiling)
@@ -33,6 +35,9 @@ internal sealed class CommandMeter
             Exceeded = ceiling;
         IsExceeded = true;
     }
+
+    /// <summary>If a ceiling is exceeded, reports a cause that tells the client more.</summary>
+    public void Blame(CeilingKind cause) => Exceeded = IsExceeded ? cause : Exceeded;
 
     /// <summary>Counts accesses to records, or one command of a batch. Returns false if there are too many.</summary>
     public bool CountAccess(int accesses = 1)

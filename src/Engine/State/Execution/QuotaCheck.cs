@@ -15,8 +15,19 @@ internal sealed class QuotaCheck(IGroupState state, KeyHolds holds, LargeCollect
     private QuotaKind _exceeded;
     private long _freed;
     private long _shrunk;
+    private bool _mayOverdraw;
 
-    public void Reset() => _freed = _shrunk = 0;
+    public void Reset() => (_freed, _shrunk, _mayOverdraw) = (0, 0, false);
+
+    /// <summary>
+    /// Lets the command fill the partition to twice its bytes, because a client needs the command in order to free space. Returns the bytes that
+    /// are left until then.
+    /// </summary>
+    public long AllowOverdraft(Partition partition)
+    {
+        _mayOverdraw = true;
+        return partition.Quota.MaxBytes == 0 ? long.MaxValue : MaxBytesOf(partition.Quota) - UsedBytesOf(partition);
+    }
 
     /// <summary>Counts a record of this size as removed, because the command removes it after its write.</summary>
     public void WillRemove(long bytes) => _freed = bytes;
@@ -42,15 +53,14 @@ internal sealed class QuotaCheck(IGroupState state, KeyHolds holds, LargeCollect
         if (quota.MaxValueBytes != 0 && valueLength > quota.MaxValueBytes && !kind.HasElements() && valueLength > state.GetValueLength(users, key))
             return Refuse(QuotaKind.ValueBytes);
         // Reserve the growth of prepared transactions: their commit cannot be refused.
-        var growth = holds.GrowthOf(partition.Number);
-        var (keys, bytes) = (state.Count(users) + growth.Keys, state.DataBytes(users) + collections.BytesOf(partition.Number) + growth.Bytes);
+        var (keys, bytes) = (state.Count(users) + holds.GrowthOf(partition.Number).Keys, UsedBytesOf(partition));
         var (keysAfter, bytesAfter) = (keys + (_freed > 0 ? 0 : 1), bytes + key.Length + valueLength - _freed - _shrunk);
-        if (Fits(quota.MaxKeys, keys, keysAfter) && Fits(quota.MaxBytes, bytes, bytesAfter))
+        if (Fits(quota.MaxKeys, keys, keysAfter) && Fits(MaxBytesOf(quota), bytes, bytesAfter))
             return true;
         // A write that replaces a record adds less, or nothing.
         if (CollectionHead.BytesOfStored(state, users, key) is var replaced and >= 0)
             (keysAfter, bytesAfter) = (keysAfter - 1, bytesAfter - key.Length - replaced);
-        if (!Fits(quota.MaxBytes, bytes, bytesAfter))
+        if (!Fits(MaxBytesOf(quota), bytes, bytesAfter))
             return Refuse(QuotaKind.Bytes);
         return Fits(quota.MaxKeys, keys, keysAfter) || Refuse(QuotaKind.Keys);
     }
@@ -70,6 +80,11 @@ internal sealed class QuotaCheck(IGroupState state, KeyHolds holds, LargeCollect
     /// True if the quota is kept or the write does not increase the count. An administrator may lower a quota below the current use.
     /// </summary>
     private static bool Fits(long quota, long before, long after) => quota == 0 || after <= quota || after <= before;
+
+    private long MaxBytesOf(PartitionQuota quota) => _mayOverdraw ? 2 * Math.Min(quota.MaxBytes, long.MaxValue / 2) : quota.MaxBytes;
+
+    private long UsedBytesOf(Partition partition) =>
+        state.DataBytes(new Space(partition.Number, Keyspace.User)) + collections.BytesOf(partition.Number) + holds.GrowthOf(partition.Number).Bytes;
 
     private bool Refuse(QuotaKind quota)
     {

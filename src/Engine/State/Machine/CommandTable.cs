@@ -132,6 +132,7 @@ public static class CommandTable
         StreamRemoveCommand.Definition,
         StreamSetIdCommand.Definition,
         StreamGroupCommand.Definition,
+        StreamGroupCommand.RemovalDefinition,
         StreamDeliverCommand.Definition,
         StreamClaimCommand.Definition,
         StreamRangeCommand.Definition,

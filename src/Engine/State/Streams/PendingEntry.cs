@@ -25,7 +25,7 @@ public readonly ref struct PendingEntry
             ? new() { DeliveredAt = deliveredAt, Deliveries = deliveries, Consumer = consumer } : new() { DeliveredAt = long.MaxValue };
     }
 
-    /// <summary>Returns the milliseconds since the last delivery. Never negative, although the clocks of two senders may differ.</summary>
+    /// <summary>Returns the milliseconds since the last delivery. Never negative, although the wall clocks may be set back.</summary>
     public long IdleAt(long now) => now > DeliveredAt ? now - DeliveredAt : 0;
 
     internal void Write(PooledBuffer into)

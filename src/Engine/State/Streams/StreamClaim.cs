@@ -6,14 +6,14 @@ namespace RaftKv.Engine.State.Streams;
 /// <summary>Options of a claim of pending entries. Encoded in the order of the properties. Dates are milliseconds since the Unix epoch.</summary>
 public readonly record struct StreamClaim()
 {
-    /// <summary>The sender's date.</summary>
-    public long Now { get; init; }
-
     /// <summary>Milliseconds for which an entry must not have been delivered.</summary>
     public long MinIdle { get; init; }
 
-    /// <summary>New date of delivery of the claimed entries.</summary>
-    public long DeliveredAt { get; init; }
+    /// <summary>Milliseconds for which the claimed entries count as idle, unless <see cref="DeliveredAt"/> is set.</summary>
+    public long Idle { get; init; }
+
+    /// <summary>New date of delivery of the claimed entries; negative for none.</summary>
+    public long DeliveredAt { get; init; } = -1;
 
     /// <summary>New number of deliveries. If negative, the claim counts as a delivery unless <see cref="IdsOnly"/> is set.</summary>
     public long Deliveries { get; init; } = -1;
@@ -32,21 +32,24 @@ public readonly record struct StreamClaim()
 
     internal static bool TryRead(scoped ref ByteReader reader, out StreamClaim claim)
     {
-        var isRead = reader.TryReadInt64(out var now) & reader.TryReadInt64(out var minIdle) & reader.TryReadInt64(out var deliveredAt)
+        var isRead = reader.TryReadInt64(out var minIdle) & reader.TryReadInt64(out var idle) & reader.TryReadInt64(out var deliveredAt)
             & reader.TryReadInt64(out var deliveries) & reader.TryReadFlag(out var idsOnly) & reader.TryReadFlag(out var isForced)
             & reader.TryReadId(out var lastId) & reader.TryReadRange(out var search);
         claim = new()
         {
-            Now = now, MinIdle = minIdle, DeliveredAt = deliveredAt, Deliveries = deliveries, IdsOnly = idsOnly, IsForced = isForced,
+            MinIdle = minIdle, Idle = idle, DeliveredAt = deliveredAt, Deliveries = deliveries, IdsOnly = idsOnly, IsForced = isForced,
             LastId = lastId, Search = search,
         };
         return isRead;
     }
 
+    /// <summary>Returns the new date of delivery. As in Redis, one in the future or before the epoch becomes the present.</summary>
+    internal long DateOfDelivery(long now) => (DeliveredAt < 0 ? now - Idle : DeliveredAt) is var date && date >= 0 && date <= now ? date : now;
+
     internal void Write(PooledBuffer into)
     {
-        into.WriteInt64(Now);
         into.WriteInt64(MinIdle);
+        into.WriteInt64(Idle);
         into.WriteInt64(DeliveredAt);
         into.WriteInt64(Deliveries);
         into.WriteFlag(IdsOnly);

@@ -50,7 +50,7 @@ internal static partial class CommandTable
                 KeyUse = "RO access", FindKeys = StreamRead.FindKeys, WaitsWhen = StreamRead.HasBlock,
             },
             encode,
-            static (s, a) => StreamArguments.CheckLevelAndNames(s, a, 1, StreamRead.FindKeys(a).First));
+            static (s, a) => StreamArguments.CheckRead(s, a, StreamRead.FindKeys(a)));
 
     /// <summary>A command that may name a group and a consumer. It is a subcommand if it has a <paramref name="usage"/>.</summary>
     private static RespCommand OnConsumers(

@@ -15,6 +15,14 @@ internal static class StreamArguments
 
     private const int MaxIdLength = 127;
 
+    /// <summary>Streams that one command reads. The command for each repeats the names of the group and the consumer.</summary>
+    private const int MaxStreams = 1_024;
+
+    /// <summary>Like <see cref="CheckLevelAndNames"/>, for XREAD and XREADGROUP.</summary>
+    public static string? CheckRead(RespSession session, RespArguments a, KeyPositions keys) =>
+        keys.Last - keys.First + 1 is var count and > MaxStreams ? $"ERR the command would read {count} streams; the limit is {MaxStreams} streams"
+        : CheckLevelAndNames(session, a, 1, keys.First);
+
     /// <summary>Like <see cref="CollectionLevel.Check"/>, for a command whose arguments beside its keys are names, ids and numbers.</summary>
     public static string? CheckLevelAndNames(RespSession session, RespArguments a, int from, int end)
     {
@@ -26,6 +34,10 @@ internal static class StreamArguments
 
         return CollectionLevel.Check(session, a);
     }
+
+    /// <summary>Returns the date by which a read measures idle times: that of the stream's group, if this node knows it.</summary>
+    public static long DateOf(RespSession session, ReadOnlySpan<byte> key) =>
+        session.TimeOf(key) is { Now: not 0 } time ? time.ToWall(time.Now) : session.Server.WallTime;
 
     public static bool TryReadId(ReadOnlySpan<byte> text, out StreamId id, ulong sequence = 0) =>
         StreamId.TryParse(text.Length > MaxIdLength ? [] : text, sequence, out id);

@@ -48,7 +48,8 @@ internal static class StreamCommands
         if (source == IdSource.Given && id == default)
             return ReplyPlan.Fail("ERR The ID specified in XADD must be greater than 0-0");
         var into = sink.BeginCommand();
-        StreamAddCommand.Encode(into, a[1], source, source == IdSource.Clock ? new((ulong)session.Server.WallTime, 0) : id, trim, mustExist);
+        StreamAddCommand.Encode(into, a[1], source, id, trim, mustExist);
+        sink.HasDates |= source == IdSource.Clock;
         for (var i = at + 1; i < a.Count; i += 2)
             StreamAddCommand.AddField(into, a[i], a[i + 1]);
         return ReplyPlan.Of(AddedId);

@@ -38,7 +38,8 @@ internal static class StreamGroupCommands
 
     public static ReplyPlan CreateConsumer(RespSession session, RespArguments a, CommandSink sink)
     {
-        StreamGroupCommand.Encode(sink.BeginCommand(), a[2], a[3], GroupChange.AddConsumer, consumer: a[4], now: session.Server.WallTime);
+        StreamGroupCommand.Encode(sink.BeginCommand(), a[2], a[3], GroupChange.AddConsumer, consumer: a[4]);
+        sink.HasDates = true;
         return ReplyPlan.Of(Number);
     }
 

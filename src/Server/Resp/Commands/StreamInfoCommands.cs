@@ -108,7 +108,7 @@ internal static class StreamInfoCommands
     public static ReplyPlan Consumers(RespSession session, RespArguments a, CommandSink sink)
     {
         StreamInfoCommand.Encode(sink.BeginCommand(), a[2], StreamDetail.Consumers, a[3]);
-        return ReplyPlan.Of(AllConsumers) with { FirstNumber = session.Server.WallTime };
+        return ReplyPlan.Of(AllConsumers) with { FirstNumber = StreamArguments.DateOf(session, a[2]) };
     }
 
     /// <summary>Writes a name in a map. Its value must follow.</summary>

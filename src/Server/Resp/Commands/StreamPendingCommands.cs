@@ -87,7 +87,7 @@ internal static class StreamPendingCommands
 
         if (a.Count is < 6 or > 9)
             return ReplyPlan.Fail(Replies.Syntax);
-        var (at, minIdle, now) = (a.Is(3, "IDLE"u8) ? 5 : 3, 0L, session.Server.WallTime);
+        var (at, minIdle, now) = (a.Is(3, "IDLE"u8) ? 5 : 3, 0L, StreamArguments.DateOf(session, a[1]));
         if (at == 5 && !RespNumbers.TryParse(a[4], out minIdle))
             return ReplyPlan.Fail(Replies.NotAnInteger);
         if (at + 3 > a.Count)
@@ -106,8 +106,9 @@ internal static class StreamPendingCommands
     public static ReplyPlan XClaim(RespSession session, RespArguments a, CommandSink sink)
     {
         var ids = StreamArguments.ReadIds(a, 5);
-        if (ReadClaim(a, 5 + ids.Length, session.Server.WallTime, out var claim) is { } error)
+        if (ReadClaim(a, 5 + ids.Length, out var claim) is { } error)
             return StreamReplies.FailIfGroupExists(sink, a[1], a[2], error, StreamReplies.NoKeyOrGroup);
+        sink.HasDates = true;
         StreamClaimCommand.Encode(sink.BeginCommand(), a[1], a[2], a[3], claim, ids);
         return ReplyPlan.Of(Claimed) with { FirstNumber = claim.IdsOnly ? 1 : 0, ReturnsValue = true };
     }
@@ -119,7 +120,7 @@ internal static class StreamPendingCommands
             return ReplyPlan.Fail("ERR Invalid min-idle-time argument for XAUTOCLAIM");
         if (StreamArguments.ReadRange(a[5], "+"u8, out var range) is { } error)
             return ReplyPlan.Fail(error);
-        var (count, idsOnly, now) = (100L, false, session.Server.WallTime);
+        var (count, idsOnly) = (100L, false);
         for (var i = 6; i < a.Count; i++)
         {
             if (a.Is(i, "JUSTID"u8))
@@ -130,18 +131,19 @@ internal static class StreamPendingCommands
                 return ReplyPlan.Fail("ERR COUNT must be > 0");
         }
 
-        StreamClaimCommand.Encode(sink.BeginCommand(), a[1], a[2], a[3],
-            new() { Now = now, MinIdle = minIdle, DeliveredAt = now, IdsOnly = idsOnly, Search = range with { MaxCount = count } });
+        sink.HasDates = true;
+        var claim = new StreamClaim { MinIdle = minIdle, IdsOnly = idsOnly, Search = range with { MaxCount = count } };
+        StreamClaimCommand.Encode(sink.BeginCommand(), a[1], a[2], a[3], claim);
         return ReplyPlan.Of(Found) with { FirstNumber = idsOnly ? 1 : 0, ReturnsValue = true };
     }
 
     /// <summary>Reads the options of XCLAIM from a position on. Returns an error, or null.</summary>
-    private static string? ReadClaim(RespArguments a, int from, long now, out StreamClaim claim)
+    private static string? ReadClaim(RespArguments a, int from, out StreamClaim claim)
     {
         claim = default;
         if (!RespNumbers.TryParse(a[4], out var minIdle))
             return "ERR Invalid min-idle-time argument for XCLAIM";
-        claim = new() { Now = now, MinIdle = minIdle, DeliveredAt = now };
+        claim = new() { MinIdle = minIdle };
         for (var i = from; i < a.Count; i++)
         {
             var option = i + 1 == a.Count ? null
@@ -150,9 +152,8 @@ internal static class StreamPendingCommands
             {
                 if (!RespNumbers.TryParse(a[++i], out var number))
                     return $"ERR Invalid {option} option argument for XCLAIM";
-                var date = option == "IDLE" ? now - number : number;
                 claim = option == "RETRYCOUNT" ? claim with { Deliveries = number }
-                    : claim with { DeliveredAt = date < 0 || date > now ? now : date };
+                    : option == "IDLE" ? claim with { Idle = number, DeliveredAt = -1 } : claim with { Idle = 0, DeliveredAt = number };
             }
             else if (a.Is(i, "FORCE"u8))
                 claim = claim with { IsForced = true };

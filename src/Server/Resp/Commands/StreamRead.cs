@@ -70,23 +70,23 @@ internal sealed class StreamRead
         var count = (a.Count - first) / 2;
         for (var i = 0; i < count && read._idError is null; i++)
             read.AddStream(a[first + i], a[first + count + i]);
-        var now = session.Server.WallTime;
+        sink.HasDates |= hasGroup;
         for (var i = 0; i < read._streams.Count; i++)
-            read.Encode(sink.BeginCommand(), i, MaxBytes / (uint)read._streams.Count, now);
+            read.Encode(sink.BeginCommand(), i, MaxBytes / (uint)read._streams.Count);
         // If one stream refuses, the entries of the others must not count as delivered.
         sink.IsAllOrNothing = hasGroup;
         var reply = ReplyPlan.Of(Reply, read._streams.Count) with { State = read, ReturnsValue = true };
         return read is { _timeout: { } timeout, _idError: null }
-            ? new WaitingRead(read, session.Server).Begin(session, sink, reply, a, new(first, first + count - 1, 1), timeout) : reply;
+            ? new WaitingRead(read).Begin(session, sink, reply, a, new(first, first + count - 1, 1), timeout) : reply;
     }
 
-    private void Encode(PooledBuffer into, int stream, uint bytes, long now)
+    private void Encode(PooledBuffer into, int stream, uint bytes)
     {
         var ((key, after), count) = (_streams[stream], _count > 0 ? _count : long.MaxValue);
         if (_group is null)
             StreamRangeCommand.Encode(into, key, after is { } id && _idError is null ? StreamRange.After(id, count) : StreamRange.None, bytes);
         else if (_idError is null)
-            StreamDeliverCommand.Encode(into, key, _group, _consumer, now, count, bytes, after, _needsAcknowledgement);
+            StreamDeliverCommand.Encode(into, key, _group, _consumer, count, bytes, after, _needsAcknowledgement);
         else
             StreamPendingCommand.Encode(into, key, _group, StreamRange.None);
     }
@@ -202,11 +202,11 @@ internal sealed class StreamRead
     }
 
     /// <summary>The consumers of a group take turns, and the removal of their stream ends their wait. Other readers wait for a new stream.</summary>
-    private sealed class WaitingRead(StreamRead read, ServerContext server)
+    private sealed class WaitingRead(StreamRead read)
         : BlockingCommand(read._group is null ? new(ValueKind.Stream, Rivals: null) : new(Kind: null, Encoding.Latin1.GetString(read._group)))
     {
         protected override void EncodeAttempt(PooledBuffer into, ReadOnlySpan<byte> key) =>
-            read.Encode(into, AttemptedKey!.Value, MaxBytes, server.WallTime);
+            read.Encode(into, AttemptedKey!.Value, MaxBytes);
 
         protected override bool HasFoundNothing(ResultCursor results)
         {

@@ -196,6 +196,8 @@ internal abstract class BlockingCommand(WaitRule rule) : IPartialReply
             return false;
         }
 
+        // This also tells the node that the dates of the new command are not converted yet.
+        operation.HasDates = kind == CommandKind.StreamDeliver;
         operation.Address(keys);
         operation.Kind = kind.IsReadOnly() ? OperationKind.Read : OperationKind.Write;
         operation.Plan = operation.Plan with { IsBatch = false };

@@ -3,6 +3,7 @@ using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Commands.Streams;
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Machine;
 using RaftKv.Engine.State.Streams;
 using RaftKv.Tests.Harness.Io;
 
@@ -12,7 +13,7 @@ namespace RaftKv.Tests.Properties.State.Streams;
 internal sealed record StreamStep(Action<PooledBuffer> Encode, string Expected, Func<CommandResult, string> Read);
 
 /// <summary>The stream "s" in dictionaries. Drawing a step changes the model. A copy made with <c>with</c> is independent.</summary>
-internal sealed record StreamModel(SeededRandom Random)
+internal sealed record StreamModel(SeededRandom Random, long LogTime)
 {
     private ImmutableSortedDictionary<StreamId, int> _entries = ImmutableSortedDictionary<StreamId, int>.Empty;
     private ImmutableSortedDictionary<byte, StreamId> _groups = ImmutableSortedDictionary<byte, StreamId>.Empty;
@@ -118,15 +119,15 @@ internal sealed record StreamModel(SeededRandom Random)
 
     private StreamStep Deliver(byte group, byte consumer)
     {
-        var (count, now, after) = (Random.Between(1, 8), _now, Random.Chance(300) ? DrawId() : (StreamId?)null);
+        var (count, after) = (Random.Between(1, 8), Random.Chance(300) ? DrawId() : (StreamId?)null);
         var ids = (after is null ? _entries.Keys : PendingOf(group, consumer)).Where(id => id > (after ?? _groups[group])).Take(count).ToList();
         foreach (var id in ids.Where(_entries.ContainsKey))
-            _pending = _pending.SetItem((group, id), new(consumer, now, after is null ? 1 : _pending[(group, id)].Count + 1));
+            _pending = _pending.SetItem((group, id), new(consumer, _now, after is null ? 1 : _pending[(group, id)].Count + 1));
         if (after is null && ids.Count > 0)
             _groups = _groups.SetItem(group, ids[^1]);
         if (after is not null || ids.Count > 0)
             _consumers = _consumers.Add((group, consumer));
-        return new(into => StreamDeliverCommand.Encode(into, "s"u8, [group], [consumer], now, count, uint.MaxValue, after), Show(ids),
+        return new(Now(into => StreamDeliverCommand.Encode(into, "s"u8, [group], [consumer], count, uint.MaxValue, after)), Show(ids),
             static result => Show(new StreamEntries(result.Body)));
     }
 
@@ -140,7 +141,7 @@ internal sealed record StreamModel(SeededRandom Random)
 
     private StreamStep Claim(byte group, byte consumer)
     {
-        var claim = new StreamClaim { Now = _now, DeliveredAt = _now, MinIdle = Random.Below(15), Search = StreamRange.After(DrawId(), 3) };
+        var claim = new StreamClaim { MinIdle = Random.Below(15), Search = StreamRange.After(DrawId(), 3) };
         var ids = PendingOf(group, null).Where(id => id >= claim.Search.From).Take(30)
             .Where(id => !_entries.ContainsKey(id) || _now - _pending[(group, id)].At >= claim.MinIdle).Take(3).ToList();
         foreach (var id in ids)
@@ -149,8 +150,19 @@ internal sealed record StreamModel(SeededRandom Random)
                 : (_pending.SetItem((group, id), new(consumer, _now, _pending[(group, id)].Count + 1)), _consumers.Add((group, consumer)));
         }
 
-        return new(into => StreamClaimCommand.Encode(into, "s"u8, [group], [consumer], claim), Show(ids),
+        return new(Now(into => StreamClaimCommand.Encode(into, "s"u8, [group], [consumer], claim)), Show(ids),
             static result => Show(StreamClaimCommand.ReadEntries(result)));
+    }
+
+    /// <summary>Gives a command the model's present date, as a node does whose wall clocks differ from the log time.</summary>
+    private Action<PooledBuffer> Now(Action<PooledBuffer> encode)
+    {
+        var shift = LogTime - _now;
+        return into =>
+        {
+            encode(into);
+            CommandTable.ShiftDates(into.WritableSpan, shift);
+        };
     }
 
     private StreamId DrawId() => new((ulong)Math.Max(0, (long)_head.LastId.Time - Random.Below(25)), 0);

@@ -24,7 +24,7 @@ public sealed class StreamProperties
     {
         using var group = new TwinReplicas();
         var random = new SeededRandom(seed);
-        var model = new StreamModel(random);
+        var model = new StreamModel(random, group.InMemory.Time);
         group.Apply(0, into => SetFeatureLevelCommand.Encode(into, FeatureLevel.Current));
         group.Apply(Partition, into => SetPartitionCommand.Encode(into, default));
         var session = new CommandResult(group.Apply(0, OpenSessionCommand.Encode)).Revision;

@@ -89,7 +89,7 @@ internal readonly ref struct OpenStream
     /// <summary>Refuses a command that needs too many accesses, before it has delayed the group.</summary>
     public void Expect(long accesses)
     {
-        if (accesses >= CommandLimits.AccessCeiling)
+        if (accesses > _context.Meter.AccessesLeft)
             _context.Meter.Exceed(CeilingKind.Accesses);
     }
 

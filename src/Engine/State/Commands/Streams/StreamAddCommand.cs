@@ -14,15 +14,15 @@ public enum IdSource : byte
     /// <summary>The time of the command, and the next free sequence number. The time must not be before the last one.</summary>
     GivenTime = 1,
 
-    /// <summary>The id of the command, whose time is the sender's date. If that id is too small, the one after the last id.</summary>
+    /// <summary>The date at which the command is applied, or the id after the last one if that is greater. The command's id is unused.</summary>
     Clock = 2,
 }
 
 /// <summary>
 /// Appends an entry to a stream and trims the stream, like Redis XADD. The key keeps its expiry time.
 /// Result: Ok and the id (<see cref="StreamId.Read"/>), or a <see cref="StreamRefusal"/>.
-/// Body: <see cref="IdSource"/> (1), id (16), whether the stream must exist (1), <see cref="StreamTrim"/>, key (length, bytes), at least one
-/// field with its value (<see cref="ElementList"/>).
+/// Body: <see cref="StreamClock"/>, <see cref="IdSource"/> (1), id (16), whether the stream must exist (1), <see cref="StreamTrim"/>,
+/// key (length, bytes), at least one field with its value (<see cref="ElementList"/>).
 /// </summary>
 public readonly ref struct StreamAddCommand : IRecordCommand<StreamAddCommand>
 {
@@ -30,9 +30,12 @@ public readonly ref struct StreamAddCommand : IRecordCommand<StreamAddCommand>
         CommandDefinition.ForRecord<StreamAddCommand>(CommandKind.StreamAdd, CommandTraits.InBatch | CommandTraits.ChangesSeveral) with
         {
             EstimateCost = static (records, body) => TryRead(body, out var command) ? records.OfTrim(command.Key, command.Trim) : 0,
+            FindExpiry = static _ => 0,
         };
 
     public ReadOnlySpan<byte> Key { get; private init; }
+
+    private StreamClock Clock { get; init; }
 
     private IdSource Source { get; init; }
 
@@ -49,6 +52,7 @@ public readonly ref struct StreamAddCommand : IRecordCommand<StreamAddCommand>
         PooledBuffer into, ReadOnlySpan<byte> key, IdSource source, StreamId id, StreamTrim trim = default, bool mustExist = false)
     {
         into.WriteEnvelope(CommandKind.StreamAdd);
+        StreamClock.Write(into);
         into.WriteByte((byte)source);
         into.WriteId(id);
         into.WriteFlag(mustExist);
@@ -63,10 +67,14 @@ public readonly ref struct StreamAddCommand : IRecordCommand<StreamAddCommand>
     {
         command = default;
         var reader = new ByteReader(body);
-        if (!reader.TryReadByte(out var source) || source > (byte)IdSource.Clock || !reader.TryReadId(out var id)
+        if (!StreamClock.TryRead(ref reader, out var clock)
+            || !reader.TryReadByte(out var source) || source > (byte)IdSource.Clock || !reader.TryReadId(out var id)
             || !reader.TryReadFlag(out var mustExist) || !StreamTrim.TryRead(ref reader, out var trim) || !reader.TryReadBytes(out var key))
             return false;
-        command = new StreamAddCommand { Source = (IdSource)source, Id = id, MustExist = mustExist, Trim = trim, Key = key, Fields = reader.Rest };
+        command = new StreamAddCommand
+        {
+            Clock = clock, Source = (IdSource)source, Id = id, MustExist = mustExist, Trim = trim, Key = key, Fields = reader.Rest,
+        };
         return ElementList.TryCount(reader.Rest, out var count) && count > 0;
     }
 
@@ -74,10 +82,10 @@ public readonly ref struct StreamAddCommand : IRecordCommand<StreamAddCommand>
     {
         if (context.Reply.RefusesSize(0, Fields.Length) || !OpenStream.TryOpen(context, Key, out var stream))
             return;
-        var head = stream.ReadHead();
+        var (head, date) = (stream.ReadHead(), (ulong)Clock.DateAt(context.Time));
         var id = Source switch
         {
-            IdSource.Clock when Id <= head.LastId => head.LastId.Next,
+            IdSource.Clock => date > head.LastId.Time ? new StreamId(date, 0) : head.LastId.Next,
             IdSource.GivenTime => new(Id.Time, Id.Time == head.LastId.Time ? head.LastId.Sequence + 1 : 0),
             _ => Id,
         };
@@ -96,7 +104,7 @@ public readonly ref struct StreamAddCommand : IRecordCommand<StreamAddCommand>
         if (trimmed == 0 || trimmed <= stream.Entries.Count)
             changes.Put(StreamNames.Of(StreamNames.Entries, head.LastId), Fields);
         changes.PutHead(head);
-        if (changes.Save() && context.Reply.Write(ResultStatus.Ok))
+        if (changes.Save(CeilingKind.TrimmedEntries) && context.Reply.Write(ResultStatus.Ok))
             context.Reply.Buffer.WriteId(head.LastId);
     }
 }

@@ -20,6 +20,9 @@ internal ref struct StreamChanges(CommandContext context, OpenStream stream)
     // True if the changes are the whole stream.
     private bool _isRebuilt;
 
+    // True if the command must remove so many elements that they are the cause of an exceeded ceiling.
+    private bool _removesMany;
+
     public readonly void Put(scoped ReadOnlySpan<byte> name, scoped ReadOnlySpan<byte> value) => context.CollectionWriter.Put(name, value);
 
     public readonly void PutHead(StreamHead head)
@@ -59,6 +62,13 @@ internal ref struct StreamChanges(CommandContext context, OpenStream stream)
         return true;
     }
 
+    /// <summary>Announces removals that the command cannot stop halfway. Refuses the command if they need too many accesses.</summary>
+    public void ExpectRemovals(long count, long accesses)
+    {
+        _removesMany = count > MaxKept;
+        _stream.Expect(accesses);
+    }
+
     /// <summary>Removes elements, as the first change of a command. The ranges are in ascending order.</summary>
     /// <param name="mayStop">True to stop when half of a ceiling is used.</param>
     /// <returns>Number of removed elements.</returns>
@@ -70,7 +80,7 @@ internal ref struct StreamChanges(CommandContext context, OpenStream stream)
         if (all > MaxKept && context.Collection.Count - all <= MaxKept && context.Meter.HasRoom && (_isRebuilt = TryPutOthers(ranges)))
             return all;
         if (!mayStop)
-            _stream.Expect(2 * all);
+            ExpectRemovals(all, accesses: 2 * all);
         foreach (var range in ranges)
         {
             for (var at = range.Start; at < range.End && (!mayStop || context.Meter.HasRoom) && context.Collection.TryGetNameAt(at, out var name);)
@@ -103,6 +113,15 @@ internal ref struct StreamChanges(CommandContext context, OpenStream stream)
 
     /// <summary>Writes the changes. Returns false if the command ends here; its result is written then.</summary>
     public readonly bool Save() => _isRebuilt ? context.CollectionWriter.SaveAsNew(_stream.Key) : context.CollectionWriter.Save(_stream.Key);
+
+    /// <summary>Like <see cref="Save()"/>, and names the cause if the removals exceed a ceiling.</summary>
+    public readonly bool Save(CeilingKind removals)
+    {
+        var isSaved = Save();
+        if (_removesMany)
+            context.Meter.Blame(removals);
+        return isSaved;
+    }
 
     private readonly PooledBuffer BeginValue()
     {

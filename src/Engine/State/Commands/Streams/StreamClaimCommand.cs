@@ -7,10 +7,10 @@ namespace RaftKv.Engine.State.Commands.Streams;
 
 /// <summary>
 /// Gives pending entries of a group to a consumer, like Redis XCLAIM and XAUTOCLAIM. Those that are no longer in the stream cease to be pending.
-/// A search ends early rather than exceed a ceiling.
+/// A search ends early rather than exceed a ceiling. A claim may exceed the quota (<see cref="QuotaCheck.AllowOverdraft"/>).
 /// Result: Ok, the claimed and the deleted entries (<see cref="ReadEntries"/>), then the id at which the search can continue, or 0-0
 /// (<see cref="StreamId.Read"/>); or a <see cref="StreamRefusal"/>.
-/// Body: <see cref="StreamClaim"/>, key, group and consumer (length, bytes each), ids (16 each) to the end.
+/// Body: <see cref="StreamClock"/>, <see cref="StreamClaim"/>, key, group and consumer (length, bytes each), ids (16 each) to the end.
 /// </summary>
 public readonly ref struct StreamClaimCommand : IRecordCommand<StreamClaimCommand>
 {
@@ -18,12 +18,15 @@ public readonly ref struct StreamClaimCommand : IRecordCommand<StreamClaimComman
         CommandDefinition.ForRecord<StreamClaimCommand>(CommandKind.StreamClaim, CommandTraits.InBatch | CommandTraits.ChangesSeveral) with
         {
             EstimateCost = static (records, body) => TryRead(body, out var command) ? command.EstimateCost(records) : 0,
+            FindExpiry = static _ => 0,
         };
 
     /// <summary>Bytes of entries after which a search ends.</summary>
     private const uint SearchBytes = 8 << 20;
 
     public ReadOnlySpan<byte> Key { get; private init; }
+
+    private StreamClock Clock { get; init; }
 
     private StreamClaim Claim { get; init; }
 
@@ -40,6 +43,7 @@ public readonly ref struct StreamClaimCommand : IRecordCommand<StreamClaimComman
         params ReadOnlySpan<StreamId> ids)
     {
         into.WriteEnvelope(CommandKind.StreamClaim);
+        StreamClock.Write(into);
         claim.Write(into);
         into.WriteBytes(key);
         into.WriteBytes(group);
@@ -55,10 +59,10 @@ public readonly ref struct StreamClaimCommand : IRecordCommand<StreamClaimComman
     {
         command = default;
         var reader = new ByteReader(body);
-        if (!StreamClaim.TryRead(ref reader, out var claim) || !reader.TryReadBytes(out var key) || !reader.TryReadName(out var group)
-            || !reader.TryReadName(out var consumer))
+        if (!StreamClock.TryRead(ref reader, out var clock) || !StreamClaim.TryRead(ref reader, out var claim) || !reader.TryReadBytes(out var key)
+            || !reader.TryReadName(out var group) || !reader.TryReadName(out var consumer))
             return false;
-        command = new StreamClaimCommand { Claim = claim, Key = key, Group = group, Consumer = consumer, Ids = reader.Rest };
+        command = new StreamClaimCommand { Clock = clock, Claim = claim, Key = key, Group = group, Consumer = consumer, Ids = reader.Rest };
         return reader.Rest.Length % StreamId.Size == 0;
     }
 
@@ -67,6 +71,7 @@ public readonly ref struct StreamClaimCommand : IRecordCommand<StreamClaimComman
         if (!OpenStream.TryOpenGroup(context, Key, Group, out var stream, out var group))
             return;
         var changes = new StreamChanges(context, stream);
+        context.Quota.AllowOverdraft(context.Partition);
         context.Reply.Write(ResultStatus.Ok);
         var (claimed, start) = (new Dictionary<StreamId, long>(), context.Reply.Buffer.Length);
         stream.Expect(2L * Ids.Length / StreamId.Size);
@@ -81,7 +86,7 @@ public readonly ref struct StreamClaimCommand : IRecordCommand<StreamClaimComman
         context.Reply.Buffer.WriteId(stream.FirstIdOf(new(at, pending.End - at)));
 
         if (claimed.Count > 0)
-            changes.PutConsumer(Group, Consumer, Claim.Now);
+            changes.PutConsumer(Group, Consumer, Clock.DateAt(context.Time));
         if (Claim.LastId > group.LastId)
             changes.PutGroup(Group, group with { LastId = Claim.LastId });
         changes.Save();
@@ -101,14 +106,15 @@ public readonly ref struct StreamClaimCommand : IRecordCommand<StreamClaimComman
         }
 
         var isPending = context.Collection.TryGet(StreamNames.Of(StreamNames.Pending(Group), id), out var value);
+        var now = Clock.DateAt(context.Time);
         var old = isPending ? PendingEntry.Read(value) : new() { Deliveries = 1 };
         if (claimed.TryGetValue(id, out var deliveries))
-            old = new() { DeliveredAt = Claim.DeliveredAt, Deliveries = deliveries };
-        if (isPending || claimed.ContainsKey(id) ? old.IdleAt(Claim.Now) < Claim.MinIdle : !Claim.IsForced)
+            old = new() { DeliveredAt = Claim.DateOfDelivery(now), Deliveries = deliveries };
+        if (isPending || claimed.ContainsKey(id) ? old.IdleAt(now) < Claim.MinIdle : !Claim.IsForced)
             return false;
         claimed[id] = deliveries = Claim.Deliveries >= 0 ? Claim.Deliveries : old.Deliveries + (Claim.IdsOnly ? 0 : 1);
         changes.RemovePending(Group, id);
-        changes.PutPending(Group, id, new() { DeliveredAt = Claim.DeliveredAt, Deliveries = deliveries, Consumer = Consumer });
+        changes.PutPending(Group, id, new() { DeliveredAt = Claim.DateOfDelivery(now), Deliveries = deliveries, Consumer = Consumer });
         StreamEntries.Write(context.Reply.Buffer, id,
             !Claim.IdsOnly && context.Collection.TryGet(name, out var fields) ? fields : StreamEntries.NoFields);
         return true;

@@ -7,10 +7,10 @@ namespace RaftKv.Engine.State.Commands.Streams;
 
 /// <summary>
 /// Delivers entries to a consumer of a group, like Redis XREADGROUP: new ones, or again those that are pending for it. It delivers fewer than
-/// requested rather than exceed a ceiling.
+/// requested rather than exceed a ceiling. It may exceed the quota (<see cref="QuotaCheck.AllowOverdraft"/>).
 /// Result: Ok and <see cref="StreamEntries"/>, or a <see cref="StreamRefusal"/>.
-/// Body: whether pending entries are read (1), the id before them (16), maximum number (8) and bytes (4), whether new entries become pending (1),
-/// the sender's date (8), key, group and consumer (length, bytes each).
+/// Body: <see cref="StreamClock"/>, whether pending entries are read (1), the id before them (16), maximum number (8) and bytes (4), whether new
+/// entries become pending (1), key, group and consumer (length, bytes each).
 /// </summary>
 /// <remarks>
 /// Invariant: a command that delivers nothing and creates no consumer does not change the key. So waiting consumers do not wake each other
@@ -22,6 +22,7 @@ public readonly ref struct StreamDeliverCommand : IRecordCommand<StreamDeliverCo
         CommandDefinition.ForRecord<StreamDeliverCommand>(CommandKind.StreamDeliver, CommandTraits.InBatch | CommandTraits.ChangesSeveral) with
         {
             EstimateCost = static (records, body) => TryRead(body, out var command) ? command.EstimateCost(records) : 0,
+            FindExpiry = static _ => 0,
         };
 
     public ReadOnlySpan<byte> Key { get; private init; }
@@ -34,7 +35,7 @@ public readonly ref struct StreamDeliverCommand : IRecordCommand<StreamDeliverCo
 
     private bool NeedsAcknowledgement { get; init; }
 
-    private long Now { get; init; }
+    private StreamClock Clock { get; init; }
 
     private ReadOnlySpan<byte> Group { get; init; }
 
@@ -42,16 +43,16 @@ public readonly ref struct StreamDeliverCommand : IRecordCommand<StreamDeliverCo
 
     /// <summary>Appends the command to <paramref name="into"/>. Without <paramref name="pendingAfter"/> it delivers new entries.</summary>
     public static void Encode(
-        PooledBuffer into, ReadOnlySpan<byte> key, ReadOnlySpan<byte> group, ReadOnlySpan<byte> consumer, long now, long maxCount, uint maxBytes,
+        PooledBuffer into, ReadOnlySpan<byte> key, ReadOnlySpan<byte> group, ReadOnlySpan<byte> consumer, long maxCount, uint maxBytes,
         StreamId? pendingAfter = null, bool needsAcknowledgement = true)
     {
         into.WriteEnvelope(CommandKind.StreamDeliver);
+        StreamClock.Write(into);
         into.WriteFlag(pendingAfter is not null);
         into.WriteId(pendingAfter.GetValueOrDefault());
         into.WriteInt64(maxCount);
         into.WriteUInt32(maxBytes);
         into.WriteFlag(needsAcknowledgement);
-        into.WriteInt64(now);
         into.WriteBytes(key);
         into.WriteBytes(group);
         into.WriteBytes(consumer);
@@ -61,14 +62,15 @@ public readonly ref struct StreamDeliverCommand : IRecordCommand<StreamDeliverCo
     {
         command = default;
         var reader = new ByteReader(body);
-        if (!reader.TryReadFlag(out var isPending) || !reader.TryReadId(out var after) || !reader.TryReadInt64(out var maxCount) || maxCount < 0
-            || !reader.TryReadUInt32(out var maxBytes) || !reader.TryReadFlag(out var needsAcknowledgement) || !reader.TryReadInt64(out var now)
+        if (!StreamClock.TryRead(ref reader, out var clock)
+            || !reader.TryReadFlag(out var isPending) || !reader.TryReadId(out var after) || !reader.TryReadInt64(out var maxCount) || maxCount < 0
+            || !reader.TryReadUInt32(out var maxBytes) || !reader.TryReadFlag(out var needsAcknowledgement)
             || !reader.TryReadBytes(out var key) || !reader.TryReadName(out var group) || !reader.TryReadName(out var consumer))
             return false;
         command = new StreamDeliverCommand
         {
             PendingAfter = isPending ? after : null, MaxCount = maxCount, MaxBytes = maxBytes, NeedsAcknowledgement = needsAcknowledgement,
-            Now = now, Key = key, Group = group, Consumer = consumer,
+            Clock = clock, Key = key, Group = group, Consumer = consumer,
         };
         return reader.AtEnd;
     }
@@ -79,36 +81,38 @@ public readonly ref struct StreamDeliverCommand : IRecordCommand<StreamDeliverCo
             return;
         var changes = new StreamChanges(context, stream);
         context.Reply.Write(ResultStatus.Ok);
-        var start = context.Reply.Buffer.Length;
+        var (start, room, now) = (context.Reply.Buffer.Length, context.Quota.AllowOverdraft(context.Partition), Clock.DateAt(context.Time));
         if (PendingAfter is { } after)
-            DeliverAgain(context, stream, changes, after);
+            DeliverAgain(context, stream, changes, after, now);
         else
-            DeliverNew(context, stream, changes, group);
+            DeliverNew(context, stream, changes, group, now, room);
         if (context.Reply.Buffer.Length > start || (PendingAfter is not null && !stream.Contains(StreamNames.Consumer(Group, Consumer))))
-            changes.PutConsumer(Group, Consumer, Now);
+            changes.PutConsumer(Group, Consumer, now);
         changes.Save();
     }
 
-    private void DeliverNew(CommandContext context, OpenStream stream, StreamChanges changes, StreamGroup group)
+    private void DeliverNew(CommandContext context, OpenStream stream, StreamChanges changes, StreamGroup group, long now, long room)
     {
         var (entries, start) = (stream.Find(StreamNames.Entries, StreamRange.After(group.LastId)).Take(MaxCount), context.Reply.Buffer.Length);
         if (entries.Count == 0)
             return;
-        var progress = stream.ReadProgress(stream.Entries);
-        for (var at = entries.Start; at < entries.End && stream.HasRoom(start, MaxBytes) && stream.TryWriteEntryAt(at, out var id); at++)
+        // A third of the quota's room leaves enough for the last entry and the consumer.
+        var (progress, maxWritten) = (stream.ReadProgress(stream.Entries), context.Meter.WrittenBytes + Math.Max(room / 3, 0));
+        for (var at = entries.Start; at < entries.End && context.Meter.WrittenBytes <= maxWritten && stream.HasRoom(start, MaxBytes)
+            && stream.TryWriteEntryAt(at, out var id); at++)
         {
             group = progress.Advance(group, id);
             if (!NeedsAcknowledgement)
                 continue;
             // The entry can be pending if the group was moved back.
             changes.RemovePending(Group, id);
-            changes.PutPending(Group, id, new() { DeliveredAt = Now, Deliveries = 1, Consumer = Consumer });
+            changes.PutPending(Group, id, new() { DeliveredAt = now, Deliveries = 1, Consumer = Consumer });
         }
 
         changes.PutGroup(Group, group);
     }
 
-    private void DeliverAgain(CommandContext context, OpenStream stream, StreamChanges changes, StreamId after)
+    private void DeliverAgain(CommandContext context, OpenStream stream, StreamChanges changes, StreamId after, long now)
     {
         var (elements, pending, start) = (context.Collection, StreamNames.Pending(Group), context.Reply.Buffer.Length);
         var owned = stream.Find(StreamNames.Owned(Group, Consumer), StreamRange.After(after)).Take(MaxCount);
@@ -118,7 +122,7 @@ public readonly ref struct StreamDeliverCommand : IRecordCommand<StreamDeliverCo
             var exists = elements.TryGet(StreamNames.Of(StreamNames.Entries, id), out var fields);
             StreamEntries.Write(context.Reply.Buffer, id, exists ? fields : []);
             if (exists && elements.TryGet(StreamNames.Of(pending, id), out var value))
-                changes.PutPending(Group, id, new() { DeliveredAt = Now, Deliveries = PendingEntry.Read(value).Deliveries + 1, Consumer = Consumer });
+                changes.PutPending(Group, id, new() { DeliveredAt = now, Deliveries = PendingEntry.Read(value).Deliveries + 1, Consumer = Consumer });
         }
     }
 

@@ -30,7 +30,7 @@ public enum GroupChange : byte
 /// <summary>
 /// Changes a consumer group of a stream, like Redis XGROUP.
 /// Result: Ok and a number, which is 1 unless the change describes it; or a <see cref="StreamRefusal"/>.
-/// Body: <see cref="GroupChange"/> (1), whether the place is the stream's last id (1), id (16), entries read (8), the sender's date (8),
+/// Body: <see cref="StreamClock"/>, <see cref="GroupChange"/> (1), whether the place is the stream's last id (1), id (16), entries read (8),
 /// key, group and consumer (length, bytes each).
 /// </summary>
 public readonly ref struct StreamGroupCommand : IRecordCommand<StreamGroupCommand>
@@ -39,7 +39,12 @@ public readonly ref struct StreamGroupCommand : IRecordCommand<StreamGroupComman
         CommandDefinition.ForRecord<StreamGroupCommand>(CommandKind.StreamGroup, CommandTraits.InBatch | CommandTraits.ChangesSeveral) with
         {
             EstimateCost = static (records, body) => TryRead(body, out var command) ? command.EstimateCost(records) : 0,
+            FindExpiry = static _ => 0,
         };
+
+    /// <summary>Removals have a kind of their own, which a nearly full disk accepts.</summary>
+    internal static CommandDefinition RemovalDefinition { get; } =
+        Definition with { Kind = CommandKind.StreamGroupRemove, Traits = Definition.Traits | CommandTraits.NeedsNoSpace };
 
     public ReadOnlySpan<byte> Key { get; private init; }
 
@@ -49,7 +54,7 @@ public readonly ref struct StreamGroupCommand : IRecordCommand<StreamGroupComman
 
     private StreamGroup Place { get; init; }
 
-    private long Now { get; init; }
+    private StreamClock Clock { get; init; }
 
     private ReadOnlySpan<byte> Group { get; init; }
 
@@ -58,13 +63,13 @@ public readonly ref struct StreamGroupCommand : IRecordCommand<StreamGroupComman
     /// <summary>Appends the command to <paramref name="into"/>. A <paramref name="lastId"/> of null stands for the stream's last id.</summary>
     public static void Encode(
         PooledBuffer into, ReadOnlySpan<byte> key, ReadOnlySpan<byte> group, GroupChange change, StreamId? lastId = null,
-        long entriesRead = StreamGroup.Unknown, ReadOnlySpan<byte> consumer = default, long now = 0)
+        long entriesRead = StreamGroup.Unknown, ReadOnlySpan<byte> consumer = default)
     {
-        into.WriteEnvelope(CommandKind.StreamGroup);
+        into.WriteEnvelope(change is GroupChange.Destroy or GroupChange.RemoveConsumer ? CommandKind.StreamGroupRemove : CommandKind.StreamGroup);
+        StreamClock.Write(into);
         into.WriteByte((byte)change);
         into.WriteFlag(lastId is null);
         new StreamGroup(lastId.GetValueOrDefault(), entriesRead).Write(into);
-        into.WriteInt64(now);
         into.WriteBytes(key);
         into.WriteBytes(group);
         into.WriteBytes(consumer);
@@ -74,13 +79,14 @@ public readonly ref struct StreamGroupCommand : IRecordCommand<StreamGroupComman
     {
         command = default;
         var reader = new ByteReader(body);
-        if (!reader.TryReadByte(out var change) || change > (byte)GroupChange.RemoveConsumer || !reader.TryReadFlag(out var isAtEnd)
-            || !reader.TryReadId(out var lastId) || !reader.TryReadInt64(out var entriesRead) || !reader.TryReadInt64(out var now)
+        if (!StreamClock.TryRead(ref reader, out var clock)
+            || !reader.TryReadByte(out var change) || change > (byte)GroupChange.RemoveConsumer || !reader.TryReadFlag(out var isAtEnd)
+            || !reader.TryReadId(out var lastId) || !reader.TryReadInt64(out var entriesRead)
             || !reader.TryReadBytes(out var key) || !reader.TryReadName(out var group) || !reader.TryReadName(out var consumer))
             return false;
         command = new StreamGroupCommand
         {
-            Change = (GroupChange)change, IsAtEnd = isAtEnd, Place = new(lastId, entriesRead), Now = now, Key = key, Group = group,
+            Change = (GroupChange)change, IsAtEnd = isAtEnd, Place = new(lastId, entriesRead), Clock = clock, Key = key, Group = group,
             Consumer = consumer,
         };
         return reader.AtEnd;
@@ -102,10 +108,10 @@ public readonly ref struct StreamGroupCommand : IRecordCommand<StreamGroupComman
                 number = 0;
                 break;
             case GroupChange.AddConsumer:
-                changes.PutConsumer(Group, Consumer, Now);
+                changes.PutConsumer(Group, Consumer, Clock.DateAt(context.Time));
                 break;
             case GroupChange.RemoveConsumer:
-                number = RemoveConsumer(context, stream);
+                number = RemoveConsumer(context, stream, ref changes);
                 break;
             default:
                 if (!stream.Exists)
@@ -114,7 +120,7 @@ public readonly ref struct StreamGroupCommand : IRecordCommand<StreamGroupComman
                 break;
         }
 
-        if (changes.Save())
+        if (changes.Save(CeilingKind.PendingEntries))
             context.Reply.WriteNumber(number);
     }
 
@@ -130,10 +136,10 @@ public readonly ref struct StreamGroupCommand : IRecordCommand<StreamGroupComman
         return false;
     }
 
-    private long RemoveConsumer(CommandContext context, OpenStream stream)
+    private long RemoveConsumer(CommandContext context, OpenStream stream, scoped ref StreamChanges changes)
     {
         var (pending, owned) = (StreamNames.Pending(Group), stream.Find(StreamNames.Owned(Group, Consumer)));
-        stream.Expect(3 * owned.Count);
+        changes.ExpectRemovals(2 * owned.Count, accesses: 3 * owned.Count);
         for (var at = owned.Start; at < owned.End && context.Collection.TryGetNameAt(at, out var name); at++)
         {
             context.CollectionWriter.Remove(name);

@@ -46,7 +46,7 @@ public readonly ref struct StreamTrimCommand : IRecordCommand<StreamTrimCommand>
         var removed = changes.Trim(Trim, ref head);
         if (removed > 0)
             changes.PutHead(head);
-        if (changes.Save())
+        if (changes.Save(CeilingKind.TrimmedEntries))
             context.Reply.WriteNumber(removed);
     }
 }

@@ -1,0 +1,58 @@
+using RaftKv.Engine.State;
+using Xunit;
+
+namespace RaftKv.Tests.Unit.Server.Resp;
+
+/// <summary>Streams with long requests, many refusals, delays and wrong clocks.</summary>
+public sealed class RespStreamLimitTests : IDisposable
+{
+    private readonly RespFixture _fixture = new(schedule: static item => item.Execute());
+    private readonly RespFixture.Client _client;
+
+    public RespStreamLimitTests()
+    {
+        (_fixture.Executor.FeatureLevel, _fixture.Executor.Time) = (FeatureLevel.Current, 1_000_000);
+        _client = _fixture.Connect();
+    }
+
+    public void Dispose() => _fixture.Dispose();
+
+    [Theory]
+    [InlineData("XREAD")]
+    [InlineData("XREADGROUP GROUP g c")]
+    public void A_read_has_a_limited_number_of_streams(string command)
+    {
+        const string Refusal = "-ERR the command would read 1025 streams; the limit is 1024 streams\r\n";
+        Assert.DoesNotContain("limit", Do(Read(command, 1_024)), StringComparison.Ordinal);
+        Assert.Equal(Refusal, Do(Read(command, 1_025)));
+        Do("MULTI");
+        Assert.Equal(Refusal, Do(Read(command, 1_025)));
+        Assert.StartsWith("-EXECABORT", Do("EXEC"), StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData("XREADGROUP GROUP g d STREAMS s >", 3)]
+    [InlineData("XREADGROUP GROUP g c STREAMS s 0", 3)]
+    [InlineData("XCLAIM s g d 3000 1", 3)]
+    [InlineData("XAUTOCLAIM s g d 3000 0", 3)]
+    [InlineData("XGROUP CREATECONSUMER s g d", 1)]
+    [InlineData("XADD s * f v", 2)]
+    public void A_command_has_the_date_at_which_it_is_applied(string command, int dates)
+    {
+        _fixture.Executor.WallLead = 50_000;
+        foreach (var setup in new[] { "XADD s 1 f v", "XADD s 2 f v", "XGROUP CREATE s g 0", "XREADGROUP GROUP g c COUNT 1 STREAMS s >" })
+            Do(setup);
+        _fixture.Executor.Fault = _ =>
+        {
+            _fixture.Executor.Time = 1_003_000;
+            return null;
+        };
+        Do(command);
+        Assert.Equal(dates, Do("XINFO STREAM s FULL").Split("\r\n").Count(static line => line is ":1053000" or "1053000-0"));
+    }
+
+    private static string Read(string command, int streams) =>
+        $"{command} STREAMS{string.Concat(Enumerable.Repeat(" k", streams))}{string.Concat(Enumerable.Repeat(" 0", streams))}";
+
+    private string Do(string command) => _client.Do(command.Split(' '));
+}
