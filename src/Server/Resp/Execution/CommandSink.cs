@@ -1,5 +1,7 @@
 using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Batches;
+using RaftKv.Engine.State.Encoding;
 
 namespace RaftKv.Server.Resp.Execution;
 
@@ -51,6 +53,9 @@ internal sealed class CommandSink : IDisposable
 
     /// <summary>True if a failed command undoes the whole EXEC.</summary>
     public bool HasRequired => _required.Count > 0;
+
+    /// <summary>True if the commands are too long for one batch, which leaves out their envelopes.</summary>
+    public bool IsTooLong => _target.Length - ((long)Count * CommandEnvelope.Size) > CommandLimits.CommandCeiling;
 
     /// <summary>Marks the commands of an EXEC from an index on: if one of them fails, the whole EXEC is undone.</summary>
     public void MarkRequiredFrom(int number) => _required.Add((number, Count));

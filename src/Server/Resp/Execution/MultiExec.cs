@@ -284,6 +284,9 @@ internal sealed class MultiExec : IDisposable
         {
             ApplyQueuedSelect(session, queued);
             writes |= Encode(session, sink, queued);
+            // An encoded command can be many times as long as its arguments.
+            if (sink.IsTooLong)
+                break;
             if (areInOneDatabase)
                 continue;
             _routersOfParts.AddRange(Enumerable.Repeat(session.Keys, sink.ConditionCount - _routersOfParts.Count));
@@ -294,6 +297,13 @@ internal sealed class MultiExec : IDisposable
         _routersOfCommands.Clear();
 
         session.Select(database);
+        if (sink.IsTooLong)
+        {
+            session.Writer.Error("ERR " + CommandLimits.Describe(CeilingKind.Command));
+            Close();
+            return false;
+        }
+
         var (takesLong, hasLocal, hasMessages) = (IsSlow(session) || _answers.Exists(static a => a.Plan.IsSlow), _local > 0, _published > 0);
         // The queue is cleared here and not with the reply: an EXEC that ends as unavailable or unknown has no reply of
         // its own, and its commands must not run with the next EXEC.

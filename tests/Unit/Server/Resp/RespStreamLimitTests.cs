@@ -30,6 +30,22 @@ public sealed class RespStreamLimitTests : IDisposable
         Assert.StartsWith("-EXECABORT", Do("EXEC"), StringComparison.Ordinal);
     }
 
+    [Fact]
+    public void A_transaction_that_outgrows_a_command_is_not_submitted()
+    {
+        var name = new string('n', 1_024);
+        Do("MULTI");
+        Do("SET a 1");
+        for (var i = 0; i < 16; i++)
+            Do(Read($"XREADGROUP GROUP {name} {name}", 1_024));
+        var applied = _fixture.Executor.Applied;
+        Assert.Equal($"-ERR {CommandLimits.Describe(CeilingKind.Command)}\r\n", Do("EXEC"));
+        Assert.Equal(applied, _fixture.Executor.Applied);
+        Do("MULTI");
+        Do("GET a");
+        Assert.Equal("*1\r\n$-1\r\n", Do("EXEC"));
+    }
+
     [Theory]
     [InlineData("XREADGROUP GROUP g d STREAMS s >", 3)]
     [InlineData("XREADGROUP GROUP g c STREAMS s 0", 3)]
