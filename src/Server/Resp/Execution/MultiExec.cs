@@ -460,6 +460,9 @@ internal sealed class MultiExec : IDisposable
 
         if (results.Overall.Status == ResultStatus.ConditionFailed)
             session.Writer.NullArray();
+        // The details of these refusals are in the result of the command.
+        else if (results.Overall.Status is ResultStatus.QuotaExceeded or ResultStatus.StreamRefused)
+            session.Writer.Error(Replies.Describe(results.Failure));
         else
             session.Writer.Error(Replies.Describe(results.Overall));
         Close();

@@ -1,4 +1,5 @@
 using RaftKv.Engine.State;
+using RaftKv.Hosting.Tenants;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Server.Resp;
@@ -44,6 +45,18 @@ public sealed class RespStreamLimitTests : IDisposable
         Do("MULTI");
         Do("GET a");
         Assert.Equal("*1\r\n$-1\r\n", Do("EXEC"));
+    }
+
+    [Theory]
+    [InlineData("XREADGROUP GROUP g c STREAMS a a > >", "-NOGROUP No such key 'a' or consumer group 'g' in XREADGROUP with GROUP option\r\n")]
+    [InlineData("MSET a 1 b 2 c 3", "-QUOTA The tenant's partition would hold more than 2 keys, its share of the quota. Nothing was changed.\r\n")]
+    public async Task A_transaction_with_too_many_refused_commands_names_the_last_refusal(string command, string refusal)
+    {
+        Do($"AUTH shop {await _fixture.CreateTenantAsync("shop", new TenantSettings { MaxKeys = 2 })}");
+        Do("MULTI");
+        for (var i = 0; i < 17; i++)
+            Do(command);
+        Assert.Equal(refusal, Do("EXEC"));
     }
 
     [Theory]
