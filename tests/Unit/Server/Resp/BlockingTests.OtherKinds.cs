@@ -68,6 +68,18 @@ public sealed partial class BlockingTests
     }
 
     [Fact]
+    public void A_delivery_after_a_wait_has_the_date_of_the_wall_clocks()
+    {
+        (_node.Executor.Time, _node.Executor.WallLead) = (5_000_000_000_000, 50_000);
+        Do("XGROUP CREATE s g $ MKSTREAM");
+        var consumer = Block("XREADGROUP GROUP g a BLOCK 0 STREAMS s >");
+        _node.Executor.Time += 3_000;
+        Do("XADD s 1 f v");
+        Assert.Equal(Entry("s", 1), consumer.Received());
+        Assert.Contains("seen-time\r\n:5000000053000\r\n", Do("XINFO STREAM s FULL"), StringComparison.Ordinal);
+    }
+
+    [Fact]
     public void Only_the_option_BLOCK_is_refused_behind_LOCK_WITH()
     {
         Do("XGROUP CREATE BLOCK BLOCK $ MKSTREAM");
