@@ -7,10 +7,12 @@ namespace RaftKv.Server.Resp.Execution;
 /// <summary>Finds commands by name, ignoring case. For subcommands the name is the part behind '|'. Immutable.</summary>
 internal sealed class CommandIndex(IReadOnlyList<RespCommand> commands)
 {
-    private const int MaxNameLength = 16, MaxQuoteLength = 128;
+    private const int MaxPackedLength = 16, MaxQuoteLength = 128;
 
     private readonly FrozenDictionary<UInt128, RespCommand> _byName =
-        commands.ToFrozenDictionary(c => Pack(Encoding.ASCII.GetBytes(c.Name[(c.Name.IndexOf('|') + 1)..])));
+        commands.Where(static c => NameOf(c).Length <= MaxPackedLength).ToFrozenDictionary(static c => Pack(Encoding.ASCII.GetBytes(NameOf(c))));
+
+    private readonly RespCommand[] _longNamed = [.. commands.Where(static c => NameOf(c).Length > MaxPackedLength)];
 
     /// <summary>All commands, in the order of the table.</summary>
     public IReadOnlyList<RespCommand> All => commands;
@@ -21,7 +23,7 @@ internal sealed class CommandIndex(IReadOnlyList<RespCommand> commands)
         : command : null;
 
     public RespCommand? Find(ReadOnlySpan<byte> name) =>
-        name.Length <= MaxNameLength && _byName.TryGetValue(Pack(name), out var command) ? command : null;
+        name.Length > MaxPackedLength ? FindLong(name) : _byName.TryGetValue(Pack(name), out var command) ? command : null;
 
     /// <summary>Returns the command with a full name such as "client|list", or null.</summary>
     public RespCommand? FindByFullName(ReadOnlySpan<byte> name) =>
@@ -66,5 +68,18 @@ internal sealed class CommandIndex(IReadOnlyList<RespCommand> commands)
                 high |= c << (8 * (i - 8));
         }
         return new UInt128(high, low);
+    }
+
+    private static string NameOf(RespCommand command) => command.Name[(command.Name.IndexOf('|') + 1)..];
+
+    private RespCommand? FindLong(ReadOnlySpan<byte> name)
+    {
+        foreach (var command in _longNamed)
+        {
+            if (Ascii.EqualsIgnoreCase(name, NameOf(command)))
+                return command;
+        }
+
+        return null;
     }
 }
