@@ -62,6 +62,8 @@ internal static partial class CommandTable
             "Returns the longest common subsequence of two values.", LcsCommand.Encode),
 
         .. SortedSetRows(),
+        .. GeoRows(),
+        .. SortRows(),
 
         // Bits.
         OnGroup("getbit", 3, FastRead, OneKey, "bitmap", "Returns a bit of a value.", BitCommands.GetBit),

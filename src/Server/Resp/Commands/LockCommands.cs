@@ -213,14 +213,14 @@ internal static class LockCommands
     }
 
     /// <summary>
-    /// Returns the write behind LOCK.WITH; null if it is no write, has no key, can wait, or has a wrong number of arguments.
+    /// Returns the write behind LOCK.WITH; null if it is no write, has no key, can wait, reads first, or has a wrong number of arguments.
     /// </summary>
     public static RespCommand? InnerOf(RespArguments a)
     {
         var command = a.Count > RespCommand.InnerCommandIndex ? CommandTable.Index.Find(a.From(RespCommand.InnerCommandIndex)) : null;
         // The later attempts of a command that waits would not check the token.
         return command is { IsWrite: true, Encode: not null, FindInnerCommand: null } and ({ Keys.First: > 0 } or { FindKeys: not null })
-            && (command.Flags & CommandFlags.NoMulti) == 0 && !command.CanWait(a.From(RespCommand.InnerCommandIndex))
+            && (command.Flags & CommandFlags.NoMulti) == 0 && !command.ReadsBeforeWriting && !command.CanWait(a.From(RespCommand.InnerCommandIndex))
             && command.AcceptsCount(a.Count - RespCommand.InnerCommandIndex) ? command : null;
     }
 

@@ -21,6 +21,14 @@ internal static class Scores
         return text.IsEmpty || TryParseAny(text.TrimStart(Spaces), out score, out _);
     }
 
+    /// <summary>Reads a weight of SORT. It may be empty, begin with spaces, and end at a NUL byte.</summary>
+    public static bool TryParseWeight(ReadOnlySpan<byte> text, out double weight)
+    {
+        weight = 0;
+        text = text[..(text.IndexOf((byte)0) is var end and >= 0 ? end : text.Length)];
+        return text.IsEmpty || (TryParse(text.TrimStart(Spaces), out weight) && !double.IsSubnormal(weight));
+    }
+
     /// <summary>Writes a double in RESP3, and a text in RESP2.</summary>
     public static void Write(RespWriter writer, double score)
     {

@@ -13,10 +13,13 @@ internal static class SortedSetCommands
         new(ValueKind.SortedSet, [SortedSetFormat.ByMember], static (writer, value) => Scores.WriteText(writer, SortedSetFormat.ReadScore(value)));
 
     /// <summary>Like <see cref="CollectionLevel.Check"/>, for a command that can add members.</summary>
-    public static string? CheckLevelAndMembers(RespSession session, RespArguments a)
+    public static string? CheckLevelAndMembers(RespSession session, RespArguments a) => CheckLevelAndMembers(session, a, step: 2);
+
+    /// <param name="step">Number of arguments for each member, which is the last of them.</param>
+    public static string? CheckLevelAndMembers(RespSession session, RespArguments a, int step)
     {
         var limit = Math.Min(session.Server.Limits.MaxKeyBytes, SortedSetFormat.MemberCeiling);
-        for (var i = a.Count - 1; i > 2; i -= 2)
+        for (var i = a.Count - 1; i > 2; i -= step)
         {
             if (a[i].Length > limit)
                 return $"ERR the member has {a[i].Length} bytes; the limit is {limit} bytes";
@@ -91,7 +94,8 @@ internal static class SortedSetCommands
         bool Note(RespArguments words, ReadOnlySpan<byte> option, ref bool isGiven) => words.Is(first, option) && (isGiven = true);
     }
 
-    private static ReplyPlan Get(RespArguments a, CommandSink sink, ReplyFormat reply, PlaceOrder order = PlaceOrder.None)
+    /// <summary>Reads the members behind the key. <see cref="ReplyPlan.FirstNumber"/> is their number.</summary>
+    public static ReplyPlan Get(RespArguments a, CommandSink sink, ReplyFormat reply, PlaceOrder order = PlaceOrder.None)
     {
         var into = sink.BeginCommand();
         SortedSetGetCommand.Encode(into, a[1], order);

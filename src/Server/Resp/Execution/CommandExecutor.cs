@@ -87,9 +87,10 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
             return pending.Count == 0 ? ExecuteLocally(command, arguments) : CommandProgress.AwaitsReplies;
 
         var kind = command.IsWrite && !command.ReadsBeforeWriting ? OperationKind.Write : OperationKind.Read;
-        if (pending.Count > 0 && (pending.Kind != kind || pending.AreLocal || command.ReadsBeforeWriting))
+        var writesLater = command.ReadsBeforeWriting && command.WritesWhen?.Invoke(arguments) is not false;
+        if (pending.Count > 0 && (pending.Kind != kind || pending.AreLocal || writesLater))
             return CommandProgress.AwaitsReplies;
-        if (command.ReadsBeforeWriting && !session.TryBeginWriteTurn(arguments[command.Keys.First]))
+        if (writesLater && !session.TryBeginWriteTurn(arguments[command.Keys.First]))
             return CommandProgress.AwaitsPause;
 
         var keys = new RequestKeys(session.Keys);

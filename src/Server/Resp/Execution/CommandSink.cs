@@ -62,6 +62,9 @@ internal sealed class CommandSink : IDisposable
 
     public int Count => _starts.Count;
 
+    /// <summary>Bytes of the commands so far.</summary>
+    public int Length => _target.Length;
+
     public int ConditionCount => _conditions.Count;
 
     /// <summary>Returns the buffer for the next command.</summary>

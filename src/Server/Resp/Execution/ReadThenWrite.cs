@@ -15,7 +15,7 @@ internal abstract class ReadThenWrite
     /// <summary>Attempts before the command fails because other clients keep changing the keys.</summary>
     private const int MaxAttempts = 1_000;
 
-    /// <summary>Bytes that failed attempts may write to the log. Beyond them, no attempt begins after the request timeout.</summary>
+    /// <summary>Bytes that failed attempts may read and write. Beyond them, no attempt begins after the request timeout.</summary>
     private const long MaxWastedBytes = 16 << 20;
 
     private static readonly ReplyFormat OnRead = static (RespSession s, RespOperation operation, in ReplyPlan plan, ref ResultCursor results) =>
@@ -26,7 +26,7 @@ internal abstract class ReadThenWrite
 
     private bool _isOnePartition;
     private int _attempts;
-    private long _writtenBytes;
+    private long _spentBytes;
 
     // Deadline of the first read. Each step has its own.
     private long? _deadline;
@@ -36,7 +36,7 @@ internal abstract class ReadThenWrite
     {
         _isOnePartition = sink.IsOnePartition;
         EncodeReads(sink);
-        return new ReplyPlan { Write = OnRead, ResultCount = sink.Count, IsExclusive = true, State = this };
+        return new ReplyPlan { Write = OnRead, ResultCount = sink.Count, IsExclusive = true, IsSlow = IsSlow, State = this };
     }
 
     /// <summary>
@@ -44,6 +44,12 @@ internal abstract class ReadThenWrite
     /// the selected database. Reads always use that database.
     /// </summary>
     protected virtual IReadOnlyList<IKeyRouter>? RoutersOfWrites => null;
+
+    /// <summary>For a command whose values name further keys: all keys of the next step. Null if the arguments have all keys.</summary>
+    protected virtual IEnumerable<byte[]>? KeysOfNextStep => null;
+
+    /// <summary>True if the computation may take too long for a thread that serves sockets.</summary>
+    protected virtual bool IsSlow => false;
 
     /// <summary>True if the command ends without effect when the condition with this index fails, instead of retrying.</summary>
     protected virtual bool EndsOnFailedCondition(uint condition) => false;
@@ -63,11 +69,9 @@ internal abstract class ReadThenWrite
     private bool AfterRead(RespSession session, RespOperation operation, ref ResultCursor results)
     {
         _deadline ??= operation.Deadline;
+        _spentBytes += operation.Result.Length;
         if (TryWidenReads(results))
-        {
-            ReadAgain(session, operation);
-            return false;
-        }
+            return !TryReadAgain(session, operation);
 
         using var sink = new CommandSink();
         sink.Begin(operation.Command, _isOnePartition);
@@ -79,7 +83,7 @@ internal abstract class ReadThenWrite
         else
         {
             Submit(session, operation, sink, OperationKind.Write, OnWritten);
-            _writtenBytes += operation.Command.Length;
+            _spentBytes += operation.Command.Length;
             return false;
         }
 
@@ -93,29 +97,40 @@ internal abstract class ReadThenWrite
             Reply(session.Writer);
         else if (results.Overall.Status != ResultStatus.ConditionFailed)
             Replies.TryWriteError(session, results.Failure);
-        else if (++_attempts == MaxAttempts || (_writtenBytes > MaxWastedBytes && session.Server.Executor.Now >= _deadline))
-            session.Writer.Error($"TRYAGAIN other clients changed the keys during each of {_attempts} attempts; nothing was changed");
         else
-        {
-            ReadAgain(session, operation);
-            return false;
-        }
+            return !TryReadAgain(session, operation);
 
         return true;
     }
 
-    private void ReadAgain(RespSession session, RespOperation operation)
+    /// <summary>Begins the next attempt. Returns false if there were too many; the error is written then.</summary>
+    private bool TryReadAgain(RespSession session, RespOperation operation)
     {
+        if (++_attempts == MaxAttempts || (_spentBytes > MaxWastedBytes && session.Server.Executor.Now >= _deadline))
+        {
+            session.Writer.Error($"TRYAGAIN other clients changed the keys during each of {_attempts} attempts; nothing was changed");
+            return false;
+        }
+
         using var sink = new CommandSink();
         sink.Begin(operation.Command, _isOnePartition);
         EncodeReads(sink);
         Submit(session, operation, sink, OperationKind.Read, OnRead);
+        return true;
     }
 
     private void Submit(RespSession session, RespOperation operation, CommandSink sink, OperationKind kind, ReplyFormat next)
     {
         var (several, keys) = (RoutersOfWrites, session.Keys);
         var isOnePartition = _isOnePartition && several is null;
+        if (KeysOfNextStep is { } named)
+        {
+            var found = new RequestKeys(keys);
+            isOnePartition = named.All(key => found.TryAdd(key));
+            if (isOnePartition)
+                operation.Address(found);
+        }
+
         var isBatch = sink.Complete(mustBeBatch: !isOnePartition);
         if (several is not null && kind == OperationKind.Write)
             operation.AddressTransaction(several);
@@ -124,6 +139,6 @@ internal abstract class ReadThenWrite
         // A read in several partitions is a transaction.
         operation.Kind = isOnePartition ? kind : OperationKind.Write;
         operation.HasDates = sink.HasDates;
-        operation.Plan = new ReplyPlan { Write = next, IsBatch = isBatch, State = this };
+        operation.Plan = new ReplyPlan { Write = next, IsBatch = isBatch, IsSlow = IsSlow, State = this };
     }
 }

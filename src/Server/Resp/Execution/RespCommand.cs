@@ -157,6 +157,9 @@ internal sealed record RespCommand(string Name, int Arity, CommandFlags Flags, K
     /// <summary>True for commands that derive from <see cref="ReadThenWrite"/>: the first step only reads.</summary>
     public bool ReadsBeforeWriting { get; init; }
 
+    /// <summary>With <see cref="ReadsBeforeWriting"/>: false if the command only reads with these arguments. Null if it always writes.</summary>
+    public Func<RespArguments, bool>? WritesWhen { get; init; }
+
     public bool IsWrite { get; } = (Flags & CommandFlags.Write) != 0;
 
     /// <summary>True if clients whose token can only read may not use the command. Defaults to true for writes.</summary>

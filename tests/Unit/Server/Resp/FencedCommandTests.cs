@@ -28,6 +28,7 @@ public sealed class FencedCommandTests
         "zadd {t}z 5 a 6 c", "zadd {t}z NX INCR 1 a", "zincrby {t}z 2 a", "zrem {t}z a", "zpopmin {t}z", "zpopmax {t}z 2", "zmpop 2 {t}n {t}z MIN",
         "zremrangebyrank {t}z 0 0", "zremrangebyscore {t}z 0 9", "zremrangebylex {t}z - (b", "zrangestore {t}a {t}z 0 0", "zunionstore {t}n 1 {t}z",
         "zinterstore {t}a 2 {t}z {t}n", "zdiffstore {t}n 2 {t}z {t}a", "zdiffstore {t}n 1 {t}z",
+        "geoadd {t}z CH 13.4 52.5 a 2.3 48.9 c",
         "lpush {t}list x", "rpush {t}list x y", "lpushx {t}list x", "rpushx {t}list x", "lpop {t}list", "rpop {t}list 2", "lset {t}list 0 x",
         "ltrim {t}list 1 1", "linsert {t}list BEFORE 2 x", "lrem {t}list 0 2", "lmove {t}list {t}list LEFT RIGHT", "rpoplpush {t}list {t}n",
         "lmpop 2 {t}n {t}list LEFT",
@@ -151,6 +152,8 @@ public sealed class FencedCommandTests
     private static bool IsAllowed(RespCommand command) =>
         command is { IsWrite: true, FindInnerCommand: null } and ({ Keys.First: > 0 } or { FindKeys: not null })
         && ((command.Flags & (CommandFlags.NoMulti | CommandFlags.Blocking)) == 0 || command.WaitsWhen is not null);
+        command is { IsWrite: true, ReadsBeforeWriting: false, FindInnerCommand: null } and ({ Keys.First: > 0 } or { FindKeys: not null })
+        && (command.Flags & (CommandFlags.NoMulti | CommandFlags.Blocking)) == 0;
 
     /// <summary>Runs a command with a token at one tenant, and its equivalent at the other.</summary>
     private static async Task CompareAsync(string fenced, string plain, int partitions)

@@ -61,6 +61,16 @@ public sealed class TranscriptTests
         Replay("streams", fixture);
     }
 
+    [Theory]
+    [InlineData("geo")]
+    [InlineData("sort")]
+    public void Replies_that_the_node_computes_equal_those_of_Redis(string name)
+    {
+        var fixture = NewFixture();
+        fixture.Executor.FeatureLevel = FeatureLevel.Current;
+        Replay(name, fixture);
+    }
+
     /// <summary>Without a lease, reads go through the shard.</summary>
     [Theory]
     [InlineData("strings")]

@@ -1,0 +1,100 @@
+using RaftKv.Engine.State;
+using RaftKv.Hosting.Tenants;
+using RaftKv.Tests.Harness;
+using Xunit;
+
+namespace RaftKv.Tests.Unit.Server.Resp;
+
+/// <summary>SORT where the replies cannot be compared with those of Redis.</summary>
+public sealed class RespSortTests : IDisposable
+{
+    private readonly RespFixture _fixture = new(schedule: static item => item.Execute());
+    private readonly RespFixture.Client _client;
+
+    public RespSortTests()
+    {
+        _fixture.Executor.FeatureLevel = FeatureLevel.Current;
+        _client = _fixture.Connect();
+    }
+
+    public void Dispose() => _fixture.Dispose();
+
+    /// <summary>The steps are three reads and a write. Without the change the result is the value of a.</summary>
+    [Theory]
+    [InlineData(1, "RPUSH l c", "C")]
+    [InlineData(2, "SET wa 9", "H")]
+    [InlineData(3, "SET wa 9", "H")]
+    [InlineData(3, "SET wb -1", "B")]
+    [InlineData(3, "SET va X", "X")]
+    [InlineData(3, "RPUSH l c", "C")]
+    [InlineData(3, "SET wh -1", "H")]
+    public void A_sort_sees_a_change_between_its_steps(int steps, string change, string expected)
+    {
+        using var fixture = new RespFixture(MemoryExecutorMode.Manual, schedule: static item => item.Execute());
+        fixture.Executor.FeatureLevel = FeatureLevel.Current;
+        var (client, other) = (fixture.Connect(), fixture.Connect());
+        foreach (var command in new[] { "RPUSH l a b h", "MSET wa -0.5 wb 2 wc -2 va A vb B vc C vh H", "HSET wh f 1" })
+        {
+            other.Do(command.Split(' '));
+            fixture.Executor.Turn();
+        }
+
+        client.Do("SORT l BY w* LIMIT 0 1 GET v* STORE to".Split(' '));
+        for (var i = 0; i < steps; i++)
+            fixture.Executor.Turn(1);
+        other.Do(change.Split(' '));
+        fixture.Executor.TurnLast();
+        fixture.Executor.Turn();
+        Assert.Equal(":1\r\n", client.Received());
+        client.Do("LPOP", "to");
+        fixture.Executor.Turn();
+        Assert.Equal($"$1\r\n{expected}\r\n", client.Received());
+    }
+
+    [Fact]
+    public async Task Patterns_read_neither_locks_nor_other_databases_nor_other_tenants()
+    {
+        Do("SET kdefault 1");
+        Do($"AUTH shop {await _fixture.CreateTenantAsync("shop", new TenantSettings { Partitions = 4 })}");
+        Assert.Equal("+OK\r\n", Do("SET kown 1"));
+        Assert.StartsWith(":", Do("LOCK.ACQUIRE klock me 100000"), StringComparison.Ordinal);
+        Do("RPUSH l own lock default");
+        Assert.Equal("*3\r\n$1\r\n1\r\n$-1\r\n$-1\r\n", Do("SORT_RO l BY nosort GET k*"));
+        Assert.Equal(":3\r\n", Do("SORT l BY nosort GET k* STORE to"));
+        Assert.StartsWith("-WRONGTYPE", Do("SORT klock"), StringComparison.Ordinal);
+        Assert.StartsWith("-WRONGTYPE", Do("SORT l ALPHA STORE klock"), StringComparison.Ordinal);
+        Do("SELECT 1");
+        await DoAsync("RPUSH l own");
+        Assert.Equal("*1\r\n$-1\r\n", await DoAsync("SORT_RO l BY nosort GET k*"));
+
+        // The first requests for a database are answered when it has been created.
+        async Task<string> DoAsync(string command) => Do(command) is { Length: > 0 } reply ? reply : await _client.ReceiveAsync(1);
+    }
+
+    [Fact]
+    public void Sizes_times_counts_are_refused_with_the_limit()
+    {
+        _client.Do(["RPUSH", "l", .. Enumerable.Range(0, 600).Select(i => $"{i}")]);
+        Assert.Equal("-ERR the result would have 300000 values; the limit is 262144 values\r\n", Sort(500, _ => "#"));
+        Assert.Equal("-ERR the patterns name more than the limit of 32768 keys and fields\r\n", Sort(60, i => $"{i}:*"));
+        _client.Do("SET", "v0", new string('v', 1 << 20));
+        Assert.Equal("-ERR the keys and values of the patterns are longer than the limit of 33554432 bytes\r\n", Sort(33, _ => "v*"));
+
+        string Sort(int gets, Func<int, string> pattern) =>
+            _client.Do(["SORT", "l", .. Enumerable.Range(0, gets).SelectMany(i => new[] { "GET", pattern(i) })]);
+    }
+
+    [Theory]
+    [InlineData("SORT l BY w*")]
+    [InlineData("SORT_RO l GET w*")]
+    [InlineData("SORT l STORE to")]
+    [InlineData("SORT l GET # GET #")]
+    public void A_sort_with_several_steps_or_GETs_discards_a_transaction(string sort)
+    {
+        Do("MULTI");
+        Assert.StartsWith("-ERR Inside MULTI a sort can", Do(sort), StringComparison.Ordinal);
+        Assert.StartsWith("-EXECABORT", Do("EXEC"), StringComparison.Ordinal);
+    }
+
+    private string Do(string command) => _client.Do(command.Split(' '));
+}
