@@ -224,6 +224,7 @@ public sealed partial class Tenant
             throw;
         }
 
+        operation.HasDates = batch.HasDates;
         if (batch.HasCollections)
             return RunAtLevelAsync(operation, read, cancellationToken);
         return isAnnounced

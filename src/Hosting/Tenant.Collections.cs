@@ -20,9 +20,6 @@ public sealed partial class Tenant
 
     internal CommandLimits Limits => _limits;
 
-    /// <inheritdoc cref="WallTime.Of"/>
-    internal long WallNow => WallTime.Of(_executor);
-
     /// <summary>Returns a hash: fields with texts as values. Sends no request.</summary>
     /// <exception cref="ArgumentException">The key is too long, or no valid UTF-16.</exception>
     public TenantHash<string> Hash(string key) => Hash(key, TextValueSerializer.Instance);
@@ -117,6 +114,7 @@ public sealed partial class Tenant
     {
         var operation = Rent<byte[]>(key, OperationKind.Write, options.Timeout);
         operation.Command.Write(command);
+        operation.HasDates = CommandEnvelope.Kind(command) == CommandKind.StreamAdd;
         return AddConditions(operation, key, options.Lock) is { } locksApart
             ? RunAcrossPartitionsAsync(operation, locksApart, CopyResult, cancellationToken)
             : RunAtLevelAsync(operation, CopyResult, cancellationToken);

@@ -67,6 +67,9 @@ public sealed class TenantBatch : IDisposable
     /// <summary>True if the batch has commands of collections, which need a feature level.</summary>
     internal bool HasCollections { get; private set; }
 
+    /// <summary>True if the batch appends to a stream, whose ids are dates.</summary>
+    internal bool HasDates { get; private set; }
+
     /// <summary>True if the batch was created for the tenant with these routes.</summary>
     internal bool IsFor(IKeyRouter keys) => _keys.IsSameTenant(keys);
 
@@ -281,7 +284,7 @@ public sealed class TenantBatch : IDisposable
         _buffer.Clear();
         _builder = new BatchBuilder(_buffer, allOrNothing: true);
         _conditions = 0;
-        (_hasWrites, HasCollections) = (false, false);
+        (_hasWrites, HasCollections, HasDates) = (false, false, false);
         _hashes.Clear();
         _locks.Clear();
         _customCommands.Clear();
@@ -307,6 +310,7 @@ public sealed class TenantBatch : IDisposable
         AddKeyHash(key);
         _command.Clear();
         encode(_command);
+        HasDates |= CommandEnvelope.Kind(_command.Span) == CommandKind.StreamAdd;
         AddCommand(isWrite);
         HasCollections = true;
     }

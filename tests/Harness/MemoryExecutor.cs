@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using System.Runtime.CompilerServices;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Transactions;
 using RaftKv.Engine.Buffers;
@@ -101,6 +102,13 @@ public sealed class MemoryExecutor : IOperationExecutor, IDisposable
         if (operation.IsTransaction)
         {
             Transactions.Run(operation);
+            return;
+        }
+
+        // A real leader lets a transaction wait for its keys. Here it is repeated at once, until another thread has ended the holder.
+        if (!RuntimeHelpers.TryEnsureSufficientExecutionStack())
+        {
+            _ = Task.Run(() => Submit(operation));
             return;
         }
 

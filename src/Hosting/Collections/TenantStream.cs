@@ -38,7 +38,7 @@ public sealed class TenantStream<T> : TenantCollection
         var trim = maxCount == long.MaxValue ? default : new StreamTrim { MaxLength = maxCount, Limit = long.MaxValue };
         var command = CollectionCommands.Encode(into =>
         {
-            StreamAddCommand.Encode(into, _access.Key, IdSource.Clock, new StreamId((ulong)Tenant.WallNow, 0), trim);
+            StreamAddCommand.Encode(into, _access.Key, IdSource.Clock, default, trim);
             StreamAddCommand.AddField(into, Field, bytes.Span);
         });
         return _access.WriteAsync(command, options, cancellationToken);

@@ -86,6 +86,7 @@ internal sealed class PendingOperation<T> : Operation, IValueTaskSource<T>, IThr
         if (!Pool.TryTake(out var operation))
             operation = new PendingOperation<T>();
         operation._owners = 1;
+        operation.HasDates = false;
         return operation;
     }
 

@@ -1,3 +1,4 @@
+using System.Buffers;
 using System.Globalization;
 using RaftKv.Server.Resp.Protocol;
 
@@ -7,6 +8,8 @@ namespace RaftKv.Server.Resp.Commands;
 internal static class Scores
 {
     private const int MaxLength = 32;
+
+    private static readonly SearchValues<byte> AnySpace = SearchValues.Create(Spaces);
 
     private static ReadOnlySpan<byte> Spaces => " \t\n\v\f\r"u8;
 
@@ -60,7 +63,7 @@ internal static class Scores
         var isHex = unsigned is [(byte)'0', (byte)'x' or (byte)'X', ..];
         var end = unsigned.IndexOfAny(isHex ? "pP"u8 : "eE"u8);
         var digits = unsigned[(isHex ? 2 : 0)..(end < 0 ? unsigned.Length : end)];
-        if (text.ContainsAny(Spaces)
+        if (text.ContainsAny(AnySpace)
             || !(isHex ? TryParseHex(digits, end < 0 ? "0"u8 : unsigned[(end + 1)..], out score) : RespNumbers.TryParseFloat(text, out score)))
             return false;
         score = isHex && text[0] == '-' ? -score : score;

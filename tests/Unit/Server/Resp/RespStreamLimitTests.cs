@@ -1,4 +1,6 @@
+using RaftKv.Consensus.Groups;
 using RaftKv.Engine.State;
+using RaftKv.Hosting;
 using RaftKv.Hosting.Tenants;
 using Xunit;
 
@@ -17,6 +19,18 @@ public sealed class RespStreamLimitTests : IDisposable
     }
 
     public void Dispose() => _fixture.Dispose();
+
+    [Fact]
+    public async Task Entries_of_a_handle_have_the_date_of_the_wall_clocks_too()
+    {
+        _fixture.Executor.WallLead = 50_000;
+        var tenant = new Tenant(_fixture.Executor, new FixedRoute(new PartitionRoute(1, 0)), CommandLimits.Default, TimeSpan.FromMinutes(1));
+        var stream = tenant.Stream("s");
+        await tenant.TransactAsync(async tx => await stream.In(tx).AppendAsync("in a transaction"));
+        _fixture.Executor.Time++;
+        await stream.AppendAsync("alone");
+        Assert.Equal(["1050000-0", "1050001-0"], await stream.ScanAsync().Select(entry => entry.Id).ToListAsync());
+    }
 
     [Theory]
     [InlineData("XREAD")]
