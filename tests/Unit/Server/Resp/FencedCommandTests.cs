@@ -150,10 +150,8 @@ public sealed class FencedCommandTests
     }
 
     private static bool IsAllowed(RespCommand command) =>
-        command is { IsWrite: true, FindInnerCommand: null } and ({ Keys.First: > 0 } or { FindKeys: not null })
-        && ((command.Flags & (CommandFlags.NoMulti | CommandFlags.Blocking)) == 0 || command.WaitsWhen is not null);
         command is { IsWrite: true, ReadsBeforeWriting: false, FindInnerCommand: null } and ({ Keys.First: > 0 } or { FindKeys: not null })
-        && (command.Flags & (CommandFlags.NoMulti | CommandFlags.Blocking)) == 0;
+        && ((command.Flags & (CommandFlags.NoMulti | CommandFlags.Blocking)) == 0 || command.WaitsWhen is not null);
 
     /// <summary>Runs a command with a token at one tenant, and its equivalent at the other.</summary>
     private static async Task CompareAsync(string fenced, string plain, int partitions)
