@@ -64,7 +64,7 @@ public sealed class PeersRun(IReadOnlyList<Peer> peers, string directory, int ro
     }
 
     /// <summary>Writes the keys and runs each load once, until the code is optimized.</summary>
-    private async Task WarmUpAsync(Peer peer, CancellationToken cancellation)
+    private static async Task WarmUpAsync(Peer peer, CancellationToken cancellation)
     {
         await peer.FillAsync(PeerWork.All[0].Load, cancellation);
         foreach (var work in PeerWork.All.Where(peer.Takes))
