@@ -15,11 +15,19 @@ internal static class CollectionPrinter
     /// <exception cref="CommandLineException">A page cannot be read. The output is incomplete then.</exception>
     public static async Task PrintAsync(string endpoint, string path, bool isJson, CancellationToken cancellation)
     {
+        var (revision, isWarned) = ((ulong?)null, false);
         for (var after = ""; ;)
         {
             var answer = await NodeClient.SendAsync(endpoint, HttpMethod.Get, $"{path}?limit={KeyApi.MaxLimit}{after}", null, cancellation);
             Terminal.RequireReader();
             var page = NodeClient.Print<ElementResponse>(endpoint, answer, isJson, Print);
+            revision ??= page.Revision;
+            if (page.Revision != revision && !isWarned)
+            {
+                await Console.Error.WriteLineAsync("raftkv: the collection changed between two pages; elements may be missing or repeated");
+                isWarned = true;
+            }
+
             if (page.Next is null)
                 return;
             var next = $"&after={Uri.EscapeDataString(page.Next)}";

@@ -50,6 +50,18 @@ public class KeyValueCommandTests
         Assert.Equal($"raftkv: gone{Environment.NewLine}", error.ToString());
     }
 
+    [Fact]
+    public async Task Get_warns_once_if_a_collection_changes_between_its_pages()
+    {
+        var pages = 0;
+        await using var node = new FakeNode(request =>
+            request.Contains("/keys/", StringComparison.Ordinal) ? FakeNode.Answer("409 Conflict", "Use GET /v1/tenants/default/elements/KEY.")
+            : FakeNode.Answer("200 OK", $$"""{"kind":"list","revision":{{++pages}},"count":3,"bytes":9,"elements":[{"value":"a"}]"""
+                + (pages < 3 ? $",\"next\":\"{pages}\"}}" : "}")));
+        Assert.Equal((ExitCode.Ok, "raftkv: the collection changed between two pages; elements may be missing or repeated\n"),
+            await BuiltProgram.RunAsync($"$0 kv get l --endpoint {node.Endpoint} 2>&1 >/dev/null"));
+    }
+
     /// <summary>A node of an earlier version refuses a tenant's token at a path that it does not know.</summary>
     [Fact]
     public async Task Get_does_not_ask_for_the_elements_of_a_lock()
