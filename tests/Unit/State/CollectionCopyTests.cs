@@ -5,8 +5,10 @@ using RaftKv.Engine.State.Commands.Elements;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Lists;
 using RaftKv.Engine.State.Commands.Sets;
+using RaftKv.Engine.State.Commands.Streams;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Partitions;
+using RaftKv.Engine.State.Streams;
 using RaftKv.Engine.Store;
 using RaftKv.Tests.Harness.State;
 using Xunit;
@@ -39,6 +41,20 @@ public sealed class CollectionCopyTests : IDisposable
         Assert.Equal(2 + 40, _group.CountElements());
     }
 
+    /// <summary>After a copy, the old elements are still there as garbage.</summary>
+    [Theory]
+    [InlineData(990, true)]
+    [InlineData(1_010, false)]
+    public void A_trim_copies_only_few_values_by_choice(int kept, bool isCopied)
+    {
+        Succeed(PushValues("l", 3_000, 1), into => ListTrimCommand.Encode(into, "l"u8, -kept, -1));
+        Assert.Equal(isCopied, _group.CountElements() > kept);
+        _group.CollectGarbage();
+        _group.AddEntries("s", 11_100);
+        Succeed(StreamDriver.Trim("s", new() { MaxLength = kept }));
+        Assert.Equal(isCopied, _group.CountElements() > (2 * kept) + 1);
+    }
+
     [Fact]
     public void A_removal_whose_names_exceed_the_ceiling_copies_the_rest()
     {
@@ -46,6 +62,18 @@ public sealed class CollectionCopyTests : IDisposable
         Assert.Equal(260, new CommandResult(_group.Apply(RemoveMembers(260))).Number);
         _group.CollectGarbage();
         Assert.Equal(600, _group.CountElements());
+    }
+
+    [Fact]
+    public void The_removal_of_a_group_with_very_long_names_copies_the_stream()
+    {
+        var name = new byte[1_024];
+        _group.AddEntries("s", 5_500);
+        Succeed(into => StreamGroupCommand.Encode(into, "s"u8, name, GroupChange.Create, default(StreamId)), Deliver, Deliver,
+            into => StreamGroupCommand.Encode(into, "s"u8, name, GroupChange.Destroy, default(StreamId)));
+        Assert.InRange(_group.CountElements(), 11_000, 25_000);
+
+        void Deliver(PooledBuffer into) => StreamDeliverCommand.Encode(into, "s"u8, name, name, 2_750, uint.MaxValue, null);
     }
 
     [Fact]

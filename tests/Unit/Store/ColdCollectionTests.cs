@@ -110,6 +110,35 @@ public sealed class ColdCollectionTests : IDisposable
     }
 
     [Fact]
+    public void A_collection_in_memory_costs_no_more_because_others_are_on_disk()
+    {
+        _group.Apply(PushValues("cold", 100, 1));
+        Evict();
+        _group.Apply(PushValues("l", 70, 1));
+        _group.Apply(AddMembers(0, 40));
+        Assert.InRange(CostOf(Remove("l")), 1, 10_000);
+        Assert.InRange(CostOf(AddMembers(40, 40)), 1, 20_000);
+        _group.Apply(PushValues("cold", 1, 1));
+        Assert.InRange(CostOf(Remove("cold")), 300_000, 500_000);
+
+        static Action<PooledBuffer> Remove(string key) => into => ListRemoveCommand.Encode(into, HashDriver.Bytes(key), ListEnd.First, 1, [1]);
+    }
+
+    [Fact]
+    public void A_trim_waits_for_the_disk_only_for_values_that_it_copies()
+    {
+        _group.Apply(PushValues("l", 1_200, 1));
+        _group.AddEntries("s", 10_200);
+        Evict();
+        // These writes bring the heads into memory.
+        _group.Apply(PushValues("l", 1, 1));
+        _group.Apply(StreamDriver.Trim("s", new() { MaxLength = 10_199 }));
+        Assert.InRange(CostOf(into => ListTrimCommand.Encode(into, "l"u8, 0, 599)), 1, 100_000);
+        Assert.InRange(CostOf(into => ListTrimCommand.Encode(into, "l"u8, 0, 99)), 400_000, 600_000);
+        Assert.InRange(CostOf(StreamDriver.Trim("s", new() { MaxLength = 100 })), 1_000_000, 1_200_000);
+    }
+
+    [Fact]
     public void A_search_reads_no_value_of_another_length()
     {
         _group.Apply(PushValues("l", 50, 2_000));

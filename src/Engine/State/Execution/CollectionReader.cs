@@ -170,11 +170,11 @@ internal sealed class CollectionReader(CommandContext context, StagedState state
     /// Returns the bytes of the names and values of consecutive elements, without reading from disk. It stops when they exceed
     /// <paramref name="maxBytes"/>. A small collection counts as 0. The accesses are not counted: the caller must go on to change as many elements.
     /// </summary>
-    public long CountBytes(long first, long count, long maxBytes)
+    public long CountBytes(long first, long count, long maxBytes, bool namesOnly = false)
     {
         var bytes = 0L;
         for (var i = 0L; Head is not null && i < count && bytes <= maxBytes && TryMoveTo(first + i) && meter.CountRead(_key.Length); i++)
-            bytes += _key.Length - CollectionHead.IdSize + state.GetValueLength(Elements, _key.Span);
+            bytes += _key.Length - CollectionHead.IdSize + (namesOnly ? 0 : state.GetValueLength(Elements, _key.Span));
         return bytes;
     }
 

@@ -21,6 +21,11 @@ internal sealed class CollectionWriter(CommandContext context, CollectionReader 
     /// </summary>
     public const int MaxSmallCount = 64, MaxSmallBytes = 1024;
 
+    /// <summary>
+    /// Values that a trim copies by choice. Each may be on disk, whereas a removal needs only names, which are in memory. A constant of the format.
+    /// </summary>
+    public const int FewValues = 1_000;
+
     /// <summary>Accesses for a key and the search of a range, and bytes that any record takes. Constants of the format, too.</summary>
     private const int KeyAccesses = 8, RecordBytes = 64;
 

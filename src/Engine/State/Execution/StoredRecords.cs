@@ -14,6 +14,9 @@ internal readonly struct StoredRecords(IGroupState state, uint partition, bool i
     /// <summary>Cost of a record that is read from disk: one block.</summary>
     private const int DiskReadCost = 4 << 10;
 
+    /// <summary>Elements that tell which part of a collection is on disk.</summary>
+    private const int Samples = 8;
+
     /// <summary>Likely number of elements in a range that cannot be counted.</summary>
     private const int LikelyRange = 64;
 
@@ -45,7 +48,8 @@ internal readonly struct StoredRecords(IGroupState state, uint partition, bool i
 
     /// <summary>Returns the cost of waiting for values that a write reads and that may be on disk. Any write may wait for one.</summary>
     public long GetDiskCost(ReadOnlySpan<byte> key, long values) => values > 1 && !isWorstCase && state.HasRecordsOnDisk && FindHead(key) is { } head
-        ? Math.Clamp(Math.Min(values, head.Count) - 1, 0, CommandLimits.ReadCeiling / DiskReadCost) * DiskReadCost : 0;
+        ? Math.Clamp(Math.Min(values, IsHeadOnDisk(key) ? head.Count : GuessCountOnDisk(head)) - 1, 0, CommandLimits.ReadCeiling / DiskReadCost)
+            * DiskReadCost : 0;
 
     /// <summary>
     /// Returns the head of a large collection; null for other keys. A head on disk is replaced by an upper bound without an id: all elements of
@@ -130,6 +134,18 @@ internal readonly struct StoredRecords(IGroupState state, uint partition, bool i
     public bool IsHeadOnDisk(ReadOnlySpan<byte> key) =>
         state is not StagedState { Fetched: not null } && GetLength(key) == CollectionHead.Size
         && state.MustReadDisk(_users, key, out var record) && record.Listed.Kind.HasElements();
+
+    /// <summary>The samples are spread evenly and include both ends, where a queue has its oldest elements.</summary>
+    private long GuessCountOnDisk(in CollectionHead head)
+    {
+        var (elements, element, onDisk) = (Elements, PooledBuffer.Rent(0), 0);
+        CollectionHead.WriteElementKey(element, head.Id, []);
+        var first = state.CountBelow(elements, element.Span);
+        for (var i = 0; i < Samples && state.TryGetKeyAt(elements, first + (i * (head.Count - 1) / (Samples - 1)), element); i++)
+            onDisk += state.MustReadDisk(elements, element.Span, out _) ? 1 : 0;
+        element.Return();
+        return head.Count * onDisk / Samples;
+    }
 
     private CollectionHead? ReadHead(ReadOnlySpan<byte> key) =>
         key.Length <= CommandLimits.KeyCeiling && !IsHeadOnDisk(key) && CollectionHead.TryReadStored(state, _users, key, out var head) ? head : null;

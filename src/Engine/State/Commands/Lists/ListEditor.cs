@@ -17,9 +17,6 @@ internal struct ListEditor
     /// <summary>Position of the first element of a new list, and the distance of neighbours.</summary>
     private const ulong Middle = 1UL << 63, Spacing = 1 << 20;
 
-    /// <summary>Number of removals up to which the rest of a list is never copied.</summary>
-    private const int FewRemovals = 1_000;
-
     /// <summary>Elements on each side, and bytes in all, that a command moves by choice. It moves more only if it would fail otherwise.</summary>
     private const int MovedElements = 16_384, MovedBytes = 4 << 20;
 
@@ -55,12 +52,15 @@ internal struct ListEditor
         return isOpen;
     }
 
+    /// <summary>True if <see cref="Keep"/> may copy the elements that stay.</summary>
+    public static bool MayCopy(long removed, long kept) => KeepsFew(removed, kept) || !CollectionWriter.CanAccess(2 * removed);
+
     /// <summary>Removes a number of elements at one end.</summary>
     public void Drop(ListEnd end, long count, long otherAccesses = 0) => Keep(end == ListEnd.First ? count : 0, Count - count, otherAccesses);
 
     /// <summary>
-    /// Removes all elements but a range. If that writes less, or the removals would exceed the ceiling, the range is copied, and the old list
-    /// becomes garbage.
+    /// Removes all elements but a range. If it is short and that writes less, or if the removals would exceed the ceiling, the range is copied,
+    /// and the old list becomes garbage.
     /// </summary>
     /// <param name="otherAccesses">Accesses that the command needs afterwards.</param>
     public void Keep(long first, long count, long otherAccesses = 0)
@@ -69,7 +69,7 @@ internal struct ListEditor
         (_from, _to) = (first, first + count);
         var most = CollectionWriter.MaxRestBytes(removed, count);
         _isReplaced = removed > 0 && (count == 0 || !CollectionWriter.CanAccess((2 * removed) + otherAccesses)
-            || (removed > FewRemovals && count < removed && _context.Collection.CountBytes(first, count, most) <= most));
+            || (KeepsFew(removed, count) && _context.Collection.CountBytes(first, count, most) <= most));
         if (!CollectionWriter.CanAccess((2 * (_isReplaced ? count : removed)) + otherAccesses))
         {
             _context.Meter.Exceed(CeilingKind.Accesses);
@@ -137,6 +137,8 @@ internal struct ListEditor
             _context.Keys.Remove(key);
         return _context.CollectionWriter.SaveAsNew(key);
     }
+
+    private static bool KeepsFew(long removed, long kept) => kept <= CollectionWriter.FewValues && removed > CollectionWriter.FewValues;
 
     private readonly void Remove(long from, long to)
     {

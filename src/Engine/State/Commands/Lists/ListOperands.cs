@@ -24,16 +24,22 @@ internal static class ListOperands
     }
 
     /// <summary>Returns the cost of reading or changing up to a number of a list's elements.</summary>
-    public static long GetListCost(this StoredRecords records, ReadOnlySpan<byte> key, long elements)
+    public static long GetListCost(this StoredRecords records, ReadOnlySpan<byte> key, long elements) =>
+        GetCostInMemory(records, key, elements) + records.GetDiskCost(key, elements);
+
+    /// <summary>Returns the cost of keeping a number of elements. The count of all is that of <see cref="StoredRecords.FindHead"/>.</summary>
+    public static long GetTrimCost(this StoredRecords records, ReadOnlySpan<byte> key, long count, long kept)
+    {
+        var removed = kept == 0 && !records.IsHeadOnDisk(key) ? 0 : records.GuessRange(key, count - kept);
+        return GetCostInMemory(records, key, removed) + records.GetDiskCost(key, ListEditor.MayCopy(removed, kept) ? kept : 0);
+    }
+
+    private static long GetCostInMemory(StoredRecords records, ReadOnlySpan<byte> key, long elements)
     {
         var count = records.FindHead(key)?.Count ?? 0;
         elements = Math.Clamp(Math.Min(elements, count), 0, CommandLimits.AccessCeiling);
         // A command that cannot remove so many elements copies the others.
         var touched = elements < CommandLimits.AccessCeiling / 4 ? elements : count;
-        return records.GetChangeCost(key, elements) + records.GetAverageLength(key, touched) + records.GetDiskCost(key, elements);
+        return records.GetChangeCost(key, elements) + records.GetAverageLength(key, touched);
     }
-
-    /// <summary>Returns the cost of keeping a number of elements. The count of all is that of <see cref="StoredRecords.FindHead"/>.</summary>
-    public static long GetTrimCost(this StoredRecords records, ReadOnlySpan<byte> key, long count, long kept) =>
-        records.GetListCost(key, kept == 0 && !records.IsHeadOnDisk(key) ? 0 : records.GuessRange(key, count - kept));
 }

@@ -10,7 +10,7 @@ namespace RaftKv.Engine.State.Commands.Streams;
 internal ref struct StreamChanges(CommandContext context, OpenStream stream)
 {
     /// <summary>
-    /// A command that removes more elements than this, and keeps no more than this and <see cref="MaxKeptBytes"/>, writes the kept ones into a new
+    /// A command that removes more elements than this, and keeps no more than this and <see cref="MaxKeptBytes"/>, may copy the kept ones to a new
     /// collection. The old one is garbage then. Constants of the format: all replicas must decide the same.
     /// </summary>
     public const int MaxKept = 10_000, MaxKeptBytes = 4 << 20;
@@ -22,6 +22,10 @@ internal ref struct StreamChanges(CommandContext context, OpenStream stream)
 
     // True if the command must remove so many elements that they are the cause of an exceeded ceiling.
     private bool _removesMany;
+
+    /// <summary>True if <see cref="RemoveAll"/> should copy the rest: it is short, or the removals take more than half of the accesses.</summary>
+    public static bool ShouldCopy(long removed, long kept) =>
+        removed > MaxKept && kept <= (CollectionWriter.CanAccess(4 * removed) ? CollectionWriter.FewValues : MaxKept);
 
     public readonly void Put(scoped ReadOnlySpan<byte> name, scoped ReadOnlySpan<byte> value) => context.CollectionWriter.Put(name, value);
 
@@ -77,7 +81,9 @@ internal ref struct StreamChanges(CommandContext context, OpenStream stream)
         var (all, removed) = (0L, 0L);
         foreach (var range in ranges)
             all += range.Count;
-        if (all > MaxKept && context.Collection.Count - all <= MaxKept && context.Meter.HasRoom && (_isRebuilt = TryPutOthers(ranges)))
+        var kept = context.Collection.Count - all;
+        var shouldCopy = context.Meter.HasRoom && (ShouldCopy(all, kept) || (all > MaxKept && kept <= MaxKept && HaveLongNames(ranges)));
+        if (shouldCopy && (_isRebuilt = TryPutOthers(ranges)))
             return all;
         if (!mayStop)
             ExpectRemovals(all, accesses: 2 * all);
@@ -127,6 +133,15 @@ internal ref struct StreamChanges(CommandContext context, OpenStream stream)
     {
         context.ValueScratch.Clear();
         return context.ValueScratch;
+    }
+
+    /// <summary>True if the removal would write more than half of the ceiling. Names of pending entries contain those of groups.</summary>
+    private readonly bool HaveLongNames(scoped ReadOnlySpan<Positions> ranges)
+    {
+        var room = CommandLimits.WriteCeiling / 2L;
+        foreach (var range in ranges)
+            room -= context.Collection.CountBytes(range.Start, range.Count, room, namesOnly: true);
+        return room < 0;
     }
 
     /// <summary>Puts the elements outside of the ranges again. Returns false, and puts none, if they have too many bytes.</summary>

@@ -23,7 +23,9 @@ internal static class StreamCost
     /// <summary>Returns the cost of changing a number of elements, and one that describes them. Many removals may copy the rest.</summary>
     public static long OfChanges(this StoredRecords records, ReadOnlySpan<byte> key, long count) =>
         records.GetChangeCost(key, Math.Min(count, CommandLimits.AccessCeiling) + 1)
-        + (count > StreamChanges.MaxKept ? records.GetWrittenLength(key, 1, StreamChanges.MaxKeptBytes) : 0);
+        + (count > StreamChanges.MaxKept ? records.GetWrittenLength(key, 1, StreamChanges.MaxKeptBytes) : 0)
+        + (count > StreamChanges.MaxKept && records.FindHead(key)?.Count - count is { } kept && StreamChanges.ShouldCopy(count, kept)
+            ? records.GetDiskCost(key, kept) : 0);
 
     /// <summary>Returns the cost of changing a number of pending entries. Each has two elements, which repeat the names.</summary>
     public static long OfPending(this StoredRecords records, ReadOnlySpan<byte> key, long count, int namesLength) =>
