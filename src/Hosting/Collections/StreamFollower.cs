@@ -19,18 +19,25 @@ internal sealed class StreamFollower(Tenant tenant, byte[] key, CancellationToke
     {
         var follower = new StreamFollower(tenant, key, cancellationToken);
         await using var disposal = follower.ConfigureAwait(false);
-        for (var known = default(StreamHead); ;)
+        for (StreamHead? known = null; ;)
         {
             var query = StreamQueries.Page(key, after ?? (onlyNew ? StreamId.Max : default), StreamId.Max);
             var answer = await tenant.QueryAsync(key, query, default, cancellationToken).ConfigureAwait(false);
             var head = StreamQueries.ReadHead(answer);
-            var isReplaced = head.EntriesAdded < known.EntriesAdded || head.LastId < known.LastId;
-            known = head;
-            if (isReplaced)
+            // A missing key keeps the place, because RENAME can bring the stream back.
+            if (known is null || answer.Revision != 0)
             {
-                // The ids of a new stream under the same key can be smaller.
-                after = default(StreamId);
-                continue;
+                (var before, known) = (known, head);
+                if (before is not null && head.Identity != before.Value.Identity)
+                {
+                    // The ids of a new stream under the same key can be smaller.
+                    after = default(StreamId);
+                    continue;
+                }
+
+                // The next entries get the ids behind the last one, also after XSETID has lowered it.
+                if (after > head.LastId && head.LastId != before?.LastId)
+                    after = head.LastId;
             }
 
             after ??= onlyNew ? head.LastId : head.MaxTrimmedId;

@@ -1,3 +1,6 @@
+using System.Text;
+using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Streams;
 using RaftKv.Engine.State.Streams;
 using RaftKv.Hosting.Collections;
@@ -72,11 +75,7 @@ public sealed class StreamWatchTests : IDisposable
     {
         await using var cluster = await TestCluster.StartAsync(1, o => o.ChangeHistoryBytes = 1 << 20);
         var stream = cluster.Tenant.Stream("x");
-        await cluster.Tenant.CallAsync([.. "x"u8], CollectionCommands.Encode(into =>
-        {
-            StreamAddCommand.Encode(into, "x"u8, IdSource.Given, new StreamId(long.MaxValue, 0));
-            StreamAddCommand.AddField(into, "value"u8, "a"u8);
-        }), default, default);
+        await WriteAsync(cluster, Add("x", long.MaxValue, "a"));
         await using var reader = Follow(stream);
         Assert.Equal("a", await NextAsync(reader));
         await stream.AppendAsync("b");
@@ -86,6 +85,81 @@ public sealed class StreamWatchTests : IDisposable
         await stream.ClearAsync();
         await stream.AppendAsync("c");
         Assert.Equal("c", await NextAsync(reader));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_reader_lists_all_of_a_new_stream_with_the_same_ids(bool isRenamed)
+    {
+        await using var cluster = await TestCluster.StartAsync();
+        using var batch = cluster.Tenant.CreateBatch();
+        // Both streams are created at one revision.
+        batch.AddForCollection([.. "x"u8], Add("x", 1, "a"), isWrite: true);
+        batch.AddForCollection([.. "{x}2"u8], Add("{x}2", 1, "b"), isWrite: true);
+        await cluster.Tenant.BatchAsync(batch);
+        await using var reader = Follow(cluster.Tenant.Stream("x"));
+        Assert.Equal("a", await NextAsync(reader));
+        await (isRenamed
+            ? WriteAsync(cluster, into => RenameCommand.Encode(into, "{x}2"u8, "x"u8))
+            : WriteAsync(cluster, into => DeleteCommand.Encode(into, "x"u8), Add("x", 1, "b")));
+        await WriteAsync(cluster, Add("x", 2, "c"));
+        Assert.Equal("b", await NextAsync(reader));
+        Assert.Equal("c", await NextAsync(reader));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_reader_repeats_nothing_when_the_last_id_and_the_count_are_lowered(bool isTrimmed)
+    {
+        await using var cluster = await TestCluster.StartAsync();
+        await WriteAsync(cluster, Add("x", 1, "a"), Add("x", 2, "b"), Add("x", 9, "c"));
+        await using var reader = Follow(cluster.Tenant.Stream("x"), "2-0");
+        Assert.Equal("c", await NextAsync(reader));
+        await WriteAsync(
+            cluster,
+            into => StreamTrimCommand.Encode(into, "x"u8, new StreamTrim { MaxLength = isTrimmed ? 2 : 3 }),
+            into => StreamRemoveCommand.EncodeDelete(into, "x"u8, new StreamId(9, 0)),
+            into => StreamSetIdCommand.Encode(into, "x"u8, new StreamId(2, 0), entriesAdded: 2));
+        await using var late = Follow(cluster.Tenant.Stream("x"), "9-0");
+        var sequence = 0UL;
+        foreach (var each in new[] { reader, late })
+        {
+            // The reader may not have seen the lowered id before the first new entry.
+            var next = NextAsync(each);
+            while (!next.IsCompleted)
+                await WriteAsync(cluster, Add("x", 3, "new", sequence++));
+            Assert.Equal("new", await next);
+        }
+    }
+
+    [Fact]
+    public async Task A_reader_repeats_nothing_of_a_stream_that_comes_back()
+    {
+        await using var cluster = await TestCluster.StartAsync();
+        await WriteAsync(cluster, Add("x", 1, "a"));
+        await using var reader = Follow(cluster.Tenant.Stream("x"));
+        Assert.Equal("a", await NextAsync(reader));
+        await WriteAsync(cluster, into => RenameCommand.Encode(into, "x"u8, "{x}2"u8));
+        var next = NextAsync(reader);
+        // These requests give the reader time to find the key missing.
+        for (var time = 2UL; time < 20; time++)
+            await WriteAsync(cluster, Add("{x}2", time, "b"));
+        await WriteAsync(cluster, into => RenameCommand.Encode(into, "{x}2"u8, "x"u8));
+        Assert.Equal("b", await next);
+    }
+
+    private static Action<PooledBuffer> Add(string key, ulong time, string value, ulong sequence = 0) => into =>
+    {
+        StreamAddCommand.Encode(into, Encoding.UTF8.GetBytes(key), IdSource.Given, new StreamId(time, sequence));
+        StreamAddCommand.AddField(into, "value"u8, Encoding.UTF8.GetBytes(value));
+    };
+
+    private static async Task WriteAsync(TestCluster cluster, params Action<PooledBuffer>[] commands)
+    {
+        foreach (var command in commands)
+            await cluster.Tenant.CallAsync([.. "x"u8], CollectionCommands.Encode(command), default, default);
     }
 
     private static async Task<string> NextAsync(IAsyncEnumerator<StreamEntry<string>> reader)

@@ -8,14 +8,15 @@ namespace RaftKv.Engine.State.Streams;
 /// <param name="MaxDeletedId">Greatest id of an entry that was deleted by its id.</param>
 /// <param name="MaxTrimmedId">Greatest id of an entry that was trimmed. A reader whose place is before it has missed entries.</param>
 /// <param name="EntriesAdded">Number of all entries that were ever added.</param>
-public readonly record struct StreamHead(StreamId LastId, StreamId MaxDeletedId, StreamId MaxTrimmedId, long EntriesAdded)
+/// <param name="Identity">Tells a stream from another under the same key. It never changes, and copies, moves and backups keep it.</param>
+public readonly record struct StreamHead(StreamId LastId, StreamId MaxDeletedId, StreamId MaxTrimmedId, long EntriesAdded, long Identity = 0)
 {
-    public const int Size = (3 * StreamId.Size) + sizeof(long);
+    public const int Size = (3 * StreamId.Size) + (2 * sizeof(long));
 
     public static StreamHead Read(ReadOnlySpan<byte> bytes)
     {
         var reader = new ByteReader(bytes);
-        return new(reader.ReadId(), reader.ReadId(), reader.ReadId(), reader.ReadInt64());
+        return new(reader.ReadId(), reader.ReadId(), reader.ReadId(), reader.ReadInt64(), reader.ReadInt64());
     }
 
     internal void Write(PooledBuffer into)
@@ -24,5 +25,6 @@ public readonly record struct StreamHead(StreamId LastId, StreamId MaxDeletedId,
         into.WriteId(MaxDeletedId);
         into.WriteId(MaxTrimmedId);
         into.WriteInt64(EntriesAdded);
+        into.WriteInt64(Identity);
     }
 }

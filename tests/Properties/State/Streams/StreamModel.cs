@@ -67,7 +67,7 @@ internal sealed record StreamModel(SeededRandom Random, long LogTime)
         return new(static into => StreamInfoCommand.Encode(into, "s"u8, StreamDetail.Full, [], long.MaxValue), expected, static result =>
         {
             var info = new StreamInfo(result);
-            var text = $"{info.Progress.Head} {info.Progress.Length} {Show(info.Entries)}";
+            var text = $"{info.Progress.Head with { Identity = 0 }} {info.Progress.Length} {Show(info.Entries)}";
             for (var group = info.Groups; group.MoveNext();)
             {
                 text += $"\ngroup {group.Name[0]} {group.Place.LastId} {ShowPending(group.PendingCount, group.Pending)}";

@@ -1,3 +1,4 @@
+using System.IO.Hashing;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
@@ -31,6 +32,9 @@ internal ref struct StreamChanges(CommandContext context, OpenStream stream)
 
     public readonly void PutHead(StreamHead head)
     {
+        // The revision alone is no identity: a batch can create two streams, and RENAME can put one in the place of the other.
+        if (!_stream.Exists)
+            head = head with { Identity = (long)XxHash3.HashToUInt64(_stream.Key, (long)context.Revision) };
         head.Write(BeginValue());
         Put(StreamNames.Head, context.ValueScratch.Span);
     }

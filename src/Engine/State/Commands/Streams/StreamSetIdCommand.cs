@@ -57,7 +57,7 @@ public readonly ref struct StreamSetIdCommand : IRecordCommand<StreamSetIdComman
         var changes = new StreamChanges(context, stream);
         // Ids behind the new last one will be used again, so a reader cannot have missed them.
         changes.PutHead(new(LastId, MaxDeletedId == default ? head.MaxDeletedId : MaxDeletedId,
-            head.MaxTrimmedId < LastId ? head.MaxTrimmedId : LastId, EntriesAdded < 0 ? head.EntriesAdded : EntriesAdded));
+            head.MaxTrimmedId < LastId ? head.MaxTrimmedId : LastId, EntriesAdded < 0 ? head.EntriesAdded : EntriesAdded, head.Identity));
         if (changes.Save())
             context.Reply.Write(ResultStatus.Ok);
     }
