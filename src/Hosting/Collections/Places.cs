@@ -15,11 +15,10 @@ internal readonly record struct Places(long Start, long Stop)
     public static Places Of(Index index) => index.Equals(Index.End) ? None : new(OffsetOf(index), OffsetOf(index));
 
     /// <summary>
-    /// Returns how many elements a scan lists of a collection with so many. A scan up to the last element has no limit: an element that is added
-    /// between two pages must not displace another.
+    /// Returns the most elements that a scan lists of a collection with so many. A range whose end counts from the last element has no limit:
+    /// an element that is added between two pages must not displace another.
     /// </summary>
-    public long LimitFor(long count) =>
-        Stop == -1 ? long.MaxValue : (Stop < 0 ? Stop + count : Stop) + 1 - (Start < 0 ? Math.Max(Start + count, 0) : Start);
+    public long LimitFor(long count) => Stop < 0 ? long.MaxValue : Stop + 1 - (Start < 0 ? Math.Max(Start + count, 0) : Start);
 
     private static long OffsetOf(Index index) => index.IsFromEnd ? -index.Value : index.Value;
 }

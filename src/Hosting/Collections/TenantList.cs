@@ -89,16 +89,29 @@ public sealed class TenantList<T> : TenantCollection
     private async IAsyncEnumerable<T> ReadAllAsync(Places places, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
         var answer = await _access.QueryAsync(FirstPage(places), default, cancellationToken).ConfigureAwait(false);
-        for (var left = places.LimitFor(answer.Count); ;)
+        var last = answer.HasMore && places.Stop < -1 ? await ReadNameAsync(places.Stop, cancellationToken).ConfigureAwait(false) : null;
+        for (var (left, isFirst) = (places.LimitFor(answer.Count), true); ; isFirst = false)
         {
             var page = HashQueries.ReadPage(answer);
             for (var i = 0; i < page.Fields.Count && left > 0; i++, left--)
+            {
+                if (!isFirst && last is not null && page.Fields[i].Field.AsSpan().SequenceCompareTo(last) > 0)
+                    yield break;
                 yield return Entry<T>.Of(Key, new Entry(page.Fields[i].Value, 0, null), _serializer).Value;
+            }
+
             if (page.Cursor is null || left <= 0)
                 yield break;
             answer = await _access.QueryAsync(HashQueries.Page(ValueKind.List, _access.Key, [], page.Cursor), default, cancellationToken, true)
                 .ConfigureAwait(false);
         }
+    }
+
+    /// <summary>Returns the name of the element at a place, which changes at the ends do not shift. Without an element, it is empty.</summary>
+    private async ValueTask<byte[]> ReadNameAsync(long place, CancellationToken cancellationToken)
+    {
+        var answer = await _access.QueryAsync(FirstPage(new(place, place)), default, cancellationToken, isLaterPage: true).ConfigureAwait(false);
+        return HashQueries.ReadPage(answer).Fields is [var (name, _)] ? name : [];
     }
 
     private byte[] FirstPage(Places places) => CollectionCommands.Encode(into =>

@@ -90,7 +90,8 @@ public sealed class TenantSortedSet : TenantCollection
     /// <summary>Lists the members of a range of places, such as <c>..10</c>, by default all. Places beyond the ends are left out.</summary>
     /// <remarks>
     /// Each page of at most 1,000 is one linearizable read, and continues behind the last member of the previous one. So the scan neither skips
-    /// nor repeats a member whose score stays the same. Ranks and places are those at the moment of the page.
+    /// nor repeats a member whose score stays the same. Ranks and places are those at the moment of the page. A range such as
+    /// <c>..5000</c> ends after so many members, so members that enter it between two pages can displace its last ones.
     /// </remarks>
     /// <exception cref="WrongValueException">During the enumeration: a Redis client has added a member that is no UTF-8.</exception>
     public IAsyncEnumerable<ScoredMember> ScanAsync(Range? range = null, CancellationToken cancellationToken = default) =>
@@ -147,7 +148,8 @@ public sealed class TenantSortedSet : TenantCollection
             left -= page.Count;
             if (!answer.HasMore)
                 yield break;
-            var next = EncodePage(range => range.After(page[^1].Place.Score, page[^1].Member).Limit(0, left));
+            var stop = places.Stop < 0 ? places.Stop : left - 1;
+            var next = EncodePage(range => range.After(page[^1].Place.Score, page[^1].Member) with { Stop = stop });
             answer = await _access.QueryAsync(next, default, cancellationToken, isLaterPage: true).ConfigureAwait(false);
         }
 

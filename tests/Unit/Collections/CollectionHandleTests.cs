@@ -46,6 +46,11 @@ public sealed partial class CollectionHandleTests : IAsyncLifetime
         Assert.Equal(all[5..2_050], await ScanAsync(list.ScanAsync(5..2_050), async () => await list.RemoveFirstAsync()));
         Assert.Equal(all[5..2_050], await ScanAsync(scores.ScanAsync(5..2_050).Select(m => m.Member), async () => await scores.RemoveAsync(all[0])));
         Assert.Equal(all, await ScanAsync(stream.ScanAsync().Select(e => e.Value), async () => await stream.AppendAsync("later", 2_000)));
+        var members = await ScanAsync(scores.ScanAsync(..^500).Select(m => m.Member), async () => await scores.PutAsync("between", -199.5));
+        var elements = await ScanAsync(list.ScanAsync(..^500), async () => await list.AddLastAsync("later", 900));
+        Assert.Multiple(
+            () => Assert.Equal([.. all[1..1_400], "between", .. all[1_400..^500]], members),
+            () => Assert.Equal([.. all[1..1_001], .. all[1_201..^500]], elements));
 
         static async Task<List<string>> ScanAsync(IAsyncEnumerable<string> scan, Func<Task> change)
         {
