@@ -298,7 +298,11 @@ public sealed partial class Tenant
         foreach (var key in transaction.RevisionKeys)
         {
             results.MoveNext();
-            snapshot.Revisions[key] = ReadKind(results.Current).Revision;
+            var revision = ReadKind(results.Current).Revision;
+            // A plain value or a lock must not pass for a missing collection.
+            if (revision == 0 && results.Current.Status != ResultStatus.NotFound)
+                return new TransactionSnapshot { KeyOfOtherKind = key };
+            snapshot.Revisions[key] = revision;
         }
 
         return snapshot;

@@ -31,7 +31,7 @@ public sealed partial class TenantTransaction
     /// <summary>Locks in the options of calls.</summary>
     internal IEnumerable<LockToken> RequiredLocks => _locks;
 
-    /// <summary>Exception of a query that found a key of another kind; null if there is none. No condition could keep that answer true.</summary>
+    /// <summary>Exception of a handle that found a key of another kind; null if there is none. It fails the transaction, even if caught.</summary>
     internal WrongValueException? FailedQuery { get; private set; }
 
     internal bool IsFor(Tenant tenant) => _tenant.IsSameTenant(tenant);
@@ -47,7 +47,8 @@ public sealed partial class TenantTransaction
             _collections.Add(key, collection = create(key));
         return collection.Kind == kind
             ? (T)collection
-            : throw TenantChecks.WrongValue($"The transaction uses the key as a {collection.Kind}, so it cannot use it as a {kind}.", key.ToArray());
+            : throw (FailedQuery = TenantChecks.WrongValue(
+                $"The transaction uses the key as a {collection.Kind}, so it cannot use it as a {kind}.", key.ToArray()));
     }
 
     /// <summary>Marks the transaction as in use for a call of an opened collection. The commit will require the lock.</summary>
@@ -62,8 +63,9 @@ public sealed partial class TenantTransaction
             : !collection.IsChanged && _reads.GetValueOrDefault(key) is not null;
         if (isValue)
         {
+            FailedQuery = TenantChecks.WrongValue(ResultStatus.WrongKind, key);
             Leave();
-            throw TenantChecks.WrongValue(ResultStatus.WrongKind, key);
+            throw FailedQuery;
         }
 
         if (_writes.Remove(key))

@@ -11,7 +11,7 @@ internal sealed class TransactionSnapshot
     /// <summary>Answers of collections, by their encoded queries.</summary>
     public Dictionary<ReadOnlyMemory<byte>, CollectionAnswer> Answers { get; } = new(KeyComparer.Instance);
 
-    /// <summary>Revisions of the keys whose reads are not repeated; 0 for a key that holds no collection.</summary>
+    /// <summary>Revisions of the keys whose reads are not repeated; 0 for an absent key.</summary>
     public Dictionary<ReadOnlyMemory<byte>, ulong> Revisions { get; } = new(KeyComparer.Instance);
 
     /// <summary>A key that has become one of another kind; null if there is none. With such a key, the snapshot is empty.</summary>

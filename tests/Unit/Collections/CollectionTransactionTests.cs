@@ -82,6 +82,49 @@ public sealed class CollectionTransactionTests : IAsyncLifetime
         }
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_missing_list_is_not_seen_together_with_what_came_after_a_key_of_another_kind(bool isLock)
+    {
+        var (runs, held) = (0, default(IAsyncDisposable));
+        await Assert.ThrowsAsync<WrongValueException>(() => _tenant.TransactAsync(async tx =>
+        {
+            Assert.Null(await _tenant.List("k").In(tx).RemoveFirstAsync());
+            runs++;
+            await (isLock ? TakeAsync() : _tenant.PutAsync("k", "plain").AsTask());
+            await _tenant.PutAsync("x", "later");
+            await tx.GetAsync("x");
+        }));
+        Assert.Equal(1, runs);
+        if (held is not null)
+            await held.DisposeAsync();
+
+        async Task TakeAsync() => held = await _tenant.LockAsync("k");
+    }
+
+    [Fact]
+    public async Task A_kind_that_the_transaction_already_knows_fails_it_even_if_the_delegate_catches_the_exception()
+    {
+        await _tenant.PutAsync("plain", "");
+        (string Key, string Message, Func<TenantTransaction, Task> Before)[] cases =
+        [
+            ("plain", "another kind", async tx => await tx.GetAsync("plain")),
+            ("k", "another kind", tx => Task.Run(() => tx.Put("k", ""))),
+            ("k", "as a SortedSet", async tx => await _tenant.SortedSet("k").In(tx).PutAsync("a", 1)),
+        ];
+        foreach (var (key, message, before) in cases)
+        {
+            var thrown = await Assert.ThrowsAsync<WrongValueException>(() => _tenant.TransactAsync(async tx =>
+            {
+                await before(tx);
+                await Assert.ThrowsAsync<WrongValueException>(async () => await _tenant.List(key).In(tx).AddLastAsync("a"));
+            }));
+            Assert.Contains(message, thrown.Message, StringComparison.Ordinal);
+            Assert.Null(await _tenant.GetAsync("k"));
+        }
+    }
+
     [Fact]
     public async Task Concurrent_transactions_move_each_element_once()
     {
@@ -164,7 +207,6 @@ public sealed class CollectionTransactionTests : IAsyncLifetime
         {
             tx.Delete("k");
             Assert.Equal(2, await _tenant.SortedSet("k").In(tx).IncrementAsync("a", 2));
-            Assert.Contains("as a SortedSet", Assert.Throws<WrongValueException>(() => _tenant.Set("k").In(tx)).Message, StringComparison.Ordinal);
             Assert.Throws<InvalidOperationException>(() => _tenant.Stream("x").In(tx).WatchAsync());
         });
         Assert.Equal(2, (await _tenant.SortedSet("k").GetAsync("a"))?.Score);

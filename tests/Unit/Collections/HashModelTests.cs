@@ -45,9 +45,9 @@ public sealed class HashModelTests
                 {
                     var step = new Step(
                         random.Next(4) == 0 ? Call.Put : Pick(Enum.GetValues<Call>()), Pick(Keys), Pick(Fields), Pick(Values));
-                    // A transaction fails as a whole if it finds another kind itself. After this read, it knows the kind.
-                    if (tx is not null && model[step.Key].Text is not null)
-                        await tx.GetAsync(step.Key);
+                    // A transaction fails as a whole if a handle finds another kind.
+                    if (tx is not null && step.Call < Call.GetKey && model[step.Key].Text is not null)
+                        step = step with { Call = Call.GetKey };
                     trace += $" {step.Call}({step.Key}, {step.Field}, {step.Value.Length})";
                     Assert.Equal($"{trace} {model[step.Key].Apply(step)}", $"{trace} {await TryCallAsync(tenant, tx, step)}");
                 }
