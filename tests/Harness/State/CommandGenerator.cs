@@ -6,6 +6,10 @@ using RaftKv.Engine.State.Commands.Custom;
 using RaftKv.Engine.State.Commands.Elements;
 using RaftKv.Engine.State.Commands.Hashes;
 using RaftKv.Engine.State.Commands.Keys;
+using RaftKv.Engine.State.Commands.Lists;
+using RaftKv.Engine.State.Commands.Previews;
+using RaftKv.Engine.State.Commands.SortedSets;
+using RaftKv.Engine.State.Commands.Streams;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
@@ -53,8 +57,46 @@ public sealed class CommandGenerator(int seed)
             EncodeBatch(into, _random.Next(2) == 0);
         else if (_random.Next(16) == 0)
             ExpireDueCommand.Encode(into, (uint)_random.Next(5));
+        else if (UsesCurrentLevel && _random.Next(24) == 0)
+            EncodePreview(into);
         else
             EncodeSimple(into);
+    }
+
+    /// <summary>Generates a query with writes to one key. A log entry refuses it.</summary>
+    public void EncodePreview(PooledBuffer into)
+    {
+        var (key, kind) = (Key(), _random.Next(3));
+        PreviewCommand.Encode(into, key);
+        using var command = new PooledBuffer();
+        for (var i = _random.Next(1, 5); i > 0; i--)
+        {
+            command.Clear();
+            switch (_random.Next(3) == 0 ? _random.Next(3, 6) : kind)
+            {
+                case 0:
+                    ListPushCommand.Encode(command, key, ListEnd.Last, FieldValue(), maxCount: _random.Next(1, 5));
+                    break;
+                case 1:
+                    SortedSetAddCommand.Encode(command, key, FieldValue(), _random.Next(3));
+                    break;
+                case 2:
+                    StreamAddCommand.Encode(command, key, IdSource.Clock, default, new() { MaxLength = _random.Next(4) });
+                    StreamAddCommand.AddField(command, Value(), FieldValue());
+                    break;
+                case 3:
+                    ListPopCommand.Encode(command, key, ListEnd.First);
+                    break;
+                case 4:
+                    DeleteCommand.Encode(command, key);
+                    break;
+                default:
+                    ExpireCommand.Encode(command, key, Engine.State.Encoding.Expiry.At(Time + _random.Next(-10, 200)));
+                    break;
+            }
+
+            PreviewCommand.Add(into, command.Span);
+        }
     }
 
     /// <summary>Generates a batch.</summary>

@@ -64,6 +64,25 @@ public class CommandProperties
         Assert.Equal(once.Records(), twice.Records());
     }
 
+    [SeededProperty(20)]
+    public void Previews_change_neither_the_records_nor_later_results(Seed seed)
+    {
+        var generator = new CommandGenerator(seed) { UsesCurrentLevel = true };
+        using var asked = new CommandDriver();
+        using var plain = new CommandDriver();
+        foreach (var driver in new[] { asked, plain })
+            driver.Apply(into => SetFeatureLevelCommand.Encode(into, FeatureLevel.Current));
+        for (var i = 1UL; i <= 150; i++)
+        {
+            Pass(generator, asked, plain, i);
+            Assert.NotEqual(ResultStatus.Malformed, new CommandResult(asked.Query(generator.EncodePreview)).Status);
+            using var command = new PooledBuffer();
+            generator.Encode(command);
+            Assert.Equal(plain.ApplyRaw(command.Span), asked.ApplyRaw(command.Span));
+            Assert.Equal(plain.Records(), asked.Records());
+        }
+    }
+
     [SeededProperty(150)]
     public void A_batch_has_the_same_effect_as_its_commands_one_by_one(Seed seed)
     {
