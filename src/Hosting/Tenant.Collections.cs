@@ -20,6 +20,9 @@ public sealed partial class Tenant
 
     internal CommandLimits Limits => _limits;
 
+    /// <inheritdoc cref="WallTime.Of"/>
+    internal long WallNow => WallTime.Of(_executor);
+
     /// <summary>Returns a hash: fields with texts as values. Sends no request.</summary>
     /// <exception cref="ArgumentException">The key is too long, or no valid UTF-16.</exception>
     public TenantHash<string> Hash(string key) => Hash(key, TextValueSerializer.Instance);

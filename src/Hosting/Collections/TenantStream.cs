@@ -36,9 +36,11 @@ public sealed class TenantStream<T> : TenantCollection
         ArgumentOutOfRangeException.ThrowIfNegativeOrZero(maxCount);
         var bytes = EncodeValue(value, _serializer);
         var trim = maxCount == long.MaxValue ? default : new StreamTrim { MaxLength = maxCount, Limit = long.MaxValue };
+        // A transaction runs the command again for each later read, and must see the same id each time.
+        var (source, date) = _access is BufferedCollection ? (IdSource.GivenDate, (ulong)Tenant.WallNow) : (IdSource.Clock, 0UL);
         var command = CollectionCommands.Encode(into =>
         {
-            StreamAddCommand.Encode(into, _access.Key, IdSource.Clock, default, trim);
+            StreamAddCommand.Encode(into, _access.Key, source, new StreamId(date, 0), trim);
             StreamAddCommand.AddField(into, Field, bytes.Span);
         });
         return _access.WriteAsync(command, options, cancellationToken);

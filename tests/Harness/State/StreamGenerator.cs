@@ -53,7 +53,7 @@ public static class StreamGenerator
                 EncodeMalformed(into, random, key);
                 break;
             default:
-                StreamAddCommand.Encode(into, key, (IdSource)random.Next(3), id, count == 0 ? trim : default);
+                StreamAddCommand.Encode(into, key, (IdSource)random.Next(4), id, count == 0 ? trim : default);
                 StreamAddCommand.AddField(into, consumer, value);
                 break;
         }

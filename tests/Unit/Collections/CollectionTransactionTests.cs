@@ -126,6 +126,21 @@ public sealed class CollectionTransactionTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task An_entry_keeps_the_id_that_its_transaction_has_seen()
+    {
+        var seen = await _tenant.TransactAsync(async tx =>
+        {
+            await _tenant.Stream("x").In(tx).AppendAsync("a");
+            var entry = await _tenant.Stream("x").In(tx).ScanAsync().SingleAsync();
+            do
+                await _tenant.Stream("clock").AppendAsync("", 1);
+            while ((await _tenant.Stream("clock").ScanAsync().SingleAsync()).Time <= entry.Time);
+            return entry.Id;
+        });
+        Assert.Equal(seen, (await _tenant.Stream("x").ScanAsync().SingleAsync()).Id);
+    }
+
+    [Fact]
     public async Task Concurrent_transactions_move_each_element_once()
     {
         var (waiting, done) = (_tenant.List("waiting"), _tenant.List("done"));

@@ -16,6 +16,9 @@ public enum IdSource : byte
 
     /// <summary>The date at which the command is applied, or the id after the last one if that is greater. The command's id is unused.</summary>
     Clock = 2,
+
+    /// <summary>Like <see cref="Clock"/>, with the time of the command's id as the date. Previews and their commit then give the same ids.</summary>
+    GivenDate = 3,
 }
 
 /// <summary>
@@ -68,7 +71,7 @@ public readonly ref struct StreamAddCommand : IRecordCommand<StreamAddCommand>
         command = default;
         var reader = new ByteReader(body);
         if (!StreamClock.TryRead(ref reader, out var clock)
-            || !reader.TryReadByte(out var source) || source > (byte)IdSource.Clock || !reader.TryReadId(out var id)
+            || !reader.TryReadByte(out var source) || source > (byte)IdSource.GivenDate || !reader.TryReadId(out var id)
             || !reader.TryReadFlag(out var mustExist) || !StreamTrim.TryRead(ref reader, out var trim) || !reader.TryReadBytes(out var key))
             return false;
         command = new StreamAddCommand
@@ -82,10 +85,10 @@ public readonly ref struct StreamAddCommand : IRecordCommand<StreamAddCommand>
     {
         if (context.Reply.RefusesSize(0, Fields.Length) || !OpenStream.TryOpen(context, Key, out var stream))
             return;
-        var (head, date) = (stream.ReadHead(), (ulong)Clock.DateAt(context.Time));
+        var (head, date) = (stream.ReadHead(), Source == IdSource.Clock ? (ulong)Clock.DateAt(context.Time) : Id.Time);
         var id = Source switch
         {
-            IdSource.Clock => date > head.LastId.Time ? new StreamId(date, 0) : head.LastId.Next,
+            IdSource.Clock or IdSource.GivenDate => date > head.LastId.Time ? new StreamId(date, 0) : head.LastId.Next,
             IdSource.GivenTime => new(Id.Time, Id.Time == head.LastId.Time ? head.LastId.Sequence + 1 : 0),
             _ => Id,
         };
