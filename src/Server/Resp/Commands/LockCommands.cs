@@ -196,12 +196,7 @@ internal static class LockCommands
         if (!TryReadToken(a[2], out var token))
             return ReplyPlan.Fail("ERR the fencing token must be a number above 0 that LOCK.ACQUIRE returned");
         if (InnerOf(a) is not { } inner)
-        {
-            var rest = a.From(RespCommand.InnerCommandIndex);
-            return ReplyPlan.Fail(CommandTable.Index.Find(rest)?.CanWait(rest) is true
-                ? "ERR LOCK.WITH cannot wait for data; use the form of the command that does not block"
-                : "ERR LOCK.WITH needs a command that writes keys: LOCK.WITH name token SET key value");
-        }
+            return ReplyPlan.Fail(DescribeRefusal(a.From(RespCommand.InnerCommandIndex)));
 
         var plan = inner.Encode!(session, a.From(RespCommand.InnerCommandIndex), sink);
         // A write in two steps would check the token only in one of them.
@@ -245,6 +240,16 @@ internal static class LockCommands
         SetGuardCommand.Encode(sink.BeginCommand(), a[1], [], isGuarded: false);
         return ReplyPlan.Of(Replies.OneIfExisted);
     }
+
+    /// <summary>Returns why LOCK.WITH refuses a command.</summary>
+    private static string DescribeRefusal(RespArguments inner) => CommandTable.Index.Find(inner) switch
+    {
+        { } command when command.CanWait(inner) => "ERR LOCK.WITH cannot wait for data; use the form of the command that does not block",
+        { ReadsBeforeWriting: true } command when (command.Flags & CommandFlags.NoMulti) == 0 && command.AcceptsCount(inner.Count)
+            && command.WritesWhen?.Invoke(inner) is not false =>
+            "ERR LOCK.WITH cannot store the result of a sort or a search, which takes several steps; read the result, then write it with LOCK.WITH",
+        _ => "ERR LOCK.WITH needs a command that writes keys: LOCK.WITH name token SET key value",
+    };
 
     private static void WriteToken(RespSession session, in LockClaimResult answer)
     {

@@ -81,12 +81,24 @@ public sealed class LockCommandTests
     }
 
     [Theory]
+    [InlineData("LOCK.WITH orders 1 SORT k STORE to")]
+    [InlineData("LOCK.WITH orders 1 GEORADIUS k 0 0 1 km STORE to")]
+    [InlineData("LOCK.WITH orders 1 GEOSEARCHSTORE to k FROMMEMBER m BYRADIUS 1 km")]
+    public void LOCK_WITH_says_why_it_refuses_to_store_a_sort_or_a_search(string command)
+    {
+        using var fixture = new RespFixture();
+        Assert.StartsWith("-ERR LOCK.WITH cannot store", fixture.Connect().Do(command.Split(' ')), StringComparison.Ordinal);
+    }
+
+    [Theory]
     [InlineData("LOCK.WITH orders 1 GET k")]
     [InlineData("LOCK.WITH orders 1 SET k")]
     [InlineData("LOCK.WITH orders 1 FLUSHALL")]
     [InlineData("LOCK.WITH orders 1 LOCK.WITH orders 1 SET k v")]
     [InlineData("LOCK.WITH orders 1 LOCK.RELEASE orders me")]
     [InlineData("LOCK.WITH orders 1 NOSUCH k v")]
+    [InlineData("LOCK.WITH orders 1 SETBIT k 0 1")]
+    [InlineData("LOCK.WITH orders 1 SORT k")]
     public void LOCK_WITH_refuses_unsupported_commands(string command)
     {
         using var fixture = new RespFixture();
