@@ -71,8 +71,9 @@ internal sealed class StreamRead
         for (var i = 0; i < count && read._idError is null; i++)
             read.AddStream(a[first + i], a[first + count + i]);
         sink.HasDates |= hasGroup;
+        // Long entries leave no room for later streams. In an EXEC other commands could take the room, and all streams would seem empty.
         for (var i = 0; i < read._streams.Count; i++)
-            read.Encode(sink.BeginCommand(), i, MaxBytes / (uint)read._streams.Count);
+            read.Encode(sink.BeginCommand(), i, MaxBytes / (uint)read._streams.Count, canSkip: !sink.IsExec);
         // If one stream refuses, the entries of the others must not count as delivered.
         sink.IsAllOrNothing = hasGroup;
         var reply = ReplyPlan.Of(Reply, read._streams.Count) with { State = read, ReturnsValue = true };
@@ -80,13 +81,14 @@ internal sealed class StreamRead
             ? new WaitingRead(read).Begin(session, sink, reply, a, new(first, first + count - 1, 1), timeout) : reply;
     }
 
-    private void Encode(PooledBuffer into, int stream, uint bytes)
+    private void Encode(PooledBuffer into, int stream, uint bytes, bool canSkip = false)
     {
         var ((key, after), count) = (_streams[stream], _count > 0 ? _count : long.MaxValue);
+        var range = after is { } id && _idError is null ? StreamRange.After(id, count) : StreamRange.None;
         if (_group is null)
-            StreamRangeCommand.Encode(into, key, after is { } id && _idError is null ? StreamRange.After(id, count) : StreamRange.None, bytes);
+            StreamRangeCommand.Encode(into, key, range, bytes, canSkip: canSkip);
         else if (_idError is null)
-            StreamDeliverCommand.Encode(into, key, _group, _consumer, count, bytes, after, _needsAcknowledgement);
+            StreamDeliverCommand.Encode(into, key, _group, _consumer, count, bytes, after, _needsAcknowledgement, canSkip);
         else
             StreamPendingCommand.Encode(into, key, _group, StreamRange.None);
     }
@@ -104,7 +106,7 @@ internal sealed class StreamRead
         for (var i = 0; i < _streams.Count; i++)
         {
             var result = results.Next();
-            if (result.Status != ResultStatus.Ok)
+            if (result.Status is not (ResultStatus.Ok or ResultStatus.NotFound))
                 error ??= Describe(result);
             else if (IsListed(i, result))
                 found++;
@@ -179,9 +181,9 @@ internal sealed class StreamRead
 
     private StreamEntries EntriesOf(CommandResult result) => _group is null ? new StreamPage(result).Entries : new(result.Body);
 
-    /// <summary>The reply names a stream that has entries, and one whose pending entries are read.</summary>
+    /// <summary>The reply names a stream that has entries, and one whose pending entries are read, unless it was skipped.</summary>
     private bool IsListed(int stream, CommandResult result) =>
-        (_group is not null && _streams[stream].After is not null) || EntriesOf(result).MoveNext();
+        result.Status == ResultStatus.Ok && ((_group is not null && _streams[stream].After is not null) || EntriesOf(result).MoveNext());
 
     private void Write(RespWriter writer, int found, ResultCursor results)
     {

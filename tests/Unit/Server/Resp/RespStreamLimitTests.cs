@@ -46,6 +46,36 @@ public sealed class RespStreamLimitTests : IDisposable
     }
 
     [Fact]
+    public async Task Streams_whose_next_entries_do_not_fit_into_one_reply_are_left_for_the_next_read()
+    {
+        string[] keys = ["a", "b", "c", "d"];
+        var value = new string('v', 8 << 20);
+        foreach (var key in keys)
+        {
+            _client.Do("XADD", key, "1", "f", value);
+            Do($"XGROUP CREATE {key} g 0");
+        }
+
+        Assert.Equal("ab", await ListAsync("XREAD COUNT 1 BLOCK 0 STREAMS a b c d 0 0 0 0"));
+        Assert.Equal("ab", await ListAsync("XREADGROUP GROUP g me STREAMS a b c d > > > >"));
+        Assert.Equal("cd", await ListAsync("XREADGROUP GROUP g me STREAMS a b c d > > > >"));
+        // An empty list would say that nothing is pending.
+        Assert.Equal("ab", await ListAsync("XREADGROUP GROUP g me STREAMS a b c d 0 0 0 0"));
+
+        // An EXEC must not report an empty stream because its earlier commands have filled the result.
+        _client.Send("MULTI\r\nXREAD STREAMS a b 0 0\r\nXREAD STREAMS c d 0 0\r\n");
+        Assert.Equal($"-ERR {CommandLimits.Describe(CeilingKind.Result)}\r\n", Do("EXEC"));
+
+        async Task<string> ListAsync(string command)
+        {
+            var reply = _client.Send($"{command}\r\nPING\r\n");
+            while (!reply.EndsWith("+PONG\r\n", StringComparison.Ordinal))
+                reply += await _client.ReceiveAsync(1);
+            return string.Concat(keys.Where(key => reply.Contains($"$1\r\n{key}\r\n", StringComparison.Ordinal)));
+        }
+    }
+
+    [Fact]
     public void A_transaction_that_outgrows_a_command_is_not_submitted()
     {
         var name = new string('n', 1_024);

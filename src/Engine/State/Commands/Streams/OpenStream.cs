@@ -17,6 +17,9 @@ internal readonly record struct Positions(long Start, long Count)
 /// <remarks>Invariant: lengths are differences of positions, so no stored value can make a loop longer (<c>StreamCommandTests</c>).</remarks>
 internal readonly ref struct OpenStream
 {
+    /// <summary>Length of a result up to which the longest entry still fits, and the short results of the other commands of a batch.</summary>
+    private const int FullResult = CommandLimits.ResultCeiling - CommandLimits.ValueCeiling - (1 << 20);
+
     private readonly CommandContext _context;
 
     private OpenStream(CommandContext context, ReadOnlySpan<byte> key)
@@ -33,6 +36,8 @@ internal readonly ref struct OpenStream
     public Positions Entries => Find(StreamNames.Entries);
 
     private CollectionReader Elements => _context.Collection;
+
+    private bool IsResultFull => _context.Reply.Buffer.Length >= FullResult;
 
     /// <summary>Opens a stream, also for a <see cref="StreamChanges"/>. Returns false if the command ends here; its result is written then.</summary>
     public static bool TryOpen(CommandContext context, ReadOnlySpan<byte> key, out OpenStream stream)
@@ -105,7 +110,10 @@ internal readonly ref struct OpenStream
 
     /// <summary>True if a page that begins at a position of the result may get another entry. The first one always fits.</summary>
     public bool HasRoom(int start, uint maxBytes) =>
-        _context.Reply.Buffer.Length - start is var length && (length == 0 || (length < maxBytes && _context.Meter.HasRoom));
+        _context.Reply.Buffer.Length - start is var length && (length == 0 || (length < maxBytes && !IsResultFull && _context.Meter.HasRoom));
+
+    /// <summary>Ends the command as NotFound and returns true, if earlier commands of the batch have left no room for the longest entry.</summary>
+    public bool TrySkip() => IsResultFull && _context.Reply.Write(ResultStatus.NotFound);
 
     /// <summary>Appends pending entries of a group to the result.</summary>
     /// <param name="list">Positions in the list of the group, or in the index of a consumer.</param>

@@ -8,9 +8,9 @@ namespace RaftKv.Engine.State.Commands.Streams;
 /// <summary>
 /// Delivers entries to a consumer of a group, like Redis XREADGROUP: new ones, or again those that are pending for it. It delivers fewer than
 /// requested rather than exceed a ceiling. It may exceed the quota (<see cref="QuotaCheck.AllowOverdraft"/>).
-/// Result: Ok and <see cref="StreamEntries"/>, or a <see cref="StreamRefusal"/>.
+/// Result: Ok and <see cref="StreamEntries"/>, a <see cref="StreamRefusal"/>, or NotFound if it was skipped (<see cref="OpenStream.TrySkip"/>).
 /// Body: <see cref="StreamClock"/>, whether pending entries are read (1), the id before them (16), maximum number (8) and bytes (4), whether new
-/// entries become pending (1), key, group and consumer (length, bytes each).
+/// entries become pending (1), whether it may be skipped (1), key, group and consumer (length, bytes each).
 /// </summary>
 /// <remarks>
 /// Invariant: a command that delivers nothing and creates no consumer does not change the key. So waiting consumers do not wake each other
@@ -35,6 +35,8 @@ public readonly ref struct StreamDeliverCommand : IRecordCommand<StreamDeliverCo
 
     private bool NeedsAcknowledgement { get; init; }
 
+    private bool CanSkip { get; init; }
+
     private StreamClock Clock { get; init; }
 
     private ReadOnlySpan<byte> Group { get; init; }
@@ -44,7 +46,7 @@ public readonly ref struct StreamDeliverCommand : IRecordCommand<StreamDeliverCo
     /// <summary>Appends the command to <paramref name="into"/>. Without <paramref name="pendingAfter"/> it delivers new entries.</summary>
     public static void Encode(
         PooledBuffer into, ReadOnlySpan<byte> key, ReadOnlySpan<byte> group, ReadOnlySpan<byte> consumer, long maxCount, uint maxBytes,
-        StreamId? pendingAfter = null, bool needsAcknowledgement = true)
+        StreamId? pendingAfter = null, bool needsAcknowledgement = true, bool canSkip = false)
     {
         into.WriteEnvelope(CommandKind.StreamDeliver);
         StreamClock.Write(into);
@@ -53,6 +55,7 @@ public readonly ref struct StreamDeliverCommand : IRecordCommand<StreamDeliverCo
         into.WriteInt64(maxCount);
         into.WriteUInt32(maxBytes);
         into.WriteFlag(needsAcknowledgement);
+        into.WriteFlag(canSkip);
         into.WriteBytes(key);
         into.WriteBytes(group);
         into.WriteBytes(consumer);
@@ -64,20 +67,20 @@ public readonly ref struct StreamDeliverCommand : IRecordCommand<StreamDeliverCo
         var reader = new ByteReader(body);
         if (!StreamClock.TryRead(ref reader, out var clock)
             || !reader.TryReadFlag(out var isPending) || !reader.TryReadId(out var after) || !reader.TryReadInt64(out var maxCount) || maxCount < 0
-            || !reader.TryReadUInt32(out var maxBytes) || !reader.TryReadFlag(out var needsAcknowledgement)
+            || !reader.TryReadUInt32(out var maxBytes) || !reader.TryReadFlag(out var needsAcknowledgement) || !reader.TryReadFlag(out var canSkip)
             || !reader.TryReadBytes(out var key) || !reader.TryReadName(out var group) || !reader.TryReadName(out var consumer))
             return false;
         command = new StreamDeliverCommand
         {
             PendingAfter = isPending ? after : null, MaxCount = maxCount, MaxBytes = maxBytes, NeedsAcknowledgement = needsAcknowledgement,
-            Clock = clock, Key = key, Group = group, Consumer = consumer,
+            CanSkip = canSkip, Clock = clock, Key = key, Group = group, Consumer = consumer,
         };
         return reader.AtEnd;
     }
 
     void ICommand<StreamDeliverCommand>.Apply(CommandContext context)
     {
-        if (!OpenStream.TryOpenGroup(context, Key, Group, out var stream, out var group))
+        if (!OpenStream.TryOpenGroup(context, Key, Group, out var stream, out var group) || (CanSkip && stream.TrySkip()))
             return;
         var changes = new StreamChanges(context, stream);
         context.Reply.Write(ResultStatus.Ok);

@@ -7,8 +7,9 @@ namespace RaftKv.Engine.State.Commands.Streams;
 
 /// <summary>
 /// Reads entries of a stream, like Redis XRANGE and XREAD. With <see cref="StreamRange.None"/> it only describes the stream.
-/// Result: <see cref="StreamPage"/>.
-/// Body: <see cref="StreamRange"/> (16, 16, 8), whether the last entry comes first (1), maximum bytes (4), key (the rest).
+/// Result: <see cref="StreamPage"/>, or NotFound if it was skipped (<see cref="OpenStream.TrySkip"/>).
+/// Body: <see cref="StreamRange"/> (16, 16, 8), whether the last entry comes first (1), maximum bytes (4), whether it may be skipped (1),
+/// key (the rest).
 /// </summary>
 public readonly ref struct StreamRangeCommand : IRecordCommand<StreamRangeCommand>
 {
@@ -30,30 +31,35 @@ public readonly ref struct StreamRangeCommand : IRecordCommand<StreamRangeComman
 
     private uint MaxBytes { get; init; }
 
+    private bool CanSkip { get; init; }
+
     /// <summary>
     /// Appends the command to <paramref name="into"/>. Unless <paramref name="maxBytes"/> is <see cref="Whole"/>, the page ends after so many
     /// bytes, or before it would exceed a ceiling. It has at least one entry.
     /// </summary>
-    public static void Encode(PooledBuffer into, ReadOnlySpan<byte> key, StreamRange range, uint maxBytes = Whole, bool isDescending = false)
+    public static void Encode(
+        PooledBuffer into, ReadOnlySpan<byte> key, StreamRange range, uint maxBytes = Whole, bool isDescending = false, bool canSkip = false)
     {
         into.WriteEnvelope(CommandKind.StreamRange);
         into.WriteRange(range);
         into.WriteFlag(isDescending);
         into.WriteUInt32(maxBytes);
+        into.WriteFlag(canSkip);
         into.Write(key);
     }
 
     public static bool TryRead(ReadOnlySpan<byte> body, out StreamRangeCommand command)
     {
         var reader = new ByteReader(body);
-        var isRead = reader.TryReadRange(out var range) & reader.TryReadFlag(out var isDescending) & reader.TryReadUInt32(out var maxBytes);
-        command = new StreamRangeCommand { Range = range, IsDescending = isDescending, MaxBytes = maxBytes, Key = reader.Rest };
+        var isRead = reader.TryReadRange(out var range) & reader.TryReadFlag(out var isDescending) & reader.TryReadUInt32(out var maxBytes)
+            & reader.TryReadFlag(out var canSkip);
+        command = new StreamRangeCommand { Range = range, IsDescending = isDescending, MaxBytes = maxBytes, CanSkip = canSkip, Key = reader.Rest };
         return isRead;
     }
 
     void ICommand<StreamRangeCommand>.Apply(CommandContext context)
     {
-        if (!OpenStream.TryOpen(context, Key, out var stream))
+        if (!OpenStream.TryOpen(context, Key, out var stream) || (CanSkip && stream.TrySkip()))
             return;
         var (body, result) = (context.Collection.WriteResult(stream.Entries.Count), context.Reply.Buffer);
         stream.ReadHead().Write(result);
