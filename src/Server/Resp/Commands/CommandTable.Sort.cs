@@ -19,6 +19,7 @@ internal static partial class CommandTable
         OnCollection(command, (s, a, sink) => SortCommand.Encode(s, new(a, command.IsWrite), sink), CollectionLevel.Check) with
         {
             IsScan = true,
+            ReadsOtherKeysWhen = static a => new SortOptions(a, canStore: false).NeedsSteps,
             RefusalInMulti = (s, a) => CollectionLevel.Check(s, a) ?? CheckSortInMulti(new(a, command.IsWrite)),
         };
 

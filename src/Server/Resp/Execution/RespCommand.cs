@@ -160,6 +160,9 @@ internal sealed record RespCommand(string Name, int Arity, CommandFlags Flags, K
     /// <summary>With <see cref="ReadsBeforeWriting"/>: false if the command only reads with these arguments. Null if it always writes.</summary>
     public Func<RespArguments, bool>? WritesWhen { get; init; }
 
+    /// <summary>True if the command may read keys that are not among these arguments. Null for never.</summary>
+    public Func<RespArguments, bool>? ReadsOtherKeysWhen { get; init; }
+
     public bool IsWrite { get; } = (Flags & CommandFlags.Write) != 0;
 
     /// <summary>True if clients whose token can only read may not use the command. Defaults to true for writes.</summary>

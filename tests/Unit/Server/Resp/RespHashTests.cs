@@ -262,6 +262,19 @@ public sealed class RespHashTests : IDisposable
     }
 
     [Fact]
+    public async Task A_level_that_is_only_recorded_delays_reads_that_may_become_transactions()
+    {
+        const string Refusal = "-CLUSTERDOWN collections need feature level 3";
+        await using var cluster = new TestCluster(1, static options => options.ManualUpgrade = true);
+        var node = await cluster.StartAsync(0);
+        await node.Tenants.CreateAsync("shop", new() { Partitions = 4 });
+        var login = $"AUTH shop {await node.Tenants.CreateTokenAsync("shop")}\r\n";
+        await ExpectAtRecordedLevelAsync(node, login + "XREAD STREAMS {t}a {t}b 0 0\r\nSORT_RO l", 60_000, "+OK\r\n*-1\r\n*0\r\n");
+        await ExpectAtRecordedLevelAsync(node, login + "XREAD STREAMS a b c d e f g h 0 0 0 0 0 0 0 0", 500, "+OK\r\n" + Refusal);
+        await ExpectAtRecordedLevelAsync(node, "SORT_RO l BY w*", 50, Refusal);
+    }
+
+    [Fact]
     public async Task A_hash_is_moved_by_a_node_that_has_only_recorded_the_level_of_its_groups()
     {
         await using var cluster = new TestCluster(1, static options => options.ManualUpgrade = true);
@@ -280,6 +293,7 @@ public sealed class RespHashTests : IDisposable
         var context = new ServerContext(node.Executor, node.DefaultKeys, node.Describe, NullLogger.Instance)
         {
             Level = node.Tenants.Level,
+            RoutesOf = node.RoutesOf,
             RoutesOfDatabase = node.Tenants.RoutesOfDatabase,
             RequestTimeout = TimeSpan.FromMilliseconds(timeout),
         };
