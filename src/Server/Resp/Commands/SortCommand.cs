@@ -12,7 +12,7 @@ namespace RaftKv.Server.Resp.Commands;
 
 /// <summary>
 /// SORT and SORT_RO. The first read has the elements, the second one also their weights, and the third one also the values for those within
-/// LIMIT. A read that the patterns do not need is left out.
+/// LIMIT. If all elements are within LIMIT, the second read has their values. A read that the patterns do not need is left out.
 /// </summary>
 internal sealed class SortCommand(SortOptions options, SortLookups lookups) : ComputedCommand, IPartialReply
 {
@@ -22,6 +22,8 @@ internal sealed class SortCommand(SortOptions options, SortLookups lookups) : Co
     private static readonly Comparer<byte[]?> ByteOrder =
         Comparer<byte[]?>.Create(static (x, y) => x is null || y is null ? (y is null).CompareTo(x is null) : x.AsSpan().SequenceCompareTo(y));
 
+    // Elements within LIMIT when all weights were last known. Empty unless GET names keys.
+    private List<byte[]> _selected = [];
     private List<byte[]?> _results = [];
     private int _count;
     private ulong _revision;
@@ -35,11 +37,7 @@ internal sealed class SortCommand(SortOptions options, SortLookups lookups) : Co
         if (options.Error is not null)
             return ReplyPlan.Fail(options.Error);
         var sort = new SortCommand(options, new SortLookups(session.Server.Limits.MaxKeyBytes, needsRevisions: options.Target is not null));
-        if (!options.NeedsSteps)
-            return sort.BeginOnlyRead(sink);
-        // A read in several partitions goes through the log, so the recorded feature level is not enough.
-        return session.Server.Executor.FeatureLevel >= CollectionLevel.Number ? sort.Begin(sink)
-            : ReplyPlan.Fail($"CLUSTERDOWN patterns need feature level {CollectionLevel.Number}, which some groups do not have yet");
+        return options.NeedsSteps ? sort.Begin(sink) : sort.BeginOnlyRead(sink);
     }
 
     /// <summary>The kind of the key is unknown, so it is read as each kind. Without sorting, only the elements within LIMIT are read.</summary>
@@ -126,8 +124,9 @@ internal sealed class SortCommand(SortOptions options, SortLookups lookups) : Co
         if (!options.KeepsOrder)
         {
             var weights = elements.ConvertAll(element => options.By is { } by ? lookups.Find(by, element) : element);
+            // The next read also gets the values that it probably needs. Otherwise each new element would cost two more reads.
             if (!lookups.IsComplete || lookups.Error is not null)
-                return null;
+                return FindResults(options.Offset == 0 && options.Count >= elements.Count ? elements : _selected);
             if (!TrySort(ref elements, weights))
                 return "ERR One or more scores can't be converted into double";
         }
@@ -139,6 +138,13 @@ internal sealed class SortCommand(SortOptions options, SortLookups lookups) : Co
 
         if (!options.KeepsOrder || isSet)
             elements = [.. elements.Skip(int.CreateSaturating(options.Offset)).Take(options.Count)];
+        _selected = options.By is not null && options.Gets.Exists(static get => get.NamesKeys) ? elements : [];
+        return FindResults(elements);
+    }
+
+    /// <summary>Adds the results for elements that are in their order. Returns an error text, or null.</summary>
+    private string? FindResults(List<byte[]> elements)
+    {
         if ((long)elements.Count * options.Gets.Count > MaxResults)
             return $"ERR the result would have {(long)elements.Count * options.Gets.Count} values; the limit is {MaxResults} values";
         _results.AddRange(options.Gets.Count == 0 ? elements : elements.SelectMany(_ => options.Gets, (element, get) => lookups.Find(get, element)));

@@ -83,6 +83,8 @@ internal abstract class ReadThenWrite
         else
         {
             Submit(session, operation, sink, OperationKind.Write, OnWritten);
+            // The write belongs to the operation that was counted for its read.
+            session.CountBytes(operation.Command.Length);
             _spentBytes += operation.Command.Length;
             return false;
         }
@@ -116,6 +118,7 @@ internal abstract class ReadThenWrite
         sink.Begin(operation.Command, _isOnePartition);
         EncodeReads(sink);
         Submit(session, operation, sink, OperationKind.Read, OnRead);
+        session.CountOperation(operation.Command.Length);
         return true;
     }
 

@@ -51,6 +51,47 @@ public sealed class RespSortTests : IDisposable
         Assert.Equal($"$1\r\n{expected}\r\n", client.Received());
     }
 
+    /// <summary>After the first reads, every second one finds a new element. It has no weight, so it is sorted behind a.</summary>
+    [Theory]
+    [InlineData("SORT_RO l BY w* GET v*", 1, "*3\r\n$1\r\nA\r\n$-1\r\n$-1\r\n")]
+    [InlineData("SORT_RO l BY w* LIMIT 0 1 GET v*", 2, "*1\r\n$1\r\nA\r\n")]
+    public void A_sort_ends_although_elements_keep_arriving(string sort, int firstReads, string expected)
+    {
+        using var fixture = new RespFixture(MemoryExecutorMode.Manual, schedule: static item => item.Execute());
+        fixture.Executor.FeatureLevel = FeatureLevel.Current;
+        var (client, other) = (fixture.Connect(), fixture.Connect());
+        other.Send("RPUSH l a b\r\nMSET wa -1 va A\r\n");
+        fixture.Executor.Turn();
+        client.Do(sort.Split(' '));
+        fixture.Executor.Turn(firstReads);
+        for (var i = 0; i < 10; i++)
+        {
+            other.Do("RPUSH", "l", $"new{i}");
+            fixture.Executor.TurnLast();
+            fixture.Executor.Turn(2);
+        }
+
+        Assert.Equal(expected, client.Received());
+    }
+
+    /// <summary>The quota is 20 operations. 16 KiB cost one more.</summary>
+    [Theory]
+    [InlineData("SETBIT k 0 1", 1)]
+    [InlineData("BITOP NOT k s", 1)]
+    [InlineData("RENAME s k", 1)]
+    [InlineData("SORT l ALPHA GET # GET # GET # GET # GET # STORE to", 1 + 1 + 5)]
+    [InlineData("SORT_RO short BY w* LIMIT 0 1 GET v*", 3)]
+    public async Task Later_steps_of_a_command_count_against_the_quota(string command, int cost)
+    {
+        Do($"AUTH shop {await _fixture.CreateTenantAsync("shop", new TenantSettings { MaxOperationsPerSecond = 20, Partitions = 4 })}");
+        Do($"RPUSH l {new string('e', 16 << 10)}");
+        Do("RPUSH short a b");
+        Do("SET s 1");
+        _fixture.QuotaClock.Now += 60_000_000_000;
+        Assert.DoesNotMatch("^-", Do(command));
+        Assert.Equal(20 - cost, Enumerable.Range(0, 20).Count(_ => Do("EXISTS k")[0] == ':'));
+    }
+
     [Fact]
     public async Task Patterns_read_neither_locks_nor_other_databases_nor_other_tenants()
     {
