@@ -11,7 +11,9 @@ internal sealed class KeyTracker(KeyHolds holds)
 {
     private readonly Dictionary<ulong, bool> _keys = [];
     private readonly List<HeldLock> _locks = [];
-    private readonly HashSet<ulong> _lockHashes = [];
+
+    // Short names in different partitions often have equal hashes.
+    private readonly HashSet<(uint Partition, ulong Hash)> _lockHashes = [];
     private long _since;
 
     /// <summary>True while a transaction is being prepared.</summary>
@@ -59,7 +61,7 @@ internal sealed class KeyTracker(KeyHolds holds)
     /// <summary>Records that a lock was read, to use it or to change it.</summary>
     public void NoteLock(uint partition, ReadOnlySpan<byte> name)
     {
-        if (!_lockHashes.Add(HeldKey.HashOf(partition, name)))
+        if (!_lockHashes.Add((partition, HeldKey.HashOf(partition, name))))
             return;
         _locks.Add(new HeldLock(partition, name.ToArray()));
         LockBytes += name.Length;
