@@ -54,7 +54,8 @@ public sealed partial class RedisComparisonTests
 
     /// <summary>
     /// Redis defines no order for equal texts as weights, and none for a set that is neither sorted nor stored. After a weight that is out of range,
-    /// it also refuses later sorts.
+    /// it also refuses later sorts. No key has three bytes: such keys of different partitions can have one <c>HeldKey</c> hash, and a transaction
+    /// would wait for itself, because all groups of the fixture share their held keys.
     /// </summary>
     private static string[] DrawSort(Random random, string key, bool inMulti)
     {
@@ -66,14 +67,15 @@ public sealed partial class RedisComparisonTests
                 "b" => ["SADD", key, Element(), Element()],
                 _ => ["ZADD", key, $"{random.Next(5)}", Element()],
             },
-            3 => ["SET", $"w{Element()}", random.Next(60) == 0 ? Of("x", "nan", "1 ", " ") : Of("1", "2", "-1.5", "", " 7", "1\0x", "inf")],
-            4 => ["HSET", $"{Of("h", "h", "w")}{Element()}", Of("f", "g"), $"{random.Next(9)}"],
-            5 => ["DEL", random.Next(4) == 0 ? key : $"w{Element()}"],
+            3 => ["SET", $"wght{Element()}", random.Next(60) == 0 ? Of("x", "nan", "1 ", " ")
+                : Of("1", "2", "-1.5", "", " 7", "1\0x", "inf")],
+            4 => ["HSET", $"{Of("hash", "hash", "wght")}{Element()}", Of("f", "g"), $"{random.Next(9)}"],
+            5 => ["DEL", random.Next(4) == 0 ? key : $"wght{Element()}"],
             6 => ["LRANGE", "to", "0", "-1"],
             < 10 => [Of("SORT", "SORT_RO"), key, .. Maybe("ALPHA"), .. Options(), .. Maybe("GET", Of("#", "none"))],
             < 12 => ["SORT", key == "b" ? "a" : key, "BY", "nosort", .. Options()],
-            < 18 => [Of("SORT", "SORT", "SORT_RO"), key, .. Maybe(Get()), "BY", Of("w*", "h*->f", "w*->g"), .. Options(), .. Maybe(Get()),
-                .. Maybe("STORE", "to")],
+            < 18 => [Of("SORT", "SORT", "SORT_RO"), key, .. Maybe(Get()), "BY", Of("wght*", "hash*->f", "wght*->g"), .. Options(),
+                .. Maybe(Get()), .. Maybe("STORE", "to")],
             _ => ["SORT", key, .. Maybe("BY", "nosort"), .. Options(), .. Maybe(Get()), "STORE", "to"],
         };
 
@@ -83,7 +85,7 @@ public sealed partial class RedisComparisonTests
 
         string Element() => random.Next(200) == 0 ? "x" : $"{random.Next(-3, 45)}";
 
-        string[] Get() => ["GET", Of("#", "w*", "h*->f", "h*->", "h*", "*", "w**", "w\0*", "#\0")];
+        string[] Get() => ["GET", Of("#", "wght*", "hash*->f", "hash*->", "hash*", "*", "wght**", "wght\0*", "#\0")];
 
         string[] Options() => [.. Maybe(Of("ASC", "DESC", "DESC")), .. Maybe("LIMIT", $"{random.Next(-1, 8)}", Of("-1", "0", "1", "3", "99", "x"))];
     }
