@@ -16,7 +16,8 @@ public static class SortedSetGenerator
             0 => MemberRange.All with { Start = random.Next(-3, 3), Stop = random.Next(-3, 3) },
             1 => MemberRange.ByScore(Score(), Score(), Flip(), Flip()),
             _ => MemberRange.AllByMember.FromMember(member(), Flip()),
-        } with { Descending = Flip() };
+        } with
+        { Descending = Flip() };
         switch (random.Next(12))
         {
             case 0:

@@ -195,7 +195,8 @@ internal sealed class SortedSetSteps(SeededRandom random)
     {
         public MemberRange ToRange() => (IsByMember
             ? MemberRange.AllByMember.FromMember(Bytes($"{Min}"), isExcluded: false).ToMember(Bytes(MaxName), isExcluded: true)
-            : MemberRange.ByScore(Min, MaxScore, excludesMax: true)).Limit(Offset, Count) with { Descending = Descending };
+            : MemberRange.ByScore(Min, MaxScore, excludesMax: true)).Limit(Offset, Count) with
+        { Descending = Descending };
 
         public Member[] Select(Member[] members) => [.. InOrder(members.Where(IsBetween), Descending, IsByMember)
             .Skip(Offset).Take(Count < 0 ? int.MaxValue : Count)];
