@@ -60,7 +60,7 @@ public sealed class TenantStream<T> : TenantCollection
     /// timeout, the enumeration ends with an <see cref="UnavailableException"/>. Start a new one after the last id.</para>
     /// <para>If the stream is cleared or expires, its unread entries are lost without an exception, and the watch goes on with new ones.</para>
     /// <para>An id does not name its stream. If the stream was replaced before the enumeration, its present entries up to that id are left
-    /// out.</para>
+    /// out. If the key is missing then, the next stream is listed whole.</para>
     /// </remarks>
     /// <param name="after">A <see cref="StreamEntry{T}.Id"/>; or <c>"$"</c> for the entries that are appended after the enumeration begins.</param>
     /// <param name="cancellationToken">Ends the enumeration.</param>

@@ -87,7 +87,7 @@ public sealed class CollectionTransactionTests : IAsyncLifetime
     [InlineData(true)]
     public async Task A_missing_list_is_not_seen_together_with_what_came_after_a_key_of_another_kind(bool isLock)
     {
-        var (runs, held) = (0, default(IAsyncDisposable));
+        var (runs, held) = (0, default(HeldLock));
         await Assert.ThrowsAsync<WrongValueException>(() => _tenant.TransactAsync(async tx =>
         {
             Assert.Null(await _tenant.List("k").In(tx).RemoveFirstAsync());

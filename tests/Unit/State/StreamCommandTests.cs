@@ -237,5 +237,15 @@ public sealed class StreamCommandTests : IDisposable
         return CommandCost.Of(command.Span, _group.State);
     }
 
+    [Fact]
+    public void The_quota_for_values_concerns_entries_only()
+    {
+        SetQuota(new(0, 0, MaxValueBytes: 10));
+        Assert.Equal(ResultStatus.Ok, _group.Run(Add("s", 0)).Status);
+        Assert.Equal(ResultStatus.Ok, _group.Run(Group("s", GroupChange.Create)).Status);
+        Assert.Equal(ResultStatus.Ok, _group.Run(Deliver("s")).Status);
+        Assert.Equal(ResultStatus.QuotaExceeded, _group.Run(Add("s", 0, bytes: 11)).Status);
+    }
+
     private void SetQuota(PartitionQuota quota) => _group.Apply(into => SetPartitionCommand.Encode(into, quota));
 }

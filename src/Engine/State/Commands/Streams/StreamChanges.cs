@@ -1,4 +1,3 @@
-using System.IO.Hashing;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
@@ -28,13 +27,15 @@ internal ref struct StreamChanges(CommandContext context, OpenStream stream)
     public static bool ShouldCopy(long removed, long kept) =>
         removed > MaxKept && kept <= (CollectionWriter.CanAccess(4 * removed) ? CollectionWriter.FewValues : MaxKept);
 
-    public readonly void Put(scoped ReadOnlySpan<byte> name, scoped ReadOnlySpan<byte> value) => context.CollectionWriter.Put(name, value);
+    /// <summary>The quota for the length of values concerns entries only, not the stream's own records.</summary>
+    public readonly void Put(scoped ReadOnlySpan<byte> name, scoped ReadOnlySpan<byte> value) =>
+        context.CollectionWriter.Put(name, value, isCopy: !name.StartsWith(StreamNames.Entries));
 
     public readonly void PutHead(StreamHead head)
     {
         // The revision alone is no identity: a batch can create two streams, and RENAME can put one in the place of the other.
         if (!_stream.Exists)
-            head = head with { Identity = (long)XxHash3.HashToUInt64(_stream.Key, (long)context.Revision) };
+            head = head with { Identity = (long)context.LargeCollections.NewId() };
         head.Write(BeginValue());
         Put(StreamNames.Head, context.ValueScratch.Span);
     }
