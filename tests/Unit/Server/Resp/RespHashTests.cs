@@ -200,7 +200,7 @@ public sealed class RespHashTests : IDisposable
             reply = client.Received();
         }
 
-        Assert.StartsWith("-TRYAGAIN other clients changed the keys during each of 6 attempts", reply, StringComparison.Ordinal);
+        Assert.StartsWith("-TRYAGAIN other clients changed the keys during each of 3 attempts", reply, StringComparison.Ordinal);
     }
 
     [Fact]
