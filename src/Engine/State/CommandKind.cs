@@ -239,4 +239,8 @@ public enum CommandKind : byte
 
     [SinceLevel(3)]
     HyperLogLogMerge = 181,
+
+    // Rate limits: 200 and 201
+    [SinceLevel(3)]
+    TakePermits = 200,
 }

@@ -59,6 +59,8 @@ public sealed class CommandGenerator(int seed)
             ExpireDueCommand.Encode(into, (uint)_random.Next(5));
         else if (UsesCurrentLevel && _random.Next(24) == 0)
             EncodePreview(into);
+        else if (UsesCurrentLevel && _random.Next(24) == 0)
+            TakePermitsCommand.Encode(into, Key(), _random.Next(4), 3, new RefillRate(_random.Next(1, 4), _random.Next(1, 2_000_000)));
         else
             EncodeSimple(into);
     }

@@ -139,8 +139,8 @@ public class CommandDefinitionTests
     [Fact]
     public void An_unknown_kind_has_no_definition_and_no_traits()
     {
-        Assert.Null(CommandTable.Find((CommandKind)200));
-        Assert.False(((CommandKind)200).Has((CommandTraits)~0));
+        Assert.Null(CommandTable.Find((CommandKind)254));
+        Assert.False(((CommandKind)254).Has((CommandTraits)~0));
     }
 
     private static (CommandSample Sample, List<(uint Partition, byte[]? Key, bool IsWrite)> Accesses, byte[] Result) Run(CommandKind kind)

@@ -54,6 +54,7 @@ internal sealed record CommandSample(Action<PooledBuffer> Encode)
         [CommandKind.Delete] = new(EncodeDelete),
         [CommandKind.CompareAndSet] = new(into => CompareAndSetCommand.Encode(into, "text"u8, Expectation.OfValue(Text), "new"u8)),
         [CommandKind.Increment] = new(into => IncrementCommand.Encode(into, "number"u8, 1)),
+        [CommandKind.TakePermits] = new(into => TakePermitsCommand.Encode(into, "bucket"u8, 1, 10, new RefillRate(1, TimeSpan.TicksPerHour))),
         [CommandKind.IncrementFloat] = new(into => IncrementFloatCommand.Encode(into, "number"u8, "0.5"u8)),
         [CommandKind.Append] = new(into => AppendCommand.Encode(into, "text"u8, "more"u8)),
         [CommandKind.SetRange] = new(into => SetRangeCommand.Encode(into, "text"u8, 100, "part"u8)),

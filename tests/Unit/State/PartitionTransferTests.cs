@@ -65,6 +65,27 @@ public sealed class PartitionTransferTests : IDisposable
         Assert.Equal(ResultStatus.QuotaExceeded, Status(_to.Apply(into => PutCommand.Encode(into, "one too many"u8, ""u8))));
     }
 
+    [Theory]
+    [InlineData(1_000, 5_000_000)]
+    [InlineData(5_000_000, 1_000)]
+    public void A_token_bucket_keeps_its_permits_in_a_group_with_another_time(long from, long to)
+    {
+        (_from.Time, _to.Time) = (from, to);
+        _from.Apply(into => SetFeatureLevelCommand.Encode(into, FeatureLevel.Current));
+        _to.Partition = 0;
+        _to.Apply(into => SetFeatureLevelCommand.Encode(into, FeatureLevel.Current));
+        _to.Partition = Partition;
+        Take(_from, 10);
+        _from.Time += 500;
+        var number = Begin();
+        Copy(number, 1);
+        Assert.Equal(ResultStatus.Ok, Activate(number, _from.Apply(into => ReleaseCommand.Encode(into, number, 1000))));
+        Assert.Equal((1, 167), Take(_to, 2));
+
+        static (int, long) Take(CommandDriver group, int permits) => TakePermitsCommand.ReadResult(new CommandResult(
+            group.Apply(into => TakePermitsCommand.Encode(into, "bucket"u8, permits, 10, new RefillRate(3, TimeSpan.TicksPerSecond)))));
+    }
+
     /// <summary>Each page becomes one entry of the other group, which sends no heartbeats while it applies the entry.</summary>
     [Theory]
     [InlineData(false)]

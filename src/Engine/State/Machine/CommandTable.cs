@@ -40,6 +40,7 @@ public static class CommandTable
         IncrementFloatCommand.Definition,
         AppendCommand.Definition,
         SetRangeCommand.Definition,
+        TakePermitsCommand.Definition,
         ExpireCommand.Definition,
         RenameCommand.Definition,
         GetAnyCommand.Definition,

@@ -1,0 +1,95 @@
+using System.Threading.RateLimiting;
+using RaftKv.Hosting;
+using RaftKv.Hosting.Backup;
+using RaftKv.Hosting.Tenants;
+using RaftKv.Testing;
+using Xunit;
+
+namespace RaftKv.Tests.Unit.RateLimits;
+
+/// <summary>Rate limiters on whole nodes. A call without an answer is refused here, but may have used up its permit.</summary>
+public sealed class RateLimiterClusterTests
+{
+    private static readonly TimeSpan Day = TimeSpan.FromDays(1);
+    private static readonly TokenBucketRateLimiterOptions Options = new() { TokenLimit = 10, TokensPerPeriod = 1, ReplenishmentPeriod = Day };
+
+    [Fact]
+    public async Task Three_nodes_grant_the_limit_and_the_refill_also_with_a_new_leader()
+    {
+        await using var cluster = await TestCluster.StartAsync(3, o => o.RequestTimeout = TimeSpan.FromMinutes(1));
+        await ExpectGrantsAsync(10, cluster.Nodes.Select(n => n.Tenant));
+        await cluster.Clock.AdvanceAsync(4.5 * Day);
+        var leader = await FindLeaderAsync();
+        var draining = ExpectGrantsAsync(4, cluster.Nodes.Where(n => n != leader).Select(n => n.Tenant));
+        await leader.KillAsync();
+        await draining;
+        await leader.RestartAsync();
+        await ExpectGrantsAsync(0, cluster.Nodes.Select(n => n.Tenant));
+        await cluster.Clock.AdvanceAsync(0.5 * Day);
+        await ExpectGrantsAsync(1, cluster.Nodes.Select(n => n.Tenant));
+        await cluster.Clock.AdvanceAsync(100 * Day);
+        await ExpectGrantsAsync(10, cluster.Nodes.Select(n => n.Tenant));
+
+        async Task<TestNode> FindLeaderAsync()
+        {
+            while (true)
+            {
+                await cluster.Tenant.GetAsync("k");
+                try
+                {
+                    return cluster.Leader;
+                }
+                catch (InvalidOperationException)
+                {
+                    // An election has begun after the read.
+                }
+            }
+        }
+    }
+
+    [Fact]
+    public async Task A_restored_bucket_is_as_empty_as_at_the_backup()
+    {
+        await using var cluster = await TestCluster.StartAsync(1, o => o.RequestTimeout = TimeSpan.FromMinutes(1));
+        var node = cluster.Nodes[0].Node;
+        await ExpectGrantsAsync(10, [await node.Tenants.CreateAsync("shop")]);
+        await cluster.Clock.AdvanceAsync(3.5 * Day);
+        using var backup = new MemoryStream();
+        await node.BackupAsync(backup, new BackupOptions { Tenants = ["shop"] });
+        await cluster.Clock.AdvanceAsync(50 * Day);
+        backup.Position = 0;
+        await node.RestoreAsync(backup, new RestoreOptions { Tenants = ["shop"], As = "copy" });
+        await ExpectGrantsAsync(3, [node.Tenants.Open("copy")]);
+    }
+
+    [Fact]
+    public async Task The_quota_of_operations_refuses_leases()
+    {
+        await using var cluster = await TestCluster.StartAsync(1, o => o.RequestTimeout = TimeSpan.FromMinutes(1));
+        var tenant = await cluster.Nodes[0].Node.Tenants.CreateAsync("shop", new TenantSettings { MaxOperationsPerSecond = 1 });
+        using var limiter = tenant.RateLimiter("k", new() { TokenLimit = int.MaxValue, TokensPerPeriod = 1, ReplenishmentPeriod = Day });
+        while (true)
+        {
+            var leases = await Task.WhenAll(Enumerable.Range(0, 10).Select(_ => limiter.AcquireAsync().AsTask()));
+            var exceeded = leases.Where(l => l.TryGetMetadata(MetadataName.ReasonPhrase, out var reason)
+                && reason!.Contains("quota of 1 operations", StringComparison.Ordinal)).ToList();
+            Assert.DoesNotContain(exceeded, l => l.IsAcquired);
+            if (exceeded.Count > 0)
+                return;
+        }
+    }
+
+    /// <summary>Takes permits with four callers for each tenant, until the cluster has refused each caller.</summary>
+    private static async Task ExpectGrantsAsync(int expected, IEnumerable<Tenant> tenants)
+    {
+        var (granted, unanswered) = (0, 0);
+        await Task.WhenAll(tenants.SelectMany(t => Enumerable.Repeat(t, 4)).Select(async tenant =>
+        {
+            using var limiter = tenant.RateLimiter("k", Options, allowWhenUnavailable: false);
+            while (Volatile.Read(ref granted) <= expected
+                && await limiter.AcquireAsync() is var lease && !lease.TryGetMetadata(MetadataName.RetryAfter, out _))
+                Interlocked.Increment(ref lease.IsAcquired ? ref granted : ref unanswered);
+        })).WaitAsync(TimeSpan.FromMinutes(2));
+        Assert.InRange(granted, expected - unanswered, expected);
+    }
+}
