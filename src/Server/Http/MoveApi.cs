@@ -21,8 +21,9 @@ internal static class MoveApi
             ApiResponse.Ok((await tenants.ListPartitionsAsync(name, context.RequestAborted)).ToList())))
             .WithMetadata(new RouteDescription("listPartitions", "Returns the partitions of a tenant.", typeof(List<TenantPartition>)));
         app.MapPost("/v1/tenants/{name}/partitions/{partition:int}/move",
-            (HttpContext context, string name, int partition) => ApiResponse.WriteAsync(context, async () =>
+            (HttpContext context, string name) => ApiResponse.WriteAsync(context, async () =>
         {
+            var partition = int.Parse((string)context.GetRouteValue("partition")!, CultureInfo.InvariantCulture);
             var isDry = ApiResponse.IsTrue(context, GroupApi.DryRun.Name);
             var move = await tenants.BeginMoveAsync(name, partition, GroupOf(context.Request.Query["group"]), isDry, context.RequestAborted);
             return (isDry || move.From == move.To ? StatusCodes.Status200OK
