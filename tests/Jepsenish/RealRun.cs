@@ -292,9 +292,12 @@ internal sealed class RealRun
         CancellationToken end)
     {
         var total = cluster.Nodes.Count * (_options.ClientsPerNode + 2);
+        // A fixed course waits for each start, which full load makes several times as long on two cores. Its faults still meet full load.
+        Func<bool>? shouldPause = _options is { Script: null, Course: null } ? null
+            : () => cluster.Nodes.Any(n => n.Process is { Ready.IsCompleted: false });
         return [.. Enumerable.Range(0, total).Select(i => Task.Run(async () =>
         {
-            using var worker = new Worker(cluster.Nodes[i % cluster.Nodes.Count].RespPort, i, total, _login);
+            using var worker = new Worker(cluster.Nodes[i % cluster.Nodes.Count].RespPort, i, total, _login) { ShouldPause = shouldPause };
             var turn = i / cluster.Nodes.Count;
             var operations = turn == _options.ClientsPerNode + 1 ? locks.Operations(i) : turn == _options.ClientsPerNode
                 ? bank.Operations(i) : turn % 2 == 0 ? registers.Operations(i) : ledger.Operations(i);

@@ -10,6 +10,9 @@ internal sealed class Worker(int port, long firstProcess, long stride, Login? lo
     /// <summary>Time limit for connections and replies.</summary>
     public TimeSpan Patience { get; init; } = TimeSpan.FromSeconds(2);
 
+    /// <summary>While this returns true, the client pauses between its operations.</summary>
+    public Func<bool>? ShouldPause { get; init; }
+
     /// <summary>Logical process of the client. It changes after each operation with an unknown outcome.</summary>
     public long Process { get; private set; } = firstProcess;
 
@@ -23,6 +26,8 @@ internal sealed class Worker(int port, long firstProcess, long stride, Login? lo
     {
         while (!cancellation.IsCancellationRequested)
         {
+            if (ShouldPause?.Invoke() == true)
+                await RealTime.Pass(TimeSpan.FromMilliseconds(50), cancellation);
             _client ??= await RespClient.TryConnectAsync(port, Patience, login);
             if (_client is null)
             {
