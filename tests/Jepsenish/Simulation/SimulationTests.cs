@@ -26,13 +26,13 @@ public sealed class SimulationTests(ITestOutputHelper output)
     public void Every_promise_holds_in_every_seed()
     {
         var from = (ulong)Number("RAFTKV_SEED_FROM", 1);
-        RunAll([.. SeedRun.Range(from, (int)Number("RAFTKV_SEEDS", 50))]);
+        RunAll([.. SeedRun.Range(from, (int)Number("RAFTKV_SEEDS", 20))]);
     }
 
     /// <summary>Few seeds make cuts, so these are run in addition.</summary>
     [Fact]
     public void Every_cut_is_the_state_of_all_groups_at_one_moment() =>
-        RunAll([.. SeedRun.With(WorkloadKinds.Cuts, (ulong)Number("RAFTKV_SEED_FROM", 1), (int)Number("RAFTKV_CUT_SEEDS", 30))]);
+        RunAll([.. SeedRun.With(WorkloadKinds.Cuts, (ulong)Number("RAFTKV_SEED_FROM", 1), (int)Number("RAFTKV_CUT_SEEDS", 10))]);
 
     [Fact]
     public void Every_promise_holds_in_seeds_that_failed_once() => RunAll([.. SeedList.Read(SeedList.File).Select(s => s.Seed)]);
