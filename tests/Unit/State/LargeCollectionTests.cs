@@ -4,12 +4,15 @@ using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Commands.Elements;
 using RaftKv.Engine.State.Commands.Keys;
+using RaftKv.Engine.State.Commands.Sets;
+using RaftKv.Engine.State.Commands.Streams;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Commands.Transactions;
 using RaftKv.Engine.State.Commands.Transfers;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
 using RaftKv.Engine.State.Partitions;
+using RaftKv.Engine.State.Streams;
 using RaftKv.Engine.State.Transactions;
 using RaftKv.Engine.Store;
 using RaftKv.Tests.Harness.State;
@@ -109,6 +112,46 @@ public sealed class LargeCollectionTests : IDisposable
     }
 
     [Fact]
+    public void Nor_can_one_that_makes_short_values_long()
+    {
+        string[] fields = [.. Numbered(65).Select(f => f.PadRight(100_000, 'v'))];
+        for (var i = 0; i < 4; i++)
+        {
+            _group.Apply(Delete("h"));
+            _group.Apply(Put("h", Numbered(65)));
+            _group.Apply(Put("h", fields));
+        }
+
+        Assert.Equal(65, _group.CountElements());
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void Nor_can_transactions_over_several_groups(bool isSaved)
+    {
+        for (var i = 0; i < 5; i++)
+        {
+            var (vote, _) = Prepare(Delete("h"), Put("h", Numbered(100)));
+            if (isSaved)
+                _group.MoveBySnapshot();
+            End(vote, isCommitted: true);
+        }
+
+        Assert.Equal(100, _group.CountElements());
+        Assert.Equal(Numbered(100), _group.ReadHash("h"));
+    }
+
+    [Fact]
+    public void A_batch_of_short_writes_removes_one_long_element()
+    {
+        _group.Run(Put("long", [.. Enumerable.Range(0, 8).Select(i => $"{i}={new string('v', 100_000)}")]));
+        _group.Run(Delete("long"));
+        _group.Run(into => CommandSample.EncodeBatch(into, [.. Enumerable.Range(0, 8).Select(i => Put("h", $"{i}=x"))]));
+        Assert.Equal(108 + 7, _group.CountElements());
+    }
+
+    [Fact]
     public void A_failed_batch_leaves_elements_and_garbage_as_they_were()
     {
         _group.Run(Put("dead", Numbered(70)));
@@ -192,6 +235,41 @@ public sealed class LargeCollectionTests : IDisposable
         Assert.Equal(Numbered(100), _other.ReadHash("a"));
         Assert.Equal(["f00000=x", .. Numbered(3_000)[2..], "last=1"], _other.ReadHash("large"));
         Assert.Equal(3_100, _other.CountElements());
+    }
+
+    [Fact]
+    public void A_move_sends_only_the_last_of_many_replacements()
+    {
+        _group.Run(SetDriver.Add("source", SetDriver.Range(0, 500)));
+        BeginMove();
+        for (var i = 0; i < 10; i++)
+            _group.Run(SetDriver.CombineInto(SetOperator.Union, "union", "source"));
+        Assert.Equal(1 + 500, Send(onlyChanged: true, changedBytes: 1 << 20));
+        EndMove();
+        _other.CollectGarbage();
+        Assert.Equal(SetDriver.Range(0, 500), _other.ReadSet("union"));
+    }
+
+    [Fact]
+    public void A_stream_that_is_trimmed_by_copying_during_a_move_arrives_whole()
+    {
+        _group.AddEntries("s", 10_200);
+        _group.Apply(StreamDriver.Group("s", GroupChange.Create));
+        _group.Apply(StreamDriver.Deliver("s", 3));
+        BeginMove();
+        _group.Apply(StreamDriver.Add("s", 20_000));
+        _group.Apply(StreamDriver.Add("s", 20_001, new() { MaxLength = 100 }));
+        Assert.InRange(Send(onlyChanged: true, changedBytes: 1 << 20), 100, 120);
+        _group.Apply(StreamDriver.Add("s", 20_002));
+        var before = Describe(_group);
+        EndMove();
+        _other.CollectGarbage();
+        Assert.Equal(101, _other.ReadStream("s", StreamRange.None).Collection.Count);
+        Assert.Equal(before, Describe(_other));
+        Assert.InRange(_other.CountElements(), 201, 220);
+
+        static byte[] Describe(CommandDriver group) =>
+            new CommandResult(group.Query(into => GetAnyCommand.Encode(into, "s"u8))).Body.ToArray();
     }
 
     [Fact]
@@ -301,12 +379,12 @@ public sealed class LargeCollectionTests : IDisposable
     }
 
     /// <summary>Sends all pages, and returns the number of their records.</summary>
-    private int Send(bool onlyChanged)
+    private int Send(bool onlyChanged, uint changedBytes = 1)
     {
         var (count, last) = (0, default(RecordName?));
         for (var hasMore = true; hasMore;)
         {
-            var maxBytes = onlyChanged ? 1u : 1 << 20;
+            var maxBytes = onlyChanged ? changedBytes : 1 << 20;
             var page = ExportPage.Read(new CommandResult(_group.Query(into => ExportCommand.Encode(into, _transfer, onlyChanged, maxBytes, last))));
             var (records, index, sent) = (page.Records.ToArray(), page.Index, page.Last);
             (hasMore, last) = (page.HasMore, onlyChanged ? null : sent);
@@ -315,7 +393,7 @@ public sealed class LargeCollectionTests : IDisposable
                 _group.Run(into => ForgetChangesCommand.Encode(into, _transfer, index, sent));
             for (var read = new TransferredRecords(records); read.MoveNext();)
                 count++;
-            Assert.InRange(count, 0, 10_000);
+            Assert.InRange(count, 0, 20_000);
         }
 
         return count;

@@ -12,18 +12,25 @@ namespace RaftKv.Engine.State.Execution;
 /// Records in <see cref="Keyspace.Garbage"/>, all without a value: one under each id (8, big-endian), and one under the empty key that has
 /// already expired. It makes the leader propose <c>ExpireDueCommand</c>, which calls <see cref="TryCollect"/>.
 /// Invariant: a partition that is arriving keeps its garbage, because a key that refers to it may still come (<c>LargeCollectionTests</c>).
+/// Invariant: while a served partition has garbage, writes do not increase the weight of all its elements (<c>LargeCollectionTests</c>).
 /// </remarks>
 internal sealed class CollectionGarbage(CommandContext context, StagedState state, PartitionTable partitions) : IDisposable
 {
     /// <summary>Records, and bytes of them, after which a step ends. They limit the time for which it delays its group.</summary>
     private const int StepRecords = 2_000, StepBytes = 4 << 20;
 
+    /// <summary>An element weighs this much beside the bytes of its name and value: about its memory. A constant of the format.</summary>
+    private const int RecordWeight = 256;
+
     private readonly PooledBuffer _id = new();
     private readonly PooledBuffer _key = new();
     private long _records;
     private long _bytes;
 
-    public void Begin() => (_records, _bytes) = (StepRecords, StepBytes);
+    // Weight that the entry has added and not removed yet. Negative after the removal of a heavy element.
+    private long _owed;
+
+    public void Begin() => (_records, _bytes, _owed) = (StepRecords, StepBytes, 0);
 
     public bool Contains(uint partition, ReadOnlySpan<byte> id) => state.GetValueLength(SpaceOf(partition), id) >= 0;
 
@@ -57,22 +64,24 @@ internal sealed class CollectionGarbage(CommandContext context, StagedState stat
         context.Records.Remove(SpaceOf(partition), [], context.Index);
         if (partitions.FindServed(partition) is null)
             return true;
-        Collect(partition);
+        for (; _records > 0 && _bytes > 0 && TryRemoveNext(partition, out var bytes); _records--)
+            _bytes -= bytes;
         Schedule(partition);
         return true;
     }
 
     /// <summary>
-    /// Removes as many elements as a command has added, up to their bytes and those of one step.
+    /// Removes garbage with the weight of the elements and bytes that a command or a commit has added.
     /// Garbage counts against no quota, and clients must not make it faster than it is removed.
     /// </summary>
-    public void MakeRoom(long elements, long bytes)
+    public void MakeRoom(uint partition, long elements, long bytes)
     {
-        if (state.IsActive || state.Count(SpaceOf(context.PartitionNumber)) == 0)
+        if (state.IsActive || state.Count(SpaceOf(partition)) == 0)
             return;
         // A collection also has the record of its id.
-        (_records, _bytes) = (elements == 0 ? 0 : elements + 1, _bytes + Math.Max(0, bytes));
-        Collect(context.PartitionNumber);
+        _owed += (elements == 0 ? 0 : (elements + 1) * RecordWeight) + Math.Max(0, bytes);
+        while (_owed > 0 && TryRemoveNext(partition, out var removed))
+            _owed -= RecordWeight + removed;
     }
 
     public void Dispose()
@@ -83,21 +92,25 @@ internal sealed class CollectionGarbage(CommandContext context, StagedState stat
 
     private static Space SpaceOf(uint partition) => new(partition, Keyspace.Garbage);
 
-    private void Collect(uint partition)
+    /// <summary>Removes an element, or an id that has none left. Returns false if there is no garbage.</summary>
+    /// <param name="bytes">Bytes of the element's name and value.</param>
+    private bool TryRemoveNext(uint partition, out long bytes)
     {
+        bytes = 0;
+        if (!state.TryGetNextKey(SpaceOf(partition), [], exclusive: true, _id))
+            return false;
         var elements = new Space(partition, Keyspace.Elements);
-        for (; _records > 0 && _bytes > 0 && state.TryGetNextKey(SpaceOf(partition), [], exclusive: true, _id); _records--)
+        if (state.TryGetNextKey(elements, _id.Span, exclusive: false, _key) && _key.Span[..CollectionHead.IdSize].SequenceEqual(_id.Span))
         {
-            if (state.TryGetNextKey(elements, _id.Span, exclusive: false, _key) && _key.Span[..CollectionHead.IdSize].SequenceEqual(_id.Span))
-            {
-                _bytes -= _key.Length + state.GetValueLength(elements, _key.Span);
-                context.Records.RemoveGarbage(elements, _key.Span);
-            }
-            else
-            {
-                context.Records.Remove(SpaceOf(partition), _id.Span, context.Index);
-                context.LargeCollections.OnCollected();
-            }
+            bytes = _key.Length - CollectionHead.IdSize + state.GetValueLength(elements, _key.Span);
+            context.Records.RemoveGarbage(elements, _key.Span);
         }
+        else
+        {
+            context.Records.Remove(SpaceOf(partition), _id.Span, context.Index);
+            context.LargeCollections.OnCollected();
+        }
+
+        return true;
     }
 }

@@ -181,7 +181,7 @@ internal sealed class CollectionWriter(CommandContext context, CollectionReader 
         {
             for (var list = new ElementList(_merged.Span[1..]); list.MoveNext();)
                 WriteElement(head.Id, list.Name, list.Value);
-            context.Garbage.MakeRoom(count, bytes);
+            context.Garbage.MakeRoom(context.PartitionNumber, count, bytes);
         }
     }
 
@@ -216,7 +216,7 @@ internal sealed class CollectionWriter(CommandContext context, CollectionReader 
                 WriteElement(head.Id, _changes.NameAt(i), _changes.ValueAt(i));
         }
 
-        context.Garbage.MakeRoom(Added, bytes - head.Bytes);
+        context.Garbage.MakeRoom(context.PartitionNumber, Added, bytes - head.Bytes);
     }
 
     /// <summary>Counts a change of an element whose value has a length, or -1 if it is absent. Returns false if the change has no effect.</summary>

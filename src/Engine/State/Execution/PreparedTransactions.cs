@@ -49,6 +49,9 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
     // Changes of both dictionaries by the current entry, for a rollback.
     private readonly List<(Dictionary<(ulong Session, ulong Sequence), StoredTransaction> Table, StoredTransaction Stored,
         bool IsAdded)> _changes = [];
+
+    // Elements that the present commit has written, by partition.
+    private readonly SortedList<uint, (long Count, long Bytes)> _writtenElements = [];
     private readonly PooledBuffer _key = new();
     private readonly PooledBuffer _value = new();
     private long _bytes;
@@ -159,10 +162,14 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
         if (!_prepared.TryGetValue((vote.Session, vote.Sequence), out var held))
             return;
         Remove(_prepared, held);
+        _writtenElements.Clear();
         foreach (var change in isCommitted ? held.Changes ?? [] : [])
             Write(change);
         if (held.IsSaved)
             RemoveSaved(vote, isCommitted && held.Changes is null);
+        // Only now: between the writes, the elements of a renamed collection may be listed as garbage.
+        if (_writtenElements.Count > 0)
+            MakeRoom();
         foreach (var used in held.Transaction.Locks)
             context.Locks.Extend(new Space(used.Partition, Keyspace.User), used.Name, context.Locks.Now - held.Transaction.LeaseTime);
         if (isCommitted)
@@ -278,6 +285,17 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
             context.Records.Remove(change.Space, change.Key, context.Index + partitions.FindAny(change.Partition)!.Offset);
         else
             context.Records.Write(change.Space, change.Key, change.Header, change.Value);
+        if (change is { IsElement: true, Value: not null })
+        {
+            var (count, bytes) = _writtenElements.GetValueOrDefault(change.Partition);
+            _writtenElements[change.Partition] = (count + 1, bytes + change.Key.Length - CollectionHead.IdSize + change.Value.Length);
+        }
+    }
+
+    private void MakeRoom()
+    {
+        foreach (var (partition, written) in _writtenElements)
+            context.Garbage.MakeRoom(partition, written.Count, written.Bytes);
     }
 
     private void Save(StoredTransaction held, WriteRecord write)

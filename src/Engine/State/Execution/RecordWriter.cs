@@ -140,13 +140,15 @@ internal sealed class RecordWriter(StagedState state, PartitionTable partitions,
             history.Remove(space.Partition, listed.ExpireAt != 0 && _time > listed.ExpireAt ? ChangeKind.Expired : ChangeKind.Deleted, key);
     }
 
-    /// <summary>Removes an element to which no key refers. It is not listed as changed: a group with a copy removes that itself.</summary>
+    /// <summary>Removes an element to which no key refers. A move no longer sends it: a group with a copy removes that itself.</summary>
     public void RemoveGarbage(Space elements, ReadOnlySpan<byte> key)
     {
         _undo?.Remember(state, elements, key, revision: 0);
         state.Remove(elements, key);
         WrittenHash += HashOf(elements, key, 0);
         HasIrreversibleChange |= _undo is null;
+        if (partitions.IsExporting(elements.Partition))
+            Remove(elements with { Keyspace = Keyspace.ChangedElements }, key, revision: 0);
     }
 
     /// <summary>Adds a key, or an element, to the list of changed ones of a moving partition.</summary>
