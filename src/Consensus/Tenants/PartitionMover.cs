@@ -94,6 +94,10 @@ public sealed class PartitionMover : Operation
     private RecordName? _last;
     private bool _hasMore;
 
+    // Records of the latest page if it ends with an element, and the time at which the next page may be read.
+    private uint _copied;
+    private long _nextReadAt;
+
     // The partition is released when at most this many bytes have changed since the latest round.
     private uint _releaseBytes;
     private int _rounds;
@@ -138,6 +142,7 @@ public sealed class PartitionMover : Operation
         BeginImport,
         ReadRecords,
         WriteRecords,
+        ReportCopied,
         ReadChanges,
         WriteChanges,
         ForgetChanges,
@@ -238,7 +243,13 @@ public sealed class PartitionMover : Operation
                 if (SubmitForNextTarget(Step.WriteRecords))
                     break;
                 DelayNextRead();
-                ContinueCopying(_hasMore ? Step.ReadRecords : Step.ReadChanges);
+                _nextReadAt = NotBefore;
+                // Groups below feature level 3 know no report. They have no elements either.
+                ContinueCopying(!_hasMore ? Step.ReadChanges : _last is { IsElement: true } ? Step.ReportCopied : Step.ReadRecords);
+                break;
+            case Step.ReportCopied:
+                NotBefore = _nextReadAt;
+                SubmitStep(Step.ReadRecords);
                 break;
             case Step.ReadChanges:
                 OnRecords(result, Step.WriteChanges, Step.Release);
@@ -379,8 +390,17 @@ public sealed class PartitionMover : Operation
 
         Interlocked.Add(ref _sentBytes, page.Records.Length);
         _part++;
+        _copied = writeStep == Step.WriteRecords && page.Last.IsElement ? CountRecords(page.Records) : 0;
         DistributeRecords(page.Records);
         SubmitStep(writeStep);
+    }
+
+    private static uint CountRecords(ReadOnlySpan<byte> records)
+    {
+        var count = 0u;
+        for (var read = new TransferredRecords(records); read.MoveNext();)
+            count++;
+        return count;
     }
 
     private void OnReleased(in CommandResult result)
@@ -493,6 +513,9 @@ public sealed class PartitionMover : Operation
                 break;
             case Step.WriteRecords or Step.WriteChanges:
                 ImportCommand.Encode(into, _move.From, _transferNumber, _part, target.Records.Span);
+                break;
+            case Step.ReportCopied:
+                ForgetChangesCommand.EncodeCopied(into, _transferNumber, _copied);
                 break;
             case Step.ForgetChanges:
                 ForgetChangesCommand.Encode(into, _transferNumber, _readIndex, _last!.Value);

@@ -10,6 +10,7 @@ using RaftKv.Engine.State.Commands.Elements;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
+using RaftKv.Tests.Unit.State;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Groups;
@@ -75,6 +76,44 @@ public sealed class MoveThrottleTests : IDisposable
         Assert.InRange(clients.Max(client => client.LongestWait), 0, 200);
     }
 
+    /// <summary>A page has a few records, so the mover needs more than a second for the changes of one write.</summary>
+    [Fact]
+    public void The_partition_arrives_although_a_large_set_is_replaced_again_and_again()
+    {
+        _node.FeatureLevel = FeatureLevel.Current;
+        _node.Run(10);
+        var (members, writes) = (SetDriver.Range(0, 1_000), 0);
+        var client = StartClients(Busy, 1, 0, 1)[0];
+        client.Command = into =>
+        {
+            Assert.InRange(++writes, 1, 100);
+            CommandSample.EncodeBatch(into, HashDriver.Delete("set"), SetDriver.Add("set", members));
+        };
+        Run(2);
+        StartMove(longestCommand: 200);
+        for (var passed = 0; passed < 20_000 && _outcome is null; passed++)
+            Run(1);
+        Assert.Equal(MoveOutcome.Moved, _outcome);
+        Run(20);
+        Assert.Equal(members.Length, _target.Machine.State.Count(new Space(Busy, Keyspace.Elements)));
+        Assert.InRange(client.LongestWait, 1_100, 4_000);
+    }
+
+    /// <summary>New names follow all others, as in a list or a stream. The copy would never reach the end if they came faster.</summary>
+    [Fact]
+    public void Writes_wait_while_they_are_far_ahead_of_the_first_copy()
+    {
+        _node.FeatureLevel = FeatureLevel.Current;
+        _node.Run(10);
+        Submit(Busy, SetDriver.Add("set", SetDriver.Range(0, 3_000)));
+        StartMove();
+        Run(20);
+        Submit(Busy, SetDriver.Add("set", SetDriver.Range(3_000, 35_000)));
+        var client = StartClients(Busy, 1, 1, 1)[0];
+        Run(100);
+        Assert.InRange(client.LongestWait, 15, 90);
+    }
+
     /// <summary>The node of the mover stops while the writes wait for the mover.</summary>
     [Fact]
     public void Writes_wait_for_a_mover_that_has_stopped_for_about_a_second()
@@ -122,7 +161,7 @@ public sealed class MoveThrottleTests : IDisposable
                 }
 
                 (client.Keys, client.SentAt) = (client.NextKeys(), _node.Now);
-                client.Write = Submit(client.Partition, client.Encode);
+                client.Write = Submit(client.Partition, client.Command ?? client.Encode);
             }
 
             _node.Run(1);
@@ -162,6 +201,9 @@ public sealed class MoveThrottleTests : IDisposable
 
         /// <summary>True if its keys are the fields of one hash.</summary>
         public bool WritesFields { get; set; }
+
+        /// <summary>Encodes its writes, instead of writes of <see cref="Keys"/>.</summary>
+        public Action<PooledBuffer>? Command { get; set; }
 
         public void Encode(PooledBuffer into)
         {

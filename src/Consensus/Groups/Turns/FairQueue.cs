@@ -220,8 +220,11 @@ internal sealed class FairQueue(NodeConfiguration configuration, ShardTime time,
 
     /// <summary>A move has sent a page of changed keys. <paramref name="before"/> is their number before its entry was applied.</summary>
     public void OnMoveRound(uint group, uint partition, long before) =>
-        (Find(group, partition).Throttle ??= new MoveThrottle(configuration.OverdueAfter(LongestStop)))
-            .OnRound(before, CountChanges(group, partition), time.Now);
+        ThrottleOf(group, partition).OnRound(before, CountChanges(group, partition), time.Now);
+
+    /// <summary>A move has sent a page of its first copy.</summary>
+    public void OnMoveCopied(uint group, uint partition, long records) =>
+        ThrottleOf(group, partition).OnCopied(records, CountChanges(group, partition), time.Now);
 
     /// <summary>A partition was released, or its move was cancelled or begins again.</summary>
     public void OnMoveEnded(uint group, uint partition) => Find(group, partition).Throttle = null;
@@ -291,6 +294,9 @@ internal sealed class FairQueue(NodeConfiguration configuration, ShardTime time,
 
     private bool HasRoom(PartitionFlow flow, long cost) =>
         flow.HasRoom(cost) && flow.Throttle?.MustWait(CountChanges(flow.Group, flow.Partition), flow.BytesUnderWay, time.Now) != true;
+
+    private MoveThrottle ThrottleOf(uint group, uint partition) =>
+        Find(group, partition).Throttle ??= new MoveThrottle(configuration.OverdueAfter(LongestStop));
 
     private bool HasShareLeft(PartitionFlow flow) => !IsShared || flow.Share.HasBytesLeft(_round, _roundScale);
 
