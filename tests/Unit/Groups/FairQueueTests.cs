@@ -9,6 +9,7 @@ using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Commands.Locks;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Tests.Unit.State;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Groups;
@@ -85,6 +86,18 @@ public sealed class FairQueueTests : IDisposable
         Assert.InRange(costly.Count(o => o.Status == OperationStatus.Completed), 0, 4);
         _node.Run(2_000);
         Assert.All(costly, o => Assert.Equal(OperationStatus.Completed, o.Status));
+    }
+
+    /// <summary>By their bytes, all of them could be under way at once.</summary>
+    [Fact]
+    public void Few_writes_of_many_elements_are_under_way()
+    {
+        _node.FeatureLevel = FeatureLevel.Current;
+        _node.Run(1_000);
+        var adds = Enumerable.Range(0, 12).Select(_ => New(Busy, OperationKind.Write, SetDriver.Add("set", SetDriver.Range(0, 2_000)))).ToList();
+        _node.Run(100);
+        Assert.All(adds, o => Assert.Equal(ResultStatus.Ok, new CommandResult(o.Result.Span).Status));
+        Assert.InRange(adds.CountBy(o => o.CompletedAt).Max(turn => turn.Value), 1, 4);
     }
 
     [Fact]

@@ -47,6 +47,9 @@ internal sealed class FairQueue(NodeConfiguration configuration, ShardTime time,
     /// <summary>Smallest cost of a write, in bytes: thousands of small writes take as long as a few large ones.</summary>
     private const long SmallestCost = 2048;
 
+    /// <summary>Cost of a changed element of a collection, for the same reason. It takes about half as long as a small write.</summary>
+    private const int ElementCost = 1024;
+
     /// <summary>Duration of a turn in which two tenants use up their shares, nanoseconds.</summary>
     private const long UsualTurn = 1_000_000;
 
@@ -311,7 +314,7 @@ internal sealed class FairQueue(NodeConfiguration configuration, ShardTime time,
 
     private long CostOf(PartitionFlow flow, ReadOnlySpan<byte> command) =>
         Math.Max(SmallestCost, CommandCost.IsLength(command) || stateOf(flow.Group) is not { } state
-            ? command.Length : flow.EstimateCost(CommandCost.Of(command, state)));
+            ? command.Length : flow.EstimateCost(CommandCost.Of(command, state, changeCost: ElementCost)));
 
     /// <summary>Returns the flow of a partition, and notes that its tenant is active.</summary>
     private PartitionFlow FindActive(uint group, uint partition)

@@ -6,10 +6,11 @@ namespace RaftKv.Engine.State.Execution;
 
 /// <summary>Read access to the stored user records of a partition, for code that inspects a command before it is applied.</summary>
 /// <param name="isWorstCase">True to estimate the most that a command may write, false for its likely work.</param>
-internal readonly struct StoredRecords(IGroupState state, uint partition, bool isWorstCase = false)
+/// <param name="changeCost">Cost of each changed element beside its name and value.</param>
+internal readonly struct StoredRecords(IGroupState state, uint partition, bool isWorstCase = false, int changeCost = StoredRecords.ElementOverhead)
 {
     /// <summary>Bytes that the record of an element takes in the store beside its name and value.</summary>
-    private const int ElementOverhead = 64;
+    public const int ElementOverhead = 64;
 
     /// <summary>Cost of a record that is read from disk: one block.</summary>
     private const int DiskReadCost = 4 << 10;
@@ -35,7 +36,7 @@ internal readonly struct StoredRecords(IGroupState state, uint partition, bool i
 
     /// <summary>Returns the cost of changes in a collection. A small one may become large, and an element has at least two bytes.</summary>
     public long GetChangeCost(ReadOnlySpan<byte> key, long changes) =>
-        GetLength(key) is var length ? length + ((changes + Math.Min(length / 2, CollectionWriter.MaxSmallCount)) * ElementOverhead) : 0;
+        GetLength(key) is var length ? length + (changes * changeCost) + (Math.Min(length / 2, CollectionWriter.MaxSmallCount) * ElementOverhead) : 0;
 
     /// <summary>Returns the bytes of a number of a collection's elements of average length, at most those of a result.</summary>
     public long GetAverageLength(ReadOnlySpan<byte> key, long elements) => (long)Math.Min(CommandLimits.ResultCeiling,

@@ -17,17 +17,18 @@ public static class CommandCost
 
     /// <summary>Estimates the cost of an encoded command in bytes. For the thread that applies.</summary>
     /// <param name="isWorstCase">True to assume the longest elements and ranges that a collection may have, instead of likely ones.</param>
-    public static long Of(ReadOnlySpan<byte> command, IGroupState state, bool isWorstCase = false)
+    /// <param name="changeCost">Cost of each changed element beside its name and value. Defaults to its bytes in the store.</param>
+    public static long Of(ReadOnlySpan<byte> command, IGroupState state, bool isWorstCase = false, int changeCost = StoredRecords.ElementOverhead)
     {
         var cost = (long)command.Length;
         if (!CommandBatches.TryRead(command, out var batches))
         {
-            var records = new StoredRecords(state, CommandEnvelope.Partition(command), isWorstCase);
+            var records = new StoredRecords(state, CommandEnvelope.Partition(command), isWorstCase, changeCost);
             return cost + Of(CommandEnvelope.Kind(command), command[CommandEnvelope.Size..], records);
         }
 
         while (batches.TryReadNext(out var partition, out var batch))
-            cost += Of(batch, new StoredRecords(state, partition, isWorstCase));
+            cost += Of(batch, new StoredRecords(state, partition, isWorstCase, changeCost));
         return cost;
     }
 

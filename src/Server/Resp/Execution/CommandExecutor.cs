@@ -102,6 +102,7 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
             return CommandProgress.Executed;
 
         var operation = pending.Rent();
+        operation.Arguments = arguments.Count;
         _sink.Begin(operation.Command, isOnePartition);
         var plan = command.Encode!(session, arguments, _sink);
         if (plan.Error is not null)

@@ -43,6 +43,7 @@ internal sealed class PendingOperations(IOperationExecutor executor, long timeou
     private RespOperation? _firstPrepared;
 
     private long _commandBytes;
+    private int _arguments;
     private int _valueWrites;
     private long _expectedValueBytes = MaxResultBytes(limits);
     private bool _hasDeferred;
@@ -90,7 +91,7 @@ internal sealed class PendingOperations(IOperationExecutor executor, long timeou
     /// </summary>
     public bool CanBeginOperation =>
         First is null
-        || (Count < limits.MaxPendingOperations && (_prepared == Count || !IsSlow(First))
+        || (Count < limits.MaxPendingOperations && _arguments < limits.MaxPendingArguments && (_prepared == Count || !IsSlow(First))
             && _commandBytes < limits.MaxPendingBytes && !_hasDeferred && !_defers && Interlocked.Read(ref _resultBytes) <= limits.MaxReplyBytes
             && (_valueWrites == 0 || (_valueWrites + 1) * _expectedValueBytes <= limits.MaxWriteReplyBytes));
 
@@ -105,6 +106,7 @@ internal sealed class PendingOperations(IOperationExecutor executor, long timeou
         if (operation.ReturnsValue)
             _valueWrites++;
         _commandBytes += operation.Command.Length;
+        _arguments += operation.Arguments;
         (Kind, RouteVersion, AreLocal) = (operation.Kind, operation.RouteVersion, operation.Plan.IsLocal);
         if (_last is null)
             First = operation;
@@ -206,6 +208,7 @@ internal sealed class PendingOperations(IOperationExecutor executor, long timeou
             _last = null;
         _answeredSinceDeferral++;
         _commandBytes -= commandBytes;
+        _arguments -= operation.Arguments;
         if (operation.Kind == OperationKind.Read)
             ExpectsLargeResult = operation.CountedBytes > LargeResultBytes;
         CountResult(operation, -operation.CountedBytes);

@@ -36,6 +36,9 @@ internal sealed class RespOperation(PendingOperations pending) : Operation
     /// <summary>Name of the client's command.</summary>
     public string Name { get; set; } = "";
 
+    /// <summary>Number of the arguments of the client's command; 0 for a transaction or a local command.</summary>
+    public int Arguments { get; set; }
+
     /// <summary>Timestamp of <see cref="Stopwatch"/> at which the command began; 0 if it is not measured.</summary>
     public long StartedAt { get; set; }
 
@@ -79,6 +82,7 @@ internal sealed class RespOperation(PendingOperations pending) : Operation
         HasWaited = false;
         ReturnsValue = false;
         HasDates = false;
+        Arguments = 0;
         Plan = default;
         AuditAction = null;
         Audit = null;

@@ -34,6 +34,12 @@ internal sealed record RespLimits
     /// <summary>Maximum number of operations in flight. The connection is not read while the limit is reached.</summary>
     public int MaxPendingOperations { get; init; } = 1024;
 
+    /// <summary>
+    /// Like <see cref="MaxPendingOperations"/>, for their arguments. An element takes almost as long as a small command, and other clients of
+    /// the partition wait behind it.
+    /// </summary>
+    public int MaxPendingArguments { get; init; } = 8_192;
+
     /// <summary>Bytes of unsent replies above which the connection flushes before it executes further commands.</summary>
     public int OutputHighWater { get; init; } = 64 << 10;
 

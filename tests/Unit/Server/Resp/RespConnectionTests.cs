@@ -220,6 +220,15 @@ public sealed class RespConnectionTests
         Assert.Equal(10, fixture.Executor.Waiting);
     }
 
+    [Fact]
+    public void So_have_their_arguments()
+    {
+        using var fixture = new RespFixture(MemoryExecutorMode.Manual);
+        var command = Encode(["DEL", .. Enumerable.Repeat("k", 2_047)]);
+        fixture.Connect().Send(string.Concat(Enumerable.Repeat(command, 6)));
+        Assert.Equal(4, fixture.Executor.Waiting);
+    }
+
     [Theory]
     [InlineData(OperationStatus.Unavailable, "no leader", "-CLUSTERDOWN no leader\r\n")]
     [InlineData(OperationStatus.OutcomeUnknown, "the deadline\r\npassed",
