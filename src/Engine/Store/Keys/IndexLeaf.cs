@@ -224,11 +224,11 @@ internal sealed class IndexLeaf(int generation) : IndexNode(generation)
     /// <summary>Returns the bytes of a key and of its expiry time.</summary>
     private Span<byte> BytesAt(ReadOnlySpan<byte> slot) => BytesAt(_slab, slot);
 
-    private static Span<byte> BytesAt(byte[] slab, ReadOnlySpan<byte> slot)
+    private static Span<byte> BytesAt(Span<byte> slab, ReadOnlySpan<byte> slot)
     {
         var length = (int)(BinaryPrimitives.ReadUInt64LittleEndian(slot) >> 47) + (HasExpiry(slot) ? ExpiryBytes : 0);
         var offset = (int)(BinaryPrimitives.ReadUInt64LittleEndian(slot[8..]) >> 32);
-        return slab.AsSpan(slab.Length - offset, length);
+        return slab.Slice(slab.Length - offset, length);
     }
 
     private void Append(ReadOnlySpan<byte> key, long expireAt)
@@ -264,22 +264,29 @@ internal sealed class IndexLeaf(int generation) : IndexNode(generation)
     // Slots are aligned to cache lines.
     private static int RoomFor(int count) => (count + Slot - 1) & -Slot;
 
-    /// <summary>Moves to a larger array with at least <paramref name="need"/> bytes, without the bytes of removed keys.</summary>
+    /// <summary>Drops the bytes of removed keys, and moves to a larger array if this one has fewer than <paramref name="need"/> bytes.</summary>
     private void Rebuild(int need, int count)
     {
-        var old = (Slab: _slab, Slots: _maxCount);
+        var oldSlots = _maxCount;
         var size = Math.Max(FirstSlab, _slab.Length);
         while (size < need)
             size += size < 1024 ? size : size / 2;
-        _slab = new byte[need <= MaxSlab ? Math.Min(size, MaxSlab) : need];
+        size = need <= MaxSlab ? Math.Min(size, MaxSlab) : need;
+        // Each split leads here. A new array would make the old one garbage in the oldest generation, which is rarely collected.
+        var isReused = size == _slab.Length && size <= MaxSlab;
+        var old = isReused ? stackalloc byte[size] : _slab.AsSpan();
+        if (isReused)
+            _slab.CopyTo(old);
+        else
+            _slab = new byte[size];
         // Hash bytes for as many keys as fit if further keys have the same average length.
         _maxCount = Math.Max(RoomFor(count), (int)((long)_slab.Length * count / Math.Max(need, 1)) & -Slot);
-        old.Slab.AsSpan(0, Count).CopyTo(_slab);
+        old[..Count].CopyTo(_slab);
         (_heap, _live) = (0, 0);
         for (var i = 0; i < Count; i++)
         {
-            var slot = old.Slab.AsSpan(old.Slots + (i * Slot), Slot);
-            Append(BytesAt(old.Slab, slot));
+            var slot = old.Slice(oldSlots + (i * Slot), Slot);
+            Append(BytesAt(old, slot));
             slot.CopyTo(Slots[(i * Slot)..]);
             var valueWord = BinaryPrimitives.ReadUInt32LittleEndian(slot[8..]);
             BinaryPrimitives.WriteUInt64LittleEndian(Slots[((i * Slot) + 8)..], valueWord | ((ulong)_heap << 32));
