@@ -238,6 +238,25 @@ public sealed class StreamCommandTests : IDisposable
     }
 
     [Fact]
+    public void Each_new_stream_has_its_own_identity()
+    {
+        _group.Run(Batch([Add("a", 1), HashDriver.Rename("a", "b"), Add("a", 1)]));
+        List<long> identities = [IdentityOf("a"), IdentityOf("b")];
+        // A hash of three bytes with the revision as its seed repeats itself.
+        for (var i = 0; i < 10; i++)
+        {
+            _group.Run(Add($"s-{i}", 1));
+            identities.Add(IdentityOf($"s-{i}"));
+        }
+
+        Assert.Distinct(identities);
+        _group.Run(Add("a", 2));
+        Assert.Equal(identities[0], IdentityOf("a"));
+
+        long IdentityOf(string key) => _group.ReadStream(key, StreamRange.None).Head.Identity;
+    }
+
+    [Fact]
     public void The_quota_for_values_concerns_entries_only()
     {
         SetQuota(new(0, 0, MaxValueBytes: 10));

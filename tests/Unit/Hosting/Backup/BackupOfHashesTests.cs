@@ -84,6 +84,41 @@ public sealed class BackupOfHashesTests
             await PendingOperation<ResultStatus>.SendAsync(node.Runtime, RouteOf(key), OperationKind.Write, Patience, encode, StatusOf, default));
     }
 
+    [Fact]
+    public async Task An_increment_has_a_stream_that_was_trimmed_by_copying()
+    {
+        await using var cluster = await MemoryCluster.StartAsync(1);
+        var node = cluster.Nodes[0].Node;
+        await node.Tenants.CreateAsync("shop", new TenantSettings { Partitions = 1 });
+        var route = (await node.Tenants.ReadLocalRecordAsync("shop", default))!.Partitions[0].Route;
+        await WriteAsync(StreamDriver.Batch(Enumerable.Range(1, 10_200).Select(date => StreamDriver.Add("s", (ulong)date))));
+        await AddMomentAsync(node.Cuts);
+        await WriteAsync(StreamDriver.Add("s", 20_000, new() { MaxLength = 100 }));
+        await AddMomentAsync(node.Cuts);
+
+        var directory = await (await BackupDirectory.OpenAsync(_files, Home, default)).CompareAsync(null, default);
+        using var merged = new MemoryStream();
+        using (var chain = await directory.OpenAsync(directory.Moments[1], null, default))
+            await chain.CopyToAsync(merged, ["shop"], null, default);
+        merged.Position = 0;
+        using var groups = new SeparateGroups(1);
+        groups[0].FeatureLevel = groups[1].FeatureLevel = FeatureLevel.Current;
+        var tenants = new TenantDirectory(groups, () => new HashRing([new(1)], virtualNodes: 16), new CommandLimits(), Patience);
+        await new ClusterRestore(groups, tenants, Patience).RunAsync(merged, new RestoreOptions(), default);
+        var restored = (await tenants.ReadLocalRecordAsync("shop", default))!.Partitions[0].Route;
+        Assert.Equal(await ReadAsync(node.Runtime, route), await ReadAsync(groups, restored));
+        // The entries and the stream's head.
+        Assert.Null(await RestoredHashes.CompareAsync(groups, tenants, "shop", [], elements: 101));
+
+        async Task WriteAsync(Action<PooledBuffer> encode) => Assert.Equal(
+            ResultStatus.Ok,
+            await PendingOperation<ResultStatus>.SendAsync(node.Runtime, route, OperationKind.Write, Patience, encode, StatusOf, default));
+
+        static async Task<byte[]> ReadAsync(IOperationExecutor executor, PartitionRoute route) => await PendingOperation<byte[]>.SendAsync(
+            executor, route, OperationKind.Read, Patience, into => GetAnyCommand.Encode(into, "s"u8),
+            read => new CommandResult(read.Result.Span).Body.ToArray(), default);
+    }
+
     private static ResultStatus StatusOf(Operation operation) => new CommandResult(operation.Result.Span).Status;
 
     /// <summary>Returns a full backup of a moment, in which the record of the tenant asks for a number of partitions.</summary>
