@@ -56,8 +56,8 @@ public interface IGroupState
     /// <summary>Returns the length of a record's value from memory; -1 if there is no record.</summary>
     int GetValueLength(Space space, ReadOnlySpan<byte> key);
 
-    /// <summary>Writes or replaces a record.</summary>
-    void Write(Space space, ReadOnlySpan<byte> key, RecordHeader header, ReadOnlySpan<byte> value);
+    /// <summary>Writes or replaces a record. False if it has replaced one.</summary>
+    bool Write(Space space, ReadOnlySpan<byte> key, RecordHeader header, ReadOnlySpan<byte> value);
 
     /// <summary>Adds a record to the next prefetch, because it is about to be written. Has no visible effect.</summary>
     void QueuePrefetch(Space space, ReadOnlySpan<byte> key, int valueLength)

@@ -53,11 +53,13 @@ internal sealed class MemoryGroupState(uint group) : IGroupState
 
     public int GetValueLength(Space space, ReadOnlySpan<byte> key) => Find(space, key)?.Value.Length ?? -1;
 
-    public void Write(Space space, ReadOnlySpan<byte> key, RecordHeader header, ReadOnlySpan<byte> value)
+    public bool Write(Space space, ReadOnlySpan<byte> key, RecordHeader header, ReadOnlySpan<byte> value)
     {
         lock (_gate)
         {
+            var count = Count(space);
             Put(_spaces, _expiries, space, key, new Record(header, value.ToArray()));
+            return Count(space) > count;
         }
     }
 

@@ -105,15 +105,16 @@ public class InterposedState(IGroupState state) : IGroupState
         return state.TryGetHeader(space, key, out header);
     }
 
-    public void Write(Space space, ReadOnlySpan<byte> key, RecordHeader header, ReadOnlySpan<byte> value)
+    public bool Write(Space space, ReadOnlySpan<byte> key, RecordHeader header, ReadOnlySpan<byte> value)
     {
         Taste(space, key, isWrite: true);
-        state.Write(space, key, header, value);
+        var isNew = state.Write(space, key, header, value);
         if (space.Keyspace != Keyspace.User)
-            return;
+            return isNew;
         var after = AfterWrite;
         AfterWrite = null;
         after?.Invoke();
+        return isNew;
     }
 
     public bool Remove(Space space, ReadOnlySpan<byte> key)

@@ -163,9 +163,7 @@ public sealed class StateMachineTests : IDisposable
             return false;
         }
 
-        public void Write(Space space, ReadOnlySpan<byte> key, RecordHeader header, ReadOnlySpan<byte> value)
-        {
-        }
+        public bool Write(Space space, ReadOnlySpan<byte> key, RecordHeader header, ReadOnlySpan<byte> value) => true;
 
         public bool Remove(Space space, ReadOnlySpan<byte> key) => false;
 

@@ -64,19 +64,19 @@ public sealed class ChangeHistory : IDisposable
         _histories.TryGetValue(partition.Number, out var history) ? history.ReadNewest(maxBytes, into) : _loadedAt + partition.Offset;
 
     /// <summary>Adds a written value of the current entry.</summary>
-    internal void Put(uint partition, ReadOnlySpan<byte> key, RecordHeader header, ReadOnlySpan<byte> value)
+    internal void Put(uint partition, ReadOnlySpan<byte> key, RecordHeader header, ReadOnlySpan<byte> value, ReadOnlySpan<byte> events)
     {
         StartRun(partition);
         if (_open.Length <= MaxOpenBytes)
-            ChangedKeys.WritePut(_open, key, header, value);
+            ChangedKeys.WritePut(_open, key, header, value, events);
     }
 
     /// <summary>Adds the removal of a key, or of all keys of a partition, by the current entry.</summary>
-    internal void Remove(uint partition, ChangeKind kind, ReadOnlySpan<byte> key)
+    internal void Remove(uint partition, ChangeKind kind, ReadOnlySpan<byte> key, ReadOnlySpan<byte> events = default)
     {
         StartRun(partition);
         if (_open.Length <= MaxOpenBytes)
-            ChangedKeys.Write(_open, kind, key);
+            ChangedKeys.Write(_open, kind, key, events);
     }
 
     /// <summary>
@@ -201,7 +201,7 @@ public sealed class ChangeHistory : IDisposable
                     changes.Write(keys.Encoded);
                 else
                     ChangedKeys.WritePut(changes, keys.Key, keys.Header with { ExpireAt = Math.Max(1, keys.Header.ExpireAt + timeShift) },
-                        keys.Value);
+                        keys.Value, keys.Events);
             }
 
             history.Append(read.Revision, changes.Span);

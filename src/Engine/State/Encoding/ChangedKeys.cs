@@ -5,16 +5,21 @@ namespace RaftKv.Engine.State.Encoding;
 
 /// <summary>
 /// Changes of one entry to the keys of a partition, in their order. For each: kind (1 byte), key (length, bytes), and for a new
-/// value its header (16) and the value (length, bytes).
+/// value its header (16) and the value (length, bytes). From feature level 3, bit 7 of the kind can announce events (length, bytes) behind the key.
 /// </summary>
 public ref struct ChangedKeys(ReadOnlySpan<byte> bytes)
 {
+    private const byte EventsFlag = 0x80;
+
     private ByteReader _reader = new(bytes);
 
     public ChangeKind Kind { get; private set; }
 
     /// <summary>The key; empty if all keys were removed.</summary>
     public ReadOnlySpan<byte> Key { get; private set; }
+
+    /// <summary>The causes of the change in their order, a <see cref="KeyEvent"/> in each byte; empty if they are unknown.</summary>
+    public ReadOnlySpan<byte> Events { get; private set; }
 
     /// <summary>Revision, kind and expiry time of a new value.</summary>
     public RecordHeader Header { get; private set; }
@@ -33,10 +38,12 @@ public ref struct ChangedKeys(ReadOnlySpan<byte> bytes)
     public bool MoveNext()
     {
         var rest = _reader;
-        if (!rest.TryReadByte(out var kind) || kind > (byte)ChangeKind.Cleared || !rest.TryReadBytes(out var key)
-            || key.Length > CommandLimits.KeyCeiling)
+        var events = ReadOnlySpan<byte>.Empty;
+        if (!rest.TryReadByte(out var kind) || (kind & ~EventsFlag) > (byte)ChangeKind.Cleared || !rest.TryReadBytes(out var key)
+            || key.Length > CommandLimits.KeyCeiling || (kind >= EventsFlag && !rest.TryReadBytes(out events)))
             return false;
-        Kind = (ChangeKind)kind;
+        Kind = (ChangeKind)(kind & ~EventsFlag);
+        Events = events;
         Key = key;
         Header = default;
         Value = default;
@@ -54,17 +61,20 @@ public ref struct ChangedKeys(ReadOnlySpan<byte> bytes)
         return true;
     }
 
-    internal static void WritePut(PooledBuffer into, ReadOnlySpan<byte> key, RecordHeader header, ReadOnlySpan<byte> value)
+    internal static void WritePut(
+        PooledBuffer into, ReadOnlySpan<byte> key, RecordHeader header, ReadOnlySpan<byte> value, ReadOnlySpan<byte> events = default)
     {
-        Write(into, ChangeKind.Put, key);
+        Write(into, ChangeKind.Put, key, events);
         header.Write(into.GetSpan(RecordHeader.Size));
         into.Advance(RecordHeader.Size);
         into.WriteBytes(value);
     }
 
-    internal static void Write(PooledBuffer into, ChangeKind kind, ReadOnlySpan<byte> key)
+    internal static void Write(PooledBuffer into, ChangeKind kind, ReadOnlySpan<byte> key, ReadOnlySpan<byte> events = default)
     {
-        into.WriteByte((byte)kind);
+        into.WriteByte((byte)((byte)kind | (events.IsEmpty ? 0 : EventsFlag)));
         into.WriteBytes(key);
+        if (!events.IsEmpty)
+            into.WriteBytes(events);
     }
 }

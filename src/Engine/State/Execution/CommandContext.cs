@@ -69,6 +69,9 @@ internal sealed class CommandContext : IDisposable
 
     public RecordWriter Records { get; }
 
+    /// <summary>Names the command's changes for keyspace notifications.</summary>
+    public ChangeCause Cause => Records.Cause;
+
     public LockRecords Locks { get; }
 
     /// <summary>Keys that only the holder of a lock may change.</summary>
@@ -166,6 +169,7 @@ internal sealed class CommandContext : IDisposable
         Expired.Reset();
         Meter.Reset();
         Records.Begin(index, time);
+        Cause.IsRecorded = GroupLevel.Value >= 3;
         LargeCollections.Begin();
         Garbage.Begin();
         Guards.Begin();

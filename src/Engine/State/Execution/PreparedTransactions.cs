@@ -87,7 +87,7 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
     public void Save()
     {
         foreach (var held in _prepared.Values.Where(h => !h.IsSaved))
-            Save(held, state.Write);
+            Save(held, (space, key, header, value) => state.Write(space, key, header, value));
         foreach (var held in _committed.Values.Where(h => !h.IsSaved))
         {
             state.Write(Decisions, KeyOf(held.Transaction.Vote), new RecordHeader(held.Index, 0), Encode(held.Transaction));
@@ -281,10 +281,13 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
     {
         context.Locks.ForgetWaits(change.Space, change.Key);
         // Entries never write a record that is already expired.
-        if (change.Value is null || context.Keys.IsExpired(change.Header))
+        var isExpired = change.Value is not null && context.Keys.IsExpired(change.Header);
+        context.Cause.SetPrepared(isExpired ? null : change.Events);
+        if (change.Value is null || isExpired)
             context.Records.Remove(change.Space, change.Key, context.Index + partitions.FindAny(change.Partition)!.Offset);
         else
             context.Records.Write(change.Space, change.Key, change.Header, change.Value);
+        context.Cause.SetPrepared(null);
         if (change is { IsElement: true, Value: not null })
         {
             var (count, bytes) = _writtenElements.GetValueOrDefault(change.Partition);

@@ -34,6 +34,8 @@ internal sealed class RecordWriter(StagedState state, PartitionTable partitions,
     /// <summary>Latest changes of user records, for watchers.</summary>
     public ChangeHistory History => history;
 
+    public ChangeCause Cause { get; } = new();
+
     /// <summary>True while records of an arriving partition are written. The sending group has already reported them to watchers.</summary>
     public bool IsTransfer { get; set; }
 
@@ -98,13 +100,18 @@ internal sealed class RecordWriter(StagedState state, PartitionTable partitions,
             HasChangedSystemRecord |= space.Keyspace == Keyspace.System;
         }
 
-        state.Write(space, key, header, value);
+        var isNew = state.Write(space, key, header, value);
         if (IsSameEverywhere(space))
             WrittenHash += HashOf(space, key, XxHash3.HashToUInt64(value, header.ExpireAt ^ (long)header.Revision ^ ((long)header.Kind << 60)));
         // Set after the write: a store that throws has rejected the record and changed nothing.
         HasIrreversibleChange |= _undo is null;
-        if (IsVisibleChange(space) && header.Kind != ValueKind.Lock)
-            history.Put(space.Partition, key, header, header.Kind.SendsValueToWatches() ? value : []);
+        if (!IsUserChange(space) || header.Kind == ValueKind.Lock)
+            return;
+        var events = Cause.OfWrite(isNew);
+        if (state.IsActive)
+            state.AddEvents(space, key, events);
+        else
+            history.Put(space.Partition, key, header, header.Kind.SendsValueToWatches() ? value : [], events);
     }
 
     /// <summary>Changes the value of a record and keeps its header, the revision included.</summary>
@@ -125,19 +132,22 @@ internal sealed class RecordWriter(StagedState state, PartitionTable partitions,
             Remember(space, key, revision);
         // Thousands of keys can expire at once, so this does not read their records from disk.
         var listed = default(ListedKey);
-        var isReported = IsVisibleChange(space) && state.TryGetListed(space, key, out listed) && !listed.IsLock;
+        var isReported = IsUserChange(space) && state.TryGetListed(space, key, out listed) && !listed.IsLock;
         state.Remove(space, key);
         if (IsSameEverywhere(space))
             WrittenHash += HashOf(space, key, 0);
         HasIrreversibleChange |= _undo is null;
         if (!isReported)
             return;
+        var isExpired = listed.ExpireAt != 0 && _time > listed.ExpireAt;
+        if (state.IsActive)
+            state.AddEvents(space, key, Cause.OfRemoval(isExpired));
         // An arriving partition has no watchers yet, and its record may never expire in the sending group. The expiry is reported after the
         // arrival.
-        if (listed.ExpireAt != 0 && partitions.FindAny(space.Partition) is { Transfer.Phase: PartitionPhase.Importing })
+        else if (listed.ExpireAt != 0 && partitions.FindAny(space.Partition) is { Transfer.Phase: PartitionPhase.Importing })
             ListAsChanged(space.Partition, key);
         else
-            history.Remove(space.Partition, listed.ExpireAt != 0 && _time > listed.ExpireAt ? ChangeKind.Expired : ChangeKind.Deleted, key);
+            history.Remove(space.Partition, isExpired ? ChangeKind.Expired : ChangeKind.Deleted, key, Cause.OfRemoval(isExpired));
     }
 
     /// <summary>Removes an element to which no key refers. A move no longer sends it: a group with a copy removes that itself.</summary>
@@ -184,7 +194,7 @@ internal sealed class RecordWriter(StagedState state, PartitionTable partitions,
         WrittenHash += HashOf(space, [], (ulong)count);
         _undo?.RememberClear(restore);
         HasIrreversibleChange |= _undo is null;
-        if (count > 0 && IsVisibleChange(space))
+        if (count > 0 && IsUserChange(space))
             history.Remove(space.Partition, ChangeKind.Cleared, []);
         return count;
     }
@@ -264,8 +274,8 @@ internal sealed class RecordWriter(StagedState state, PartitionTable partitions,
     private static ulong HashOf(Space space, ReadOnlySpan<byte> key, ulong record) =>
         XxHash3.HashToUInt64(key, (long)(record ^ ((ulong)space.Partition << 8) ^ (byte)space.Keyspace));
 
-    /// <summary>True for changes that watchers see. Writes of a transaction are invisible until its commit.</summary>
-    private bool IsVisibleChange(Space space) => space.Keyspace == Keyspace.User && !IsTransfer && !state.IsActive;
+    /// <summary>True for changes that watchers see. They see staged ones when the transaction commits.</summary>
+    private bool IsUserChange(Space space) => space.Keyspace == Keyspace.User && !IsTransfer;
 
     private void NotePartition(Space space, ReadOnlySpan<byte> key)
     {

@@ -101,12 +101,13 @@ internal sealed class StagedState(IGroupState state) : IGroupState
     public int GetValueLength(Space space, ReadOnlySpan<byte> key) =>
         FindStaged(space, key) is { } change ? change.Value?.Length ?? -1 : state.GetValueLength(space, key);
 
-    public void Write(Space space, ReadOnlySpan<byte> key, RecordHeader header, ReadOnlySpan<byte> value)
+    public bool Write(Space space, ReadOnlySpan<byte> key, RecordHeader header, ReadOnlySpan<byte> value)
     {
-        if (IsActive)
-            Stage(space, key, header, value.ToArray());
-        else
-            state.Write(space, key, header, value);
+        if (!IsActive)
+            return state.Write(space, key, header, value);
+        var isNew = GetValueLength(space, key) < 0;
+        Stage(space, key, header, value.ToArray());
+        return isNew;
     }
 
     public bool Remove(Space space, ReadOnlySpan<byte> key)
@@ -116,6 +117,13 @@ internal sealed class StagedState(IGroupState state) : IGroupState
         var existed = GetValueLength(space, key) >= 0;
         Stage(space, key, default, null);
         return existed;
+    }
+
+    /// <summary>Adds events to the staged change of a key.</summary>
+    public void AddEvents(Space space, ReadOnlySpan<byte> key, ReadOnlySpan<byte> events)
+    {
+        if (!events.IsEmpty && FindStaged(space, key) is { } change)
+            (change.Events ??= []).AddRange(events);
     }
 
     public Action Clear(Space space)

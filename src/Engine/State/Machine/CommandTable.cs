@@ -213,6 +213,7 @@ public static class CommandTable
     private static void Apply(CommandContext context, CommandDefinition? definition, ReadOnlySpan<byte> body)
     {
         var start = context.Reply.BeginCommand();
+        context.Cause.Set(KeyEvent.Write);
         var isAllowed = definition is not null
             && (context.MayWrite ? definition.Level <= context.Level : (definition.Traits & CommandTraits.Query) != 0);
         if (!isAllowed || definition!.Apply is not { } apply || !apply(context, body))

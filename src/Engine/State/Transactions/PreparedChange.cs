@@ -11,6 +11,11 @@ internal sealed record PreparedChange(uint Partition, byte[] Key, RecordHeader H
 
     public bool IsElement { get; init; }
 
+    /// <summary>
+    /// Events of all commands that have changed the key, for the change history. They are not stored: null after a restart or a snapshot.
+    /// </summary>
+    public List<byte>? Events { get; set; }
+
     public Space Space => new(Partition, IsElement ? Keyspace.Elements : Keyspace.User);
 
     /// <summary>Approximate size in bytes.</summary>

@@ -99,7 +99,7 @@ internal sealed class FasterGroupState : IGroupState, IDisposable
         return found.Keys.TryGet(key, out var entry) ? entry.ValueLength : -1;
     }
 
-    public void Write(Space space, ReadOnlySpan<byte> key, RecordHeader header, ReadOnlySpan<byte> value)
+    public bool Write(Space space, ReadOnlySpan<byte> key, RecordHeader header, ReadOnlySpan<byte> value)
     {
         if (GetSpace(space) is not { } target)
         {
@@ -108,9 +108,11 @@ internal sealed class FasterGroupState : IGroupState, IDisposable
         }
 
         var hadExpiry = RemoveExpiry(target, key);
+        var count = target.Keys.Count;
         _store.PutRecord(target, key, header, value, hadExpiry);
         if (hadExpiry || header.ExpireAt != 0)
             UpdateEarliestExpiry(target);
+        return target.Keys.Count > count;
     }
 
     public void QueuePrefetch(Space space, ReadOnlySpan<byte> key, int valueLength)

@@ -79,12 +79,12 @@ internal sealed class ObservedGroup : IGroupState
         }
     }
 
-    public void Write(Space space, ReadOnlySpan<byte> key, RecordHeader header, ReadOnlySpan<byte> value)
+    public bool Write(Space space, ReadOnlySpan<byte> key, RecordHeader header, ReadOnlySpan<byte> value)
     {
         Note(space, 1, key, header.Revision ^ (ulong)header.ExpireAt, value);
         try
         {
-            _state.Write(space, key, header, value);
+            return _state.Write(space, key, header, value);
         }
         catch (InvalidOperationException)
         {

@@ -69,6 +69,7 @@ public readonly ref struct ElementPutCommand : IRecordCommand<ElementPutCommand>
 
     void ICommand<ElementPutCommand>.Apply(CommandContext context)
     {
+        context.Cause.Set(Kind == ValueKind.Set ? KeyEvent.SAdd : KeyEvent.HSet);
         var collection = context.CollectionWriter;
         if (!collection.TryOpen(Key, Kind))
             return;

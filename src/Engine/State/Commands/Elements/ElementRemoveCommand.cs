@@ -50,6 +50,7 @@ public readonly ref struct ElementRemoveCommand : IRecordCommand<ElementRemoveCo
 
     void ICommand<ElementRemoveCommand>.Apply(CommandContext context)
     {
+        context.Cause.Set(Kind == ValueKind.Set ? KeyEvent.SRem : KeyEvent.HDel);
         var collection = context.CollectionWriter;
         if (!collection.TryOpen(Key, Kind))
             return;

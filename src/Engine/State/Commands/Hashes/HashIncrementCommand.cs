@@ -45,6 +45,7 @@ public readonly ref struct HashIncrementCommand : IRecordCommand<HashIncrementCo
 
     void ICommand<HashIncrementCommand>.Apply(CommandContext context)
     {
+        context.Cause.Set(KeyEvent.HIncrBy);
         var hash = context.CollectionWriter;
         if (!hash.TryOpen(Key, ValueKind.Hash))
             return;

@@ -49,6 +49,7 @@ public readonly ref struct HashIncrementFloatCommand : IRecordCommand<HashIncrem
 
     void ICommand<HashIncrementFloatCommand>.Apply(CommandContext context)
     {
+        context.Cause.Set(KeyEvent.HIncrByFloat);
         var hash = context.CollectionWriter;
         if (!hash.TryOpen(Key, ValueKind.Hash))
             return;

@@ -52,6 +52,7 @@ public readonly ref struct HyperLogLogAddCommand : IRecordCommand<HyperLogLogAdd
 
     void ICommand<HyperLogLogAddCommand>.Apply(CommandContext context)
     {
+        context.Cause.Set(KeyEvent.PfAdd);
         if (!HyperLogLogEditor.TryOpen(context, Key, out var before))
             return;
         var isChanged = before.Revision == 0;

@@ -44,6 +44,7 @@ public readonly ref struct HyperLogLogMergeCommand : ICommand<HyperLogLogMergeCo
 
     void ICommand<HyperLogLogMergeCommand>.Apply(CommandContext context)
     {
+        context.Cause.Set(KeyEvent.PfAdd);
         var (value, hasDense, isChanged) = (context.Scratch, false, false);
         Span<byte> merged = stackalloc byte[HyperLogLog.RegisterCount];
         Span<byte> own = stackalloc byte[HyperLogLog.RegisterCount];

@@ -71,6 +71,7 @@ public readonly ref struct ExpireCommand : IRecordCommand<ExpireCommand>
 
     void ICommand<ExpireCommand>.Apply(CommandContext context)
     {
+        context.Cause.Set(Expiry.Mode == ExpiryMode.None ? KeyEvent.Persist : KeyEvent.Expire);
         var value = context.Scratch;
         value.Clear();
         if (context.Reply.RefusesSize(Key.Length, 0))

@@ -51,6 +51,7 @@ public readonly ref struct PutAnyCommand : IRecordCommand<PutAnyCommand>
 
     void ICommand<PutAnyCommand>.Apply(CommandContext context)
     {
+        context.Cause.SetWithExpiry(KeyEvent.Write, Expiry);
         if (context.Reply.RefusesSize(Key.Length, Value.Length))
             return;
         if (!Kind.AllowsKeyCommands(context.Level))

@@ -53,6 +53,7 @@ public readonly ref struct RenameCommand : ICommand<RenameCommand>
 
     void ICommand<RenameCommand>.Apply(CommandContext context)
     {
+        context.Cause.Set(Copy ? KeyEvent.CopyTo : KeyEvent.RenameTo);
         var value = context.Scratch;
         value.Clear();
         if (context.Reply.RefusesSize(Math.Max(From.Length, To.Length), 0))
@@ -82,6 +83,7 @@ public readonly ref struct RenameCommand : ICommand<RenameCommand>
             if (!Copy)
                 context.Quota.WillRemove(From.Length + CollectionHead.BytesOf(before.Kind, value.Span));
             context.Keys.Write(To, before.Kind, Expiry.Keep, before, value.Span);
+            context.Cause.Set(KeyEvent.RenameFrom);
             if (!Copy)
                 context.Keys.Remove(From);
         }

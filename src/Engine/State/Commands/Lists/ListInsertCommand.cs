@@ -47,6 +47,7 @@ public readonly ref struct ListInsertCommand : IRecordCommand<ListInsertCommand>
 
     void ICommand<ListInsertCommand>.Apply(CommandContext context)
     {
+        context.Cause.Set(KeyEvent.LInsert);
         if (!ListEditor.TryOpen(context, Key, out var list))
             return;
         for (var i = 0L; context.Collection.TryCompareAt(i, Pivot, out _, out var isEqual); i++)

@@ -48,6 +48,7 @@ public readonly ref struct ListMoveCommand : ICommand<ListMoveCommand>
 
     void ICommand<ListMoveCommand>.Apply(CommandContext context)
     {
+        context.Cause.Set(ToEnd.PushEvent(), From.SequenceEqual(To) ? FromEnd.PopEvent() : null);
         if (!ListEditor.TryOpen(context, From, out var list))
             return;
         if (!context.Collection.TryGetAt(FromEnd.IndexFrom(0, list.Count), out _, out var found))
@@ -79,6 +80,7 @@ public readonly ref struct ListMoveCommand : ICommand<ListMoveCommand>
         context.Quota.WillMoveElement(sizeof(ulong) + value.Length, removedBytes, hasTarget: target.Count > 0);
         if (!TryPush(target, value) || !ListEditor.TryOpen(context, From, out var source))
             return false;
+        context.Cause.Set(FromEnd.PopEvent());
         source.Drop(FromEnd, 1);
         return source.Save(From);
     }

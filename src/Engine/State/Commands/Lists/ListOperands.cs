@@ -42,4 +42,8 @@ internal static class ListOperands
         var touched = elements < CommandLimits.AccessCeiling / 4 ? elements : count;
         return records.GetChangeCost(key, elements) + records.GetAverageLength(key, touched);
     }
+
+    public static KeyEvent PushEvent(this ListEnd end) => end == ListEnd.First ? KeyEvent.LPush : KeyEvent.RPush;
+
+    public static KeyEvent PopEvent(this ListEnd end) => end == ListEnd.First ? KeyEvent.LPop : KeyEvent.RPop;
 }

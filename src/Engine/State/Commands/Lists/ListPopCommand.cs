@@ -57,6 +57,7 @@ public readonly ref struct ListPopCommand : ICommand<ListPopCommand>
 
     void ICommand<ListPopCommand>.Apply(CommandContext context)
     {
+        context.Cause.Set(End.PopEvent());
         for (var keys = Keys; keys.TryReadBytes(out var key);)
         {
             if (!ListEditor.TryOpen(context, key, out var list))

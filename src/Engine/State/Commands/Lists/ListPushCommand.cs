@@ -72,6 +72,7 @@ public readonly ref struct ListPushCommand : IRecordCommand<ListPushCommand>
         }
 
         var kept = Math.Min(list.Count, MaxCount - Added);
+        context.Cause.Set(End.PushEvent(), kept < list.Count ? KeyEvent.LTrim : null);
         list.Drop(End == ListEnd.First ? ListEnd.Last : ListEnd.First, list.Count - kept, otherAccesses: Added);
         list.MakeRoom(End, Added);
         var values = Values;

@@ -48,6 +48,7 @@ public readonly ref struct ListRemoveCommand : IRecordCommand<ListRemoveCommand>
 
     void ICommand<ListRemoveCommand>.Apply(CommandContext context)
     {
+        context.Cause.Set(KeyEvent.LRem);
         if (!ListEditor.TryOpen(context, Key, out var list))
             return;
         if (Math.Min(MaxCount, list.Count) >= CommandLimits.AccessCeiling)

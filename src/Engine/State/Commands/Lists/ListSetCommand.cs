@@ -44,6 +44,7 @@ public readonly ref struct ListSetCommand : IRecordCommand<ListSetCommand>
 
     void ICommand<ListSetCommand>.Apply(CommandContext context)
     {
+        context.Cause.Set(KeyEvent.LSet);
         if (!ListEditor.TryOpen(context, Key, out var list))
             return;
         if (!context.Collection.TryGetNameAt(Index < 0 ? Index + list.Count : Index, out var name))

@@ -45,6 +45,7 @@ public readonly ref struct ListTrimCommand : IRecordCommand<ListTrimCommand>
 
     void ICommand<ListTrimCommand>.Apply(CommandContext context)
     {
+        context.Cause.Set(KeyEvent.LTrim);
         if (!ListEditor.TryOpen(context, Key, out var list))
             return;
         var (first, count) = ListOperands.Resolve(Start, Stop, list.Count);

@@ -46,6 +46,7 @@ public readonly ref struct SetMoveCommand : ICommand<SetMoveCommand>
 
     void ICommand<SetMoveCommand>.Apply(CommandContext context)
     {
+        context.Cause.Set(KeyEvent.SAdd);
         var (set, writer) = (context.Collection, context.CollectionWriter);
         if (!set.TryOpen(From, ValueKind.Set))
             return;
@@ -60,6 +61,7 @@ public readonly ref struct SetMoveCommand : ICommand<SetMoveCommand>
             writer.Put(Member, []);
             if (!context.Keys.GuardsAllow(From) || !writer.Save(To) || !writer.TryOpen(From, ValueKind.Set))
                 return;
+            context.Cause.Set(KeyEvent.SRem);
             writer.Remove(Member);
             if (!writer.Save(From))
                 return;

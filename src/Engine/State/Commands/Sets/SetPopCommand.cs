@@ -44,6 +44,7 @@ public readonly ref struct SetPopCommand : IRecordCommand<SetPopCommand>
 
     void ICommand<SetPopCommand>.Apply(CommandContext context)
     {
+        context.Cause.Set(KeyEvent.SPop);
         var (set, writer, popped) = (context.Collection, context.CollectionWriter, context.Scratch);
         popped.Clear();
         if (!writer.TryOpen(Key, ValueKind.Set))

@@ -50,6 +50,12 @@ public readonly ref struct SetStoreCommand : ICommand<SetStoreCommand>
 
     void ICommand<SetStoreCommand>.Apply(CommandContext context)
     {
+        context.Cause.Set(Combination.Operator switch
+        {
+            SetOperator.Intersection => KeyEvent.SInterStore,
+            SetOperator.Union => KeyEvent.SUnionStore,
+            _ => KeyEvent.SDiffStore,
+        });
         if (context.Reply.RefusesSize(Target.Length, 0) || Combination.Compute(context) is not { } members)
             return;
         if (members.Count > 0)

@@ -27,6 +27,9 @@ public readonly ref struct MemberRange
 
     internal bool IsByScore => From is [SortedSetFormat.ByScore, ..];
 
+    /// <summary>Event of the removal of these members. A range without a bound for scores selects by rank.</summary>
+    internal KeyEvent RemovalEvent => !IsByScore ? KeyEvent.ZRemRangeByLex : From.Length > 1 ? KeyEvent.ZRemRangeByScore : KeyEvent.ZRemRangeByRank;
+
     private ReadOnlySpan<byte> From { get; init; }
 
     private ReadOnlySpan<byte> To { get; init; }

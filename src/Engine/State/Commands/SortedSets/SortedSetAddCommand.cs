@@ -84,6 +84,7 @@ public readonly ref struct SortedSetAddCommand : IRecordCommand<SortedSetAddComm
 
     void ICommand<SortedSetAddCommand>.Apply(CommandContext context)
     {
+        context.Cause.Set(Has(SortedSetAddOptions.Increment) ? KeyEvent.ZIncr : KeyEvent.ZAdd);
         if (!context.CollectionWriter.TryOpen(Key, ValueKind.SortedSet) || SortedSetCost.Refuses(context, Count))
             return;
         var (set, added, changed, score) = (new SortedSetReader(context), 0L, 0L, 0d);

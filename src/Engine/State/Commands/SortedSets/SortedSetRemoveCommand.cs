@@ -49,6 +49,7 @@ public readonly ref struct SortedSetRemoveCommand : IRecordCommand<SortedSetRemo
 
     void ICommand<SortedSetRemoveCommand>.Apply(CommandContext context)
     {
+        context.Cause.Set(KeyEvent.ZRem);
         var writer = context.CollectionWriter;
         if (!writer.TryOpen(Key, ValueKind.SortedSet))
             return;

@@ -59,6 +59,7 @@ public readonly ref struct SortedSetRemoveRangeCommand : ICommand<SortedSetRemov
 
     void ICommand<SortedSetRemoveRangeCommand>.Apply(CommandContext context)
     {
+        context.Cause.Set(!ReturnsMembers ? Range.RemovalEvent : Range.Descending ? KeyEvent.ZPopMax : KeyEvent.ZPopMin);
         for (var keys = Keys; keys.TryReadBytes(out var key);)
         {
             if (!context.CollectionWriter.TryOpen(key, ValueKind.SortedSet))

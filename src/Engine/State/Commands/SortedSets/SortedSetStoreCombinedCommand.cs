@@ -41,6 +41,12 @@ public readonly ref struct SortedSetStoreCombinedCommand : ICommand<SortedSetSto
 
     void ICommand<SortedSetStoreCombinedCommand>.Apply(CommandContext context)
     {
+        context.Cause.Set(Combination.Operation switch
+        {
+            CombineOperation.Intersection => KeyEvent.ZInterStore,
+            CombineOperation.Union => KeyEvent.ZUnionStore,
+            _ => KeyEvent.ZDiffStore,
+        });
         if (Combiner.Combine(context, Combination, long.MaxValue, needsScores: true) is not { } members
             || SortedSetCost.Refuses(context, (long)SortedSetCost.AccessesPerChange * members.Count))
             return;

@@ -45,6 +45,7 @@ public readonly ref struct SortedSetStoreRangeCommand : ICommand<SortedSetStoreR
 
     void ICommand<SortedSetStoreRangeCommand>.Apply(CommandContext context)
     {
+        context.Cause.Set(KeyEvent.ZRangeStore);
         if (!context.Collection.TryOpen(From, ValueKind.SortedSet))
             return;
         var set = new SortedSetReader(context);

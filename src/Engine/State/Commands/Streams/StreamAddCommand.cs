@@ -104,6 +104,7 @@ public readonly ref struct StreamAddCommand : IRecordCommand<StreamAddCommand>
     {
         var changes = new StreamChanges(context, stream);
         var trimmed = changes.Trim(Trim, ref head, head.LastId);
+        context.Cause.Set(KeyEvent.XAdd, trimmed > 0 ? KeyEvent.XTrim : null);
         if (trimmed == 0 || trimmed <= stream.Entries.Count)
             changes.Put(StreamNames.Of(StreamNames.Entries, head.LastId), Fields);
         changes.PutHead(head);

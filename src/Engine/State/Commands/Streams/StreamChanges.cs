@@ -48,8 +48,11 @@ internal ref struct StreamChanges(CommandContext context, OpenStream stream)
 
     public readonly void PutConsumer(scoped ReadOnlySpan<byte> group, scoped ReadOnlySpan<byte> consumer, long seenAt)
     {
+        var name = StreamNames.Consumer(group, consumer);
+        if (context.Collection.GetLength(name) < 0)
+            context.Cause.Set(KeyEvent.XGroupCreateConsumer);
         BeginValue().WriteInt64(seenAt);
-        Put(StreamNames.Consumer(group, consumer), context.ValueScratch.Span);
+        Put(name, context.ValueScratch.Span);
     }
 
     /// <summary>Makes an entry pending. If it is pending for another consumer, call <see cref="RemovePending"/> first.</summary>

@@ -68,6 +68,7 @@ public readonly ref struct StreamClaimCommand : IRecordCommand<StreamClaimComman
 
     void ICommand<StreamClaimCommand>.Apply(CommandContext context)
     {
+        context.Cause.Set(KeyEvent.Silent);
         if (!OpenStream.TryOpenGroup(context, Key, Group, out var stream, out var group))
             return;
         var changes = new StreamChanges(context, stream);

@@ -80,6 +80,7 @@ public readonly ref struct StreamDeliverCommand : IRecordCommand<StreamDeliverCo
 
     void ICommand<StreamDeliverCommand>.Apply(CommandContext context)
     {
+        context.Cause.Set(KeyEvent.Silent);
         if (!OpenStream.TryOpenGroup(context, Key, Group, out var stream, out var group) || (CanSkip && stream.TrySkip()))
             return;
         var changes = new StreamChanges(context, stream);

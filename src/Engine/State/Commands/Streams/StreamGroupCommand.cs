@@ -94,6 +94,14 @@ public readonly ref struct StreamGroupCommand : IRecordCommand<StreamGroupComman
 
     void ICommand<StreamGroupCommand>.Apply(CommandContext context)
     {
+        context.Cause.Set(Change switch
+        {
+            GroupChange.Move => KeyEvent.XGroupSetId,
+            GroupChange.Destroy => KeyEvent.XGroupDestroy,
+            GroupChange.AddConsumer => KeyEvent.XGroupCreateConsumer,
+            GroupChange.RemoveConsumer => KeyEvent.XGroupDelConsumer,
+            _ => KeyEvent.XGroupCreate,
+        });
         if (!TryOpen(context, out var stream))
             return;
         var changes = new StreamChanges(context, stream);

@@ -45,6 +45,7 @@ public readonly ref struct StreamRemoveCommand : IRecordCommand<StreamRemoveComm
 
     void ICommand<StreamRemoveCommand>.Apply(CommandContext context)
     {
+        context.Cause.Set(ArePending ? KeyEvent.Silent : KeyEvent.XDel);
         if (!OpenStream.TryOpen(context, Key, out var stream))
             return;
         var changes = new StreamChanges(context, stream);

@@ -42,6 +42,7 @@ public readonly ref struct StreamSetIdCommand : IRecordCommand<StreamSetIdComman
 
     void ICommand<StreamSetIdCommand>.Apply(CommandContext context)
     {
+        context.Cause.Set(KeyEvent.XSetId);
         if (!OpenStream.TryOpen(context, Key, out var stream))
             return;
         var (head, entries) = (stream.ReadHead(), stream.Entries);

@@ -39,6 +39,7 @@ public readonly ref struct StreamTrimCommand : IRecordCommand<StreamTrimCommand>
 
     void ICommand<StreamTrimCommand>.Apply(CommandContext context)
     {
+        context.Cause.Set(KeyEvent.XTrim);
         if (!OpenStream.TryOpen(context, Key, out var stream))
             return;
         var changes = new StreamChanges(context, stream);

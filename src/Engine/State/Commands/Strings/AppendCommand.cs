@@ -38,6 +38,7 @@ public readonly ref struct AppendCommand : IRecordCommand<AppendCommand>
 
     void ICommand<AppendCommand>.Apply(CommandContext context)
     {
+        context.Cause.Set(KeyEvent.Append);
         var value = context.Scratch;
         value.Clear();
         if (context.Reply.RefusesSize(Key.Length, 0))

@@ -104,6 +104,7 @@ public readonly ref struct CompareAndSetCommand : IRecordCommand<CompareAndSetCo
 
     void ICommand<CompareAndSetCommand>.Apply(CommandContext context)
     {
+        context.Cause.SetWithExpiry(KeyEvent.Set, Expiry);
         if (context.Reply.RefusesSize(Key.Length, Value.Length))
             return;
         context.Scratch.Clear();

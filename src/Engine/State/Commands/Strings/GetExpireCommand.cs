@@ -40,6 +40,7 @@ public readonly ref struct GetExpireCommand : IRecordCommand<GetExpireCommand>
 
     void ICommand<GetExpireCommand>.Apply(CommandContext context)
     {
+        context.Cause.Set(Expiry.Mode == ExpiryMode.None ? KeyEvent.Persist : KeyEvent.Expire);
         if (context.Reply.RefusesSize(Key.Length, 0))
             return;
         context.Scratch.Clear();

@@ -45,6 +45,7 @@ public readonly ref struct IncrementCommand : IRecordCommand<IncrementCommand>
 
     void ICommand<IncrementCommand>.Apply(CommandContext context)
     {
+        context.Cause.SetWithExpiry(KeyEvent.IncrBy, Expiry);
         if (context.Reply.RefusesSize(Key.Length, 0))
             return;
         context.Scratch.Clear();

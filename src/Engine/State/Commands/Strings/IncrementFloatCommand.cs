@@ -41,6 +41,7 @@ public readonly ref struct IncrementFloatCommand : IRecordCommand<IncrementFloat
 
     void ICommand<IncrementFloatCommand>.Apply(CommandContext context)
     {
+        context.Cause.Set(KeyEvent.IncrByFloat);
         if (context.Reply.RefusesSize(Key.Length, 0))
             return;
         context.Scratch.Clear();

@@ -97,6 +97,7 @@ public readonly ref struct PutCommand : IRecordCommand<PutCommand>
 
     void ICommand<PutCommand>.Apply(CommandContext context)
     {
+        context.Cause.SetWithExpiry(KeyEvent.Set, Expiry);
         if (context.Reply.RefusesSize(Key.Length, Value.Length))
             return;
         var before = default(RecordHeader);

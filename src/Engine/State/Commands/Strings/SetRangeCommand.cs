@@ -58,6 +58,7 @@ public readonly ref struct SetRangeCommand : IRecordCommand<SetRangeCommand>
 
     void ICommand<SetRangeCommand>.Apply(CommandContext context)
     {
+        context.Cause.Set(KeyEvent.SetRange);
         var value = context.Scratch;
         value.Clear();
         if (context.Reply.RefusesSize(Key.Length, 0))
