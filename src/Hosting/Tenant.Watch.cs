@@ -48,12 +48,12 @@ public sealed partial class Tenant
         ulong[] revisions = [];
         if (options.From is { } position && !WatchPosition.TryParse(position, out from, out revisions))
             throw WatchPosition.Invalid();
-        return new GuardedEnumerable<ChangeBatch>(WatchAsync(prefix.ToArray(), options.IsKey, from, revisions, resize, cancellationToken));
+        return new GuardedEnumerable<ChangeBatch>(WatchAsync(prefix.ToArray(), options, from, revisions, resize, cancellationToken));
     }
 
     private async IAsyncEnumerable<ChangeBatch> WatchAsync(
         byte[] prefix,
-        bool isKey,
+        WatchOptions options,
         KeyLayout? from,
         ulong[] revisions,
         Func<int, CancellationToken, ValueTask>? resize,
@@ -63,7 +63,7 @@ public sealed partial class Tenant
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         try
         {
-            var watch = new ChangeWatch(new Changes(this, prefix, isKey, resize, stop.Token));
+            var watch = new ChangeWatch(new Changes(this, prefix, options, resize, stop.Token));
             await foreach (var batch in watch.RunAsync(from, revisions).ConfigureAwait(false))
             {
                 // An empty batch follows each long page.
@@ -80,7 +80,7 @@ public sealed partial class Tenant
 
     /// <summary>Reads the changes of the tenant's keys through this node.</summary>
     private sealed class Changes(
-        Tenant tenant, byte[] prefix, bool isKey, Func<int, CancellationToken, ValueTask>? resize, CancellationToken cancellationToken)
+        Tenant tenant, byte[] prefix, WatchOptions options, Func<int, CancellationToken, ValueTask>? resize, CancellationToken cancellationToken)
         : IChangeSource
     {
         public long Now => tenant._executor.Now;
@@ -117,10 +117,11 @@ public sealed partial class Tenant
                 return ChangePage.Nothing;
             }
 
-            WatchCommand.Encode(operation.Command, cursor.Revision, (uint)maxBytes, isKey, prefix);
+            WatchCommand.Encode(operation.Command, cursor.Revision, (uint)maxBytes, options.IsKey, prefix);
             var length = 0;
             operation.HasRoomFor = room == int.MaxValue ? null : bytes => (length = bytes) <= room;
-            var page = await operation.RunAsync(tenant._executor, tenant.ReadChanges, cancellationToken).ConfigureAwait(false);
+            var page = await operation.RunAsync(tenant._executor, o => tenant.ReadChanges(o, options.HasEvents), cancellationToken)
+                .ConfigureAwait(false);
             if (length > room)
                 return page with { ReadWithMemory = () => ReadLongAsync(index, new(cursor.Number, page.Through), maxBytes, length) };
             if (ReferenceEquals(page, ChangePage.Nothing))
@@ -152,13 +153,14 @@ public sealed partial class Tenant
         return _keys.Layout != before ? Task.CompletedTask : refreshed.Task.WaitAsync(cancellationToken);
     }
 
-    private ChangePage ReadChanges(PendingOperation<ChangePage> operation)
+    private ChangePage ReadChanges(PendingOperation<ChangePage> operation, bool hasEvents)
     {
         // A read that has waited starts behind the entries without a matching change. The history may drop these soon.
         if (LacksRoom(operation))
             return new ChangePage([], WatchCommand.StartRevisionOf(operation.Command.Span));
         return operation.IsPartitionDivided
             ? ChangePage.Nothing
-            : ChangePage.Read(ReadResult(operation), (value, header) => ToEntry(operation, value, header.Revision, header.ExpireAt, header.Kind));
+            : ChangePage.Read(
+                ReadResult(operation), (value, header) => ToEntry(operation, value, header.Revision, header.ExpireAt, header.Kind), hasEvents);
     }
 }

@@ -10,4 +10,7 @@ public readonly record struct Change(ChangeType Type, ReadOnlyMemory<byte> Key, 
 {
     /// <summary>The key as UTF-8 text.</summary>
     public string Name => Encoding.UTF8.GetString(Key.Span);
+
+    /// <summary>See <see cref="Engine.State.Encoding.ChangedKeys.Events"/>; null without <see cref="WatchOptions.HasEvents"/>.</summary>
+    internal byte[]? Events { get; init; }
 }

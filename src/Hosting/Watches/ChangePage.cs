@@ -31,7 +31,7 @@ internal sealed record ChangePage(IReadOnlyList<(ulong Revision, IReadOnlyList<C
 
     /// <summary>Reads the result of a <see cref="WatchCommand"/>.</summary>
     /// <exception cref="RaftKvException">The group refused the command.</exception>
-    public static ChangePage Read(in CommandResult result, EntryReader read)
+    public static ChangePage Read(in CommandResult result, EntryReader read, bool hasEvents = false)
     {
         if (result.Status is not (ResultStatus.Ok or ResultStatus.NotYet or ResultStatus.Compacted))
             throw TenantChecks.ErrorOf(result, default);
@@ -40,22 +40,38 @@ internal sealed record ChangePage(IReadOnlyList<(ulong Revision, IReadOnlyList<C
             return new ChangePage([], through) { IsCompacted = true };
         var entries = new List<(ulong, IReadOnlyList<Change>)>();
         while (found.MoveNext())
-            entries.Add((found.Revision, ReadEntry(found.Changes, read)));
+            entries.Add((found.Revision, ReadEntry(found.Changes, read, hasEvents)));
         return new ChangePage(entries, through);
     }
 
-    /// <summary>Reads the changes of an entry. A batch can change a key several times. Only the last change was ever visible.</summary>
-    private static List<Change> ReadEntry(ReadOnlySpan<byte> encoded, EntryReader read)
+    /// <summary>Returns the last change of each key. A batch can change a key several times, but only the last change was ever visible.</summary>
+    public static IReadOnlyList<Change> KeepLast(IReadOnlyList<Change> changes)
+    {
+        if (changes.Count <= 1)
+            return changes;
+        var (first, last) = (0, new Dictionary<ReadOnlyMemory<byte>, int>(changes.Count, BytesComparer.Instance));
+        for (var i = 0; i < changes.Count; i++)
+        {
+            if (changes[i].Type == ChangeType.Cleared)
+                first = i;
+            else
+                last[changes[i].Key] = i;
+        }
+
+        return [.. changes.Where((c, i) => i >= first && (c.Type == ChangeType.Cleared || last[c.Key] == i))];
+    }
+
+    private static IReadOnlyList<Change> ReadEntry(ReadOnlySpan<byte> encoded, EntryReader read, bool hasEvents)
     {
         var changes = new List<Change>();
         for (var keys = new ChangedKeys(encoded); keys.MoveNext();)
-            changes.Add(new Change((ChangeType)keys.Kind, keys.Key.ToArray(), keys.Kind == ChangeKind.Put ? read(keys.Value, keys.Header) : null));
-        if (changes.Count == 1)
-            return changes;
-        changes.RemoveRange(0, Math.Max(0, changes.FindLastIndex(c => c.Type == ChangeType.Cleared)));
-        var last = new Dictionary<ReadOnlyMemory<byte>, int>(changes.Count, BytesComparer.Instance);
-        for (var i = 0; i < changes.Count; i++)
-            last[changes[i].Key] = i;
-        return [.. changes.Where((c, i) => c.Type == ChangeType.Cleared || last[c.Key] == i)];
+        {
+            changes.Add(new Change((ChangeType)keys.Kind, keys.Key.ToArray(), keys.Kind == ChangeKind.Put ? read(keys.Value, keys.Header) : null)
+            {
+                Events = hasEvents ? keys.Events.ToArray() : null,
+            });
+        }
+
+        return hasEvents ? changes : KeepLast(changes);
     }
 }

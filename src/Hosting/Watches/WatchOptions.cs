@@ -8,4 +8,7 @@ public readonly record struct WatchOptions
 
     /// <summary>True to watch a single key. False to watch all keys with the prefix.</summary>
     public bool IsKey { get; init; }
+
+    /// <summary>True to get <see cref="Change.Events"/>, and every change of a key in a batch instead of the last one.</summary>
+    internal bool HasEvents { get; init; }
 }

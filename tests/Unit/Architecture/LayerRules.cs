@@ -140,7 +140,7 @@ internal static partial class LayerRules
         ("src/Server/Audit", [$"{Hosting}.Audit"]),
         ("src/Server/Access", [$"{Consensus}.Tenants"]),
         ("src/Server/Resp/Protocol", [Engine, $"{Engine}.Buffers"]),
-        ("src/Server/Resp/Channels", [Engine, $"{Engine}.Buffers", Hosting, $"{Hosting}.Watches", $"{Resp}.Protocol"]),
+        ("src/Server/Resp/Channels", [Engine, $"{Engine}.Buffers", State, $"{State}.Encoding", Hosting, $"{Hosting}.Watches", $"{Resp}.Protocol"]),
         ("src/Server/Resp/Execution",
             [$"{Engine}*", $"{Consensus}*", Hosting, $"{Hosting}.Cluster", $"{Hosting}.Requests", $"{Resp}.Protocol", $"{Resp}.Channels",
             $"{Hosting}.Audit", $"{Hosting}.Node", $"{Server}.Access", $"{Server}.Audit"]),

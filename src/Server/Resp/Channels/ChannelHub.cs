@@ -36,6 +36,7 @@ internal sealed partial class ChannelHub(
         ?? (static item => ThreadPool.UnsafeQueueUserWorkItem(item, preferLocal: false));
     private readonly Lock _gate = new();
     private readonly Dictionary<string, TenantChannels> _tenants = [];
+    private readonly Dictionary<string, KeyEventSetting> _settings = [];
     private long _waitingBytes;
 
     /// <summary>The other nodes that answer a message with the number of their subscribers.</summary>
@@ -59,13 +60,41 @@ internal sealed partial class ChannelHub(
         {
             if (!_tenants.TryGetValue(tenant, out var channels))
                 return;
-            unneeded = channels.Remove(subscriber, name, isPattern);
+            channels.Remove(subscriber, name, isPattern);
+            unneeded = channels.TakeUnneededFeeds(_settings.GetValueOrDefault(tenant));
             if (channels.IsEmpty)
                 _tenants.Remove(tenant);
         }
 
         foreach (var events in unneeded)
             events.Dispose();
+    }
+
+    /// <summary>Returns the tenant's <c>notify-keyspace-events</c> on this node; null if no client has set it since the node's start.</summary>
+    public KeyEventSetting? FindSetting(string tenant)
+    {
+        lock (_gate)
+            return _settings.GetValueOrDefault(tenant);
+    }
+
+    public void ChangeSetting(string tenant, KeyEventSetting setting)
+    {
+        IReadOnlyCollection<KeyEvents> unneeded;
+        lock (_gate)
+        {
+            _settings[tenant] = setting;
+            unneeded = _tenants.GetValueOrDefault(tenant)?.TakeUnneededFeeds(setting) ?? [];
+        }
+
+        foreach (var events in unneeded)
+            events.Dispose();
+    }
+
+    /// <inheritdoc cref="TenantChannels.HasWidePatterns"/>
+    public bool HasWidePatterns(string tenant)
+    {
+        lock (_gate)
+            return _tenants.TryGetValue(tenant, out var channels) && channels.HasWidePatterns;
     }
 
     /// <summary>
@@ -77,7 +106,8 @@ internal sealed partial class ChannelHub(
         KeyEvents begun;
         lock (_gate)
         {
-            if (!_tenants.TryGetValue(tenant, out var channels) || !channels.HasKeyEventSubscribers || channels.Feeds.ContainsKey(database))
+            if (!_tenants.TryGetValue(tenant, out var channels) || !channels.NeedsFeeds(_settings.GetValueOrDefault(tenant))
+                || channels.Feeds.ContainsKey(database))
                 return;
             channels.Feeds.Add(database, begun = begin());
         }
@@ -99,7 +129,7 @@ internal sealed partial class ChannelHub(
         payload.CopyTo(kept.Span);
         broadcast(message);
         var question = Nodes.AskAll(message, TimeSpan.FromSeconds(message.Length / MinRate));
-        return new Publication(Deliver(null, tenant, channel, payload, kept, isKeyEvent: false), question);
+        return new Publication(Deliver(null, tenant, channel, payload, kept, skipsWidePatterns: false), question);
     }
 
     /// <summary>
@@ -161,12 +191,12 @@ internal sealed partial class ChannelHub(
 
     /// <summary>Delivers a message to this node's subscribers of a channel. Returns their number.</summary>
     /// <param name="tenant">Scope of the channel, see <see cref="Execution.RespSession.ChannelScope"/>.</param>
-    /// <param name="isKeyEvent">True for a keyspace notification. It reaches only patterns that begin with <c>__key</c>.</param>
-    public int Deliver(string tenant, ReadOnlySpan<byte> channel, ReadOnlySpan<byte> payload, bool isKeyEvent = false) =>
-        Deliver(null, tenant, channel, payload, default, isKeyEvent);
+    /// <param name="skipsWidePatterns">True to reach only patterns that begin with <c>__key</c>.</param>
+    public int Deliver(string tenant, ReadOnlySpan<byte> channel, ReadOnlySpan<byte> payload, bool skipsWidePatterns = false) =>
+        Deliver(null, tenant, channel, payload, default, skipsWidePatterns);
 
     private int Deliver(TenantChannels? channels, string tenant, ReadOnlySpan<byte> channel, ReadOnlySpan<byte> payload, ReadOnlyMemory<byte> kept,
-        bool isKeyEvent)
+        bool skipsWidePatterns)
     {
         PatternSubscribers[] patterns;
         lock (_gate)
@@ -181,7 +211,7 @@ internal sealed partial class ChannelHub(
         List<PatternSubscribers>? matching = null;
         foreach (var pattern in patterns)
         {
-            if ((!isKeyEvent || KeyEvents.IsKeyEventChannel(pattern.Name)) && pattern.Pattern.Matches(channel))
+            if ((!skipsWidePatterns || KeyEvents.IsKeyEventChannel(pattern.Name)) && pattern.Pattern.Matches(channel))
                 (matching ??= []).Add(pattern);
         }
 
@@ -250,7 +280,7 @@ internal sealed partial class ChannelHub(
             Interlocked.Add(ref _waitingBytes, -message.Cost);
             try
             {
-                Deliver(channels, tenant, message.Channel, message.Payload.Span, message.Payload, isKeyEvent: false);
+                Deliver(channels, tenant, message.Channel, message.Payload.Span, message.Payload, skipsWidePatterns: false);
             }
 #pragma warning disable CA1031 // on the thread pool it would end the process
             catch (Exception e)

@@ -1,4 +1,5 @@
 using System.Text;
+using RaftKv.Engine.State.Encoding;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Watches;
 
@@ -7,9 +8,9 @@ namespace RaftKv.Server.Resp.Channels;
 /// <summary>
 /// Redis keyspace notifications for one database of a tenant.
 /// Subscribers of <c>__keyspace@0__:KEY</c> receive the event, and subscribers of <c>__keyevent@0__:EVENT</c> the key.
-/// Events are set (hset, lpush, sadd, zadd or xadd for a collection), del and expired, whatever command caused them. They come from the
-/// change feed, on every node, in order for each key, while any client is subscribed to a channel or pattern that begins with
-/// <c>__key</c> (KeyEventsTests).
+/// They come from the change feed, on every node, in order for each key, while a subscription needs them (KeyEventsTests).
+/// With a <see cref="KeyEventSetting"/>, each command has its own events. Without one, a batch has one typical event for each key, which reaches
+/// only channels and patterns that begin with <c>__key</c>: programs for earlier versions rely on that (KeyEventSettingTests).
 /// </summary>
 internal sealed partial class KeyEvents : IThreadPoolWorkItem, IDisposable
 {
@@ -23,7 +24,7 @@ internal sealed partial class KeyEvents : IThreadPoolWorkItem, IDisposable
     private readonly ILogger _logger;
     private readonly byte[] _keyspace;
     private readonly byte[] _keyevent;
-    private readonly Action<Change> _onChange;
+    private readonly Action<Change>? _onChange;
     private readonly CancellationTokenSource _stop = new();
     private readonly CancellationToken _stopped;
 
@@ -35,7 +36,7 @@ internal sealed partial class KeyEvents : IThreadPoolWorkItem, IDisposable
         Action<Change>? onChange = null)
     {
         (_keyspace, _keyevent) = (Encoding.ASCII.GetBytes($"__keyspace@{database}__:"), Encoding.ASCII.GetBytes($"__keyevent@{database}__:"));
-        _onChange = onChange ?? Publish;
+        _onChange = onChange;
         (_hub, _scope, _watch, _from, _clock, _logger) = (hub, scope, watch, from, clock, logger);
         // The source may be disposed before the work item runs.
         _stopped = _stop.Token;
@@ -50,6 +51,10 @@ internal sealed partial class KeyEvents : IThreadPoolWorkItem, IDisposable
     public Func<string?> FindBeginning { get; init; } = static () => null;
 
     public static bool IsKeyEventChannel(ReadOnlySpan<byte> name) => name.StartsWith("__key"u8);
+
+    /// <summary>True if a pattern does not begin with <c>__key</c> and may still match notifications, such as <c>*</c>.</summary>
+    public static bool IsWidePattern(ReadOnlySpan<byte> pattern) =>
+        pattern.IndexOfAny("*?[\\"u8) is var special and >= 0 && "__ke"u8.StartsWith(pattern[..special]);
 
     /// <summary>Begins to read changes. Returns at the first wait.</summary>
     public void Execute() => _ = FollowAsync(_from, _stopped);
@@ -112,6 +117,12 @@ internal sealed partial class KeyEvents : IThreadPoolWorkItem, IDisposable
     {
         try
         {
+            if (_onChange is null)
+            {
+                Publish(batch.Changes);
+                return;
+            }
+
             foreach (var change in batch.Changes)
                 _onChange(change);
         }
@@ -123,31 +134,40 @@ internal sealed partial class KeyEvents : IThreadPoolWorkItem, IDisposable
         }
     }
 
-    /// <summary>The change feed knows the kind of a key, not the command. So one typical event stands for all changes of a kind.</summary>
-    private static ReadOnlySpan<byte> NameOfPut(KeyKind? kind) => kind switch
+    /// <summary>Returns the events of a batch in the order of Redis.</summary>
+    private static List<(KeyEvent Cause, ReadOnlyMemory<byte> Key)> EventsOf(IReadOnlyList<Change> changes)
     {
-        KeyKind.Hash => "hset"u8,
-        KeyKind.List => "lpush"u8,
-        KeyKind.Set => "sadd"u8,
-        KeyKind.SortedSet => "zadd"u8,
-        KeyKind.Stream => "xadd"u8,
-        _ => "set"u8,
-    };
-
-    private void Publish(Change change)
-    {
-        var name = change.Type switch
+        var events = new List<(KeyEvent Cause, ReadOnlyMemory<byte> Key)>(changes.Count);
+        foreach (var change in changes)
         {
-            ChangeType.Put => NameOfPut(change.Entry?.Kind),
-            ChangeType.Deleted => "del"u8,
-            ChangeType.Expired => "expired"u8,
-            _ => default,
-        };
-        // As in Redis, clearing a database sends no notification for each key.
-        if (name.IsEmpty)
-            return;
-        _hub.Deliver(_scope, [.. _keyspace, .. change.Key.Span], name, isKeyEvent: true);
-        _hub.Deliver(_scope, [.. _keyevent, .. name], change.Key.Span, isKeyEvent: true);
+            foreach (var number in change.Events is [_, ..] known ? known : [(byte)KeyEvent.Write])
+            {
+                var cause = number == (byte)KeyEvent.Write ? KeyEventNames.TypicalOf(change) : (KeyEvent)number;
+                // A rename writes its target first.
+                var isEarlier = cause == KeyEvent.RenameFrom && events is [.., (KeyEvent.RenameTo, var target)]
+                    && !target.Span.SequenceEqual(change.Key.Span);
+                events.Insert(isEarlier ? events.Count - 1 : events.Count, (cause, change.Key));
+            }
+        }
+
+        return events;
+    }
+
+    private void Publish(IReadOnlyList<Change> changes)
+    {
+        var setting = _hub.FindSetting(_scope);
+        var events = setting is null ? ChangePage.KeepLast(changes).Select(c => (KeyEventNames.TypicalOf(c), c.Key)) : EventsOf(changes);
+        var flags = setting ?? KeyEventSetting.Default;
+        foreach (var (cause, key) in events)
+        {
+            if (KeyEventNames.Find(cause) is not var (flag, text) || !flags.Has(flag))
+                continue;
+            var name = Encoding.ASCII.GetBytes(text);
+            if (flags.Has('K'))
+                _hub.Deliver(_scope, [.. _keyspace, .. key.Span], name, skipsWidePatterns: setting is null);
+            if (flags.Has('E'))
+                _hub.Deliver(_scope, [.. _keyevent, .. name], key.Span, skipsWidePatterns: setting is null);
+        }
     }
 
     [LoggerMessage(12, LogLevel.Error, "keyspace notifications of tenant {tenant} were skipped after an internal error")]

@@ -345,7 +345,12 @@ internal static partial class CommandTable
             Subcommand("config|resetstat", 2, CommandFlags.Admin | AlwaysNoScript, "",
                 "No effect: the counters belong to all tenants.", ConfigCommands.ResetStat),
             Subcommand("config|set", -4, CommandFlags.Admin | AlwaysNoScript,
-                "<setting> <value> ...", "Accepts only the value that a setting already has.", ConfigCommands.Set),
+                "<setting> <value> ...", "Sets notify-keyspace-events. Other settings keep their values.", ConfigCommands.Set) with
+            {
+                Encode = ConfigCommands.SetAndFollow,
+                NeedsGroupWhen = ConfigCommands.StartsEvents,
+                IsLocalInMulti = true,
+            },
         ]) with { Flags = CommandFlags.Admin | AlwaysNoScript },
         Container("function", "scripting", "Functions are not supported.",
         [
@@ -429,7 +434,7 @@ internal static partial class CommandTable
         OnNode(name, -2, Subscription, "pubsub", summary, PubSubCommands.Subscribe) with
         {
             Encode = KeyEventCommands.Subscribe,
-            NeedsGroupWhen = static (_, a) => KeyEventCommands.HasKeyEventChannel(a),
+            NeedsGroupWhen = KeyEventCommands.HasKeyEventChannel,
             IsAllowedWhileSubscribed = true,
         };
 

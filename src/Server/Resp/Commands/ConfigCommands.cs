@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Text;
 using RaftKv.Consensus.Tenants;
+using RaftKv.Server.Resp.Channels;
 using RaftKv.Server.Resp.Execution;
 using RaftKv.Server.Resp.Protocol;
 
@@ -9,7 +10,8 @@ namespace RaftKv.Server.Resp.Commands;
 /// <summary>
 /// CONFIG GET and SET, for monitors, test suites and libraries that read or change settings of Redis. Settings of a
 /// node come from its command line and concern all tenants, so a client cannot change them. SET accepts the value that
-/// a setting already has and refuses all others, so the reply OK is always true.
+/// a setting already has and refuses all others, so the reply OK is always true. The exception is <c>notify-keyspace-events</c>,
+/// which each tenant sets for itself on each node.
 /// </summary>
 internal static class ConfigCommands
 {
@@ -17,12 +19,6 @@ internal static class ConfigCommands
     private const int MaxPatterns = 64;
 
     private const string Notifications = "notify-keyspace-events";
-
-    /// <summary>
-    /// Event classes that CONFIG SET accepts: those that exist here, and those of data types, evictions and modules,
-    /// which do not occur. Not m (misses) and n (new keys), because these events are not sent.
-    /// </summary>
-    private const string EventClasses = "KEAg$lshzxetd";
 
     /// <summary>Settings that only tune the memory of Redis. No data depends on them, so SET accepts any number from the minimum on.</summary>
     private static readonly (string Name, int Value, int Minimum)[] Tunings =
@@ -62,7 +58,7 @@ internal static class ConfigCommands
         ("slowlog-log-slower-than", static _ => "-1"),
         ("latency-monitor-threshold", static _ => "0"),
         ("latency-tracking", static _ => "no"),
-        (Notifications, static _ => "AKE"),
+        (Notifications, static s => EventsOf(s).ToString()),
         .. Tunings.Select(static t => (t.Name, (Func<RespSession, string>)(_ => Text(t.Value)))),
         ("proto-max-bulk-len", static s => Text(s.Server.Limits.MaxValueBytes)),
         ("client-query-buffer-limit", static s => Text(s.Server.Limits.MaxCommandBytes)),
@@ -100,47 +96,67 @@ internal static class ConfigCommands
     /// <summary>CONFIG SET name value [name value ...]</summary>
     public static void Set(RespSession session, RespArguments a)
     {
-        if (a.Count % 2 != 0)
-        {
-            session.Writer.Error(Replies.Syntax);
-            return;
-        }
-
-        var (names, refusal) = (new HashSet<int>(), (string?)null);
-        for (var i = 2; i < a.Count; i += 2)
-        {
-            var name = Encoding.Latin1.GetString(a[i][..Math.Min(a[i].Length, GlobPattern.MaxBytes)]);
-            var setting = Array.FindIndex(Settings, s => s.Name.Equals(name, StringComparison.OrdinalIgnoreCase));
-            if (setting < 0)
-            {
-                session.Writer.Error($"ERR Unknown option or number of arguments for CONFIG SET - '{CommandIndex.Quote(a[i])}'");
-                return;
-            }
-
-            var value = Encoding.Latin1.GetString(a[i + 1][..Math.Min(a[i + 1].Length, GlobPattern.MaxBytes)]);
-            refusal ??= names.Add(setting) ? RefusalOf(Settings[setting].Name, Settings[setting].Value(session), value)
-                : Refuse(Settings[setting].Name, "duplicate parameter");
-        }
-
-        // Without the values: one of them can be a password.
-        session.BeginAudit($"CONFIG SET {string.Join(' ', names.Select(n => Settings[n].Name))}")?.End(refusal ?? "OK");
-        if (refusal is null)
-            session.Writer.Ok();
-        else
-            session.Writer.Error(refusal);
+        ReadSet(session, a).Complete(session);
+        KeyEventCommands.FollowMissing(session);
     }
+
+    /// <summary>True if CONFIG SET switches on events for patterns that clients have subscribed to before.</summary>
+    public static bool StartsEvents(RespSession session, RespArguments a) =>
+        session.Server.Channels.HasWidePatterns(session.ChannelScope) && ReadSet(session, a) is { Refusal: null, Events.IsOn: true };
+
+    /// <summary>CONFIG SET with <see cref="StartsEvents"/>: the subscribers get every change after the reply.</summary>
+    public static ReplyPlan SetAndFollow(RespSession session, RespArguments a, CommandSink sink) =>
+        KeyEventCommands.FollowAll(session, sink, ReadSet(session, a).Complete);
 
     /// <summary>CONFIG RESETSTAT has no effect: the counters belong to all tenants.</summary>
     public static void ResetStat(RespSession session, RespArguments a) => session.Writer.Ok();
+
+    private static KeyEventSetting EventsOf(RespSession session) =>
+        session.Server.Channels.FindSetting(session.ChannelScope) ?? KeyEventSetting.Default;
+
+    private static SetRequest ReadSet(RespSession session, RespArguments a)
+    {
+        if (a.Count % 2 != 0)
+            return new(Replies.Syntax);
+        var (names, refusal, events) = (new List<string>(), (string?)null, (KeyEventSetting?)null);
+        for (var i = 2; i < a.Count; i += 2)
+        {
+            var given = Encoding.Latin1.GetString(a[i][..Math.Min(a[i].Length, GlobPattern.MaxBytes)]);
+            var (name, current) = Array.Find(Settings, s => s.Name.Equals(given, StringComparison.OrdinalIgnoreCase));
+            if (name is null)
+                return new($"ERR Unknown option or number of arguments for CONFIG SET - '{CommandIndex.Quote(a[i])}'");
+            var value = Encoding.Latin1.GetString(a[i + 1][..Math.Min(a[i + 1].Length, GlobPattern.MaxBytes)]);
+            if (names.Contains(name))
+            {
+                refusal ??= Refuse(name, "duplicate parameter");
+                continue;
+            }
+
+            names.Add(name);
+            refusal ??= name == Notifications ? ReadEvents(session, value, out events) : RefusalOf(name, current(session), value);
+        }
+
+        return new(refusal, string.Join(' ', names), events);
+    }
+
+    /// <summary>Returns a refusal or null. A token that can only read changes nothing, and may ask for flags that are set already.</summary>
+    private static string? ReadEvents(RespSession session, string value, out KeyEventSetting? events)
+    {
+        events = null;
+        if (KeyEventSetting.Parse(value) is not { } wanted)
+            return Refuse(Notifications, $"allowed event classes are {KeyEventSetting.Flags}");
+        if (session.Grant is { Role: TokenRole.ReadOnly } grant)
+            return EventsOf(session).Includes(wanted) ? null : $"NOPERM The token '{grant.Name}' can only read, and cannot change {Notifications}";
+        events = wanted;
+        return null;
+    }
 
     private static string? RefusalOf(string name, string current, string value)
     {
         if (Array.FindIndex(Tunings, t => t.Name == name) is var tuning and >= 0)
             return BytesOf(value) >= Tunings[tuning].Minimum ? null : Refuse(name, "argument couldn't be parsed into an integer");
-        var isTrue = name == Notifications ? value.All(EventClasses.Contains) : value.Equals(current, StringComparison.OrdinalIgnoreCase)
-            || (BytesOf(value) is { } bytes && bytes == BytesOf(current));
-        var reason = name == Notifications ? $"allowed event classes are {EventClasses}" : $"the value is '{current}', and clients cannot change it";
-        return isTrue ? null : Refuse(name, reason);
+        var isTrue = value.Equals(current, StringComparison.OrdinalIgnoreCase) || (BytesOf(value) is { } bytes && bytes == BytesOf(current));
+        return isTrue ? null : Refuse(name, $"the value is '{current}', and clients cannot change it");
     }
 
     private static string Refuse(string name, string reason) => $"ERR CONFIG SET failed (possibly related to argument '{name}') - {reason}";
@@ -165,4 +181,25 @@ internal static class ConfigCommands
     }
 
     private static string Text(long number) => number.ToString(CultureInfo.InvariantCulture);
+
+    /// <summary>A checked CONFIG SET.</summary>
+    /// <param name="Names">Names for the audit log, without the values: one of them can be a password. Null if the command is malformed.</param>
+    /// <param name="Events">The new setting for notifications; null if it stays.</param>
+    private sealed record SetRequest(string? Refusal, string? Names = null, KeyEventSetting? Events = null)
+    {
+        public void Complete(RespSession session)
+        {
+            if (Names is not null)
+                session.BeginAudit($"CONFIG SET {Names}")?.End(Refusal ?? "OK");
+            if (Refusal is not null)
+            {
+                session.Writer.Error(Refusal);
+                return;
+            }
+
+            if (Events is not null)
+                session.Server.Channels.ChangeSetting(session.ChannelScope, Events);
+            session.Writer.Ok();
+        }
+    }
 }

@@ -78,11 +78,11 @@ internal static class KeyEventCommands
         return ReadNextDatabase(s, operation, request);
     };
 
-    public static bool HasKeyEventChannel(RespArguments a)
+    public static bool HasKeyEventChannel(RespSession session, RespArguments a)
     {
         for (var i = 1; i < a.Count; i++)
         {
-            if (KeyEvents.IsKeyEventChannel(a[i]))
+            if (GetsEvents(session, a[i], PubSubCommands.IsPattern(a)))
                 return true;
         }
 
@@ -104,11 +104,52 @@ internal static class KeyEventCommands
 
     public static ReplyPlan Subscribe(RespSession session, RespArguments a, CommandSink sink)
     {
-        var request = new SubscriptionRequest(PubSubCommands.IsPattern(a));
-        if (PubSubCommands.DescribeRefusal(session, a, request.IsPattern) is { } refusal)
+        var (isPattern, names) = (PubSubCommands.IsPattern(a), new List<byte[]>());
+        if (PubSubCommands.DescribeRefusal(session, a, isPattern) is { } refusal)
             return ReplyPlan.Fail(refusal);
+        var request = new SubscriptionRequest(s =>
+        {
+            s.Channel.Begin(silent: false);
+            names.ForEach(name => s.Subscribe(name, isPattern));
+        });
         for (var i = 1; i < a.Count; i++)
-            request.Add(a[i].ToArray());
+        {
+            names.Add(a[i].ToArray());
+            if (GetsEvents(session, a[i], isPattern))
+                request.Add(a[i], isPattern);
+        }
+
+        return ReadPositions(session, request, sink);
+    }
+
+    /// <summary>Begins the notifications of all databases, for a command that switches them on. <paramref name="complete"/> does that.</summary>
+    public static ReplyPlan FollowAll(RespSession session, CommandSink sink, Action<RespSession> complete)
+    {
+        var request = new SubscriptionRequest(complete);
+        request.Add("*"u8, isPattern: true);
+        return ReadPositions(session, request, sink);
+    }
+
+    /// <summary>
+    /// Begins the notifications that wide patterns lack, for database 0, the selected one and new ones, without waiting for positions. They
+    /// lack them after CONFIG SET inside MULTI, or if a subscription and the setting came at the same moment.
+    /// </summary>
+    public static void FollowMissing(RespSession session)
+    {
+        if (!HasEventsOn(session) || !session.Server.Channels.HasWidePatterns(session.ChannelScope))
+            return;
+        Follow(session.Server, session.ChannelScope, session.KeysOf(0), 0, null);
+        Follow(session.Server, session.ChannelScope, session.Keys, session.Database, null);
+        FollowCatalogue(session, null);
+    }
+
+    private static bool HasEventsOn(RespSession session) => session.Server.Channels.FindSetting(session.ChannelScope) is { IsOn: true };
+
+    private static bool GetsEvents(RespSession session, ReadOnlySpan<byte> name, bool isPattern) =>
+        KeyEvents.IsKeyEventChannel(name) || (isPattern && KeyEvents.IsWidePattern(name) && HasEventsOn(session));
+
+    private static ReplyPlan ReadPositions(RespSession session, SubscriptionRequest request, CommandSink sink)
+    {
         WatchCommand.Encode(sink.BeginCommand(), 0, 0, isWhole: false, []);
         // The first request goes to the selected database if it is the only one, else to the catalogue.
         return !request.CoversAllDatabases && request.Databases.SetEquals([session.Database])
@@ -116,7 +157,7 @@ internal static class KeyEventCommands
             : new ReplyPlan { Write = CatalogueRead, ResultCount = 1, IsExclusive = true, IsForCatalogue = true, State = request };
     }
 
-    /// <summary>Reads the partitions of the next database, or subscribes if there is none left.</summary>
+    /// <summary>Reads the partitions of the next database, or completes the request if there is none left.</summary>
     private static bool ReadNextDatabase(RespSession session, RespOperation operation, SubscriptionRequest request)
     {
         request.Revisions.Clear();
@@ -129,9 +170,7 @@ internal static class KeyEventCommands
             return false;
         }
 
-        session.Channel.Begin(silent: false);
-        foreach (var name in request.Names)
-            session.Subscribe(name, request.IsPattern);
+        request.Complete(session);
         foreach (var (database, position) in request.Feeds)
         {
             if (database == Catalogue)
@@ -140,13 +179,14 @@ internal static class KeyEventCommands
                 Follow(session.Server, session.ChannelScope, session.KeysOf(database), database, position);
         }
 
+        FollowMissing(session);
         return true;
     }
 
     private static void Follow(ServerContext server, string channels, IKeyRouter keys, int database, string? position, bool isNew = false) =>
         server.Channels.StartKeyEvents(channels, database, () =>
         {
-            var changes = server.WatchKeys?.Invoke(keys) ?? Watch(server, keys, ""u8);
+            var changes = server.WatchKeys?.Invoke(keys) ?? Watch(server, keys, ""u8, hasEvents: true);
             return new KeyEvents(server.Channels, channels, changes, position, server.Clock, server.Logger, database)
             {
                 IsNew = isNew, FindBeginning = () => PositionOf(keys, [.. Enumerable.Repeat(1UL, keys.Partitions)]),
@@ -172,22 +212,21 @@ internal static class KeyEventCommands
         }
     }
 
-    private static WatchChanges Watch(ServerContext server, IKeyRouter keys, ReadOnlySpan<byte> prefix)
+    private static WatchChanges Watch(ServerContext server, IKeyRouter keys, ReadOnlySpan<byte> prefix, bool hasEvents = false)
     {
         var tenant = new Tenant(server.Executor, keys, new CommandLimits(), server.RequestTimeout);
         var begin = prefix.ToArray();
-        return (from, stopped) => tenant.WatchAsync(begin, new WatchOptions { From = from }, stopped);
+        return (from, stopped) => tenant.WatchAsync(begin, new WatchOptions { From = from, HasEvents = hasEvents }, stopped);
     }
 
     /// <summary>Returns the position after the revisions of all partitions; null if the partitions have changed.</summary>
     private static string? PositionOf(IKeyRouter keys, ReadOnlySpan<ulong> revisions) =>
         keys.Layout is { } layout && layout.Partitions.Count == revisions.Length ? WatchPosition.Format(layout, revisions) : null;
 
-    /// <summary>The channels that a client subscribes to, and the change feeds that they need.</summary>
-    private sealed record SubscriptionRequest(bool IsPattern)
+    /// <summary>The change feeds that subscriptions need.</summary>
+    /// <param name="Complete">Executes the command and writes its reply, after the positions were read.</param>
+    private sealed record SubscriptionRequest(Action<RespSession> Complete)
     {
-        public List<byte[]> Names { get; } = [];
-
         /// <summary>Databases whose partitions have not been read.</summary>
         public SortedSet<int> Databases { get; } = [];
 
@@ -200,19 +239,11 @@ internal static class KeyEventCommands
         /// <summary>Databases with the start positions of their change feeds.</summary>
         public List<(int Database, string? Position)> Feeds { get; } = [];
 
-        public void Add(byte[] name)
+        public void Add(ReadOnlySpan<byte> name, bool isPattern)
         {
-            Names.Add(name);
-            if (!KeyEvents.IsKeyEventChannel(name))
-                return;
-            if (DatabaseOf(name, IsPattern) is { } database)
-            {
-                Databases.Add(database);
-                return;
-            }
-
-            Databases.Add(0);
-            CoversAllDatabases |= IsPattern;
+            var database = DatabaseOf(name, isPattern);
+            Databases.Add(database ?? 0);
+            CoversAllDatabases |= isPattern && database is null;
         }
     }
 }

@@ -33,7 +33,16 @@ public sealed partial class RedisComparisonTests
     private static Task CompareAsync(int seed, int partitions, int steps, Func<Random, string, bool, string[]> draw) =>
         CompareAsync(seed, partitions, (random, pair) => StepAsync(random, pair, draw), steps);
 
-    private static async Task CompareAsync(int seed, int partitions, Func<Random, Pair, Task> stepAsync, int steps = 2_000)
+    private static Task CompareAsync(int seed, int partitions, Func<Random, Pair, Task> stepAsync, int steps = 2_000) =>
+        ConnectAsync(seed, partitions, async pairs =>
+        {
+            var random = new Random(seed);
+            for (var step = CaseCount.Or(steps); step > 0; step--)
+                await stepAsync(random, pairs[random.Next(pairs.Count)]);
+        });
+
+    /// <summary>Starts both servers, and runs a test with three pairs of connections. The first pair uses RESP3.</summary>
+    private static async Task ConnectAsync(int seed, int partitions, Func<List<Pair>, Task> testAsync)
     {
         Skip.IfNot(File.Exists(Program), $"{Program} is missing: apt-get install redis-server");
         var port = FreePorts.Take();
@@ -59,9 +68,7 @@ public sealed partial class RedisComparisonTests
 
             pairs[0].Theirs(["HELLO", "3"]);
             await pairs[0].OursAsync(["HELLO", "3"]);
-            var random = new Random(seed);
-            for (var step = CaseCount.Or(steps); step > 0; step--)
-                await stepAsync(random, pairs[random.Next(pairs.Count)]);
+            await testAsync(pairs);
         }
         finally
         {
@@ -156,6 +163,10 @@ public sealed partial class RedisComparisonTests
 
         /// <summary>Commands since MULTI; null outside of it.</summary>
         public List<string[]>? Queued { get; private set; }
+
+        public RespFixture.Client Ours => ours;
+
+        public Stream TheirStream => _stream;
 
         public string Theirs(string[] command) => TranscriptRecorder.Call(_stream, [.. command]);
 

@@ -62,7 +62,7 @@ internal static class TranscriptRecorder
         return reply.ToString();
     }
 
-    private static void ReadReply(Stream stream, StringBuilder reply)
+    public static void ReadReply(Stream stream, StringBuilder reply)
     {
         var start = reply.Length;
         do
