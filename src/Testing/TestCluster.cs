@@ -24,6 +24,9 @@ public sealed class TestCluster : IAsyncDisposable
     /// <summary>Maximum time for which replicas may lag behind at the end of a test.</summary>
     private static readonly TimeSpan MaxLag = TimeSpan.FromSeconds(2);
 
+    /// <summary>Maximum time for which <see cref="Leader"/> waits for an election.</summary>
+    private static readonly TimeSpan MaxElection = TimeSpan.FromSeconds(30);
+
     private readonly SemaphoreSlim _advancing = new(1);
     private bool _hasCommands;
 
@@ -56,12 +59,18 @@ public sealed class TestCluster : IAsyncDisposable
     /// <summary>The clock by which keys and locks of the cluster expire.</summary>
     public TestClock Clock { get; }
 
-    /// <summary>The node that leads the group of the default tenant.</summary>
-    /// <exception cref="InvalidOperationException">No node that runs and reaches the others knows a leader at the moment.</exception>
-    public TestNode Leader =>
-        Nodes.Where(n => n.IsReachable).Select(n => n.Node.Describe().Groups.First(g => g.Id == n.Node.DefaultGroup).Leader).OfType<string>()
-            .Select(name => Nodes.First(n => n.Name == name)).FirstOrDefault(n => n.IsReachable)
-        ?? throw new InvalidOperationException("The cluster has no leader at the moment. A write to it waits until there is one.");
+    /// <summary>The node that leads the group of the default tenant. Waits for an election if a majority of the group can hold one.</summary>
+    /// <exception cref="InvalidOperationException">No node that runs and reaches the others knows a leader, and the group has no majority or
+    /// elects none within 30 s.</exception>
+    public TestNode Leader
+    {
+        get
+        {
+            TestNode? leader = null;
+            SpinWait.SpinUntil(() => (leader = FindLeader()) is not null || !CanElectLeader(), MaxElection);
+            return leader ?? throw new InvalidOperationException("The cluster has no leader at the moment. A write to it waits until there is one.");
+        }
+    }
 
     /// <summary>Starts a cluster and waits until every node serves requests.</summary>
     /// <param name="nodes">Number of nodes, from 1 to 7. One is enough for most tests, and three to test failures.</param>
@@ -114,6 +123,17 @@ public sealed class TestCluster : IAsyncDisposable
             throw new InvalidOperationException(
                 $"The replicas of group {group} have different states. The code of a command has to write the same on every node: no clock, random "
                 + "number or setting, and no order of a HashSet or Dictionary.");
+    }
+
+    private TestNode? FindLeader() =>
+        Nodes.Where(n => n.IsReachable).Select(n => n.Node.Describe().Groups.First(g => g.Id == n.Node.DefaultGroup).Leader).OfType<string>()
+            .Select(name => Nodes.First(n => n.Name == name)).FirstOrDefault(n => n.IsReachable);
+
+    private bool CanElectLeader()
+    {
+        var reachable = Nodes.Where(n => n.IsReachable).ToList();
+        var replicas = reachable.SelectMany(n => n.Node.Runtime.Views.Where(v => v.HasReplica && v.Group == n.Node.DefaultGroup));
+        return replicas.MaxBy(v => v.AppliedIndex) is { } newest && NodesWithMajority(newest, reachable).Count > 0;
     }
 
     /// <summary>Returns a group whose replicas have applied the same entries with different effects; null if there is none.</summary>

@@ -19,7 +19,7 @@ public sealed class RateLimiterClusterTests
         await using var cluster = await TestCluster.StartAsync(3, o => o.RequestTimeout = TimeSpan.FromMinutes(1));
         await ExpectGrantsAsync(10, cluster.Nodes.Select(n => n.Tenant));
         await cluster.Clock.AdvanceAsync(4.5 * Day);
-        var leader = await FindLeaderAsync();
+        var leader = cluster.Leader;
         var draining = ExpectGrantsAsync(4, cluster.Nodes.Where(n => n != leader).Select(n => n.Tenant));
         await leader.KillAsync();
         await draining;
@@ -29,22 +29,6 @@ public sealed class RateLimiterClusterTests
         await ExpectGrantsAsync(1, cluster.Nodes.Select(n => n.Tenant));
         await cluster.Clock.AdvanceAsync(100 * Day);
         await ExpectGrantsAsync(10, cluster.Nodes.Select(n => n.Tenant));
-
-        async Task<TestNode> FindLeaderAsync()
-        {
-            while (true)
-            {
-                await cluster.Tenant.GetAsync("k");
-                try
-                {
-                    return cluster.Leader;
-                }
-                catch (InvalidOperationException)
-                {
-                    // An election has begun after the read.
-                }
-            }
-        }
     }
 
     [Fact]

@@ -89,7 +89,8 @@ public class TestClusterTests
     public async Task A_holder_that_cannot_renew_its_lock_knows_of_the_loss_when_the_advance_ends(string fault)
     {
         await using var cluster = await TestCluster.StartAsync(3);
-        var (leader, holder) = (cluster.Leader, cluster.Nodes.First(n => n != cluster.Leader));
+        var leader = cluster.Leader;
+        var holder = cluster.Nodes.First(n => n != leader);
         var held = await holder.Tenant.LockAsync("job", new LockOptions { TimeToLive = TimeSpan.FromHours(1) });
         if (fault == "cut off")
             holder.CutOff();
@@ -148,7 +149,8 @@ public class TestClusterTests
     public async Task The_clock_advances_when_most_nodes_run_but_one_group_has_no_majority()
     {
         await using var cluster = await StartFiveNodesAsync();
-        var voters = cluster.Leader.Node.Describe().Groups.First(g => g.Id == cluster.Leader.Node.DefaultGroup).Voters;
+        var leader = cluster.Leader.Node;
+        var voters = leader.Describe().Groups.First(g => g.Id == leader.DefaultGroup).Voters;
         await cluster.Tenant.PutAsync("k", "v", new WriteOptions { ExpiresAfter = TimeSpan.FromHours(1) });
         var lost = cluster.Nodes.Where(n => voters.Take(2).Contains(n.Name)).ToList();
         lost.ForEach(n => n.CutOff());
@@ -176,6 +178,17 @@ public class TestClusterTests
     }
 
     [Fact]
+    public async Task A_cluster_without_a_majority_has_no_leader_to_wait_for()
+    {
+        await using var cluster = await TestCluster.StartAsync(3);
+        await Task.WhenAll(cluster.Nodes.Select(n => n.KillAsync()));
+        await cluster.Nodes[1].RestartAsync();
+        Assert.Throws<InvalidOperationException>(() => cluster.Leader);
+        await cluster.Nodes[2].RestartAsync();
+        Assert.NotEqual(cluster.Nodes[0], cluster.Leader);
+    }
+
+    [Fact]
     public async Task A_single_node_keeps_its_data_when_it_is_killed()
     {
         await using var cluster = await TestCluster.StartAsync();
@@ -190,13 +203,14 @@ public class TestClusterTests
     [Fact]
     public async Task Requests_through_a_paused_leader_wait_while_the_others_go_on()
     {
-        await using var cluster = await TestCluster.StartAsync(3);
+        await using var cluster = await TestCluster.StartAsync(3, options => options.RequestTimeout = TimeSpan.FromMinutes(1));
         var paused = cluster.Leader;
         var other = cluster.Nodes.First(n => n != paused);
         paused.Pause();
         var waiting = paused.Tenant.IncrementAsync("n", 10).AsTask();
-        Assert.Equal(1, await other.Tenant.IncrementAsync("n"));
+        // The property waits for the election.
         Assert.NotEqual(paused, cluster.Leader);
+        Assert.Equal(1, await other.Tenant.IncrementAsync("n"));
         Assert.False(waiting.IsCompleted);
         paused.Resume();
         Assert.Equal(11, await waiting.WaitAsync(Patience));
@@ -205,7 +219,7 @@ public class TestClusterTests
     [Fact]
     public async Task A_node_that_is_cut_off_refuses_requests_until_it_reaches_the_others_again()
     {
-        await using var cluster = await TestCluster.StartAsync(3, options => options.RequestTimeout = TimeSpan.FromSeconds(10));
+        await using var cluster = await TestCluster.StartAsync(3, options => options.RequestTimeout = Patience);
         var alone = cluster.Leader;
         alone.CutOff();
         var soon = new WriteOptions { Timeout = TimeSpan.FromMilliseconds(50) };
