@@ -225,7 +225,7 @@ async function refreshKey() {
       return
     // Without the list of changes, a change in another page of a collection would stay unnoticed.
     if (isEdited() || (before.page && entry.page && !filter.watch.checked))
-      return say('Another client has changed this key.', true)
+      return say($('message').textContent === changedText ? changedText : 'Another client has changed this key.', true)
     edit(entry)
     say('')
   } catch (error) {

@@ -92,6 +92,8 @@ public sealed class ConsoleTests(Browser browser) : IClassFixture<Browser>, IDis
         await Expect(page.GetByText("Another client has changed this key.")).ToBeVisibleAsync();
         await page.GetByRole(AriaRole.Button, new() { Name = "Save" }).ClickAsync();
         await Expect(page.GetByText("Select it again to see its value.")).ToBeVisibleAsync();
+        await page.EvaluateAsync("refreshKey()");
+        await Expect(page.GetByText("Select it again to see its value.")).ToBeVisibleAsync();
         Assert.Equal("5", (await orders.GetAsync("a/b ä"))?.Text);
 
         await page.GetByRole(AriaRole.Button, new() { Name = "a/b ä" }).ClickAsync();
@@ -208,9 +210,10 @@ public sealed class ConsoleTests(Browser browser) : IClassFixture<Browser>, IDis
     [BrowserFact]
     public async Task The_page_finds_a_node_that_was_restarted()
     {
-        var node = await HttpNode.StartAsync(view => view with { Describe = Describe });
+        var port = FreePorts.Take();
+        var node = await HttpNode.StartAsync(view => view with { Describe = Describe }, port: port);
         var page = await browser.OpenAsync(node.Address);
-        var (headline, port) = (page.GetByRole(AriaRole.Heading, new() { Level = 1 }), node.Port);
+        var headline = page.GetByRole(AriaRole.Heading, new() { Level = 1 });
         // The page as the node sends it has the headline already.
         await Expect(page.GetByText("live", new() { Exact = true })).ToBeVisibleAsync();
         await node.DisposeAsync();
