@@ -401,6 +401,9 @@ public sealed class RaftKvOptions
     /// </summary>
     internal IList<string> WithoutValue { get; } = [];
 
+    /// <summary>Changes settings of the transport that have no option. For tests.</summary>
+    internal Func<TransportOptions, TransportOptions> AdjustTransport { get; init; } = static transport => transport;
+
     /// <summary>True if the options leave it to the node to choose its address.</summary>
     private bool HasNoAddress => Members is { Count: 0 } && ListenAddress is null
         && (Join is null ? NodeName is "" : HostPort.TryParse(Join, AddressUse.Advertise, out var member, out _) && member.IsLoopback);

@@ -415,6 +415,7 @@ internal static class NodeStarter
             Reactor = Reactor.HasSockets ? reactor : null,
             Security = security,
         }.For(options.ElectionTimeout);
+        transport = options.AdjustTransport(transport);
         return new TcpTransport(own, transport, registry, versions, starts, handler, loggers.CreateLogger<TcpTransport>());
     }
 

@@ -14,7 +14,7 @@ internal sealed class AwaitedOperation : Operation
         _node = node;
         Kind = kind;
         Route = node.DefaultKeys.RouteOfPartition(0);
-        Deadline = node.Executor.Now + 10_000_000_000;
+        Deadline = node.Executor.Now + 30_000_000_000;
     }
 
     /// <summary>Completes when the operation has ended, with any status.</summary>

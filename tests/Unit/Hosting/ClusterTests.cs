@@ -1,6 +1,4 @@
-using RaftKv.Consensus.Groups;
 using RaftKv.Engine.State;
-using RaftKv.Hosting;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Hosting;
@@ -38,7 +36,7 @@ public class ClusterTests
         await using var cluster = new TestCluster(3);
         await cluster.StartAllAsync();
         Assert.Equal(1, await TestCluster.IncrementAsync(cluster[0], "n"));
-        var leader = LeaderOf(cluster[0]);
+        var leader = cluster.IndexOf(await cluster[0].AwaitLeaderAsync());
         var survivor = (leader + 1) % 3;
         await cluster.StopAsync(leader);
         for (var i = 2; i <= 100; i++)
@@ -62,7 +60,7 @@ public class ClusterTests
         });
         await cluster.StartAllAsync();
         await TestCluster.PutAsync(cluster[0], "first", "1");
-        var follower = Enumerable.Range(0, 3).First(i => i != LeaderOf(cluster[0]));
+        var follower = await cluster[0].AwaitLeaderAsync() == "n1" ? 1 : 0;
         var other = Enumerable.Range(0, 3).First(i => i != follower);
         await cluster.StopAsync(follower);
         var value = new string('x', 4096);
@@ -72,11 +70,7 @@ public class ClusterTests
         Assert.Equal("1", await TestCluster.GetAsync(cluster[follower], "first"));
         Assert.Equal(value, await TestCluster.GetAsync(cluster[follower], "key-39-63"));
         // While the follower is behind, the leader serves its reads. The follower serves stale reads itself.
-        Assert.True(
-            SpinWait.SpinUntil(
-                () => TestCluster.GetAsync(cluster[follower], "key-0-0", OperationKind.StaleRead).GetAwaiter().GetResult() == value,
-                TimeSpan.FromSeconds(20)),
-            "the follower has not caught up");
+        await cluster[follower].AwaitAppliedAsync("key-0-0", value);
         File.Delete(file);
     }
 
@@ -87,32 +81,18 @@ public class ClusterTests
         await using var cluster = new TestCluster(3);
         await cluster.StartAllAsync();
         await TestCluster.PutAsync(cluster[0], "k", "v");
+        await Task.WhenAll(cluster.Nodes.Select(n => n!.AwaitPeersAsync()));
         Assert.All(cluster[0].Describe().Nodes, node => Assert.Null(node.Problem));
         await cluster[2].TransferLeadershipsAsync();
-        var leader = LeaderOf(cluster[0]);
-        Assert.NotEqual(2, leader);
+        await NodeWaits.UntilAsync(async () => await cluster[0].AwaitLeaderAsync() != "n3");
         string? problem = null;
-        Assert.True(
-            SpinWait.SpinUntil(
-                () =>
-                {
-                    TestCluster.PutAsync(cluster[leader], "k", "v").GetAwaiter().GetResult();
-                    return (problem = cluster[leader].Describe().Nodes.Single(n => n.Name == "n3").Problem) is not null;
-                },
-                TimeSpan.FromSeconds(20)),
-            "no problem of n3 is reported");
+        await NodeWaits.UntilAsync(async () =>
+        {
+            var leader = cluster[cluster.IndexOf(await cluster[0].AwaitLeaderAsync())];
+            await TestCluster.PutAsync(leader, "k", "v");
+            return leader != cluster[2] && (problem = leader.Describe().Nodes.Single(n => n.Name == "n3").Problem) is not null;
+        });
         Assert.Equal("it accepts no leadership: its disk is full or does not answer, or it is about to stop", problem);
         Assert.Equal("this node is stopping", cluster[2].Describe().Nodes.Single(n => n.Name == "n3").Problem);
-    }
-
-    private static int LeaderOf(RaftKvNode node)
-    {
-        string? leader = null;
-        // After a start, leaderships move to the preferred nodes, and a node may know no leader for a moment.
-        Assert.True(
-            SpinWait.SpinUntil(
-                () => !string.IsNullOrEmpty(leader = node.Describe().Groups.Single(g => g.Id == node.DefaultGroup).Leader), TimeSpan.FromSeconds(20)),
-            "no leader is known");
-        return int.Parse(leader!.AsSpan(1), System.Globalization.CultureInfo.InvariantCulture) - 1;
     }
 }

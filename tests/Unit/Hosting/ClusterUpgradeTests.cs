@@ -45,7 +45,7 @@ public sealed class ClusterUpgradeTests
 
         await cluster.StartAsync(2);
         await cluster[2].FirstReady.WaitAsync(Patience);
-        Assert.True(SpinWait.SpinUntil(() => cluster[1].Describe().Nodes[2].Alive, Patience));
+        await cluster[1].AwaitPeersAsync();
         Assert.Equal(FeatureLevel.Current, await cluster[1].Members.UpgradeAsync());
         Assert.All([0, 1, 2], i => Assert.NotEqual(ReleasedFormat, FormatOf(cluster.DirectoryOf(i))));
         Assert.Equal(FeatureLevel.Current, await cluster[0].Members.UpgradeAsync());

@@ -23,7 +23,8 @@ public sealed class DamagedLogStartTests
     [Fact]
     public async Task The_doctor_and_the_node_report_damage_that_does_not_prevent_the_start()
     {
-        await using var cluster = new TestCluster(1);
+        // At the first level, a leader writes no entries of its own that could follow the last checkpoint.
+        await using var cluster = new TestCluster(1, options => options.ManualUpgrade = true);
         await cluster.StartAllAsync();
         await cluster[0].DefaultTenant.PutAsync("a", "1");
         await cluster.StopAsync(0);
@@ -45,8 +46,7 @@ public sealed class DamagedLogStartTests
         await using var cluster = new TestCluster(2, options => (options.Groups, options.ReplicationFactor) = (2, 1));
         await cluster.StartAllAsync();
         await Task.WhenAll(cluster.Nodes.Select(n => n!.FirstReady)).WaitAsync(Patience);
-        Assert.True(SpinWait.SpinUntil(() => cluster.Nodes.All(n => n!.Runtime.Groups.Groups.All(g => g is { Replicas.Count: 1, Former.Count: 0 })),
-            Patience));
+        await cluster.AwaitSingleReplicasAsync();
         var group = cluster[0].Runtime.Groups.Groups.First(g => g.IsOn(1)).Number;
         await cluster.StopAsync(0);
         DamageNewFrame(cluster.DirectoryOf(0), (groups, batch) =>
@@ -70,7 +70,8 @@ public sealed class DamagedLogStartTests
 
         var refusal = await Assert.ThrowsAsync<RaftKvStartException>(() => SurvivorRecovery.Open(directory).RunAsync(CancellationToken.None));
         Assert.Equal(before, DataDirectory.Identify(_files, directory)!.Cluster);
-        Assert.Contains("entries of group 1", refusal.Message, StringComparison.Ordinal);
+        // All entries before the damage are left out, and each group can have got one after the last checkpoint.
+        Assert.Matches("^node n1 has lost entries of group [012] that its store does not contain", refusal.Message);
     }
 
     /// <summary>Adds a frame to the log of a stopped node, saves the groups, and changes a byte of that frame.</summary>

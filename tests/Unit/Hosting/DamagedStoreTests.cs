@@ -17,7 +17,7 @@ public sealed class DamagedStoreTests
     {
         await using var cluster = new TestCluster(3, o => (o.Shards, o.RetainedLogBytes) = (1, 0));
         await cluster.StartAllAsync();
-        await FillAsync(cluster[0]);
+        await FillAsync(cluster);
         await StopWithTwoCheckpointsAsync(cluster, 2);
         Damage(cluster.DirectoryOf(2));
         var report = DirectoryInspection.Run(new Engine.Io.PhysicalFileSystem(), cluster.DirectoryOf(2), null, static _ => { });
@@ -39,7 +39,7 @@ public sealed class DamagedStoreTests
     {
         await using var cluster = new TestCluster(1, o => (o.Shards, o.RetainedLogBytes) = (1, 0));
         await cluster.StartAllAsync();
-        await FillAsync(cluster[0]);
+        await FillAsync(cluster);
         await StopWithTwoCheckpointsAsync(cluster, 0);
         Damage(cluster.DirectoryOf(0));
         var before = Contents(cluster.DirectoryOf(0));
@@ -55,7 +55,7 @@ public sealed class DamagedStoreTests
     {
         await using var cluster = new TestCluster(nodes, o => (o.Shards, o.ScrubRate) = (1, 0));
         await cluster.StartAllAsync();
-        await FillAsync(cluster[0]);
+        await FillAsync(cluster);
         await cluster.StopAsync(0);
         var node = await cluster.StartAsync(0);
         await node.FirstReady.WaitAsync(Patience);
@@ -87,7 +87,7 @@ public sealed class DamagedStoreTests
     {
         await using var cluster = new TestCluster(nodes, o => o.Shards = 1);
         await cluster.StartAllAsync();
-        await FillAsync(cluster[0]);
+        await FillAsync(cluster);
         await cluster.StopAsync(0);
         DamageLog(cluster.DirectoryOf(0));
         // Without this file, a vote may be missing.
@@ -103,7 +103,7 @@ public sealed class DamagedStoreTests
     {
         await using var cluster = new TestCluster(nodes, o => o.Shards = 1);
         await cluster.StartAllAsync();
-        await FillAsync(cluster[0]);
+        await FillAsync(cluster);
         await cluster.StopAsync(0);
         DamageLog(cluster.DirectoryOf(0));
         var node = await cluster.StartAsync(0);
@@ -118,7 +118,7 @@ public sealed class DamagedStoreTests
         await using var cluster = new TestCluster(1, o => (o.Shards, o.ScrubRate) = (1, 0));
         await cluster.StartAllAsync();
         var node = cluster[0];
-        await FillAsync(node);
+        await FillAsync(cluster);
         DamageLog(cluster.DirectoryOf(0));
         await using var scrubber = new Scrubber(node.Running.Open, 1L << 40,
             Microsoft.Extensions.Logging.Abstractions.NullLogger.Instance);
@@ -130,10 +130,11 @@ public sealed class DamagedStoreTests
         Assert.Equal(Keys, await CountAsync(node));
     }
 
-    private static async Task FillAsync(RaftKvNode node)
+    private static async Task FillAsync(TestCluster cluster)
     {
         for (var i = 0; i < Keys; i++)
-            await node.DefaultTenant.PutAsync($"key {i}", new string('x', 1000));
+            await cluster[0].DefaultTenant.PutAsync($"key {i}", new string('x', 1000));
+        await Task.WhenAll(cluster.Nodes.Select(n => n!.AwaitAppliedAsync($"key {Keys - 1}")));
     }
 
     /// <summary>The damage then concerns the previous checkpoint, too.</summary>
@@ -141,6 +142,7 @@ public sealed class DamagedStoreTests
     {
         await cluster.StopAsync(node);
         await (await cluster.StartAsync(node)).DefaultTenant.PutAsync("last", "1");
+        await cluster[node].AwaitAppliedAsync("last");
         await cluster.StopAsync(node);
     }
 

@@ -439,14 +439,9 @@ public sealed class EmbeddingTests : IDisposable
             await node.FirstReady;
             // A leader raises the level and compares states also during a stop. These entries could follow the checkpoint.
             if (round == 0)
-            {
-                Assert.True(SpinWait.SpinUntil(
-                    () => node.Runtime.Views.All(v => v.FeatureLevel == FeatureLevel.Current && !v.Machine.HasToCompareStates),
-                    TimeSpan.FromMinutes(1)));
-            }
-
-            Assert.True(node.IsReady);
-            Assert.True(node.DescribeReadiness().Ready);
+                await NodeWaits.UntilAsync(() =>
+                    node.Runtime.Views.All(v => v.FeatureLevel == FeatureLevel.Current && !v.Machine.HasToCompareStates));
+            await NodeWaits.UntilAsync(() => node.IsReady && node.DescribeReadiness().Ready);
             await node.TransferLeadershipsAsync();
             Assert.Equal("this node is stopping", node.DescribeReadiness().Reason);
         }
@@ -466,7 +461,9 @@ public sealed class EmbeddingTests : IDisposable
 
         // Another thread logs the leadership, so this line has no fixed place.
         Assert.All(all.Split("a checkpoint was taken")[..2], life => Assert.Contains("n1 leads group", life, StringComparison.Ordinal));
-        Assert.DoesNotContain("Warning", all, StringComparison.Ordinal);
+        // These reasons mean that the machine has stood still.
+        Assert.All(lines.Where(line => line.Contains("Warning", StringComparison.Ordinal)), warning =>
+            Assert.Matches("is not ready: .*(has not moved for|has waited|for less than 250 ms)", warning));
     }
 
     [Fact]

@@ -4,6 +4,7 @@ using RaftKv.Hosting.Cluster;
 using RaftKv.Tests.Harness;
 using Xunit;
 using MemoryCluster = RaftKv.Testing.TestCluster;
+using TestNode = RaftKv.Testing.TestNode;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
@@ -36,17 +37,18 @@ public sealed class FailoverTests
     [Fact]
     public async Task Every_group_of_a_killed_leader_has_one_record_that_names_both_leaders()
     {
-        await using var cluster = await MemoryCluster.StartAsync(3, o => o.Groups = 6);
+        await using var cluster = await MemoryCluster.StartAsync(3, o => (o.Groups, o.RequestTimeout) = (6, TimeSpan.FromMinutes(1)));
         for (var round = 0; round < 2; round++)
         {
-            var killed = cluster.Leader;
-            var terms = killed.Node.Describe().Groups.Where(g => g.Leader == killed.Name).ToDictionary(g => g.Id, g => g.Term);
+            var (killed, terms) = await PauseKnownLeaderAsync(cluster);
             await killed.KillAsync();
             var other = cluster.Nodes.First(n => n != killed);
-            IReadOnlyList<FailoverDescription> found;
-            do
+            IReadOnlyList<FailoverDescription> found = [];
+            await NodeWaits.UntilAsync(async () =>
+            {
                 found = (await other.Node.Failovers.ListAsync(1000)).Failovers;
-            while (terms.Any(g => !found.Any(f => f.Group == g.Key && f.Term > g.Value)));
+                return terms.All(g => found.Any(f => f.Group == g.Key && f.Term > g.Value));
+            });
             // Both survivors write, and repeat what the killed node may not have written.
             Assert.Equal(found.Count, found.Select(f => (f.Group, f.Term)).Distinct().Count());
             Assert.All(terms, group =>
@@ -59,5 +61,27 @@ public sealed class FailoverTests
             await killed.RestartAsync();
             await killed.Node.FirstReady;
         }
+    }
+
+    /// <summary>
+    /// Pauses a leader and returns its terms by group. All nodes have applied an entry of each term: a record names only an old leader that
+    /// has committed, and that the new one has known.
+    /// </summary>
+    private static async Task<(TestNode Leader, Dictionary<uint, ulong> Terms)> PauseKnownLeaderAsync(MemoryCluster cluster)
+    {
+        while (true)
+        {
+            var leader = cluster.Leader;
+            var led = ListLedGroups(leader);
+            await Task.WhenAll(led.Select(g => leader.CommitAsync(g.Id)));
+            await NodeWaits.UntilAsync(() =>
+                cluster.Nodes.All(n => n.Node.Describe().Groups.All(g => led.TrueForAll(l => l.Id != g.Id || g.Applied > l.Commit))));
+            leader.Pause();
+            if (led.Count > 0 && ListLedGroups(leader).Select(g => (g.Id, g.Term)).SequenceEqual(led.Select(g => (g.Id, g.Term))))
+                return (leader, led.ToDictionary(g => g.Id, g => g.Term));
+            leader.Resume();
+        }
+
+        static List<GroupDescription> ListLedGroups(TestNode node) => [.. node.Node.Describe().Groups.Where(g => g.Leader == node.Name)];
     }
 }

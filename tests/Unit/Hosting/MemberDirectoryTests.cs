@@ -5,6 +5,7 @@ using RaftKv.Hosting;
 using RaftKv.Hosting.Cluster;
 using RaftKv.Hosting.Node;
 using RaftKv.Hosting.Requests;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Hosting;
@@ -41,8 +42,10 @@ public sealed class MemberDirectoryTests
         await joined.FirstReady.WaitAsync(Patience);
         Assert.Equal("1", (await joined.DefaultTenant.GetAsync("before"))?.Text);
 
+        await joined.AwaitPeersAsync();
         await joined.Members.RemoveAsync("n2");
         Assert.StartsWith("this node was removed from the cluster;", await cluster[1].Failure.WaitAsync(Patience));
+        await cluster[0].AwaitMembersAsync(listed => listed.All(m => m is { Alive: true, Votes: 3 }));
         var members = await cluster[0].Members.ListAsync();
         Assert.Equal([("n1", 3), ("n3", 3), ("n4", 3)], members.Select(m => (m.Name, m.Votes)));
         Assert.All(members, m => Assert.Equal(PeerVersions.Program, m.Version));
@@ -62,6 +65,7 @@ public sealed class MemberDirectoryTests
         await cluster[0].DefaultTenant.PutAsync("k", "1");
         await cluster.StopAsync(2);
         Directory.Delete(cluster.DirectoryOf(2), recursive: true);
+        await cluster[0].AwaitMembersAsync(members => !members[2].Alive);
         var back = await cluster.JoinAsync("n3");
         await back.FirstReady.WaitAsync(Patience);
         Assert.Equal("1", (await back.DefaultTenant.GetAsync("k"))?.Text);
@@ -98,7 +102,7 @@ public sealed class MemberDirectoryTests
         var lost = await cluster.JoinAsync("n4", o =>
         {
             right = o.Members[0].Address;
-            (o.ListenAddress, o.Members) = (right, [new RaftKvMember("n4", "127.0.0.1:1")]);
+            (o.ListenAddress, o.Members) = (right, [new RaftKvMember("n4", $"127.0.0.1:{FreePorts.Take()}")]);
         });
         await lost.StopAsync();
         var found = await cluster.JoinAsync("n4", o => o.Members = [new RaftKvMember("n4", right)]);
@@ -114,6 +118,7 @@ public sealed class MemberDirectoryTests
         await cluster.StartAllAsync();
         await cluster[0].DefaultTenant.PutAsync("k", "1");
         await (await cluster.JoinAsync("n4")).FirstReady.WaitAsync(Patience);
+        await cluster[0].AwaitPeersAsync();
         await cluster.StopAsync(2);
         await cluster[0].Members.RemoveAsync("n3");
         Assert.StartsWith("this node was removed from the cluster;", await (await cluster.StartAsync(2)).Failure.WaitAsync(Patience));
@@ -126,8 +131,7 @@ public sealed class MemberDirectoryTests
         await cluster.StartAllAsync();
         await cluster[0].DefaultTenant.PutAsync("k", "1");
         // A majority serves before the third node is connected, and a disconnected node could be replaced by a node of the same name.
-        while (!(await cluster[0].Members.ListAsync()).All(m => m.Alive))
-            await cluster[0].DefaultTenant.PutAsync("k", "1");
+        await cluster[0].AwaitPeersAsync();
         await RefusedAsync(
             "n2", o => o.DataDirectory += "-new", "the cluster has a running node n2: choose another name");
         await RefusedAsync("n4", o => o.ClusterName = "other", "this cluster has no name, not 'other' as expected");
@@ -153,8 +157,7 @@ public sealed class MemberDirectoryTests
         await cluster.StartAllAsync();
         await cluster[0].Groups.SetReplicationFactorAsync(1);
         // Two data groups with one replica each, and the meta group with three.
-        while (await cluster[0].Members.ListAsync() is var members && !(members.All(m => m.Alive) && members.Sum(m => m.Votes) == 5))
-            await cluster[0].DefaultTenant.PutAsync("k", "1");
+        await cluster[0].AwaitMembersAsync(members => members.All(m => m.Alive) && members.Sum(m => m.Votes) == 5);
         Assert.Equal(
             "The meta group needs 3 voters, and without n2 only 2 other nodes can vote: let another node join first. Nothing was changed.",
             (await Assert.ThrowsAsync<MembershipException>(() => cluster[0].Members.DrainAsync("n2"))).Message);
@@ -162,6 +165,7 @@ public sealed class MemberDirectoryTests
 
         var joined = await cluster.JoinAsync("n4");
         await joined.FirstReady.WaitAsync(Patience);
+        await joined.AwaitPeersAsync();
         await joined.Members.RemoveAsync("n2").WaitAsync(Patience);
         Assert.Equal(["n1", "n3", "n4"], (await cluster[0].Members.ListAsync()).Select(m => m.Name));
     }
@@ -174,8 +178,7 @@ public sealed class MemberDirectoryTests
         await cluster.StartAllAsync();
         await (await cluster.JoinAsync("n4")).FirstReady.WaitAsync(Patience);
         var members = cluster[0].Members;
-        while (!(await members.ListAsync()).All(m => m.Alive))
-            await cluster[0].DefaultTenant.PutAsync("k", "1");
+        await cluster[0].AwaitPeersAsync();
         await members.DrainAsync("n4");
         // A second call has no further effect.
         await members.DrainAsync("n4");

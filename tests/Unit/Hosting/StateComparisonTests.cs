@@ -23,8 +23,9 @@ public sealed class StateComparisonTests
         await cluster.StartAllAsync();
         await cluster[0].DefaultTenant.PutAsync("n", "1");
         Assert.True(SpinWait.SpinUntil(() => cluster.Nodes.All(n => n!.Runtime.Views[(int)Group].FeatureLevel == FeatureLevel.Current), Patience));
-        var leader = cluster.Nodes.Single(n => n!.Name == cluster[0].Describe().Groups.Single(g => g.Id == Group).Leader)!;
+        var leader = cluster[cluster.IndexOf(await cluster[0].AwaitLeaderAsync())];
         var wrong = isLeader ? leader : cluster.Nodes.First(n => n != leader)!;
+        await wrong.AwaitAppliedAsync("n");
         await InShardAsync(wrong, state => state.Write(Keyspace.User, "n"u8, new RecordHeader(1, 0), "7"u8));
         // The counter has another value on one node, and so another result.
         foreach (var node in cluster.Nodes)

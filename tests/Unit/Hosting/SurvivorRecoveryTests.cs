@@ -84,8 +84,7 @@ public sealed class SurvivorRecoveryTests
         await using var cluster = new TestCluster(3, options => (options.Groups, options.ReplicationFactor) = (4, 1));
         await cluster.StartAllAsync();
         await Task.WhenAll(cluster.Nodes.Select(n => n!.FirstReady)).WaitAsync(Patience);
-        Assert.True(SpinWait.SpinUntil(() => cluster.Nodes.All(n => n!.Runtime.Groups.Groups.All(g => g is { Replicas.Count: 1, Former.Count: 0 })),
-            Patience));
+        await cluster.AwaitSingleReplicasAsync();
         var held = cluster[0].Runtime.Groups.Groups.Where(g => g.IsOn(1)).Select(g => g.Number).ToList();
         Assert.InRange(held.Count, 1, 3);
         var groups = new Dictionary<string, uint>();

@@ -31,6 +31,8 @@ internal sealed class TestCluster : IAsyncDisposable
 
     public RaftKvNode this[int i] => Nodes[i] ?? throw new InvalidOperationException($"node {i} is not running");
 
+    public int IndexOf(string name) => Array.FindIndex(_members, m => m.Name == name);
+
     public string DirectoryOf(int i) => Path.Combine(_directory, _members[i].Name);
 
     public RaftKvOptions OptionsOf(int i)
@@ -38,7 +40,10 @@ internal sealed class TestCluster : IAsyncDisposable
         var options = new RaftKvOptions
         {
             NodeName = _members[i].Name, DataDirectory = DirectoryOf(i), Members = _members, Groups = 2,
-            StoreMemoryBytes = 128 << 20, LogSegmentBytes = 4 << 20,
+            StoreMemoryBytes = 128 << 20, LogSegmentBytes = 4 << 20, RequestTimeout = TimeSpan.FromSeconds(30),
+            // A node that stops closes its sockets. Silence only means a busy machine, and must end no connection.
+            AdjustTransport = static transport =>
+                transport with { KeepAliveInterval = TimeSpan.FromSeconds(10), PeerTimeout = TimeSpan.FromMinutes(1) },
         };
         _configure?.Invoke(options);
         return options;

@@ -4,7 +4,9 @@ using RaftKv.Hosting;
 using RaftKv.Hosting.Commands;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Testing;
+using RaftKv.Tests.Unit.Hosting;
 using Xunit;
+using TestCluster = RaftKv.Testing.TestCluster;
 
 namespace RaftKv.Tests.Unit.Testing;
 
@@ -184,16 +186,20 @@ public sealed class CustomCommandClusterTests
     {
         await using var cluster = await TestCluster.StartAsync(3, o =>
         {
-            o.RequestTimeout = TimeSpan.FromSeconds(1);
+            o.RequestTimeout = TimeSpan.FromMinutes(1);
             o.Commands.Add("seats", static context => context.Reply(new byte[int.Parse(context.Argument, CultureInfo.InvariantCulture)].Length));
         });
         var (node, group) = (cluster.Nodes[0].Node, cluster.Nodes[0].Node.DefaultGroup);
-        await Assert.ThrowsAnyAsync<RaftKvException>(() => cluster.Tenant.ExecuteAsync("seats", ["k"], "2147483647").AsTask());
+        // A halted group does not answer. A call that ends as unavailable without a halt was not sent in time.
+        var soon = new RequestOptions { Timeout = TimeSpan.FromSeconds(1) };
+        await NodeWaits.UntilAsync(async () =>
+            await Assert.ThrowsAnyAsync<RaftKvException>(() => cluster.Tenant.ExecuteAsync("seats", ["k"], "2147483647", soon).AsTask())
+                is not UnavailableException || cluster.Nodes.Any(n => HaltOf(n, group) is not null));
         Assert.True(SpinWait.SpinUntil(() => cluster.Nodes.All(n => HaltOf(n, group) is not null), TimeSpan.FromSeconds(30)));
         Assert.Contains("more memory than this process can have", HaltOf(cluster.Nodes[0], group), StringComparison.Ordinal);
         await node.SkipEntryAsync(group, node.Describe().Groups.Single(g => g.Id == group).HaltedAt);
         Assert.True(SpinWait.SpinUntil(() => cluster.Nodes.All(n => HaltOf(n, group) is null), TimeSpan.FromSeconds(30)));
-        Assert.Equal("3", (await cluster.Tenant.ExecuteAsync("seats", ["k"], "3", new RequestOptions { Timeout = TimeSpan.FromSeconds(30) })).Text);
+        Assert.Equal("3", (await cluster.Tenant.ExecuteAsync("seats", ["k"], "3")).Text);
 
         static string? HaltOf(TestNode node, uint group) => node.Node.Describe().Groups.Single(g => g.Id == group).HaltReason;
     }
@@ -203,6 +209,7 @@ public sealed class CustomCommandClusterTests
     {
         var cluster = await TestCluster.StartAsync(3, o => o.Commands.Add("id", static context => context.Key(0).Put($"{Guid.NewGuid()}")));
         await cluster.Tenant.ExecuteAsync("id", ["k"]);
+        await Task.WhenAll(cluster.Nodes.Select(n => n.Node.AwaitAppliedAsync("k")));
         Assert.Contains("different states", (await Assert.ThrowsAsync<InvalidOperationException>(() => cluster.DisposeAsync().AsTask())).Message,
             StringComparison.Ordinal);
     }

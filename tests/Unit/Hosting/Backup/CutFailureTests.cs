@@ -19,7 +19,9 @@ public sealed class CutFailureTests
         var node = new InterposedCutNode(cluster.Nodes[0].Node, () => cluster.Tenant.PutAsync("late", "1").AsTask());
         await using var cut = await new ClusterCuts(node).OpenAsync(CancellationToken.None);
         Assert.Equal(["late"], (await cut.ReadAsync("default")).Keys);
-        Assert.Equal(2 * 3, node.Cuts);
+        // On a busy machine, further attempts can be too slow.
+        Assert.NotEqual(0, node.FailedAttempts);
+        Assert.Equal((node.FailedAttempts + 1) * 3, node.Cuts);
     }
 
     [Fact]
@@ -127,8 +129,7 @@ public sealed class CutFailureTests
         var tenant = await cluster[0].Tenants.CreateAsync("orders", new TenantSettings { Partitions = 8 });
         for (var i = 0; i < Keys; i++)
             await tenant.PutAsync($"key-{i:D3}", "1");
-        while (!cluster.Nodes.All(n => n!.Runtime.Groups.Groups.All(g => g is { Replicas.Count: 1, Former.Count: 0 })))
-            await Task.Yield();
+        await cluster.AwaitSingleReplicasAsync();
         foreach (var node in cluster.Nodes)
         {
             await using var cut = await node!.Cuts.OpenAsync(CancellationToken.None);

@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
@@ -14,9 +15,13 @@ internal sealed class InterposedCutNode(RaftKvNode node, Func<Task> beforeResume
 {
     private readonly CutNode _inner = new(node.Runtime, node.Running.Number);
     private readonly Lazy<Task> _beforeResume = new(beforeResume);
+    private readonly ConcurrentBag<int> _failedAttempts = [];
 
     /// <summary>Number of Cut commands that were sent.</summary>
     public int Cuts { get; private set; }
+
+    /// <summary>Number of attempts in which a Cut or a ResumeCut has failed, if the number of groups is constant.</summary>
+    public int FailedAttempts => _failedAttempts.Distinct().Count();
 
     /// <summary>Runs before a group gets a read.</summary>
     public Func<uint, Task> BeforeRead { get; init; } = static _ => Task.CompletedTask;
@@ -47,6 +52,9 @@ internal sealed class InterposedCutNode(RaftKvNode node, Func<Task> beforeResume
         if (kind == OperationKind.Read)
             await BeforeRead(group);
         var operation = await _inner.SendAsync(group, kind, encode, timeout, cancellationToken);
+        if (CommandEnvelope.Kind(command.Span) is CommandKind.Cut or CommandKind.ResumeCut
+            && (operation.Status != OperationStatus.Completed || new CommandResult(operation.Result.Span).Status != ResultStatus.Ok))
+            _failedAttempts.Add((Cuts - 1) / (Groups.Groups.Count + 1));
         AfterAnswer?.Invoke(command, operation.Result);
         return operation;
     }
