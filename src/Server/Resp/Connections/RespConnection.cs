@@ -136,6 +136,9 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
 
     public bool IsBlocked { get; private set; }
 
+    /// <summary>True while a thread runs the connection, or it waits in the queue of a <see cref="ReplyPump"/>.</summary>
+    public bool IsRunning => (Volatile.Read(ref _signals) & (int)Signals.Running) != 0;
+
     private bool IsClosing => _client.Session.ClosesAfterReply || _output.IsBroken;
 
     private bool IsStopping => _client.Session.IsServerStopping;

@@ -203,8 +203,7 @@ public sealed class DatabaseTests : IDisposable
         var replies = new List<string>();
         foreach (var command in commands.Split(" / "))
         {
-            var bytes = client.Do(command.Split(' '));
-            var reply = (bytes.Length > 0 ? bytes : await client.ReceiveAsync(1).WaitAsync(TimeSpan.FromSeconds(20))).TrimEnd('\r', '\n')
+            var reply = (await client.DoAsync(command.Split(' '))).TrimEnd('\r', '\n')
                 .Replace("\r\n", "|", StringComparison.Ordinal).Replace(' ', '|');
             replies.Add(reply.StartsWith('$') && reply != "$-1" ? reply[(reply.IndexOf('|', StringComparison.Ordinal) + 1)..]
                 : reply.Replace("|$1|c", "|c", StringComparison.Ordinal));

@@ -45,11 +45,7 @@ public sealed class DatabaseTransactionTests
             groups.Add(node.Tenants.RoutesOfDatabase("default", 0, database) is var keys && await FindAsync(keys) is var group ? group : 0);
         }
 
-        async Task<string> DoAsync(string command)
-        {
-            var reply = client.Do(command.Split(' '));
-            return reply.Length > 0 ? reply : await client.ReceiveAsync(1).WaitAsync(TimeSpan.FromSeconds(30));
-        }
+        Task<string> DoAsync(string command) => client.DoAsync(command.Split(' '));
 
         async Task<uint> FindAsync(IKeyRouter keys)
         {

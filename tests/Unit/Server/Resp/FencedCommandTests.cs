@@ -209,9 +209,7 @@ public sealed class FencedCommandTests
             var arguments = command.Split(' ').Select(a => _tokens.GetValueOrDefault((a, _database), a)).ToArray();
             if (arguments[0] == "SELECT")
                 _database = int.Parse(arguments[1], CultureInfo.InvariantCulture);
-            var reply = client.Do(arguments);
-            // The first request for a database is answered when it has been created.
-            return reply.Length > 0 ? reply : await client.ReceiveAsync(1).WaitAsync(TimeSpan.FromSeconds(20));
+            return await client.DoAsync(arguments);
         }
 
         public async Task<string> ReadAllAsync()

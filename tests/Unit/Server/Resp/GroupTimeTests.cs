@@ -95,9 +95,7 @@ public sealed class GroupTimeTests : IDisposable
         var replies = new List<string>();
         foreach (var command in string.Format(CultureInfo.InvariantCulture, commands, Date).Split(" / "))
         {
-            var reply = client.Do(command.Split(' '));
-            // The first request for a database is answered when it has been created.
-            reply = reply.Length > 0 ? reply : await client.ReceiveAsync(1).WaitAsync(TimeSpan.FromSeconds(20));
+            var reply = await client.DoAsync(command.Split(' '));
             replies.Add(reply.TrimEnd().Replace("\r\n", " ", StringComparison.Ordinal));
         }
 

@@ -58,14 +58,14 @@ public sealed class InfoTests : IDisposable
         var (client, other) = (_fixture.Connect(), _fixture.Connect());
         client.Do("AUTH", "orders", token);
         other.Do("AUTH", "orders", token);
-        await DoAsync(client, "SELECT", "5");
-        await DoAsync(client, "MSET", "a", "1", "b", "1");
-        await DoAsync(client, "SELECT", "2");
-        await DoAsync(client, "SET", "a", "1");
+        await client.DoAsync("SELECT", "5");
+        await client.DoAsync("MSET", "a", "1", "b", "1");
+        await client.DoAsync("SELECT", "2");
+        await client.DoAsync("SET", "a", "1");
         const string Lines = "# Keyspace\r\ndb2:keys=1,expires=0,avg_ttl=0\r\ndb5:keys=2,expires=0,avg_ttl=0\r\n";
         foreach (var each in new[] { client, other })
-            Assert.Equal($"${Lines.Length}\r\n{Lines}\r\n", await DoAsync(each, "INFO", "keyspace"));
-        Assert.Contains(" db=2 ", await DoAsync(client, "CLIENT", "INFO"), StringComparison.Ordinal);
+            Assert.Equal($"${Lines.Length}\r\n{Lines}\r\n", await each.DoAsync("INFO", "keyspace"));
+        Assert.Contains(" db=2 ", await client.DoAsync("CLIENT", "INFO"), StringComparison.Ordinal);
     }
 
     /// <summary>Client libraries call INFO before they use a connection, and operators call it during failures.</summary>
@@ -126,8 +126,4 @@ public sealed class InfoTests : IDisposable
         Assert.True(settings.Length > 20);
         Assert.Equal("+OK\r\n", client.Do(["CONFIG", "SET", .. settings]));
     }
-
-    /// <summary>A request for a database may wait until the database is created.</summary>
-    private static async Task<string> DoAsync(RespFixture.Client client, params string[] command) =>
-        client.Do(command) is { Length: > 0 } reply ? reply : await client.ReceiveAsync(1).WaitAsync(TimeSpan.FromSeconds(20));
 }

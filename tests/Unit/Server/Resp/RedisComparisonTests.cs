@@ -170,9 +170,7 @@ public sealed partial class RedisComparisonTests
 
         public string Theirs(string[] command) => TranscriptRecorder.Call(_stream, [.. command]);
 
-        /// <summary>The first request for a database is answered when it has been created.</summary>
-        public async Task<string> OursAsync(string[] command) =>
-            ours.Do(command) is { Length: > 0 } reply ? reply : await ours.ReceiveAsync(1).WaitAsync(TimeSpan.FromSeconds(60));
+        public Task<string> OursAsync(string[] command) => ours.DoAsync(command);
 
         public async Task CompareAsync(string[] command)
         {

@@ -15,6 +15,7 @@ using RaftKv.Server.Resp.Connections;
 using RaftKv.Server.Resp.Execution;
 using RaftKv.Server.Resp.Protocol;
 using RaftKv.Tests.Harness;
+using RaftKv.Tests.Unit.Hosting;
 
 namespace RaftKv.Tests.Unit.Server.Resp;
 
@@ -149,6 +150,17 @@ internal sealed class RespFixture : IDisposable
 
         /// <summary>Sends one command as an array.</summary>
         public string Do(params string[] arguments) => Send(Encode(arguments));
+
+        /// <summary>
+        /// Sends a command that another thread may answer, such as the first one for a database. Returns when that thread has left the
+        /// connection, so that the next command runs on the test's thread again.
+        /// </summary>
+        public async Task<string> DoAsync(params string[] arguments)
+        {
+            var reply = Do(arguments) is { Length: > 0 } atOnce ? atOnce : await ReceiveAsync(1).WaitAsync(TimeSpan.FromMinutes(1));
+            await NodeWaits.UntilAsync(() => !_connection.IsRunning);
+            return reply;
+        }
 
         public static string Encode(params string[] arguments) =>
             $"*{arguments.Length}\r\n" + string.Concat(arguments.Select(a => $"${a.Length}\r\n{a}\r\n"));

@@ -69,13 +69,12 @@ public sealed class RespHashTests : IDisposable
         _client.Do("HSET", "long", "a", new string('a', CommandLimits.ValueCeiling));
         foreach (var (key, error) in new[] { ("many", "has more than 65536 elements"), ("long", "is longer than 16777216 bytes") })
         {
-            Assert.Equal("$9\r\nhashtable\r\n", _client.Do("OBJECT", "ENCODING", key));
-            Assert.StartsWith($"-ERR The collection {error}", _client.Do("COPY", key, "other"), StringComparison.Ordinal);
-            var moved = _client.Do("MOVE", key, "1") is { Length: > 0 } reply ? reply : await _client.ReceiveAsync(1);
-            Assert.StartsWith($"-ERR The collection {error}", moved, StringComparison.Ordinal);
+            Assert.Equal("$9\r\nhashtable\r\n", await _client.DoAsync("OBJECT", "ENCODING", key));
+            Assert.StartsWith($"-ERR The collection {error}", await _client.DoAsync("COPY", key, "other"), StringComparison.Ordinal);
+            Assert.StartsWith($"-ERR The collection {error}", await _client.DoAsync("MOVE", key, "1"), StringComparison.Ordinal);
         }
 
-        Assert.Equal($":{4 + 25 + 1 + CommandLimits.ValueCeiling}\r\n", _client.Do("MEMORY", "USAGE", "long"));
+        Assert.Equal($":{4 + 25 + 1 + CommandLimits.ValueCeiling}\r\n", await _client.DoAsync("MEMORY", "USAGE", "long"));
     }
 
     [Fact]
@@ -206,7 +205,7 @@ public sealed class RespHashTests : IDisposable
     [Fact]
     public async Task Hashes_work_at_once_in_a_new_cluster_and_after_a_restart()
     {
-        await using var cluster = new TestCluster(1, static options => options.RequestTimeout = TimeSpan.FromSeconds(30));
+        await using var cluster = new TestCluster(1);
         await RunAsync("MULTI\r\nHSET h f v\r\nEXEC\r\n", "+OK\r\n+QUEUED\r\n*1\r\n:1\r\n");
         await RunAsync("OBJECT ENCODING h\r\nHSET h g v\r\n", "$8\r\nlistpack\r\n:1\r\n");
 
@@ -268,9 +267,9 @@ public sealed class RespHashTests : IDisposable
         await using var cluster = new TestCluster(1, static options => options.ManualUpgrade = true);
         var node = await cluster.StartAsync(0);
         await node.Tenants.CreateAsync("shop", new() { Partitions = 4 });
-        var login = $"AUTH shop {await node.Tenants.CreateTokenAsync("shop")}\r\n";
-        await ExpectAtRecordedLevelAsync(node, login + "XREAD STREAMS {t}a {t}b 0 0\r\nSORT_RO l", 60_000, "+OK\r\n*-1\r\n*0\r\n");
-        await ExpectAtRecordedLevelAsync(node, login + "XREAD STREAMS a b c d e f g h 0 0 0 0 0 0 0 0", 500, "+OK\r\n" + Refusal);
+        var token = await node.Tenants.CreateTokenAsync("shop");
+        await ExpectAtRecordedLevelAsync(node, "XREAD STREAMS {t}a {t}b 0 0\r\nSORT_RO l", 60_000, "*-1\r\n*0\r\n", token);
+        await ExpectAtRecordedLevelAsync(node, "XREAD STREAMS a b c d e f g h 0 0 0 0 0 0 0 0", 500, Refusal, token);
         await ExpectAtRecordedLevelAsync(node, "SORT_RO l BY w*", 50, Refusal);
     }
 
@@ -287,7 +286,7 @@ public sealed class RespHashTests : IDisposable
             "$8\r\nlistpack\r\n:1\r\n+OK\r\n$1\r\nv\r\n");
     }
 
-    private static async Task ExpectAtRecordedLevelAsync(RaftKvNode node, string commands, int timeout, string expected)
+    private static async Task ExpectAtRecordedLevelAsync(RaftKvNode node, string commands, int timeout, string expected, string? tokenOfShop = null)
     {
         node.Runtime.Versions.ClusterLevel = 3;
         var context = new ServerContext(node.Executor, node.DefaultKeys, node.Describe, NullLogger.Instance)
@@ -298,6 +297,9 @@ public sealed class RespHashTests : IDisposable
             RequestTimeout = TimeSpan.FromMilliseconds(timeout),
         };
         using var client = new RespFixture.Client(new RespServer(context), 64 << 10);
+        // The timeout also limits the login.
+        if (tokenOfShop is not null)
+            await NodeWaits.UntilAsync(async () => await client.DoAsync("AUTH", "shop", tokenOfShop) == "+OK\r\n");
         var replies = client.Send(commands + "\r\n");
         while (replies.Length < expected.Length)
             replies += await client.ReceiveAsync(1).WaitAsync(TimeSpan.FromSeconds(20));

@@ -91,6 +91,5 @@ public sealed class RespSetTests : IDisposable
         Assert.StartsWith("-ERR collections need feature level 3", client.Do("PFADD", "h", "a"), StringComparison.Ordinal);
     }
 
-    private async Task<string> DoAsync(string command) =>
-        _client.Do(command.Split(' ')) is { Length: > 0 } reply ? reply : await _client.ReceiveAsync(1).WaitAsync(TimeSpan.FromSeconds(60));
+    private Task<string> DoAsync(string command) => _client.DoAsync(command.Split(' '));
 }

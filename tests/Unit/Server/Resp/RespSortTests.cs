@@ -105,11 +105,8 @@ public sealed class RespSortTests : IDisposable
         Assert.StartsWith("-WRONGTYPE", Do("SORT klock"), StringComparison.Ordinal);
         Assert.StartsWith("-WRONGTYPE", Do("SORT l ALPHA STORE klock"), StringComparison.Ordinal);
         Do("SELECT 1");
-        await DoAsync("RPUSH l own");
-        Assert.Equal("*1\r\n$-1\r\n", await DoAsync("SORT_RO l BY nosort GET k*"));
-
-        // The first requests for a database are answered when it has been created.
-        async Task<string> DoAsync(string command) => Do(command) is { Length: > 0 } reply ? reply : await _client.ReceiveAsync(1);
+        await _client.DoAsync("RPUSH", "l", "own");
+        Assert.Equal("*1\r\n$-1\r\n", await _client.DoAsync("SORT_RO", "l", "BY", "nosort", "GET", "k*"));
     }
 
     [Fact]

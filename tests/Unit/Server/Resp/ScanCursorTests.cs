@@ -84,10 +84,10 @@ public sealed class ScanCursorTests : IDisposable
         var token = await _fixture.CreateTenantAsync("orders", new TenantSettings { Partitions = 4 });
         // In the fixture, the keys of the default tenant are also the catalogue.
         var (catalogue, writer) = (_fixture.Connect(), _fixture.Connect());
-        await DoAsync(writer, "AUTH", "orders", token);
+        await writer.DoAsync("AUTH", "orders", token);
         string[] keys = [.. Enumerable.Range(0, 40).Select(i => $"k{i:d2}")];
         foreach (var key in keys)
-            await DoAsync(writer, "SET", key, "v");
+            await writer.DoAsync("SET", key, "v");
         var record = TenantRecord.Read(Encoding.Latin1.GetBytes(catalogue.Do("GET", "tenant/orders").Split("\r\n")[1]));
         var parts = record.Partitions;
         var before = record with { InitialPartitionCount = 3, Partitions = [parts[0] with { Number = 999 }, parts[2], parts[3]] };
@@ -98,9 +98,9 @@ public sealed class ScanCursorTests : IDisposable
         {
             var client = _fixture.Connect();
             catalogue.Do("SET", "tenant/orders", Encoding.Latin1.GetString((age == 'o' ? before : after).Write()));
-            Assert.Equal("+OK\r\n", await DoAsync(client, "AUTH", "orders", token));
+            Assert.Equal("+OK\r\n", await client.DoAsync("AUTH", "orders", token));
             catalogue.Do("SET", "tenant/orders", Encoding.Latin1.GetString(after.Write()));
-            var page = (await DoAsync(client, "SCAN", cursor, "COUNT", "100")).Split("\r\n");
+            var page = (await client.DoAsync("SCAN", cursor, "COUNT", "100")).Split("\r\n");
             Assert.Equal("*2", page[0]);
             found.AddRange(page.Where(line => line.StartsWith('k')));
             cursor = page[2];
@@ -136,12 +136,12 @@ public sealed class ScanCursorTests : IDisposable
     {
         var clients = new[] { _fixture.Connect(), _fixture.Connect(), _fixture.Connect() };
         foreach (var client in clients.Take(2))
-            await DoAsync(client, "SELECT", "1");
+            await client.DoAsync("SELECT", "1");
         for (var i = 0; i < 25; i++)
-            await DoAsync(clients[0], "SET", $"k{i:d2}", "v");
-        var cursor = NextOf(await DoAsync(clients[0], "SCAN", "0"));
-        Assert.Contains("\r\nk10\r\n", await DoAsync(clients[1], "SCAN", cursor), StringComparison.Ordinal);
-        Assert.Equal(Unknown, await DoAsync(clients[2], "SCAN", cursor));
+            await clients[0].DoAsync("SET", $"k{i:d2}", "v");
+        var cursor = NextOf(await clients[0].DoAsync("SCAN", "0"));
+        Assert.Contains("\r\nk10\r\n", await clients[1].DoAsync("SCAN", cursor), StringComparison.Ordinal);
+        Assert.Equal(Unknown, await clients[2].DoAsync("SCAN", cursor));
     }
 
     private RespFixture.Client Fill(int keys, RespFixture? fixture = null)
@@ -153,8 +153,4 @@ public sealed class ScanCursorTests : IDisposable
     }
 
     private static string NextOf(string reply) => reply.Split("\r\n")[2];
-
-    /// <summary>A request for a database may wait until the database is created.</summary>
-    private static async Task<string> DoAsync(RespFixture.Client client, params string[] command) =>
-        client.Do(command) is { Length: > 0 } reply ? reply : await client.ReceiveAsync(1).WaitAsync(TimeSpan.FromSeconds(20));
 }
