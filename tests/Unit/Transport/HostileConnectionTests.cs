@@ -187,28 +187,42 @@ public sealed class HostileConnectionTests
     [Fact]
     public async Task A_silent_peer_is_disconnected_and_one_that_sends_keep_alives_is_not()
     {
-        // With fewer keep-alives than the detector needs, only the fixed limit applies. A regular peer would be given
-        // up after 70 ms.
-        var options = TestNode.Options with { KeepAliveInterval = TimeSpan.FromMilliseconds(100), PeerTimeout = TimeSpan.FromMilliseconds(400) };
-        await using var silent = new TestNode(2, options: options);
-        await using var living = new TestNode(3, options: options);
-        await using var four = new TestNode(4, options: options);
-        TestNode.Start(living, four);
-        await living.Handler.ExpectAsync("connected 4");
-        TestNode.Start(silent);
-        silent.SetPeer(1, 1);
-        using var socket = await ConnectAsync(silent);
-        await ShakeHandsAsync(socket, silent);
-        // The other connection survives twice the silence that ends the first one.
-        await silent.Handler.ExpectAsync("connected 1", "disconnected 1");
-        await silent.Logger.ExpectAsync("nothing was received for");
-        living.Handler.ExpectNothingMore();
-        // The node has sent keep-alives all the time.
+        // With fewer keep-alives than the detector needs, only the fixed limit applies.
+        const int Interval = 20, Limit = 4 * Interval;
+        var (now, tick, isWatching) = (0L, 0L, false);
+        var options = TestNode.Options with
+        {
+            KeepAliveInterval = TimeSpan.FromMilliseconds(Interval),
+            PeerTimeout = TimeSpan.FromMilliseconds(Limit),
+            Clock = () =>
+            {
+                var time = Interlocked.Add(ref now, Volatile.Read(ref tick));
+                Volatile.Write(ref isWatching, true);
+                return time;
+            },
+        };
+        await using var node = new TestNode(2, options: options);
+        TestNode.Start(node);
+        Assert.True(SpinWait.SpinUntil(() => Volatile.Read(ref isWatching), TimeSpan.FromMinutes(1)));
+        node.SetPeer(1, 1);
+        using var socket = await ConnectAsync(node);
+        await ShakeHandsAsync(socket, node);
+        await node.Handler.ExpectAsync("connected 1");
         await ReceiveAsync(socket, FrameType.LivenessConnection);
-        var received = await ReadToEndAsync(socket);
-        Assert.Contains((byte)FrameType.KeepAlive,
-            received.Chunk(FrameHeader.Size).Where(chunk => chunk.Length == FrameHeader.Size).Select(chunk => chunk[8]));
+        // The node sends its keep-alive of an interval when it checks the silence of the peer.
+        while (Interlocked.Add(ref now, Interval) <= 3 * Limit)
+        {
+            await ReceiveAsync(socket, FrameType.KeepAlive);
+            await SendAsync(socket, FrameHeader.Frame(FrameType.KeepAlive, default));
+        }
+
+        node.Handler.ExpectNothingMore();
+        // From now on, each check finds that an interval has passed.
+        Volatile.Write(ref tick, Interval);
+        await node.Handler.ExpectAsync("disconnected 1");
+        await node.Logger.ExpectAsync("nothing was received for");
     }
+
     /// <summary>Throws at the first check.</summary>
     private sealed class DefectiveRegistry : IPeerRegistry
     {
