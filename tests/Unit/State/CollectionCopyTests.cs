@@ -92,6 +92,33 @@ public sealed class CollectionCopyTests : IDisposable
         Succeed(StreamDriver.Trim("s", new() { MaxLength = 2 }));
     }
 
+    /// <summary>GetAny and PutAny are the halves of a move to another partition.</summary>
+    [Theory]
+    [InlineData(ValueKind.Stream, 1)]
+    [InlineData(ValueKind.Stream, 100)]
+    [InlineData(ValueKind.SortedSet, 1)]
+    [InlineData(ValueKind.SortedSet, 100)]
+    [InlineData(ValueKind.List, 1)]
+    [InlineData(ValueKind.List, 100)]
+    public void A_collection_that_the_quota_for_values_admits_can_be_copied_and_moved(ValueKind kind, int count)
+    {
+        SetQuota(new PartitionQuota(0, 0, MaxValueBytes: 7));
+        for (var i = 0; i < count; i++)
+            Succeed(kind switch { ValueKind.Stream => StreamDriver.Add("z", 0), ValueKind.List => PushValues("z", 1, 7), _ => AddMembers(i, 1) });
+        if (kind == ValueKind.Stream)
+            Succeed(StreamDriver.Group("z", GroupChange.Create), StreamDriver.Deliver("z"));
+        var whole = _group.Run(into => GetAnyCommand.Encode(into, "z"u8)).Value.ToArray();
+        Succeed(into => RenameCommand.Encode(into, "z"u8, "copy"u8, copy: true), Arrive);
+        Assert.Equal(whole, _group.Run(into => GetAnyCommand.Encode(into, "copy"u8)).Value.ToArray());
+        Assert.Equal(whole, _group.Run(into => GetAnyCommand.Encode(into, "moved"u8)).Value.ToArray());
+
+        // Entries and the values of a list are still held to the quota.
+        SetQuota(new PartitionQuota(0, 0, MaxValueBytes: 1));
+        Assert.Equal(kind == ValueKind.SortedSet ? ResultStatus.Ok : ResultStatus.QuotaExceeded, _group.Run(Arrive).Status);
+
+        void Arrive(PooledBuffer into) => PutAnyCommand.Encode(into, "moved"u8, kind, whole);
+    }
+
     [Theory]
     [InlineData(2, 200, 1)]
     [InlineData(1, 2_000, 0)]

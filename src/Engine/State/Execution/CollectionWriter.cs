@@ -1,5 +1,6 @@
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Streams;
 using RaftKv.Engine.Store;
 
 namespace RaftKv.Engine.State.Execution;
@@ -72,13 +73,13 @@ internal sealed class CollectionWriter(CommandContext context, CollectionReader 
     /// Like <see cref="Save(ReadOnlySpan{byte})"/>, for a new collection in the place of any value. <paramref name="whole"/> comes from
     /// <see cref="CollectionReader.TryWriteWhole"/>.
     /// </summary>
-    public bool Replace(ReadOnlySpan<byte> key, ValueKind kind, Expiry expiry, in RecordHeader before, ReadOnlySpan<byte> whole, bool isCopy = false)
+    public bool Replace(ReadOnlySpan<byte> key, ValueKind kind, Expiry expiry, in RecordHeader before, ReadOnlySpan<byte> whole)
     {
         if (whole is not [CollectionHead.SmallForm, .. var elements] || !ElementList.TryCount(elements, out var count) || count == 0)
             return !context.Reply.Write(ResultStatus.Malformed);
         Begin(kind);
         opened.Open(default, []);
-        for (var list = new ElementList(elements); list.MoveNext() && Put(list.Name, list.Value, isCopy);)
+        for (var list = new ElementList(elements); list.MoveNext() && Put(list.Name, list.Value);)
         {
         }
 
@@ -229,11 +230,16 @@ internal sealed class CollectionWriter(CommandContext context, CollectionReader 
         }
 
         Added += length < 0 ? 1 : 0;
-        if (!_changes.IsCopyAt(change) && !context.Quota.AdmitsElement(context.Partition, _changes.ValueAt(change).Length, length))
+        if (!_changes.IsCopyAt(change) && HasUserValue(_changes.NameAt(change))
+            && !context.Quota.AdmitsElement(context.Partition, _changes.ValueAt(change).Length, length))
             context.Reply.Refuse(ResultStatus.QuotaExceeded);
         // As in Redis, a member that a set already has is no change for WATCH and notifications, but the same value of a field is one.
         return _kind != ValueKind.Set || length != 0 || !_changes.ValueAt(change).IsEmpty;
     }
+
+    /// <summary>False for a score, and for a stream's records other than entries. The quota for the length of values does not concern them.</summary>
+    private bool HasUserValue(ReadOnlySpan<byte> name) =>
+        _kind != ValueKind.SortedSet && (_kind != ValueKind.Stream || name.StartsWith(StreamNames.Entries));
 
     private bool TryWriteHead(ReadOnlySpan<byte> key, Expiry expiry, in RecordHeader before, CollectionHead head)
     {

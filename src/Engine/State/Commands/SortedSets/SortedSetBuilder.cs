@@ -46,7 +46,7 @@ internal sealed class SortedSetBuilder : IDisposable
         if (_context.Keys.TryGetHeader(key, out var before) && before.Kind == ValueKind.Lock)
             return _context.Reply.Refuse(ResultStatus.WrongKind);
         if (_count > 0 && !_context.Meter.IsExceeded)
-            return _context.CollectionWriter.Replace(key, ValueKind.SortedSet, expiry, before, _whole.Span, isCopy: true);
+            return _context.CollectionWriter.Replace(key, ValueKind.SortedSet, expiry, before, _whole.Span);
         _context.Keys.Remove(key);
         if (_context.Meter.IsExceeded)
             _context.Reply.Write(ResultStatus.LimitExceeded);

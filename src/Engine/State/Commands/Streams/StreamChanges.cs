@@ -27,9 +27,7 @@ internal ref struct StreamChanges(CommandContext context, OpenStream stream)
     public static bool ShouldCopy(long removed, long kept) =>
         removed > MaxKept && kept <= (CollectionWriter.CanAccess(4 * removed) ? CollectionWriter.FewValues : MaxKept);
 
-    /// <summary>The quota for the length of values concerns entries only, not the stream's own records.</summary>
-    public readonly void Put(scoped ReadOnlySpan<byte> name, scoped ReadOnlySpan<byte> value) =>
-        context.CollectionWriter.Put(name, value, isCopy: !name.StartsWith(StreamNames.Entries));
+    public readonly void Put(scoped ReadOnlySpan<byte> name, scoped ReadOnlySpan<byte> value) => context.CollectionWriter.Put(name, value);
 
     public readonly void PutHead(StreamHead head)
     {
