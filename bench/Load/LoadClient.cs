@@ -91,14 +91,19 @@ public sealed class LoadClient(LoadOptions options, int number) : IDisposable
         for (var i = 0; i < options.Pipeline; i++)
             replies += _encoder.Append(_requests);
         var repliesPerRequest = replies / options.Pipeline;
-        var (answered, failed, failedBefore) = (0, 0L, _scanner.Errors);
+        replies += _encoder.AppendWait(_requests);
+        var (answered, counted, failed, failedBefore) = (0, 0, 0L, _scanner.Errors);
         var began = Stopwatch.GetTimestamp();
         await ExchangeAsync(
             replies,
             (count, now) =>
             {
-                var requests = ((answered + count) / repliesPerRequest) - (answered / repliesPerRequest);
                 answered += count;
+                // No write of a pipeline counts before the reply to its WAIT.
+                if (options.WaitReplicas > 0 && answered < replies)
+                    return;
+                var requests = Math.Min(options.Pipeline, answered / repliesPerRequest) - counted;
+                counted += requests;
                 var newlyFailed = _scanner.Errors - failedBefore - failed;
                 failed += newlyFailed;
                 if (now >= from && now <= until && requests > newlyFailed)

@@ -37,7 +37,7 @@ public static class LoadCommand
         var rate = new Option<double>(
             "--rate")
         { Description = "requests a second, whatever becomes of them (open loop); 0: as fast as they are answered (closed loop)" };
-        var wait = new Option<int>("--wait") { Description = "Redis only: follow each write by WAIT for this many replicas" };
+        var wait = new Option<int>("--wait") { Description = "Redis only: follow each pipeline of writes by WAIT for this many replicas" };
         var seed = new Option<int>("--seed") { Description = "seed of keys and mix", DefaultValueFactory = _ => 1 };
         var json = new Option<bool>("--json") { Description = "print one line of JSON" };
         foreach (var atLeastOne in new[] { clients, pipeline, keys, partitions })

@@ -67,7 +67,7 @@ public sealed record LoadOptions
     public double Rate { get; init; }
 
     /// <summary>
-    /// Redis only: number of replicas for the WAIT command that follows each write. The write counts when both are answered. For closed
+    /// Redis only: number of replicas for the WAIT command that follows each pipeline. Its writes count when WAIT is answered. For closed
     /// loops only.
     /// </summary>
     public int WaitReplicas { get; init; }

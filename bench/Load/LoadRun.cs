@@ -21,7 +21,7 @@ public static class LoadRun
     /// <exception cref="InvalidOperationException">A write was refused.</exception>
     public static async Task PreloadAsync(LoadOptions options, CancellationToken cancellation)
     {
-        var clients = Enumerable.Range(0, Math.Min(8, options.Clients)).Select(i => new LoadClient(options with { WaitReplicas = 0 }, i)).ToList();
+        var clients = Enumerable.Range(0, Math.Min(8, options.Clients)).Select(i => new LoadClient(options, i)).ToList();
         await Task.WhenAll(clients.Select(async client =>
         {
             await client.ConnectAsync(cancellation);

@@ -14,6 +14,7 @@ public sealed class RequestEncoder
     private readonly byte[] _value;
     private readonly byte[] _set;
     private readonly byte[] _get;
+    private readonly byte[] _wait;
     private readonly int _setKeyAt;
     private readonly int _getKeyAt;
 
@@ -25,13 +26,12 @@ public sealed class RequestEncoder
         _value = new byte[options.Size];
         _random.NextBytes(_value);
         // Without a time limit: with one, the reply could report fewer replicas.
-        var wait = options.WaitReplicas == 0 ? "" : $"*3\r\n$4\r\nWAIT\r\n$1\r\n{options.WaitReplicas}\r\n$1\r\n0\r\n";
+        _wait = Encoding.ASCII.GetBytes($"*3\r\n$4\r\nWAIT\r\n$1\r\n{options.WaitReplicas}\r\n$1\r\n0\r\n");
         // The key of a hash ends with its number, and is followed by the field.
         var hash = string.Create(CultureInfo.InvariantCulture, $"hash{options.Fields}:000000000000");
         var (set, get) = options.Fields == 0 ? ("*3\r\n$3\r\nSET", "*2\r\n$3\r\nGET")
             : ($"*4\r\n$4\r\nHSET\r\n${hash.Length}\r\n{hash}", $"*3\r\n$4\r\nHGET\r\n${hash.Length}\r\n{hash}");
-        _set = [.. Encoding.ASCII.GetBytes($"{set}\r\n$16\r\n{KeyFormat}\r\n${options.Size}\r\n"), .. _value,
-            .. Encoding.ASCII.GetBytes($"\r\n{wait}")];
+        _set = [.. Encoding.ASCII.GetBytes($"{set}\r\n$16\r\n{KeyFormat}\r\n${options.Size}\r\n"), .. _value, .. "\r\n"u8];
         _get = Encoding.ASCII.GetBytes($"{get}\r\n$16\r\n{KeyFormat}\r\n");
         _setKeyAt = _set.AsSpan().IndexOf(Encoding.ASCII.GetBytes(KeyFormat));
         _getKeyAt = _get.AsSpan().IndexOf(Encoding.ASCII.GetBytes(KeyFormat));
@@ -50,7 +50,16 @@ public sealed class RequestEncoder
     public int AppendSet(PooledBuffer into, int key)
     {
         Append(into, _set, _setKeyAt, key);
-        return _options.WaitReplicas == 0 ? 1 : 2;
+        return 1;
+    }
+
+    /// <summary>Appends the WAIT that ends a pipeline, if the load has replicas. Returns its number of replies.</summary>
+    public int AppendWait(PooledBuffer into)
+    {
+        if (_options.WaitReplicas == 0)
+            return 0;
+        into.Write(_wait);
+        return 1;
     }
 
     private int AppendPair(PooledBuffer into)

@@ -16,7 +16,7 @@ internal sealed class RedisPeer(string name, int replicas) : RespPeer(name)
     /// <inheritdoc/>
     public override string Description => replicas == 0
         ? "one server, appendfsync always; a write is on its disk when it is acknowledged"
-        : $"a primary and {replicas} replicas, appendfsync always; each SET is followed by WAIT {replicas} 0, and counts "
+        : $"a primary and {replicas} replicas, appendfsync always; each SET or pipeline of them is followed by WAIT {replicas} 0, and counts "
             + $"when all have it; no failover";
 
     /// <inheritdoc/>
