@@ -184,7 +184,7 @@ internal sealed class RealRun
         var ledger = new LedgerWorkload(_recorder, _options.Seed);
         var bank = new BankWorkload(_recorder, _options.Seed);
         var locks = new LockWorkload(_recorder, _options.Seed);
-        _queue = await QueueWorkload.IsPossibleAsync(cluster, RecoveryTime) ? new QueueWorkload(_recorder, _options.Seed) : null;
+        _queue = await QueueWorkload.IsPossibleAsync(cluster, RecoveryTime) ? new QueueWorkload(_recorder, _options.Seed, RecoveryTime) : null;
         using var injector = new FaultInjector(cluster, new Random(_options.Seed), _options.Faults);
         _injected = injector.Injected;
         _healings = injector.Healings;

@@ -16,7 +16,7 @@ internal delegate Task<IReadOnlyList<RespReply>?> Pipeline(IReadOnlyList<string[
 /// <param name="report">Receives one sentence per problem.</param>
 internal sealed class JobQueue(string name, Action<string, EventType> count, Action<string> report)
 {
-    private const string Group = "workers", Counter = "jobs";
+    private const string Group = "workers", Counter = "jobs", NoId = "0-0";
 
     private readonly QueueKeys _keys = new(name);
     private readonly Lock _gate = new();
@@ -25,10 +25,14 @@ internal sealed class JobQueue(string name, Action<string, EventType> count, Act
     private readonly Dictionary<string, string?> _pushed = [];
 
     // In the order of the replies. Earlier is the number of replies that had arrived before the request was sent.
-    private readonly List<(string Job, bool IsMoved, int Earlier)> _taken = [];
+    // Gone is the value of _emptyUpTo at that time.
+    private readonly List<(string Job, bool IsMoved, int Earlier, string Gone)> _taken = [];
 
     // By id. Acknowledgement is the outcome of XACK; Fail if none was sent.
     private readonly Dictionary<string, (string Consumer, EventType Acknowledgement)> _delivered = [];
+
+    // The highest acknowledged id. A nil proves that all jobs up to its value before the request have left the list, or have been delivered.
+    private string _acknowledgedUpTo = NoId, _emptyUpTo = NoId, _deliveredUpTo = NoId;
     private int _jobs, _unknownPops;
     private bool _hasGroup;
 
@@ -41,13 +45,8 @@ internal sealed class JobQueue(string name, Action<string, EventType> count, Act
         null => EventType.Info,
         { IsError: false } => EventType.Ok,
         { ErrorCode: "CLUSTERDOWN" or "TRYAGAIN" or "EXECABORT" } => EventType.Fail,
-        var error => error.Text!.StartsWith("ERR collections need feature level", StringComparison.Ordinal) ? EventType.Fail : EventType.Info,
+        var error => error.Text!.StartsWith(FaultReplies.LevelMissing, StringComparison.Ordinal) ? EventType.Fail : EventType.Info,
     };
-
-    /// <summary>Returns an error in a reply that no fault explains; null if there is none.</summary>
-    public static string? FindMistake(RespReply? reply) =>
-        reply is { ErrorCode: "WRONGTYPE" or "NOGROUP" or "CROSSSLOT" } or { Text: "ERR no such key" } ? reply.Text
-        : reply?.Items?.Select(FindMistake).FirstOrDefault(mistake => mistake is not null);
 
     /// <summary>Runs one operation. <paramref name="below"/> returns a random number below its argument.</summary>
     public Task StepAsync(Pipeline ask, string client, Func<int, int> below) => below(10) switch
@@ -76,7 +75,8 @@ internal sealed class JobQueue(string name, Action<string, EventType> count, Act
             scores.Items!.Chunk(2).Sum(pair => Number(pair[1].Text!)));
         var owners = pending.Items!.ToDictionary(entry => entry.Items![0].Text!, entry => entry.Items![1].Text!);
         var lastDelivered = groups.Items![0].Items!.Chunk(2).First(pair => pair[0].Text == "last-delivered-id")[1].Text!;
-        if ((content.FindProblem() ?? CheckPushes(entries) ?? CheckTakes(content) ?? CheckDeliveries(entries, owners, lastDelivered)) is { } problem)
+        if ((content.FindProblem() ?? CheckPushes(entries) ?? CheckTakes(content) ?? CheckNils(entries, content.Waiting, lastDelivered)
+            ?? CheckDeliveries(entries, owners, lastDelivered)) is { } problem)
             report($"{name} of {where}: {problem}");
         return true;
     }
@@ -98,24 +98,27 @@ internal sealed class JobQueue(string name, Action<string, EventType> count, Act
         {
             if (outcome != EventType.Fail)
                 _pushed[job] = outcome == EventType.Ok ? reply!.Items![0].Text : null;
+            if (outcome == EventType.Ok)
+                _acknowledgedUpTo = Max(_acknowledgedUpTo, _pushed[job]!);
         }
     }
 
     private async Task TakeAsync(Pipeline ask, bool isMove, bool waits)
     {
         int earlier;
+        string acknowledged, gone;
         lock (_gate)
-            earlier = _taken.Count;
+            (earlier, acknowledged, gone) = (_taken.Count, _acknowledgedUpTo, _emptyUpTo);
         string[] words = isMove ? ["LMOVE", _keys.Waiting, _keys.Done, "LEFT", "RIGHT"] : ["LPOP", _keys.Waiting];
         var reply = await AskAsync(ask, waits ? [$"B{words[0]}", .. words[1..], "0.05"] : words);
-        if (reply is { IsNil: true })
-            return;
         var outcome = Judge(reply);
-        count(isMove ? "job move" : "job pop", outcome);
+        count(reply is { IsNil: true } ? "job nil" : isMove ? "job move" : "job pop", outcome);
         lock (_gate)
         {
-            if (outcome == EventType.Ok)
-                _taken.Add(((reply!.Items?[1] ?? reply).Text!, isMove, earlier));
+            if (reply is { IsNil: true })
+                _emptyUpTo = Max(_emptyUpTo, acknowledged);
+            else if (outcome == EventType.Ok)
+                _taken.Add(((reply!.Items?[1] ?? reply).Text!, isMove, earlier, gone));
             else if (outcome == EventType.Info && !isMove)
                 _unknownPops++;
         }
@@ -123,11 +126,22 @@ internal sealed class JobQueue(string name, Action<string, EventType> count, Act
 
     private async Task DeliverAsync(Pipeline ask, string client, bool acknowledges)
     {
+        string acknowledged, gone;
+        lock (_gate)
+            (acknowledged, gone) = (_acknowledgedUpTo, _deliveredUpTo);
         var reply = await AskAsync(ask, ["XREADGROUP", "GROUP", Group, client, "COUNT", "3", "STREAMS", _keys.Stream, ">"]);
-        if (reply?.Items is not [{ Items: [_, { Items: { } entries }] }])
+        count(reply is { IsNil: true } ? "job nil" : "job delivery", Judge(reply));
+        if (reply is { IsNil: true })
+        {
+            lock (_gate)
+                _deliveredUpTo = Max(_deliveredUpTo, acknowledged);
+        }
+
+        if (reply is null or { IsError: true } or { IsNil: true })
             return;
-        count("job delivery", EventType.Ok);
-        var ids = entries.Select(entry => entry.Items![0].Text!).ToList();
+        var ids = reply.Items![0].Items![1].Items!.Select(entry => entry.Items![0].Text!).ToList();
+        if (Compare(ids[0], gone) <= 0)
+            report($"{name}: XREADGROUP got nil although entry {ids[0]} was acknowledged, and {client} got that entry later");
         reply = acknowledges ? await AskAsync(ask, ["XACK", _keys.Stream, Group, .. ids]) : null;
         var outcome = acknowledges ? Judge(reply) : EventType.Fail;
         if (outcome == EventType.Ok && Number(reply!.Text!) != ids.Count)
@@ -145,10 +159,10 @@ internal sealed class JobQueue(string name, Action<string, EventType> count, Act
     /// <summary>Returns the last reply.</summary>
     private async Task<RespReply?> AskAsync(Pipeline ask, params string[][] requests)
     {
-        var reply = (await ask(requests))?[^1];
-        if (FindMistake(reply) is { } mistake)
-            report($"{name}: {string.Join(", ", requests.Select(words => words[0]))} is answered \"{mistake}\"");
-        return reply;
+        var replies = await ask(requests);
+        if (FaultReplies.FindMistake(requests, replies) is { } mistake)
+            report($"{name}: {mistake}");
+        return replies?[^1];
     }
 
     private string? CheckPushes(List<(string Id, string Job)> entries)
@@ -168,7 +182,7 @@ internal sealed class JobQueue(string name, Action<string, EventType> count, Act
         var (done, seen) = (content.Done.ToHashSet(), new HashSet<string>());
         // By number of replies: the last place among their jobs.
         List<int> furthest = [-1];
-        foreach (var (job, isMoved, earlier) in _taken)
+        foreach (var (job, isMoved, earlier, _) in _taken)
         {
             if (!places.TryGetValue(job, out var place))
                 return $"{job} was taken, and it still waits or was never pushed";
@@ -183,6 +197,18 @@ internal sealed class JobQueue(string name, Action<string, EventType> count, Act
 
         var gone = places.Keys.Where(job => !seen.Contains(job) && !done.Contains(job)).ToList();
         return gone.Count > _unknownPops ? $"{gone.Count} jobs are gone, such as {gone[0]}, after {_unknownPops} pops with an unknown outcome" : null;
+    }
+
+    /// <summary>A job that was acknowledged before a request that got nil is not in the list afterwards. The same holds for the group.</summary>
+    private string? CheckNils(List<(string Id, string Job)> entries, IReadOnlyList<string> waiting, string lastDelivered)
+    {
+        var ids = entries.ToDictionary(entry => entry.Job, entry => entry.Id);
+        if (waiting is [var first, ..] && Compare(ids[first], _emptyUpTo) <= 0)
+            return $"a pop got nil although {first} was pushed, and that job still waits";
+        if (_taken.Find(take => Compare(ids[take.Job], take.Gone) <= 0).Job is { } late)
+            return $"a pop got nil although {late} was pushed, and a later pop took that job";
+        return Compare(lastDelivered, _deliveredUpTo) < 0
+            ? $"XREADGROUP got nil although entry {_deliveredUpTo} was acknowledged, and the group's last id is {lastDelivered}" : null;
     }
 
     /// <summary>An entry whose delivery got no reply stays pending, so each entry up to the group's last id is accounted for.</summary>
@@ -204,6 +230,8 @@ internal sealed class JobQueue(string name, Action<string, EventType> count, Act
     }
 
     private static int Compare(string id, string other) => Parts(id).CompareTo(Parts(other));
+
+    private static string Max(string id, string other) => Compare(id, other) >= 0 ? id : other;
 
     private static (long Time, long Sequence) Parts(string id) => (Number(id.Split('-')[0]), Number(id.Split('-')[1]));
 

@@ -5,7 +5,7 @@ namespace RaftKv.Tests.Jepsenish.Workloads;
 /// <summary>The final check of a queue, with prepared replies. Jobs are digits; the pushes of 1 to 4 were acknowledged.</summary>
 public class JobQueueTests
 {
-    private const int Push = 0, Take = 4;
+    private const int Push = 0, Take = 4, Deliver = 8;
 
     [Theory]
     [InlineData("12", "1234", "34", "", null)]
@@ -24,6 +24,11 @@ public class JobQueueTests
     [InlineData("12", "123", "3", "", "job 4 was acknowledged")]
     [InlineData("12", "1243", "43", "", "id 3-0 of the stream is not above")]
     [InlineData("12", "12345", "345", "", "job 5, whose push was refused")]
+    [InlineData("1234-", "1234", "", "", null)]
+    [InlineData("123?-", "1234", "", "", null)]
+    [InlineData("123-", "1234", "4", "", "nil although job 4 was pushed, and that job still waits")]
+    [InlineData("123-4", "1234", "", "", "nil although job 4 was pushed, and a later pop")]
+    [InlineData("12>", "1234", "34", "", "XREADGROUP got nil although entry 4-0")]
     public async Task A_job_that_is_lost_doubled_or_out_of_order_is_reported(string pops, string stream, string waiting, string done, string? problem)
     {
         var problems = new List<string>();
@@ -31,9 +36,9 @@ public class JobQueueTests
         await StepAsync(Push, Text("OK"));
         foreach (var job in "1234")
             await StepAsync(Push, Items(Text($"{job}-0")));
-        // A question mark is a pop without an answer.
+        // A question mark is a pop without an answer. A minus is a pop that gets nil, and ">" a read of the group that gets nil.
         foreach (var job in pops)
-            await StepAsync(Take, job == '?' ? null : Text($"job {job}"));
+            await StepAsync(job == '>' ? Deliver : Take, job switch { '?' => null, '-' or '>' => new('*', null), _ => Text($"job {job}") });
 
         var entries = Items([.. stream.Select(job => Items(Text($"{job}-0"), Items(Text("job"), Text($"job {job}"))))]);
         var (count, groups) = (Text($"{stream.Length}"), Items(Items(Text("last-delivered-id"), Text("0-0"))));
@@ -45,6 +50,21 @@ public class JobQueueTests
             Assert.Contains(problem, Assert.Single(problems), StringComparison.Ordinal);
 
         Task StepAsync(int choice, RespReply? reply) => queue.StepAsync(Answer(reply), "client", bound => bound == 10 ? choice : 1);
+    }
+
+    [Theory]
+    [InlineData("ERR syntax error", true)]
+    [InlineData("QUOTA exceeded", true)]
+    [InlineData("CLUSTERDOWN no leader", false)]
+    [InlineData("UNKNOWN the write may or may not have taken effect", false)]
+    public async Task The_error_of_a_queued_command_is_reported_unless_a_fault_explains_it(string error, bool isReported)
+    {
+        var problems = new List<string>();
+        var queue = new JobQueue("queue", static (_, _) => { }, problems.Add);
+        await queue.StepAsync(Answer(Text("OK")), "client", _ => Push);
+        RespReply[] replies = [Text("OK"), new('-', error), new('-', "EXECABORT Transaction discarded because of previous errors.")];
+        await queue.StepAsync(_ => Task.FromResult<IReadOnlyList<RespReply>?>(replies), "client", _ => Push);
+        Assert.Equal(isReported ? 1 : 0, problems.Count);
     }
 
     private static Pipeline Answer(RespReply? reply) => _ => Task.FromResult<IReadOnlyList<RespReply>?>(reply is null ? null : [reply]);

@@ -4,7 +4,10 @@ using RaftKv.Tests.Jepsenish.Nemesis;
 namespace RaftKv.Tests.Jepsenish.Workloads;
 
 /// <summary>Real clients on a <see cref="JobQueue"/>. A long run goes on with further queues, so that one request can read each of them.</summary>
-internal sealed class QueueWorkload(Recorder recorder, int seed)
+/// <param name="recorder">Counts the operations.</param>
+/// <param name="seed">Seed of the clients' choices.</param>
+/// <param name="patience">Time for the final read of a queue, whose keys a transaction may still hold.</param>
+internal sealed class QueueWorkload(Recorder recorder, int seed, TimeSpan patience)
 {
     private const int JobsPerQueue = 2_000;
 
@@ -19,7 +22,7 @@ internal sealed class QueueWorkload(Recorder recorder, int seed)
         foreach (var node in cluster.Nodes)
         {
             RespReply? reply = null;
-            if (!await RealTime.Until(async () => (reply = await ProbeAsync(node)) is { IsError: false } or { ErrorCode: "ERR" }, patience))
+            if (!await RealTime.Until(async () => (reply = await ProbeAsync(node)) is { IsError: false } || LacksLists(reply), patience))
                 throw new TimeoutException($"{node.Name} answers LLEN with {reply?.Text ?? "nothing"}");
             if (reply!.IsError)
                 return false;
@@ -42,14 +45,18 @@ internal sealed class QueueWorkload(Recorder recorder, int seed)
     {
         foreach (var queue in _queues)
         {
-            if (!await RealTime.Until(() => queue.VerifyAsync(async requests => await client.AskAsync(requests), node), TimeSpan.FromSeconds(10)))
+            if (!await RealTime.Until(() => queue.VerifyAsync(async requests => await client.AskAsync(requests), node), patience))
                 _problems.Enqueue($"{node} refuses to read a queue");
         }
 
-        var problems = _problems.ToList();
+        var problems = _problems.Distinct().ToList();
         _problems.Clear();
         return problems;
     }
+
+    private static bool LacksLists(RespReply? reply) => reply is { IsError: true, Text: { } error }
+        && (error.StartsWith("ERR unknown command", StringComparison.Ordinal)
+            || error.StartsWith(FaultReplies.LevelMissing, StringComparison.Ordinal));
 
     private static async Task<RespReply?> ProbeAsync(RealNode node)
     {

@@ -18,6 +18,9 @@ internal sealed class Client
     /// <summary>Longer than the time limit of the servers.</summary>
     private const long Patience = 3 * Second;
 
+    /// <summary>Time for <see cref="InsistAsync"/>. Shorter than the time that the simulation waits for its final readers.</summary>
+    private const long FinalPatience = 15 * Second;
+
     private readonly Cluster _cluster;
     private readonly ReplyReader _replies = new();
     private readonly SeededRandom _large;
@@ -141,6 +144,29 @@ internal sealed class Client
         var answer = await waiting.Task;
         _cluster.Story.Tell(this, () => answer is null ? "no answer" : $"-> {string.Join(" | ", answer.Select(Show))}");
         return answer;
+    }
+
+    /// <summary>Like <see cref="AskAllAsync"/>, and returns the last reply.</summary>
+    /// <exception cref="SimulationViolationException">A reply has an error that is not among the <see cref="FaultReplies"/>.</exception>
+    public async Task<RespReply?> AskCheckedAsync(params IReadOnlyList<string[]> requests)
+    {
+        var replies = await AskAllAsync(requests);
+        return FaultReplies.FindMistake(requests, replies) is { } mistake
+            ? throw new SimulationViolationException($"{Name} of group {Group}: {mistake}") : replies?[^1];
+    }
+
+    /// <summary>Repeats a final check until it returns true. Gives up only if this client's node or a group that it needs is lost.</summary>
+    /// <exception cref="SimulationViolationException">The check does not succeed in time.</exception>
+    public async Task InsistAsync(string what, Func<Task<bool>> attempt)
+    {
+        for (var until = _cluster.Scheduler.Now + FinalPatience; !await ConnectAsync() || !await attempt(); await Sleep(200 * Millisecond))
+        {
+            var groups = _cluster.Options.MovesPartitions ? _cluster.Places.Groups.Prepend(0u) : [Group];
+            if (_cluster.Machine(Home!.Value).IsGivenUp || !groups.All(group => Recovery.IsAvailable(_cluster, group)))
+                return;
+            if (_cluster.Scheduler.Now >= until)
+                throw new SimulationViolationException($"{what} of group {Group} through node {Home} fails when all is mended");
+        }
     }
 
     /// <summary>Closes the connection. The next request opens another one.</summary>

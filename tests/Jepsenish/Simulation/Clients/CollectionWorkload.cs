@@ -1,6 +1,7 @@
 using RaftKv.Tests.Harness.Io;
 using RaftKv.Tests.Jepsenish.Histories;
 using RaftKv.Tests.Jepsenish.Workloads;
+using static RaftKv.Tests.Jepsenish.Simulation.SimulatedTime;
 
 namespace RaftKv.Tests.Jepsenish.Simulation.Clients;
 
@@ -13,11 +14,15 @@ internal sealed class CollectionWorkload(Cluster cluster) : IWorkload
     /// <summary>Name of each tenant's queue.</summary>
     public const string QueueName = "queue";
 
+    /// <summary>Above the numbers of all other clients.</summary>
+    private const int FirstPusher = 100_000;
+
     private readonly Dictionary<uint, JobQueue> _queues = [];
     private readonly List<OwnedKeys> _owned = [];
 
     // With small frames or chunks, a thousand elements do not fit or take minutes.
     private readonly bool _mayFlood = cluster.Options is { LargePerMille: 0, ChunkBytes: >= 64 << 10 };
+    private int _handovers;
 
     /// <inheritdoc/>
     public Task StepAsync(Client client)
@@ -46,19 +51,42 @@ internal sealed class CollectionWorkload(Cluster cluster) : IWorkload
     {
         if (_queues.TryGetValue(client.Group, out var queue))
         {
-            var isRead = await queue.VerifyAsync(client.AskAllAsync, $"group {client.Group}");
-            cluster.History.Count("job check", isRead ? EventType.Ok : EventType.Fail);
+            await client.InsistAsync("the read of the queue", async () =>
+                Count("job check", await queue.VerifyAsync(client.AskAllAsync, $"group {client.Group}")));
+            await client.InsistAsync("the wake-up of a waiting BLPOP", async () => Count("job wake-up", await HandOverAsync(client)));
         }
 
         var chosen = _owned.FindAll(keys => keys.Owner.Group == client.Group && (keys.Possible is null || client.Random.Chance(400)));
         foreach (var own in chosen.TakeLast(8))
-            await ReadAsync(client, own);
+            await client.InsistAsync("the read of collections", () => ReadAsync(client, own));
     }
 
     /// <inheritdoc/>
     public void Check()
     {
         // Each reply was checked when it arrived.
+    }
+
+    private bool Count(string kind, bool isOk)
+    {
+        cluster.History.Count(kind, isOk ? EventType.Ok : EventType.Fail);
+        return isOk;
+    }
+
+    /// <summary>
+    /// True if a push ends the wait of a BLPOP. The queue cannot show a lost wake-up, because the short timeout of its pops may always win
+    /// against a push. Each attempt has its own key.
+    /// </summary>
+    private async Task<bool> HandOverAsync(Client waiter)
+    {
+        var key = $"handover {++_handovers}";
+        var pusher = new Client(cluster, FirstPusher + _handovers, waiter.Group) { Home = waiter.Home };
+        var pop = waiter.AskCheckedAsync(["BLPOP", key, "2"]);
+        await pusher.Sleep(200 * Millisecond);
+        if (await pusher.ConnectAsync())
+            await pusher.AskCheckedAsync(["RPUSH", key, "job"]);
+        pusher.Disconnect();
+        return await pop is { Items: [_, { Text: "job" }] };
     }
 
     private async Task WriteAsync(OwnedKeys own, CollectionModel next, string kind, List<Request> requests)
@@ -70,21 +98,21 @@ internal sealed class CollectionWorkload(Cluster cluster) : IWorkload
     }
 
     /// <summary>Reads all keys at one moment. A write with an unknown outcome has changed all of its keys or none.</summary>
-    private async Task ReadAsync(Client client, OwnedKeys own)
+    /// <returns>False if the keys could not be read.</returns>
+    private async Task<bool> ReadAsync(Client client, OwnedKeys own)
     {
         var requests = own.Content.ReadAll();
         var (outcome, replies) = await AskAsync(client, "collection read", requests);
         if (outcome == EventType.Ok && FindDifference(requests, replies) is { } difference
             && (own.Possible is null || FindDifference(own.Possible.ReadAll(), replies) is not null))
             throw new SimulationViolationException($"{client.Name} of group {client.Group}: {difference}");
+        return outcome == EventType.Ok;
     }
 
     private async Task<(EventType Outcome, IReadOnlyList<RespReply> Replies)> AskAsync(Client client, string kind, List<Request> requests)
     {
         var commands = requests.ConvertAll(request => request.Words);
-        var reply = (await client.AskAllAsync(commands.Count == 1 ? commands : [["MULTI"], .. commands, ["EXEC"]]))?[^1];
-        if (JobQueue.FindMistake(reply) is { } mistake)
-            throw new SimulationViolationException($"{client.Name} gets \"{mistake}\" for a {kind} of {commands[0][1]}");
+        var reply = await client.AskCheckedAsync(commands.Count == 1 ? commands : [["MULTI"], .. commands, ["EXEC"]]);
         var outcome = JobQueue.Judge(reply);
         cluster.History.Count(kind, outcome);
         return (outcome, outcome != EventType.Ok ? [] : commands.Count == 1 ? [reply!] : reply!.Items!);

@@ -30,24 +30,29 @@ internal sealed class HashLedger(Cluster cluster)
         < 14 => CountAsync(client),
         // A hash stays large when its long value is replaced.
         14 when client.Random.Pick(Keys) is var key =>
-            client.AskAllAsync([["HSET", key, Ballast, new string('x', 1_024)], ["HSET", key, Ballast, ""]]),
+            client.AskCheckedAsync([["HSET", key, Ballast, new string('x', 1_024)], ["HSET", key, Ballast, ""]]),
         _ => LookAsync(client),
     };
 
     public async Task FinishAsync(Client reader)
     {
-        await LookAsync(reader);
+        await reader.InsistAsync("the read of the ledger", () => LookAsync(reader));
         foreach (var owner in _counters.Keys.Where(client => client.Group == reader.Group).ToList())
-        {
-            if (await reader.AskAsync("HGET", KeyOf(owner), owner.Name) is { IsError: false } reply)
-                CheckCounter(owner, Parse(reply.Text ?? "0"), _counters[owner]);
-        }
+            await reader.InsistAsync("the read of a counter", () => ReadCounterAsync(reader, owner));
+    }
+
+    private async Task<bool> ReadCounterAsync(Client reader, Client owner)
+    {
+        if (await reader.AskCheckedAsync(["HGET", KeyOf(owner), owner.Name]) is not { IsError: false } reply)
+            return false;
+        CheckCounter(owner, Parse(reply.Text ?? "0"), _counters[owner]);
+        return true;
     }
 
     private async Task TransferAsync(Client client)
     {
         var amount = client.Random.Between(1, 9);
-        var outcome = Client.Judge((await client.AskAllAsync([["MULTI"], Add(-amount), Add(amount), ["EXEC"]]))?[^1]);
+        var outcome = Client.Judge(await client.AskCheckedAsync([["MULTI"], Add(-amount), Add(amount), ["EXEC"]]));
         cluster.History.Count("hash transfer", outcome);
 
         string[] Add(int delta) => ["HINCRBY", client.Random.Pick(Keys), $"{Account}{client.Random.Below(3)}", $"{delta}"];
@@ -55,7 +60,7 @@ internal sealed class HashLedger(Cluster cluster)
 
     private async Task CountAsync(Client client)
     {
-        var reply = await client.AskAsync("HINCRBY", KeyOf(client), client.Name, "1");
+        var reply = await client.AskCheckedAsync(["HINCRBY", KeyOf(client), client.Name, "1"]);
         var ((least, most), outcome) = (_counters.GetValueOrDefault(client), Client.Judge(reply));
         cluster.History.Count("hash increment", outcome);
         if (outcome == EventType.Ok)
@@ -63,13 +68,14 @@ internal sealed class HashLedger(Cluster cluster)
         _counters[client] = (outcome == EventType.Ok ? Parse(reply!.Text!) : least, outcome == EventType.Fail ? most : most + 1);
     }
 
-    private async Task LookAsync(Client client)
+    private async Task<bool> LookAsync(Client client)
     {
-        var replies = await client.AskAllAsync([["MULTI"], .. Keys.Select(key => new[] { "HGETALL", key }), ["EXEC"]]);
-        if (replies?[^1].Items is not { } hashes || hashes.Any(hash => hash.IsError))
-            return;
+        var reply = await client.AskCheckedAsync([["MULTI"], .. Keys.Select(key => new[] { "HGETALL", key }), ["EXEC"]]);
+        if (reply?.Items is not { } hashes || hashes.Any(hash => hash.IsError))
+            return false;
         cluster.History.Count("hash look", EventType.Ok);
         CheckTotal($"group {client.Group}, read by {client.Name},", hashes.SelectMany(HashWorkload.FieldsOf));
+        return true;
     }
 
     private static void CheckCounter(Client owner, long found, (long Least, long Most) possible)

@@ -61,7 +61,7 @@ internal sealed class HashWorkload(Cluster cluster) : IWorkload
     {
         await _ledger.FinishAsync(client);
         foreach (var key in _keys.Where(key => key.Group == client.Group && (key.IsKnown || client.Random.Chance(200))).TakeLast(30).ToList())
-            await ReadAsync(client, key, isExact: true);
+            await client.InsistAsync("the read of a hash", () => ReadAsync(client, key, isExact: true));
     }
 
     /// <inheritdoc/>
@@ -106,11 +106,8 @@ internal sealed class HashWorkload(Cluster cluster) : IWorkload
 
     private async Task<EventType> WriteAsync(Client client, string kind, List<string[]> commands, params (OwnedKey Key, HashVersion? Content)[] after)
     {
-        var reply = (await client.AskAllAsync(commands.Count == 1 ? commands : [["MULTI"], .. commands, ["EXEC"]]))?[^1];
-        var error = reply?.Items?.FirstOrDefault(item => item.IsError) ?? reply;
-        if (error is { ErrorCode: "WRONGTYPE" } or { Text: "ERR no such key" })
-            throw new SimulationViolationException($"{client.Name} gets \"{error.Text}\" for a {kind} of {after[^1].Key.Name}");
-        var outcome = Client.Judge(error);
+        var reply = await client.AskCheckedAsync(commands.Count == 1 ? commands : [["MULTI"], .. commands, ["EXEC"]]);
+        var outcome = Client.Judge(reply?.Items?.FirstOrDefault(item => item.IsError) ?? reply);
         cluster.History.Count(kind, outcome);
         foreach (var (key, content) in outcome == EventType.Fail ? [] : after)
             (key.Content, key.IsKnown) = (content, outcome == EventType.Ok);
@@ -118,17 +115,19 @@ internal sealed class HashWorkload(Cluster cluster) : IWorkload
     }
 
     /// <summary>Reads a key. <paramref name="isExact"/> is true if no write of it can be under way while its content is known.</summary>
-    private async Task ReadAsync(Client client, OwnedKey key, bool isExact)
+    /// <returns>False if the key could not be read.</returns>
+    private async Task<bool> ReadAsync(Client client, OwnedKey key, bool isExact)
     {
         var asked = cluster.Scheduler.Now;
-        if (await client.AskAsync("HGETALL", key.Name) is not { Items: not null } reply)
-            return;
+        if (await client.AskCheckedAsync(["HGETALL", key.Name]) is not { Items: not null } reply)
+            return false;
         cluster.History.Count("hash read", EventType.Ok);
         var found = HashVersion.Read($"{key.Name} of group {key.Group}, read by {client.Name},", FieldsOf(reply));
         if (isExact && key.IsKnown && found != key.Content)
             throw new SimulationViolationException($"{client.Name} reads {key.Name} of group {key.Group} as [{found}], and it is [{key.Content}]");
         if (found is not null && asked > key.GoneAt)
             throw new SimulationViolationException($"{key.Name} of group {key.Group} is still there long after its time");
+        return true;
     }
 
     private sealed class OwnedKey(uint group, string name)

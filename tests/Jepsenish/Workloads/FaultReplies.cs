@@ -1,0 +1,25 @@
+namespace RaftKv.Tests.Jepsenish.Workloads;
+
+/// <summary>The errors that a correct request for a collection can get. Any other error is a mistake of the server.</summary>
+internal static class FaultReplies
+{
+    /// <summary>Beginning of the refusal of a cluster below the feature level of collections.</summary>
+    public const string LevelMissing = "ERR collections need feature level";
+
+    // EXECABORT follows the error of a queued command, which is judged by itself. BUSYGROUP answers a repeated creation.
+    // Simulated clients begin before their tenant exists.
+    private static readonly string[] Beginnings =
+    [
+        "CLUSTERDOWN ", "TRYAGAIN ", "UNKNOWN ", "EXECABORT Transaction discarded because of previous errors", "BUSYGROUP ", LevelMissing,
+        "ERR there is no tenant ",
+    ];
+
+    /// <summary>Describes the first error in the replies to a pipeline that no fault explains; null if there is none.</summary>
+    public static string? FindMistake(IReadOnlyList<string[]> requests, IReadOnlyList<RespReply>? replies) => FindError(replies) is { } error
+        ? $"{string.Join(", ", requests.Select(words => string.Join(' ', words.Take(2))))} is answered \"{error}\"" : null;
+
+    private static string? FindError(IReadOnlyList<RespReply>? replies) =>
+        replies?.Select(reply => reply.IsError && !IsExpected(reply.Text!) ? reply.Text : FindError(reply.Items)).OfType<string>().FirstOrDefault();
+
+    private static bool IsExpected(string error) => Beginnings.Any(beginning => error.StartsWith(beginning, StringComparison.Ordinal));
+}
