@@ -176,7 +176,8 @@ public sealed partial class Tenant
             {
                 if (Level is null || Level.IsBlocked(level) || _executor.Now >= operation.Deadline)
                     throw new UnavailableException(
-                        $"Collections need feature level {level}, which the cluster does not have: "
+                        (CommandEnvelope.Kind(operation.Command.Span) == CommandKind.TakePermits ? "Rate limiters" : "Collections")
+                        + $" need feature level {level}, which the cluster does not have: "
                         + $"{Level?.DescribeObstacle(level) ?? "upgrade all nodes"}. Nothing was changed.");
                 await Task.Delay(LevelInterval, cancellationToken).ConfigureAwait(false);
             }

@@ -11,8 +11,13 @@ namespace RaftKv.Hosting;
 /// <content>Rate limiters, and their requests.</content>
 public sealed partial class Tenant
 {
+    private GroupOutages? _outages;
+
     /// <summary>Maximum time for which a rate limiter waits for the cluster, because a request of the application waits too.</summary>
-    private static readonly TimeSpan PermitTimeout = TimeSpan.FromSeconds(1);
+    internal TimeSpan PermitTimeout => TimeSpan.FromTicks(Math.Min(_timeout.Ticks, TimeSpan.TicksPerSecond));
+
+    /// <summary>Shared by all limiters, because a partitioned limiter creates one for each user.</summary>
+    internal GroupOutages Outages => _outages ?? Interlocked.CompareExchange(ref _outages, new(this), null) ?? _outages;
 
     /// <summary>Monotonic milliseconds of this node.</summary>
     internal long Milliseconds => _executor.Now / 1_000_000;
@@ -23,13 +28,19 @@ public sealed partial class Tenant
     /// </summary>
     /// <remarks>
     /// <para>
-    /// Permits return one by one, by the cluster's clock, which counts milliseconds. Limiters with other options can share the key: each applies
-    /// its own <c>TokenLimit</c>, and permits return at the rate of the limiter that took the last one.
+    /// Permits return one by one, by the cluster's clock, which counts milliseconds. The returned object repeats a refusal without a write,
+    /// until the permits are due and for at most a second.
     /// </para>
     /// <para>
-    /// A call waits a second for the cluster, or <see cref="RaftKvOptions.RequestTimeout"/> if that is shorter. A call that gets no answer or is
-    /// cancelled can still use up its permits. A quota of the tenant refuses the lease. Without an answer and at a quota, the lease has a
-    /// <see cref="MetadataName.ReasonPhrase"/>. If the key holds other data, the call ends with a <see cref="WrongValueException"/>.
+    /// Give each policy its own keys. Permits return at the rate of the limiter that took the last one, so a generous limiter would refill
+    /// the bucket of a strict one.
+    /// </para>
+    /// <para>
+    /// A call waits a second for the cluster, or <see cref="RaftKvOptions.RequestTimeout"/> if that is shorter. After a timeout, the limiters
+    /// of this <see cref="Tenant"/> object do not wait for that group until it answers a probe. A call that gets no answer or is cancelled can
+    /// still use up its permits. A quota of the tenant refuses the lease. Without an answer and at a quota, the lease has a
+    /// <see cref="MetadataName.ReasonPhrase"/>. If the key holds other data, the call ends with a <see cref="WrongValueException"/>, and if
+    /// the tenant does not exist, with an <see cref="Tenants.UnknownTenantException"/>.
     /// </para>
     /// <para>
     /// The queue and the statistics belong to the returned object. They count calls of <c>AcquireAsync</c>, and estimate the available permits
@@ -49,10 +60,13 @@ public sealed partial class Tenant
     internal ValueTask<(int Available, long Wait)> TakePermitsAsync(
         byte[] key, int permits, int limit, RefillRate rate, CancellationToken cancellationToken)
     {
-        var operation = Rent<(int, long)>(key, OperationKind.Write, _timeout < PermitTimeout ? _timeout : PermitTimeout);
+        var operation = Rent<(int, long)>(key, OperationKind.Write, PermitTimeout);
         TakePermitsCommand.Encode(operation.Command, key, permits, limit, rate);
         return RunAtLevelAsync(operation, ReadPermits, cancellationToken);
     }
+
+    /// <summary>Counts a decision that a limiter makes without the cluster.</summary>
+    internal void CountFallback() => Metrics?.CountFallback(_limiter?.Name);
 
     private static (int, long) ReadPermits(PendingOperation<(int, long)> operation) =>
         TakePermitsCommand.ReadResult(ReadResult(operation) is { Status: ResultStatus.ConditionFailed } refused ? refused : ReadOk(operation));

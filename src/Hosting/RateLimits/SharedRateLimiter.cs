@@ -1,5 +1,6 @@
 using System.Threading.RateLimiting;
 using RaftKv.Engine.State.Encoding;
+using UnknownTenantException = RaftKv.Hosting.Tenants.UnknownTenantException;
 
 namespace RaftKv.Hosting.RateLimits;
 
@@ -7,29 +8,28 @@ namespace RaftKv.Hosting.RateLimits;
 /// <remarks>
 /// A flood of requests can overload the cluster, so a missing answer must not turn the limit off. A local bucket decides instead.
 /// Invariant: only time fills the local bucket. Answers of the cluster can lower it, and never raise it (<c>RateLimiterTests</c>).
-/// Invariant: while calls are queued, only the oldest one asks the cluster, and new calls do not overtake it (<c>RateLimiterTests</c>).
+/// Invariant: a new call overtakes the queue only if the local bucket has permits for it and for all older calls (<c>RateLimiterTests</c>).
 /// </remarks>
 internal sealed class SharedRateLimiter : RateLimiter
 {
-    /// <summary>Maximum pause of a queued call. Permits come early if a client deletes the key or a test advances the clock.</summary>
-    private static readonly TimeSpan MaxPause = TimeSpan.FromSeconds(1);
-
     private readonly Tenant _tenant;
     private readonly byte[] _key;
     private readonly int _limit;
-    private readonly int _queueLimit;
     private readonly RefillRate _rate;
     private readonly bool _allowWhenUnavailable;
     private readonly Lock _gate = new();
-    private readonly SemaphoreSlim _turn = new(1);
-    private readonly CancellationTokenSource _disposal = new();
+    private readonly PermitQueue _queue;
+    private volatile bool _isDisposed;
     private TokenBucket _local;
     private long _localTime;
     private long _busyUntil;
     private int _calls;
-    private int _queuedPermits;
+    private long _pendingPermits;
     private long _granted;
     private long _refused;
+
+    // The last refusal of the cluster: its permits, the time until which it is trusted, and the time at which the permits are due.
+    private (int Permits, long Until, long Due) _refusal = (0, long.MinValue, 0);
 
     public SharedRateLimiter(Tenant tenant, byte[] key, TokenBucketRateLimiterOptions options, bool allowWhenUnavailable)
     {
@@ -37,7 +37,8 @@ internal sealed class SharedRateLimiter : RateLimiter
         if (FindProblem(options) is { } problem)
             throw new ArgumentException(problem, nameof(options));
         (_tenant, _key, _allowWhenUnavailable) = (tenant, key, allowWhenUnavailable);
-        (_limit, _queueLimit) = (options.TokenLimit, options.QueueLimit);
+        _limit = options.TokenLimit;
+        _queue = new PermitQueue(options.QueueLimit, CountAvailable, permits => AskAsync(permits, CancellationToken.None));
         _rate = new RefillRate(options.TokensPerPeriod, options.ReplenishmentPeriod.Ticks);
         _local = new TokenBucket(_rate);
         _busyUntil = _localTime = tenant.Milliseconds;
@@ -58,13 +59,13 @@ internal sealed class SharedRateLimiter : RateLimiter
 
     public override RateLimiterStatistics GetStatistics()
     {
-        ObjectDisposedException.ThrowIf(_disposal.IsCancellationRequested, this);
+        ObjectDisposedException.ThrowIf(_isDisposed, this);
         lock (_gate)
         {
             return new RateLimiterStatistics
             {
-                CurrentAvailablePermits = Refill().CountAvailable(_limit),
-                CurrentQueuedCount = _queuedPermits,
+                CurrentAvailablePermits = CountAvailable(),
+                CurrentQueuedCount = _queue.Permits,
                 TotalSuccessfulLeases = _granted,
                 TotalFailedLeases = _refused,
             };
@@ -88,10 +89,11 @@ internal sealed class SharedRateLimiter : RateLimiter
         return AcquireAndCountAsync(permitCount, cancellationToken);
     }
 
-    /// <summary>Refuses the queued calls. They still use the semaphore and the token, so those are not disposed.</summary>
+    /// <summary>Refuses the queued calls.</summary>
     protected override void Dispose(bool disposing)
     {
-        _disposal.Cancel();
+        _isDisposed = true;
+        _queue.Close();
         base.Dispose(disposing);
     }
 
@@ -109,24 +111,24 @@ internal sealed class SharedRateLimiter : RateLimiter
     private void CheckCall(int permitCount)
     {
         ArgumentOutOfRangeException.ThrowIfGreaterThan(permitCount, _limit);
-        ObjectDisposedException.ThrowIf(_disposal.IsCancellationRequested, this);
+        ObjectDisposedException.ThrowIf(_isDisposed, this);
     }
 
     private async ValueTask<RateLimitLease> AcquireAndCountAsync(int permits, CancellationToken cancellationToken)
     {
-        PermitLease? lease = null;
+        long wait;
         lock (_gate)
         {
+            wait = FindKnownWait(Math.Max(permits, 1));
             _calls++;
-            if (_queuedPermits > 0)
-                lease = PermitLease.After(Math.Max(1, Refill().TimeUntil((long)_queuedPermits + permits, _limit)));
+            _pendingPermits += permits;
         }
 
         try
         {
-            lease ??= await AskAsync(permits, cancellationToken).ConfigureAwait(false);
-            if (lease.RetryAfter is not null && TryEnqueue(permits))
-                lease = await WaitInQueueAsync(permits, cancellationToken).ConfigureAwait(false);
+            var lease = wait > 0 ? PermitLease.After(wait) : await AskAsync(permits, cancellationToken).ConfigureAwait(false);
+            if (!lease.IsAcquired)
+                lease = await _queue.WaitAsync(permits, lease, cancellationToken).ConfigureAwait(false);
             lock (_gate)
                 (lease.IsAcquired ? ref _granted : ref _refused)++;
             return lease;
@@ -136,54 +138,30 @@ internal sealed class SharedRateLimiter : RateLimiter
             lock (_gate)
             {
                 _calls--;
+                _pendingPermits -= permits;
                 StayBusyUntil(_tenant.Milliseconds);
             }
         }
     }
 
-    private bool TryEnqueue(int permits)
+    /// <summary>
+    /// Returns the milliseconds that a new call must wait for queued calls, or because of the last refusal; 0 if it can ask. Each request is
+    /// a write, so a refused client must not cause one with each call.
+    /// </summary>
+    private long FindKnownWait(int permits)
     {
-        lock (_gate)
-        {
-            if (permits > _queueLimit - _queuedPermits)
-                return false;
-            _queuedPermits += permits;
-            return true;
-        }
-    }
-
-    private async Task<PermitLease> WaitInQueueAsync(int permits, CancellationToken cancellationToken)
-    {
-        using var end = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, _disposal.Token);
-        var hasTurn = false;
-        try
-        {
-            await _turn.WaitAsync(end.Token).ConfigureAwait(false);
-            hasTurn = true;
-            while (true)
-            {
-                var lease = await AskAsync(permits, end.Token).ConfigureAwait(false);
-                if (lease.RetryAfter is not { } wait)
-                    return lease;
-                await Task.Delay(wait < MaxPause ? wait : MaxPause, end.Token).ConfigureAwait(false);
-            }
-        }
-        catch (OperationCanceledException)
-        {
-            cancellationToken.ThrowIfCancellationRequested();
-            return PermitLease.Refused;
-        }
-        finally
-        {
-            lock (_gate)
-                _queuedPermits -= permits;
-            if (hasTurn)
-                _turn.Release();
-        }
+        var local = Refill();
+        var wait = _queue.Permits > 0 ? local.TimeUntil(_pendingPermits + permits, _limit) : 0;
+        return permits >= _refusal.Permits && _localTime < _refusal.Until
+            ? Math.Max(wait, Math.Max(_refusal.Due - _localTime, local.TimeUntil(permits, _limit)))
+            : wait;
     }
 
     private async ValueTask<PermitLease> AskAsync(int permits, CancellationToken cancellationToken)
     {
+        var (group, sentAt) = (_tenant.RouteOf(_key).Group, _tenant.Milliseconds);
+        if (_tenant.Outages.FindReason(group) is { } reason)
+            return FallBack(permits, reason);
         try
         {
             var (available, wait) = await _tenant.TakePermitsAsync(_key, permits, _limit, _rate, cancellationToken).ConfigureAwait(false);
@@ -191,14 +169,27 @@ internal sealed class SharedRateLimiter : RateLimiter
             {
                 if (Refill().CountAvailable(_limit) - available is > 0 and var surplus)
                     _local = _local.Take(surplus, _rate);
+                if (wait > 0)
+                    _refusal = (permits, _localTime + Math.Min(wait, (long)PermitQueue.MaxPause.TotalMilliseconds), _localTime + wait);
             }
 
             return PermitLease.After(wait);
         }
-        catch (RaftKvException e) when (e is UnavailableException or OutcomeUnknownException or QuotaExceededException)
+        catch (QuotaExceededException e)
         {
-            return _allowWhenUnavailable && e is not QuotaExceededException ? TakeLocally(permits, e.Message) : new(false, null, e.Message);
+            return new(false, null, e.Message);
         }
+        catch (RaftKvException e) when (e is (UnavailableException and not UnknownTenantException) or OutcomeUnknownException)
+        {
+            _tenant.Outages.NoteFailure(group, sentAt, e.Message, () => _tenant.TakePermitsAsync(_key, 0, _limit, _rate, CancellationToken.None));
+            return FallBack(permits, e.Message);
+        }
+    }
+
+    private PermitLease FallBack(int permits, string reason)
+    {
+        _tenant.CountFallback();
+        return _allowWhenUnavailable ? TakeLocally(permits, reason) : new(false, null, reason);
     }
 
     private PermitLease TakeLocally(int permits, string reason)
@@ -211,6 +202,12 @@ internal sealed class SharedRateLimiter : RateLimiter
             StayBusyUntil(_localTime + _local.TimeToFill);
             return PermitLease.After(wait, reason);
         }
+    }
+
+    private int CountAvailable()
+    {
+        lock (_gate)
+            return Refill().CountAvailable(_limit);
     }
 
     /// <summary>Brings the local bucket to the present time, and returns it.</summary>

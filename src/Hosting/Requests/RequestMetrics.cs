@@ -26,6 +26,9 @@ internal sealed class RequestMetrics(Meter meter)
     private readonly Counter<long> _refused = meter.CreateCounter<long>(
         "raftkv.tenant.refused", "{request}", "Calls and requests that were refused because of a quota of their tenant.");
 
+    private readonly Counter<long> _fallbacks = meter.CreateCounter<long>(
+        "raftkv.ratelimit.fallbacks", "{decision}", "Decisions that rate limiters made without an answer of the cluster.");
+
     private long _webRequests;
 
     /// <summary>Names of the tenants in the metrics.</summary>
@@ -63,6 +66,12 @@ internal sealed class RequestMetrics(Meter meter)
             : null;
 
     public void CountWebRequest() => Interlocked.Increment(ref _webRequests);
+
+    public void CountFallback(string? tenant)
+    {
+        if (_fallbacks.Enabled)
+            _fallbacks.Add(1, TagOfTenant(tenant));
+    }
 
     /// <summary>Records a call of an embedded tenant, with the exception for its caller; null for a success.</summary>
     public void RecordCall(string tenant, CommandKind operation, TimeSpan duration, Exception? failure, Activity? span)

@@ -113,7 +113,7 @@ internal static partial class LayerRules
         ("src/Hosting/Requests", [
             $"{Engine}*", $"{Consensus}*", $"{Hosting}.Locks.LockToken", $"{Hosting}.Locks.DeadlockException",
             $"{Hosting}.Locks.StaleFencingTokenException", $"{Hosting}.Tenants.UnknownTenantException"]),
-        ("src/Hosting/RateLimits", [$"{Engine}*"]),
+        ("src/Hosting/RateLimits", [$"{Engine}*", $"{Hosting}.Tenants.UnknownTenantException"]),
         ("src/Hosting/Watches", [$"{Engine}*", $"{Consensus}*", $"{Hosting}.Requests"]),
         ("src/Hosting/Locks", [$"{Engine}*", $"{Consensus}*", $"{Hosting}.Requests"]),
         ("src/Hosting/Locks/Medallion", [$"{Hosting}.Locks"]),

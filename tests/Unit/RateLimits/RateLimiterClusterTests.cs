@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using System.Threading.RateLimiting;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Backup;
@@ -52,8 +53,10 @@ public sealed class RateLimiterClusterTests
         await using var cluster = await TestCluster.StartAsync(1, o => o.RequestTimeout = TimeSpan.FromMinutes(1));
         var tenant = await cluster.Nodes[0].Node.Tenants.CreateAsync("shop", new TenantSettings { MaxOperationsPerSecond = 1 });
         using var limiter = tenant.RateLimiter("k", new() { TokenLimit = int.MaxValue, TokensPerPeriod = 1, ReplenishmentPeriod = Day });
+        var watch = Stopwatch.StartNew();
         while (true)
         {
+            Assert.True(watch.Elapsed < TimeSpan.FromMinutes(1), "The quota has refused no call.");
             var leases = await Task.WhenAll(Enumerable.Range(0, 10).Select(_ => limiter.AcquireAsync().AsTask()));
             var exceeded = leases.Where(l => l.TryGetMetadata(MetadataName.ReasonPhrase, out var reason)
                 && reason!.Contains("quota of 1 operations", StringComparison.Ordinal)).ToList();
@@ -61,6 +64,20 @@ public sealed class RateLimiterClusterTests
             if (exceeded.Count > 0)
                 return;
         }
+    }
+
+    [Fact]
+    public async Task A_tenant_that_does_not_exist_is_an_error()
+    {
+        await using var cluster = await TestCluster.StartAsync(1, o => o.RequestTimeout = TimeSpan.FromMinutes(1));
+        using var limiter = cluster.Nodes[0].Node.Tenants.Open("mistyped").RateLimiter("k", Options);
+        var watch = Stopwatch.StartNew();
+        await Assert.ThrowsAsync<UnknownTenantException>(async () =>
+        {
+            // On a slow machine, a call can time out first.
+            while (watch.Elapsed < TimeSpan.FromMinutes(1))
+                await limiter.AcquireAsync();
+        });
     }
 
     /// <summary>Takes permits with four callers for each tenant, until the cluster has refused each caller.</summary>
@@ -72,7 +89,15 @@ public sealed class RateLimiterClusterTests
             using var limiter = tenant.RateLimiter("k", Options, allowWhenUnavailable: false);
             while (Volatile.Read(ref granted) <= expected
                 && await limiter.AcquireAsync() is var lease && !lease.TryGetMetadata(MetadataName.RetryAfter, out _))
-                Interlocked.Increment(ref lease.IsAcquired ? ref granted : ref unanswered);
+            {
+                if (!lease.TryGetMetadata(MetadataName.ReasonPhrase, out var reason))
+                    Interlocked.Increment(ref granted);
+                else if (reason!.StartsWith("The outcome of write", StringComparison.Ordinal))
+                    Interlocked.Increment(ref unanswered);
+                else
+                    // During an outage the limiter answers at once, so a read waits for the cluster.
+                    await tenant.GetAsync("k");
+            }
         })).WaitAsync(TimeSpan.FromMinutes(2));
         Assert.InRange(granted, expected - unanswered, expected);
     }

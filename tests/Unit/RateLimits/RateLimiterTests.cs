@@ -1,3 +1,5 @@
+using System.Diagnostics.Metrics;
+using System.Threading.Channels;
 using System.Threading.RateLimiting;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
@@ -179,25 +181,174 @@ public sealed class RateLimiterTests : IDisposable
         Assert.Equal(5, _group.Submitted);
     }
 
+    [Theory]
+    [InlineData(10, 10)]
+    [InlineData(60_000, 1_000)]
+    public async Task A_refusal_is_repeated_without_a_write_until_the_permits_are_due_or_for_a_second(int period, int remembered)
+    {
+        var options = new TokenBucketRateLimiterOptions { TokenLimit = 3, TokensPerPeriod = 1, ReplenishmentPeriod = Milliseconds(period) };
+        using var limiter = _tenant.RateLimiter("k", options);
+        await limiter.AcquireAsync(2);
+        Assert.False((await limiter.AcquireAsync(2)).IsAcquired);
+        Assert.Equal((1, 4), (await CountGrantsAsync(limiter), _group.Submitted));
+        await _tenant.DeleteAsync("k");
+        _group.Pass(Milliseconds(remembered - 1));
+        Assert.Equal([new(MetadataName.RetryAfter.Name, Milliseconds(period - remembered + 1))], (await limiter.AcquireAsync()).GetAllMetadata());
+        _group.Pass(Milliseconds(1));
+        Assert.Equal(3, await CountGrantsAsync(limiter));
+    }
+
+    [Theory]
+    [InlineData(0)]
+    [InlineData(1)]
+    public async Task One_request_serves_all_queued_calls_that_the_bucket_covers(int takenElsewhere)
+    {
+        using var limiter = _tenant.RateLimiter("k", Options(queueLimit: 4));
+        var (queued, first) = await FillQueueAsync(limiter, 4);
+        _group.Pass(3 * Interval);
+        _group.Answer(first);
+        var rest = await _group.NextHeldAsync();
+        using var elsewhere = _tenant.RateLimiter("k", Options());
+        var taken = elsewhere.AcquireAsync(takenElsewhere).AsTask();
+        _group.Answer(await _group.NextHeldAsync());
+        Assert.True((await taken.WaitAsync(Patience)).IsAcquired);
+        _group.Answer(rest);
+        if (takenElsewhere > 0)
+            _group.Answer(await _group.NextHeldAsync());
+        Assert.All(await Task.WhenAll(queued[..^(1 + takenElsewhere)]).WaitAsync(Patience), lease => Assert.True(lease.IsAcquired));
+        Assert.Equal(1 + takenElsewhere, limiter.GetStatistics()!.CurrentQueuedCount);
+    }
+
+    [Fact]
+    public async Task A_full_queue_does_not_refuse_calls_for_which_the_bucket_has_spare_permits()
+    {
+        using var limiter = _tenant.RateLimiter("k", Options(queueLimit: 1));
+        var (queued, first) = await FillQueueAsync(limiter, 1);
+        _group.Pass(3 * Interval);
+        var counting = CountGrantsAsync(limiter);
+        _group.Answer(await _group.NextHeldAsync());
+        _group.Answer(await _group.NextHeldAsync());
+        Assert.Equal(2, await counting);
+        _group.Answer(first);
+        Assert.True((await queued[0].WaitAsync(Patience)).IsAcquired);
+    }
+
+    [Theory]
+    [InlineData(true, 3)]
+    [InlineData(false, 0)]
+    public async Task A_queue_waits_for_one_timeout_in_an_outage(bool allowWhenUnavailable, int granted)
+    {
+        using var limiter = _tenant.RateLimiter("k", Options(queueLimit: 3), allowWhenUnavailable);
+        var (queued, first) = await FillQueueAsync(limiter, 3);
+        _group.TimeOut(first);
+        Assert.Equal(granted, (await Task.WhenAll(queued).WaitAsync(Patience)).Count(l => l.IsAcquired));
+    }
+
+    [Fact]
+    public async Task Queued_calls_get_the_error_of_their_request()
+    {
+        using var limiter = _tenant.RateLimiter("k", Options(queueLimit: 2));
+        var (queued, first) = await FillQueueAsync(limiter, 2);
+        _group.IsHolding = false;
+        await _tenant.PutAsync("k", "precious");
+        _group.Answer(first);
+        foreach (var call in queued)
+            await Assert.ThrowsAsync<WrongValueException>(() => call.WaitAsync(Patience));
+    }
+
+    [Fact]
+    public async Task After_a_timeout_no_limiter_waits_until_a_probe_is_answered()
+    {
+        using var other = _tenant.RateLimiter("other", Options());
+        using var strict = _tenant.RateLimiter("strict", Options(), allowWhenUnavailable: false);
+        await BeginOutageAsync();
+        for (var probes = 1; probes <= 20; probes++)
+        {
+            var probe = await _group.NextHeldAsync();
+            Assert.Equal((3, 0, 1 + probes), (await CountGrantsAsync(other), await CountGrantsAsync(strict), _group.Submitted));
+            _group.TimeOut(probe);
+        }
+
+        _group.IsHolding = false;
+        _group.Answer(await _group.NextHeldAsync());
+        Assert.Equal(3, await CountGrantsAsync(strict));
+        Assert.Null(await _tenant.GetAsync("k"));
+    }
+
+    [Fact]
+    public async Task Probes_end_if_no_calls_come()
+    {
+        await BeginOutageAsync();
+        for (var probes = 1; probes <= 10; probes++)
+            _group.TimeOut(await _group.NextHeldAsync());
+        Assert.Equal(11, _group.Submitted);
+    }
+
+    [Fact]
+    public async Task A_fallback_is_counted_and_names_its_reason()
+    {
+        using var meter = new Meter("test");
+        using var listener = new MeterListener();
+        var fallbacks = 0L;
+        listener.InstrumentPublished = (instrument, _) =>
+        {
+            if (instrument.Meter == meter && instrument.Name == "raftkv.ratelimit.fallbacks")
+                listener.EnableMeasurementEvents(instrument);
+        };
+        listener.SetMeasurementEventCallback<long>((_, count, _, _) => fallbacks += count);
+        listener.Start();
+        using var limiter = CreateTenant(metrics: new RequestMetrics(meter)).RateLimiter("k", Options());
+        await limiter.AcquireAsync();
+        _group.FeatureLevel = 2;
+        Assert.True((await limiter.AcquireAsync()).TryGetMetadata(MetadataName.ReasonPhrase, out var reason));
+        Assert.StartsWith("Rate limiters need feature level 3", reason, StringComparison.Ordinal);
+        Assert.Equal(1, fallbacks);
+    }
+
+    private static TimeSpan Milliseconds(int count) => TimeSpan.FromMilliseconds(count);
+
     private static TokenBucketRateLimiterOptions Options(int queueLimit = 0) =>
         new() { TokenLimit = 3, TokensPerPeriod = 2, ReplenishmentPeriod = 2 * Interval, QueueLimit = queueLimit };
 
     private static async Task<int> CountGrantsAsync(RateLimiter limiter) =>
         (await Task.WhenAll(Enumerable.Range(0, 10).Select(_ => limiter.AcquireAsync().AsTask())).WaitAsync(Patience)).Count(l => l.IsAcquired);
 
-    private Tenant CreateTenant(uint partition = 0) =>
-        new(_group, new FixedRoute(new PartitionRoute(1, partition)), CommandLimits.Default, TimeSpan.FromSeconds(5));
+    /// <summary>Empties the bucket and queues calls for one permit each. Returns them, and the held request for the oldest one.</summary>
+    private async Task<(Task<RateLimitLease>[] Queued, Operation First)> FillQueueAsync(RateLimiter limiter, int calls)
+    {
+        await limiter.AcquireAsync(3);
+        _group.IsHolding = true;
+        var refused = limiter.AcquireAsync().AsTask();
+        _group.Answer(await _group.NextHeldAsync());
+        var first = await _group.NextHeldAsync();
+        return ([refused, .. Enumerable.Range(1, calls - 1).Select(_ => limiter.AcquireAsync().AsTask())], first);
+    }
 
-    /// <summary>Completes operations at once. Its clocks stand still until the test lets time pass.</summary>
+    private async Task BeginOutageAsync()
+    {
+        using var limiter = _tenant.RateLimiter("k", Options());
+        _group.IsHolding = true;
+        var call = limiter.AcquireAsync().AsTask();
+        _group.TimeOut(await _group.NextHeldAsync());
+        Assert.True((await call.WaitAsync(Patience)).IsAcquired);
+    }
+
+    private Tenant CreateTenant(uint partition = 0, RequestMetrics? metrics = null) =>
+        new(_group, new FixedRoute(new PartitionRoute(1, partition)), CommandLimits.Default, TimeSpan.FromSeconds(5)) { Metrics = metrics };
+
+    /// <summary>Completes operations at once, or holds them for the test. Its clocks stand still until the test lets time pass.</summary>
     private sealed class OneGroup : ICallerTime, IDisposable
     {
         private readonly Lock _gate = new();
+        private readonly Channel<Operation> _held = Channel.CreateUnbounded<Operation>();
 
         public OneGroup() => Driver.Apply(into => SetFeatureLevelCommand.Encode(into, FeatureLevel));
 
         public CommandDriver Driver { get; } = new();
 
         public OperationStatus? Failure { get; set; }
+
+        public bool IsHolding { get; set; }
 
         public int FeatureLevel { get; set; } = 3;
 
@@ -221,13 +372,30 @@ public sealed class RateLimiterTests : IDisposable
         {
             operation.Begin();
             lock (_gate)
-            {
                 (Submitted, LastTimeout) = (Submitted + 1, TimeSpan.FromTicks((operation.Deadline - Now) / 100));
+            if (IsHolding)
+                _held.Writer.TryWrite(operation);
+            else
+                Answer(operation);
+        }
+
+        public Task<Operation> NextHeldAsync() => _held.Reader.ReadAsync().AsTask().WaitAsync(Patience);
+
+        public void Answer(Operation operation)
+        {
+            lock (_gate)
+            {
                 if (Failure is null)
                     operation.Result.Write(Driver.Apply(into => into.Write(operation.Command.Span)));
             }
 
             operation.Complete(Failure ?? OperationStatus.Completed, "the test says so");
+        }
+
+        public void TimeOut(Operation operation)
+        {
+            Pass(LastTimeout);
+            operation.Complete(OperationStatus.Unavailable, "the time is up");
         }
 
         public bool TryReadLocal(PartitionRoute route, ReadOnlySpan<byte> key, PooledBuffer value, out bool found, out RecordHeader header)
