@@ -240,6 +240,19 @@ public enum CommandKind : byte
     [SinceLevel(3)]
     HyperLogLogMerge = 181,
 
+    // Work queues: 190 to 199
+    [SinceLevel(3)]
+    QueueAdd = 190,
+
+    [SinceLevel(3)]
+    QueueTake = 191,
+
+    [SinceLevel(3)]
+    QueueSettle = 192,
+
+    [SinceLevel(3)]
+    QueuePeek = 193,
+
     // Rate limits: 200 and 201
     [SinceLevel(3)]
     TakePermits = 200,

@@ -99,4 +99,7 @@ public enum ResultStatus : byte
 
     /// <summary>A stream or its group does not allow the command; nothing changed. Body: <see cref="Streams.StreamRefusal"/>.</summary>
     StreamRefused = 30,
+
+    /// <summary>The delivery of a queue's message has ended, or another worker has the message; nothing changed.</summary>
+    MessageLost = 31,
 }

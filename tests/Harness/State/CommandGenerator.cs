@@ -221,8 +221,12 @@ public sealed class CommandGenerator(int seed)
 
     private void EncodeOfCollection(PooledBuffer into)
     {
-        switch (_random.Next(6))
+        switch (_random.Next(7))
         {
+            // The numbers of messages are revisions.
+            case 6 when UsesRevisions:
+                QueueGenerator.Encode(into, _random, Key, FieldValue());
+                break;
             case 0:
                 RandomSetCommands.Encode(into, _random, Key, Value);
                 break;

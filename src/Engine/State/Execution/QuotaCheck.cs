@@ -16,8 +16,22 @@ internal sealed class QuotaCheck(IGroupState state, KeyHolds holds, LargeCollect
     private long _freed;
     private long _shrunk;
     private bool _mayOverdraw;
+    private bool _isReserved;
 
-    public void Reset() => (_freed, _shrunk, _mayOverdraw) = (0, 0, false);
+    public void Reset() => (_freed, _shrunk, _mayOverdraw, _isReserved) = (0, 0, false, false);
+
+    /// <summary>
+    /// True if the partition has room for more keys and bytes. The command's writes are then admitted, so that it cannot fail between two of them.
+    /// </summary>
+    public bool Reserve(Partition partition, int keys, long bytes)
+    {
+        var quota = partition.Quota;
+        if (quota.MaxBytes != 0 && UsedBytesOf(partition) is var used && !Fits(quota.MaxBytes, used, used + bytes))
+            return Refuse(QuotaKind.Bytes);
+        if (quota.MaxKeys != 0 && UsedKeysOf(partition) is var count && !Fits(quota.MaxKeys, count, count + keys))
+            return Refuse(QuotaKind.Keys);
+        return _isReserved = true;
+    }
 
     /// <summary>
     /// Lets the command fill the partition to twice its bytes, because a client needs the command in order to free space. Returns the bytes that
@@ -46,14 +60,14 @@ internal sealed class QuotaCheck(IGroupState state, KeyHolds holds, LargeCollect
     public bool Admits(Partition partition, ReadOnlySpan<byte> key, ValueKind kind, ReadOnlySpan<byte> value)
     {
         var quota = partition.Quota;
-        if (quota == default)
+        if (quota == default || _isReserved)
             return true;
         var users = new Space(partition.Number, Keyspace.User);
         var valueLength = CollectionHead.BytesOf(kind, value);
         if (quota.MaxValueBytes != 0 && valueLength > quota.MaxValueBytes && !kind.HasElements() && valueLength > state.GetValueLength(users, key))
             return Refuse(QuotaKind.ValueBytes);
         // Reserve the growth of prepared transactions: their commit cannot be refused.
-        var (keys, bytes) = (state.Count(users) + holds.GrowthOf(partition.Number).Keys, UsedBytesOf(partition));
+        var (keys, bytes) = (UsedKeysOf(partition), UsedBytesOf(partition));
         var (keysAfter, bytesAfter) = (keys + (_freed > 0 ? 0 : 1), bytes + key.Length + valueLength - _freed - _shrunk);
         if (Fits(quota.MaxKeys, keys, keysAfter) && Fits(MaxBytesOf(quota), bytes, bytesAfter))
             return true;
@@ -82,6 +96,8 @@ internal sealed class QuotaCheck(IGroupState state, KeyHolds holds, LargeCollect
     private static bool Fits(long quota, long before, long after) => quota == 0 || after <= quota || after <= before;
 
     private long MaxBytesOf(PartitionQuota quota) => _mayOverdraw ? 2 * Math.Min(quota.MaxBytes, long.MaxValue / 2) : quota.MaxBytes;
+
+    private long UsedKeysOf(Partition partition) => state.Count(new Space(partition.Number, Keyspace.User)) + holds.GrowthOf(partition.Number).Keys;
 
     private long UsedBytesOf(Partition partition) =>
         state.DataBytes(new Space(partition.Number, Keyspace.User)) + collections.BytesOf(partition.Number) + holds.GrowthOf(partition.Number).Bytes;

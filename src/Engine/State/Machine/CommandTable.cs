@@ -11,6 +11,7 @@ using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Lists;
 using RaftKv.Engine.State.Commands.Locks;
 using RaftKv.Engine.State.Commands.Previews;
+using RaftKv.Engine.State.Commands.Queues;
 using RaftKv.Engine.State.Commands.Sets;
 using RaftKv.Engine.State.Commands.SortedSets;
 using RaftKv.Engine.State.Commands.Streams;
@@ -58,6 +59,10 @@ public static class CommandTable
         SetStoreCommand.Definition,
         HyperLogLogAddCommand.Definition,
         HyperLogLogMergeCommand.Definition,
+        QueueAddCommand.Definition,
+        QueueTakeCommand.Definition,
+        QueueSettleCommand.Definition,
+        QueuePeekCommand.Definition,
         SortedSetAddCommand.Definition,
         SortedSetRemoveCommand.Definition,
         SortedSetRemoveRangeCommand.Definition,

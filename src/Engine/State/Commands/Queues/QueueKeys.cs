@@ -1,0 +1,74 @@
+using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Execution;
+
+namespace RaftKv.Engine.State.Commands.Queues;
+
+/// <summary>
+/// The keys of a work queue, which begin with one prefix:
+/// 1. PREFIX:due, a sorted set: the number of each message, with the log time from which a worker can take it.
+/// 2. PREFIX:messages, a hash: value:NUMBER with the value, and state:NUMBER with a <see cref="MessageState"/>.
+/// 3. PREFIX:ids, a hash: the caller's id with the number, until the message is taken for the first time.
+/// The body of a write begins with these keys as one field (length, bytes). The first two keys of a target queue may follow them in the field.
+/// </summary>
+public static class QueueKeys
+{
+    /// <summary>Positions of the keys. Those of the target begin at <see cref="Target"/>.</summary>
+    internal const int Due = 0, Messages = 1, Ids = 2, Target = 3;
+
+    private const int CountWithTarget = Target + 2;
+
+    public static byte[] DueOf(ReadOnlySpan<byte> prefix) => [.. prefix, .. ":due"u8];
+
+    public static byte[] MessagesOf(ReadOnlySpan<byte> prefix) => [.. prefix, .. ":messages"u8];
+
+    public static byte[] IdsOf(ReadOnlySpan<byte> prefix) => [.. prefix, .. ":ids"u8];
+
+    /// <summary>Returns the keys for a command. <paramref name="target"/> is the prefix of the queue to which it moves messages, or empty.</summary>
+    public static byte[] Encode(ReadOnlySpan<byte> prefix, ReadOnlySpan<byte> target = default)
+    {
+        using var keys = new PooledBuffer();
+        keys.WriteBytes(DueOf(prefix));
+        keys.WriteBytes(MessagesOf(prefix));
+        keys.WriteBytes(IdsOf(prefix));
+        if (!target.IsEmpty)
+        {
+            keys.WriteBytes(DueOf(target));
+            keys.WriteBytes(MessagesOf(target));
+        }
+
+        return keys.Span.ToArray();
+    }
+
+    internal static bool TryRead(scoped ref ByteReader body, out ReadOnlySpan<byte> keys, out bool hasTarget)
+    {
+        var count = 0;
+        var isRead = body.TryReadBytes(out keys) && new ByteReader(keys).TryCountBytes(out count);
+        hasTarget = count == CountWithTarget;
+        return isRead && count is Target or CountWithTarget;
+    }
+
+    internal static CommandKeys Of(ReadOnlySpan<byte> body)
+    {
+        var reader = new ByteReader(body);
+        return TryRead(ref reader, out var keys, out _) ? new CommandKeys(new ByteReader(keys)) : default;
+    }
+
+    /// <summary>Returns the cost of changing some messages, and of reading some of their values.</summary>
+    internal static long EstimateCost(StoredRecords records, ReadOnlySpan<byte> keys, int messages, int values)
+    {
+        var cost = 0L;
+        for (var walk = new KeyWalk(new ByteReader(keys)); walk.MoveNext();)
+        {
+            cost += records.GetChangeCost(walk.Key, 2L * messages) + walk.Key.Length;
+            if (walk.Count - 1 != Messages || records.FindHead(walk.Key) is null)
+                continue;
+            // A message is two elements.
+            cost += records.GetDiskCost(walk.Key, messages + values) + Math.Min(
+                records.GetWrittenLength(walk.Key, 2L * values, CommandLimits.ValueCeiling),
+                QueueTakeCommand.PageBytes + records.GetWrittenLength(walk.Key, 2, CommandLimits.ValueCeiling));
+        }
+
+        return cost;
+    }
+}

@@ -1,0 +1,49 @@
+using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Execution;
+using RaftKv.Engine.Store;
+
+namespace RaftKv.Engine.State.Commands.Queues;
+
+/// <summary>
+/// Tells a worker how long to wait, without a log entry.
+/// Result: Ok, the milliseconds until a message is due (8; 0 if one is, at most 2^31 - 1, which an empty queue has too), and the log time from
+/// which they count (8). That is the time of the last entry, so it can be long ago.
+/// Body: the key of the queue's sorted set (the rest).
+/// </summary>
+public readonly ref struct QueuePeekCommand : IRecordCommand<QueuePeekCommand>
+{
+    internal static CommandDefinition Definition { get; } =
+        CommandDefinition.ForRecord<QueuePeekCommand>(CommandKind.QueuePeek, CommandTraits.ReadOnly | CommandTraits.Query | CommandTraits.InBatch);
+
+    public ReadOnlySpan<byte> Key { get; private init; }
+
+    public static void Encode(PooledBuffer into, ReadOnlySpan<byte> key)
+    {
+        into.WriteEnvelope(CommandKind.QueuePeek);
+        into.Write(key);
+    }
+
+    /// <summary>Returns the milliseconds to wait at a log time, from a result that is Ok.</summary>
+    /// <exception cref="InvalidDataException">It is no such result.</exception>
+    public static long ReadWait(CommandResult result, long now)
+    {
+        var reader = new ByteReader(result.Body);
+        return reader.TryReadInt64(out var wait) && reader.TryReadInt64(out var time)
+            ? Math.Max(wait - Math.Max(now - time, 0), 0) : throw CommandResult.InvalidResult();
+    }
+
+    public static bool TryRead(ReadOnlySpan<byte> body, out QueuePeekCommand command)
+    {
+        command = new QueuePeekCommand { Key = body };
+        return true;
+    }
+
+    void ICommand<QueuePeekCommand>.Apply(CommandContext context)
+    {
+        if (!context.Collection.TryOpen(Key, ValueKind.SortedSet))
+            return;
+        context.Reply.WriteNumber(OpenQueue.GetWait(context));
+        context.Reply.Buffer.WriteInt64(context.Time);
+    }
+}

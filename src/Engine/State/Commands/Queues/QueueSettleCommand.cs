@@ -1,0 +1,138 @@
+using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Execution;
+
+namespace RaftKv.Engine.State.Commands.Queues;
+
+/// <summary>What a worker does with a message that it has taken. Persisted in logs: numbers never change.</summary>
+public enum Settlement : byte
+{
+    /// <summary>Keeps the message for the given time from now.</summary>
+    Renew = 0,
+
+    /// <summary>Removes the message.</summary>
+    Complete = 1,
+
+    /// <summary>Makes the message due after the given time, and notes the error.</summary>
+    Retry = 2,
+
+    /// <summary>Like <see cref="Retry"/>, but the attempt does not count.</summary>
+    Release = 3,
+
+    /// <summary>Moves the message to the target queue, and notes the error.</summary>
+    DeadLetter = 4,
+}
+
+/// <summary>
+/// Renews deliveries of a work queue, or ends one. A delivery is valid until its message has another token, also after the end of its lease.
+/// No quota refuses the command.
+/// Result: Ok, and for each delivery whether it was valid (1). Except for a renewal, an invalid one ends the command as MessageLost.
+/// Body: <see cref="QueueKeys"/>, <see cref="Settlement"/> (1), milliseconds (8), error (length, bytes; empty keeps the last one). For each
+/// delivery: token (8), number (length, bytes).
+/// </summary>
+public readonly ref struct QueueSettleCommand : ICommand<QueueSettleCommand>
+{
+    internal static CommandDefinition Definition { get; } = CommandDefinition.For<QueueSettleCommand>(
+        CommandKind.QueueSettle, CommandTraits.InBatch | CommandTraits.ChangesSeveral | CommandTraits.NeedsNoSpace) with
+    {
+        ReadKeys = QueueKeys.Of,
+        EstimateCost = static (records, body) => TryRead(body, out var command)
+            ? QueueKeys.EstimateCost(records, command.Keys, command.Count, command.Settlement == Settlement.DeadLetter ? 1 : 0) : 0,
+    };
+
+    /// <summary>Maximum number of deliveries in a renewal.</summary>
+    public const int MaxRenewals = 512;
+
+    private ReadOnlySpan<byte> Keys { get; init; }
+
+    private Settlement Settlement { get; init; }
+
+    private long Milliseconds { get; init; }
+
+    private ReadOnlySpan<byte> Error { get; init; }
+
+    private ByteReader Deliveries { get; init; }
+
+    private int Count { get; init; }
+
+    /// <summary>Appends a command without deliveries to <paramref name="into"/>. <see cref="AddDelivery"/> adds them.</summary>
+    public static void Encode(
+        PooledBuffer into, ReadOnlySpan<byte> keys, Settlement settlement, long milliseconds = 0, ReadOnlySpan<byte> error = default)
+    {
+        into.WriteEnvelope(CommandKind.QueueSettle);
+        into.WriteBytes(keys);
+        into.WriteByte((byte)settlement);
+        into.WriteInt64(milliseconds);
+        into.WriteBytes(error);
+    }
+
+    public static void AddDelivery(PooledBuffer into, ReadOnlySpan<byte> number, ulong token)
+    {
+        into.WriteUInt64(token);
+        into.WriteBytes(number);
+    }
+
+    public static bool TryRead(ReadOnlySpan<byte> body, out QueueSettleCommand command)
+    {
+        command = default;
+        var reader = new ByteReader(body);
+        if (!QueueKeys.TryRead(ref reader, out var keys, out var hasTarget) || !reader.TryReadByte(out var action)
+            || !reader.TryReadInt64(out var milliseconds) || !reader.TryReadBytes(out var error))
+            return false;
+        var (settlement, count) = ((Settlement)action, 0);
+        for (var rest = reader; !rest.AtEnd; count++)
+        {
+            if (!rest.TryReadUInt64(out var token) || token == 0 || !rest.TryReadBytes(out var number) || number.Length > OpenQueue.NumberCeiling)
+                return false;
+        }
+
+        command = new QueueSettleCommand
+        {
+            Keys = keys, Settlement = settlement, Milliseconds = milliseconds, Error = error, Deliveries = reader, Count = count,
+        };
+        return settlement <= Settlement.DeadLetter && hasTarget == (settlement == Settlement.DeadLetter) && milliseconds >= 0
+            && error.Length <= MessageState.ErrorCeiling && (settlement == Settlement.Renew ? count <= MaxRenewals : count == 1);
+    }
+
+    void ICommand<QueueSettleCommand>.Apply(CommandContext context)
+    {
+        if (OpenQueue.TryOpen(context, Keys) is not { } queue)
+            return;
+        var answers = new byte[Count];
+        var deliveries = Deliveries;
+        for (var i = 0; deliveries.TryReadUInt64(out var token) && deliveries.TryReadBytes(out var bytes); i++)
+        {
+            var number = bytes.ToArray();
+            if (queue.GetState(number) is var state && state.Token == token && queue.Has(number))
+            {
+                answers[i] = 1;
+                Settle(queue, number, state);
+            }
+        }
+
+        if (Settlement != Settlement.Renew && answers[0] == 0)
+            context.Reply.Write(ResultStatus.MessageLost);
+        else if (queue.Save() && context.Reply.Write(ResultStatus.Ok))
+            context.Reply.Buffer.Write(answers);
+    }
+
+    private void Settle(OpenQueue queue, byte[] number, in MessageState state)
+    {
+        switch (Settlement)
+        {
+            case Settlement.Renew:
+                queue.Schedule(number, Milliseconds);
+                break;
+            case Settlement.Complete:
+                queue.Remove(number);
+                break;
+            case Settlement.DeadLetter:
+                queue.Move(number, queue.WithError(state, Error));
+                break;
+            default:
+                var attempts = Settlement == Settlement.Release ? Math.Max(state.Attempts, 1) - 1 : state.Attempts;
+                queue.Update(number, queue.WithError(state, Error) with { Attempts = attempts, Token = 0 }, Milliseconds);
+                break;
+        }
+    }
+}

@@ -1,0 +1,265 @@
+using System.Text;
+using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Control;
+using RaftKv.Engine.State.Commands.Elements;
+using RaftKv.Engine.State.Commands.Keys;
+using RaftKv.Engine.State.Commands.Locks;
+using RaftKv.Engine.State.Commands.Queues;
+using RaftKv.Engine.State.Commands.SortedSets;
+using RaftKv.Engine.State.Commands.Strings;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Partitions;
+using RaftKv.Engine.Store;
+using RaftKv.Tests.Harness.State;
+using Xunit;
+using static RaftKv.Tests.Unit.State.HashDriver;
+using static RaftKv.Tests.Unit.State.QueueDriver;
+
+namespace RaftKv.Tests.Unit.State;
+
+/// <summary>The commands of work queues.</summary>
+public sealed class QueueCommandTests : IDisposable
+{
+    private readonly CommandDriver _group = new();
+
+    public QueueCommandTests()
+    {
+        _group.Apply(into => SetFeatureLevelCommand.Encode(into, FeatureLevel.Current));
+        _group.Partition = 5;
+        _group.Apply(into => SetPartitionCommand.Encode(into, default));
+    }
+
+    public void Dispose() => _group.Dispose();
+
+    [Theory]
+    [InlineData(1)]
+    [InlineData(2)]
+    [InlineData(3)]
+    public void Random_commands_have_the_effects_of_a_model(int seed)
+    {
+        var (random, messages, deliveries) = (new Random(seed), new List<Message>(), new List<(Message Message, string Number, ulong Token)>());
+        for (var step = 0; step < 600; step++)
+        {
+            _group.Time += random.Next(3) == 0 ? random.Next(40) : 0;
+            switch (random.Next(10))
+            {
+                case < 3:
+                    var (id, delay) = (random.Next(2) == 0 ? "" : $"id{random.Next(3)}", random.Next(2) * random.Next(200));
+                    var (value, isNew) = ($"{step}".PadRight(random.Next(300)), id == "" || !messages.Exists(m => m.HeldId == id));
+                    Assert.Equal(isNew ? 1 : 0, Apply(Add(value, delay, id)).Number);
+                    if (isNew)
+                        messages.Add(new Message(value) { HeldId = id, Due = _group.Time + delay });
+                    break;
+                case < 6:
+                    TakeInBoth(random.Next(1, 4), random.Next(1, 5));
+                    break;
+                case 6 when random.Next(3) == 0:
+                    var revived = Due(isDead: true).Take(2).ToList();
+                    Assert.Equal(revived.Count, QueueTakeCommand.ReadResult(Apply(Revive(2))).Moved);
+                    revived.ForEach(Move);
+                    break;
+                case > 6 when deliveries.Count > 0:
+                    SettleInBoth(deliveries[^random.Next(1, Math.Min(deliveries.Count, 4) + 1)], (Settlement)random.Next(5), random.Next(150));
+                    break;
+            }
+
+            var wait = messages.Where(m => !m.IsDead).Select(m => Math.Max(m.Due - _group.Time, 0)).DefaultIfEmpty(int.MaxValue).Min();
+            var peek = step % 50 == 0 ? _group.Run(Peek) : Apply(Peek);
+            Assert.Equal((wait, Math.Max(wait - 7, 0)), (peek.Number, QueuePeekCommand.ReadWait(peek, _group.Time + 7)));
+            Assert.Equal(
+                (2L * messages.Count(m => !m.IsDead), 2L * messages.Count(m => m.IsDead), (long)messages.Count(m => m.HeldId != "")),
+                (Count("q:messages"), Count("d:messages"), Count("q:ids")));
+        }
+
+        List<Message> Due(bool isDead) => [.. messages.Where(m => m.IsDead == isDead && m.Due <= _group.Time).OrderBy(m => m.Due)];
+
+        void Move(Message m) => (m.IsDead, m.Attempts, m.Token, m.Due) = (!m.IsDead, 0, 0, _group.Time);
+
+        void TakeInBoth(int count, int steps)
+        {
+            var result = Apply(Take(count, steps));
+            var expected = new List<Message>();
+            foreach (var m in Due(isDead: false).Take(steps).TakeWhile(_ => expected.Count < count))
+            {
+                (m.HeldId, m.Error) = ("", m.Token == 0 ? m.Error : "late");
+                if (m.Attempts >= 2)
+                {
+                    Move(m);
+                    continue;
+                }
+
+                (m.Attempts, m.Token, m.Due) = (m.Attempts + 1, result.Revision, _group.Time + Lease);
+                expected.Add(m);
+            }
+
+            var taken = QueueTakeCommand.ReadResult(result).Messages;
+            Assert.Equal(
+                expected.Select(m => (m.Value, m.Attempts, m.Token, m.Error)),
+                taken.Select(t => (Text(t.Value), t.State.Attempts, t.State.Token, Text(t.State.Error))));
+            deliveries.AddRange(expected.Zip(taken, (m, t) => (m, Text(t.Number), m.Token)));
+        }
+
+        void SettleInBoth((Message Message, string Number, ulong Token) delivery, Settlement settlement, int time)
+        {
+            var (m, error) = (delivery.Message, settlement is Settlement.Retry or Settlement.DeadLetter ? $"e{time}" : "");
+            var isValid = m.Token == delivery.Token && messages.Contains(m);
+            var result = Apply(Settle(settlement, delivery.Number, delivery.Token, time, error));
+            Assert.Equal(isValid || settlement == Settlement.Renew ? ResultStatus.Ok : ResultStatus.MessageLost, result.Status);
+            Assert.Equal(isValid, result.Body is [1]);
+            if (!isValid)
+                return;
+            (m.Due, m.Error, m.Token) = (_group.Time + time, error == "" ? m.Error : error, settlement == Settlement.Renew ? m.Token : 0);
+            m.Attempts -= settlement == Settlement.Release ? 1u : 0;
+            if (settlement == Settlement.DeadLetter)
+                Move(m);
+            if (settlement == Settlement.Complete)
+                messages.Remove(m);
+        }
+    }
+
+    [Fact]
+    public void Messages_of_one_entry_keep_their_order()
+    {
+        string[] values = [.. Enumerable.Range(0, 40).Select(i => $"{i}")];
+        _group.Run(into => CommandSample.EncodeBatch(into, [.. values.Select(value => Add(value))]));
+        Assert.Equal(values, TakeNow(99).Select(m => Text(m.Value)));
+    }
+
+    [Fact]
+    public void Delayed_messages_cost_a_take_nothing()
+    {
+        _group.Apply(into =>
+        {
+            SortedSetAddCommand.Encode(into, "q:due"u8, "first"u8, 1e12);
+            for (var i = 0; i < 5_000; i++)
+                MemberList.Write(into, Bytes($"{i}"), 1e12 + i);
+        });
+        _group.Apply(Add("now"));
+        Assert.Equal("now", Text(Assert.Single(QueueTakeCommand.ReadResult(Apply(Take(9))).Messages).Value));
+        Assert.InRange(_group.Machine.TouchedBytes, 0, 4_000);
+    }
+
+    [Theory]
+    [InlineData(1, QueueTakeCommand.MaxSteps + 9, QueueTakeCommand.MaxSteps)]
+    [InlineData(600_000, 3, 2)]
+    public void A_take_moves_a_bounded_part_of_a_poisoned_head(int length, int count, int moved)
+    {
+        for (var i = 0; i < count; i++)
+            _group.Apply(Add(new string('v', length)));
+        var result = QueueTakeCommand.ReadResult(_group.Run(Take(1, attempts: 0)));
+        Assert.Equal((0, moved), (result.Wait, result.Moved));
+    }
+
+    [Theory]
+    [InlineData(700, 0)]
+    [InlineData(5_000, 0)]
+    [InlineData(0, 3)]
+    public void A_full_quota_refuses_a_whole_message_and_lets_workers_drain(long maxBytes, long maxKeys)
+    {
+        _group.Apply(into => SetPartitionCommand.Encode(into, new PartitionQuota(maxBytes, maxKeys)));
+        _group.Apply(into => PutCommand.Encode(into, "other"u8, []));
+        var added = 0;
+        while (added < 99 && _group.Run(Add("value", id: added < 3 ? "" : $"{added}")).Status == ResultStatus.Ok)
+            added++;
+        Assert.InRange(added, 3, 98);
+        Assert.Equal((2L * added, added - 3L), (Count("q:messages"), Count("q:ids")));
+        _group.Apply(into => SetPartitionCommand.Encode(into, new PartitionQuota(1, 1, MaxValueBytes: 1)));
+        foreach (var settlement in new[] { Settlement.Retry, Settlement.DeadLetter, Settlement.Complete })
+        {
+            _group.Run(Revive(99));
+            var taken = TakeNow(99);
+            Assert.Equal(added, taken.Count(m => m.State.Error.IsEmpty));
+            Assert.All(taken, m => Assert.Equal(ResultStatus.Ok, _group.Run(Settle(settlement, Text(m.Number), m.State.Token, 0, "e")).Status));
+        }
+
+        Assert.Equal(1, _group.Run(CountCommand.Encode).Number);
+    }
+
+    [Theory]
+    [InlineData("q:due")]
+    [InlineData("q:messages")]
+    [InlineData("q:ids")]
+    [InlineData("d:messages")]
+    public void A_guard_or_another_kind_at_one_key_refuses_the_whole_command(string key)
+    {
+        _group.Run(Add("a", id: "id"));
+        _group.Run(Rename(key, "saved"));
+        _group.Run(into => PutCommand.Encode(into, Bytes(key), []));
+        AssertRefused(ResultStatus.WrongKind);
+        _group.Run(Delete(key));
+        _group.Run(Rename("saved", key));
+        _group.Run(into => SetGuardCommand.Encode(into, Bytes(key), "lock"u8));
+        AssertRefused(ResultStatus.StaleToken);
+
+        void AssertRefused(ResultStatus status)
+        {
+            var before = Contents();
+            Assert.Equal(status, _group.Run(Take(1, attempts: 0)).Status);
+            Assert.Equal(before, Contents());
+        }
+
+        string[] Contents() => [.. "q:due q:messages q:ids d:due d:messages".Split(' ')
+            .Select(name => Convert.ToHexString(_group.Query(into => GetAnyCommand.Encode(into, Bytes(name)))))];
+    }
+
+    [Fact]
+    public void Damage_by_Redis_clients_blocks_no_later_message()
+    {
+        var random = new Random(1);
+        string[] keys = ["q:due", "q:messages", "q:ids", "d:due", "d:messages"];
+        for (var step = 0; step < 100; step++)
+        {
+            _group.Apply(Add("old", id: "id"));
+            var number = _group.ReadHash("q:ids").Single(field => field.StartsWith("id=", StringComparison.Ordinal))[3..];
+            var (key, bytes) = (keys[random.Next(keys.Length)], random.GetItems<byte>([0, 1, 2, 200], random.Next(30)));
+            _group.Run(random.Next(5) switch
+            {
+                0 => Delete(key),
+                1 => Remove("q:messages", $"{(step % 2 == 0 ? "value" : "state")}:{number}"),
+                2 => into => ElementPutCommand.Encode(into, ValueKind.Hash, "q:messages"u8, Bytes($"state:{number}"), bytes),
+                3 => into => SortedSetAddCommand.Encode(into, "q:due"u8, new byte[bytes.Length * 9], double.NegativeInfinity),
+                _ => into => PutSortedSet(into, bytes),
+            });
+            _group.Time++;
+            _group.Run(Take(9, attempts: step % 3));
+            Assert.Equal(1, _group.Run(Add("new", id: "id")).Number);
+            var taken = Assert.Single(TakeNow(99), m => Text(m.Value) == "new");
+            Assert.Equal(ResultStatus.Ok, _group.Run(Settle(Settlement.Complete, Text(taken.Number), taken.State.Token)).Status);
+        }
+
+        static void PutSortedSet(PooledBuffer into, byte[] name)
+        {
+            using var whole = new PooledBuffer();
+            whole.WriteByte(CollectionHead.SmallForm);
+            ElementList.Write(whole, name, name);
+            PutAnyCommand.Encode(into, "q:due"u8, ValueKind.SortedSet, whole.Span);
+        }
+    }
+
+    private static string Text(ReadOnlyMemory<byte> bytes) => Encoding.UTF8.GetString(bytes.Span);
+
+    private CommandResult Apply(Action<PooledBuffer> encode) => new(_group.Apply(encode));
+
+    private List<TakenMessage> TakeNow(int count) => QueueTakeCommand.ReadResult(_group.Run(Take(count))).Messages;
+
+    private long Count(string key) =>
+        new CollectionResult(new CommandResult(_group.Query(into => ElementGetCommand.Encode(into, ValueKind.Hash, Bytes(key))))).Count;
+
+    private sealed class Message(string value)
+    {
+        public string Value => value;
+
+        public string HeldId { get; set; } = "";
+
+        public string Error { get; set; } = "";
+
+        public long Due { get; set; }
+
+        public uint Attempts { get; set; }
+
+        public ulong Token { get; set; }
+
+        public bool IsDead { get; set; }
+    }
+}
