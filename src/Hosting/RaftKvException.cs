@@ -63,6 +63,17 @@ public sealed class CommandRefusedException : RaftKvException
     }
 }
 
+/// <summary>
+/// A transaction was to complete a queue's message that another worker has got, or that was completed or returned before. Nothing was changed.
+/// </summary>
+public sealed class MessageLostException : RaftKvException
+{
+    internal MessageLostException()
+        : base("Another worker has got the message, or it was completed or returned before. Nothing was changed.")
+    {
+    }
+}
+
 /// <summary>The code of a custom command has thrown an exception. Nothing was changed.</summary>
 /// <remarks>Each node logs the exception with its stack, at level Debug.</remarks>
 public sealed class CommandFailedException : RaftKvException

@@ -68,6 +68,7 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
             Metrics = Metrics.Requests,
             Commands = Commands,
             Level = new ClusterLevel(_link),
+            Queues = new NodeQueues(_stopping.Token),
         };
         Audit = new AuditTrail(_starting, Options.NodeName, Options.RequestTimeout, _stopping.Token);
         Tenants = new TenantDirectory(_starting, _link.FindRing, limits, Options.RequestTimeout, Limiters, Renewer, Metrics.Requests)
@@ -75,6 +76,7 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
             Audit = Audit,
             Commands = Commands,
             Level = DefaultTenant.Level,
+            Queues = DefaultTenant.Queues,
             Stopping = _stopping.Token,
         };
         Members = new MemberDirectory(_starting, _link, Options.RequestTimeout, Audit);

@@ -226,6 +226,7 @@ public sealed partial class Tenant
             batch.RequireLock(held.Lock, held.FencingToken);
         foreach (var collection in transaction.Collections)
             collection.AddConditions(batch);
+        transaction.AddQueueCommands(batch);
         foreach (var collection in transaction.Collections)
             collection.AddWrites(batch);
         foreach (var (key, write) in transaction.Writes)
@@ -240,9 +241,10 @@ public sealed partial class Tenant
         {
             var (outcome, changed) = await SendAsync<(BatchOutcome, byte[]?)>(batch, OperationKind.Write, retry.Left, ReadCommit, cancellationToken)
                 .ConfigureAwait(false);
-            if (outcome.Succeeded)
-                return null;
-            return changed is null ? batch.ConditionAt(outcome.FailedCondition).Key : changed;
+            if (!outcome.Succeeded)
+                return changed is null ? batch.ConditionAt(outcome.FailedCondition).Key : changed;
+            transaction.OnCommitted();
+            return null;
         }
         catch (WrongValueException) when (transaction.ReadCount > 0)
         {

@@ -189,7 +189,7 @@ public sealed class TestCluster : IAsyncDisposable
             : Task.CompletedTask)).ConfigureAwait(false);
     }
 
-    /// <summary>Commits the time of a group and renews its locks. Without a majority nothing expires before there is a leader again.</summary>
+    /// <summary>Commits the time of a group and renews its locks and messages. Without a majority nothing expires until there is a leader.</summary>
     private static async Task CommitTimeAsync(GroupView group, List<TestNode> running)
     {
         var served = NodesWithMajority(group, running);
@@ -197,6 +197,7 @@ public sealed class TestCluster : IAsyncDisposable
             return;
         await served[0].CommitAsync(group.Group).ConfigureAwait(false);
         await Task.WhenAll(served.Select(n => n.Node.Renewer.RenewAllAsync(group.Group))).ConfigureAwait(false);
+        await Task.WhenAll(served.Select(n => n.Tenant.Queues!.RefreshAsync(group.Group))).ConfigureAwait(false);
     }
 
     /// <summary>Returns the running nodes that reach a majority of a group's voters.</summary>

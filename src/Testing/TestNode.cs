@@ -25,6 +25,7 @@ public sealed class TestNode
 
     private readonly RaftKvOptions _options;
     private readonly NodeClock _clock;
+    private readonly TestClock _time;
     private readonly MemoryNetwork _network;
     private readonly MemoryDisk _disk = new();
     private readonly ulong _number;
@@ -37,7 +38,7 @@ public sealed class TestNode
 
     internal TestNode(ulong number, RaftKvOptions options, TestClock clock, MemoryNetwork network)
     {
-        (_number, _options, _clock, _network) = (number, options, new NodeClock(clock), network);
+        (_number, _options, _time, _clock, _network) = (number, options, clock, new NodeClock(clock), network);
         _node = Create();
     }
 
@@ -224,7 +225,12 @@ public sealed class TestNode
         }
     }
 
-    private RaftKvNode Create() => new(_options) { Starter = loggers => Task.Run(() => Open(loggers)) };
+    private RaftKvNode Create()
+    {
+        var node = new RaftKvNode(_options) { Starter = loggers => Task.Run(() => Open(loggers)) };
+        node.DefaultTenant.Queues!.Time = _time;
+        return node;
+    }
 
     private OpenNode Open(ILoggerFactory loggers)
     {

@@ -158,6 +158,7 @@ internal static class TenantChecks
         ResultStatus.NotAFloat => new WrongValueException("The value is not a decimal number."),
         ResultStatus.Overflow => new WrongValueException("The result would be out of range."),
         ResultStatus.StreamRefused => new WrongValueException("The stream has used the greatest id that an entry can have."),
+        ResultStatus.MessageLost => new MessageLostException(),
         ResultStatus.TooLarge => new WrongValueException("A key or value would be longer than the store's format allows."),
         ResultStatus.Cancelled => new UnavailableException($"Write {request} was cancelled by a request for its outcome, and had no effect."),
         ResultStatus.Forgotten or ResultStatus.UnknownSession =>

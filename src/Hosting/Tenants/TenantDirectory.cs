@@ -81,6 +81,9 @@ public sealed partial class TenantDirectory
     /// <summary>Feature level of the cluster, for the tenants.</summary>
     internal ClusterLevel? Level { get; init; }
 
+    /// <summary>Receivers and renewers of work queues, for the tenants.</summary>
+    internal NodeQueues? Queues { get; init; }
+
     /// <summary>True if a text can be the name of a tenant.</summary>
     public static bool IsName(string? name) => RaftKvOptions.IsName(name);
 
@@ -98,7 +101,7 @@ public sealed partial class TenantDirectory
         var user = _limiters?.AcquireUntilCollected(name, out limiter);
         return new Tenant(_executor, keys, _limits, _timeout, limiter, _renewer)
         {
-            LimiterUser = user, Metrics = _metrics, Commands = Commands, Level = Level,
+            LimiterUser = user, Metrics = _metrics, Commands = Commands, Level = Level, Queues = Queues,
         };
     }
 
@@ -146,7 +149,7 @@ public sealed partial class TenantDirectory
         });
         return new Tenant(waiting, new TenantRoutes(_executor, name), _limits, _timeout, _limiters?.Acquire(name), _renewer)
         {
-            Metrics = _metrics, Commands = Commands, Level = Level,
+            Metrics = _metrics, Commands = Commands, Level = Level, Queues = Queues,
         };
     }
 

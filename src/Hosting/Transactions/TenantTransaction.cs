@@ -51,7 +51,7 @@ public sealed partial class TenantTransaction
 
     internal IReadOnlyDictionary<ReadOnlyMemory<byte>, BufferedWrite> Writes => _writes;
 
-    internal bool HasWrites => _writes.Count > 0 || Collections.Any(collection => collection.IsChanged);
+    internal bool HasWrites => _writes.Count > 0 || _queueCommands is not null || Collections.Any(collection => collection.IsChanged);
 
     /// <summary>Number of reads that a <see cref="TransactionSnapshot"/> repeats.</summary>
     internal int ReadCount => _reads.Count + _queries.Count;

@@ -1,0 +1,148 @@
+using System.Diagnostics.CodeAnalysis;
+using RaftKv.Engine.State.Commands.Queues;
+using RaftKv.Hosting.Transactions;
+
+namespace RaftKv.Hosting.Collections;
+
+/// <summary>A message that this node has taken, with its lease. Thread-safe.</summary>
+/// <remarks>
+/// Invariant: the lease counts from before the request that got it, so it ends here no later than in the group (<c>QueueFailureTests</c>).
+/// </remarks>
+[SuppressMessage("Design", "CA1001", Justification = "The token stays usable after the end, which stops the timer of its source.")]
+internal sealed class QueueDelivery
+{
+    /// <summary>Pause after a request that the cluster has not served. Like timeouts, it does not follow the clock of a test.</summary>
+    public static readonly TimeSpan Backoff = TimeSpan.FromMilliseconds(250);
+
+    private readonly Lock _gate = new();
+    private readonly CancellationTokenSource _lost;
+    private long _renewedAt;
+    private volatile bool _isSettling;
+    private volatile bool _hasEnded;
+    private volatile bool _isCompleted;
+
+    /// <param name="queue">The queue of the message.</param>
+    /// <param name="message">The message.</param>
+    /// <param name="askedAt">Timestamp of the node's clock before the take.</param>
+    public QueueDelivery(StoredQueue queue, TakenMessage message, long askedAt)
+    {
+        (Queue, Number, State, Value) = (queue, message.Number, message.State, message.Value);
+        _lost = new CancellationTokenSource(Timeout.InfiniteTimeSpan, queue.Node.Time);
+        Extend(askedAt);
+    }
+
+    public StoredQueue Queue { get; }
+
+    public byte[] Number { get; }
+
+    public MessageState State { get; }
+
+    public byte[] Value { get; }
+
+    public CancellationToken Lost => _lost.Token;
+
+    /// <summary>Also true if the lease has ended and the timer of <see cref="Lost"/> is late.</summary>
+    public bool IsLost => _lost.IsCancellationRequested || Left <= TimeSpan.Zero;
+
+    /// <summary>What follows a failure of this attempt.</summary>
+    public Settlement AfterFailure => Queue.HasDeadLetters && State.Attempts >= Queue.Options.MaxAttempts ? Settlement.DeadLetter : Settlement.Retry;
+
+    private TimeSpan Left => Queue.Options.LeaseTime - Queue.Node.Time.GetElapsedTime(Volatile.Read(ref _renewedAt));
+
+    /// <summary>True if the cluster may serve a request later.</summary>
+    public static bool IsTransient(Exception e) =>
+        e is UnavailableException or OutcomeUnknownException or QuotaExceededException { Quota: TenantQuota.Operations };
+
+    /// <summary>Returns messages that no handler has worked on to the end. Their attempts do not count.</summary>
+    public static Task ReleaseAsync(params IEnumerable<QueueDelivery> deliveries) =>
+        Task.WhenAll(deliveries.Select(static delivery => delivery.EndAsync(Settlement.Release)));
+
+    /// <summary>Notes the answer to a renewal that was sent after a timestamp.</summary>
+    public void OnRenewed(bool isValid, long askedAt)
+    {
+        if (isValid)
+            Extend(askedAt);
+        // The worker's own completion can overtake the renewal, and must not cancel its handler.
+        else if (!_isSettling)
+            MarkLost();
+    }
+
+    public void MarkLost()
+    {
+        if (!_hasEnded)
+            _ = _lost.CancelAsync();
+    }
+
+    /// <summary>Ends the delivery. Returns false if it has ended in another way. After an exception the node goes on renewing it.</summary>
+    public async ValueTask<bool> SettleAsync(Settlement settlement, TimeSpan delay, string? error, CancellationToken cancellationToken)
+    {
+        if (_hasEnded)
+            return _isCompleted && settlement == Settlement.Complete;
+        _isSettling = true;
+        try
+        {
+            await Queue.SendAsync(Queue.EncodeSettle(settlement, delay, error, this), null, cancellationToken).ConfigureAwait(false);
+            End(settlement == Settlement.Complete);
+            return true;
+        }
+        catch (MessageLostException)
+        {
+            MarkLost();
+            End(isCompleted: false);
+            return false;
+        }
+    }
+
+    /// <summary>
+    /// Like <see cref="SettleAsync"/>, without exceptions: if the cluster does not answer, the message comes back after its lease.
+    /// With <paramref name="giveUp"/>, the request is repeated until that token fires.
+    /// </summary>
+    public async Task EndAsync(Settlement settlement, TimeSpan delay = default, string? error = null, CancellationToken? giveUp = null)
+    {
+        while (!_hasEnded)
+        {
+            try
+            {
+                await SettleAsync(settlement, delay, error, CancellationToken.None).ConfigureAwait(false);
+            }
+            catch (Exception e) when (e is RaftKvException or ObjectDisposedException)
+            {
+                if (IsTransient(e) && giveUp is { IsCancellationRequested: false } token)
+                    await Task.Delay(Backoff, token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                else
+                    End(isCompleted: false);
+            }
+        }
+    }
+
+    /// <summary>Adds the completion to the commit of a transaction. It needs no read: the command compares the token.</summary>
+    public void Complete(TenantTransaction transaction)
+    {
+        var command = Queue.EncodeSettle(Settlement.Complete, TimeSpan.Zero, null, this);
+        transaction.AddQueueCommand(Queue.DueKey, command, identity: this, onCompleted: () => End(isCompleted: true));
+        _isSettling = true;
+    }
+
+    private void Extend(long askedAt)
+    {
+        lock (_gate)
+        {
+            if (_hasEnded)
+                return;
+            Volatile.Write(ref _renewedAt, Math.Max(_renewedAt, askedAt));
+            _lost.CancelAfter(TimeSpan.FromTicks(Math.Max(Left.Ticks, 0)));
+        }
+    }
+
+    private void End(bool isCompleted)
+    {
+        lock (_gate)
+        {
+            _isCompleted |= isCompleted;
+            _hasEnded = true;
+            _lost.CancelAfter(Timeout.InfiniteTimeSpan);
+        }
+
+        Queue.Node.StopRenewing(this);
+    }
+}

@@ -1,0 +1,138 @@
+using System.Text;
+using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State.Commands.Queues;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Hosting.Requests;
+using RaftKv.Hosting.Transactions;
+
+namespace RaftKv.Hosting.Collections;
+
+/// <summary>The keys and requests of a work queue. Equal objects share a receiver and a renewer (<see cref="NodeQueues"/>). Thread-safe.</summary>
+internal sealed class StoredQueue
+{
+    /// <summary>Messages that a take may move or drop beside those that it delivers.</summary>
+    private const int SpareSteps = 16;
+
+    /// <summary>A character has at most three bytes.</summary>
+    private const int ErrorLength = MessageState.ErrorCeiling / 3;
+
+    private readonly byte[] _prefix;
+    private readonly byte[] _keys;
+
+    // Also has the keys to which messages move. Null for dead letters, which stay where they are.
+    private readonly byte[]? _keysWithDeadLetters;
+
+    public StoredQueue(Tenant tenant, string prefix, QueueOptions options, bool hasDeadLetters = true)
+    {
+        (Tenant, Prefix, Options, _prefix) = (tenant, prefix, options, Encoding.UTF8.GetBytes(prefix));
+        (DueKey, _keys) = (QueueKeys.DueOf(_prefix), QueueKeys.Encode(_prefix));
+        _keysWithDeadLetters = hasDeadLetters ? QueueKeys.Encode(_prefix, Encoding.UTF8.GetBytes(DeadPrefixOf(prefix))) : null;
+    }
+
+    public Tenant Tenant { get; }
+
+    public NodeQueues Node => Tenant.Queues!;
+
+    /// <summary>Beginning of all keys. It has a hash tag.</summary>
+    public string Prefix { get; }
+
+    public QueueOptions Options { get; }
+
+    /// <summary>The key that routes requests. Every change of a message's time changes it.</summary>
+    public byte[] DueKey { get; }
+
+    public string IdsKey => Encoding.UTF8.GetString(QueueKeys.IdsOf(_prefix));
+
+    public bool HasDeadLetters => _keysWithDeadLetters is not null;
+
+    public StoredQueue DeadLetters => HasDeadLetters ? field ??= new(Tenant, DeadPrefixOf(Prefix), Options, hasDeadLetters: false) : this;
+
+    public static string DeadPrefixOf(string prefix) => prefix + ":dead";
+
+    /// <summary>Returns the transaction if the queue can take part in it.</summary>
+    public TenantTransaction Check(TenantTransaction transaction)
+    {
+        ArgumentNullException.ThrowIfNull(transaction);
+        return transaction.IsFor(Tenant)
+            ? transaction : throw new ArgumentException("The transaction belongs to another tenant than the queue.", nameof(transaction));
+    }
+
+    public byte[] EncodeAdd(ReadOnlyMemory<byte> value, TimeSpan delay, byte[] id) =>
+        CollectionCommands.Encode(into => QueueAddCommand.Encode(into, _keys, value.Span, Milliseconds(delay), id));
+
+    public byte[] EncodeSettle(Settlement settlement, TimeSpan time, string? error, params QueueDelivery[] deliveries) =>
+        CollectionCommands.Encode(into =>
+        {
+            var text = Encoding.UTF8.GetBytes(error is { Length: > ErrorLength } ? error[..ErrorLength] : error ?? "");
+            QueueSettleCommand.Encode(into, settlement == Settlement.DeadLetter ? _keysWithDeadLetters : _keys, settlement, Milliseconds(time), text);
+            foreach (var delivery in deliveries)
+                QueueSettleCommand.AddDelivery(into, delivery.Number, delivery.State.Token);
+        });
+
+    /// <summary>Returns the milliseconds until a message is due, and the revision at which that was true.</summary>
+    public async ValueTask<(long Wait, ulong Revision)> PeekAsync(CancellationToken cancellationToken)
+    {
+        var result = await SendAsync(CollectionCommands.Encode(into => QueuePeekCommand.Encode(into, DueKey)), null, cancellationToken)
+            .ConfigureAwait(false);
+        return (QueuePeekCommand.ReadWait(new CommandResult(result), Tenant.LogTimeOf(DueKey)), new CommandResult(result).Revision);
+    }
+
+    /// <summary>Takes messages, and has the node renew them. It cannot be cancelled, because taken messages would wait for their leases.</summary>
+    public async Task<(long Wait, ulong Revision, List<QueueDelivery> Deliveries)> TakeAsync(int count)
+    {
+        var askedAt = Node.Time.GetTimestamp();
+        var steps = Math.Min(count + SpareSteps, QueueTakeCommand.MaxSteps);
+        var (wait, revision, _, messages) = await SendTakeAsync(
+            into => QueueTakeCommand.Encode(
+                into, _keysWithDeadLetters ?? _keys, count, steps, Options.MaxAttempts, (int)Milliseconds(Options.LeaseTime),
+                HasDeadLetters ? "The worker did not answer within the lease time."u8 : []),
+            CancellationToken.None).ConfigureAwait(false);
+        var deliveries = messages.ConvertAll(message => new QueueDelivery(this, message, askedAt));
+        if (deliveries.Exists(static delivery => delivery.IsLost))
+        {
+            // The answer came after the lease, so another worker may have the messages.
+            await QueueDelivery.ReleaseAsync(deliveries).ConfigureAwait(false);
+            return (0, revision, []);
+        }
+
+        Node.Renew(this, deliveries);
+        return (wait, revision, deliveries);
+    }
+
+    /// <summary>Moves dead letters that are due into this queue. Returns their number, and whether more are due.</summary>
+    public async Task<(int Moved, bool HasMore)> ReviveAsync(int steps, CancellationToken cancellationToken)
+    {
+        var (wait, _, moved, _) = await SendTakeAsync(
+            into => QueueTakeCommand.Encode(into, QueueKeys.Encode(DeadLetters._prefix, _prefix), count: 1, steps, maxAttempts: 0, lease: 1),
+            cancellationToken).ConfigureAwait(false);
+        return (moved, wait == 0);
+    }
+
+    /// <summary>Sends a command. Returns its encoded result, which is Ok.</summary>
+    public async ValueTask<byte[]> SendAsync(byte[] command, TimeSpan? timeout, CancellationToken cancellationToken)
+    {
+        try
+        {
+            return await Tenant.SendForQueueAsync(DueKey, command, timeout, cancellationToken).ConfigureAwait(false);
+        }
+        catch (WrongValueException e) when (e.Key.IsEmpty)
+        {
+            throw TenantChecks.WrongValue("A key of the queue that begins like this one holds another kind of value.", [.. _prefix]);
+        }
+    }
+
+    public override bool Equals(object? obj) => obj is StoredQueue other && Tenant.IsSameTenant(other.Tenant) && Prefix == other.Prefix
+        && (HasDeadLetters, Options.MaxAttempts, Options.LeaseTime) == (other.HasDeadLetters, other.Options.MaxAttempts, other.Options.LeaseTime);
+
+    public override int GetHashCode() => HashCode.Combine(Tenant.Name, Prefix);
+
+    private static long Milliseconds(TimeSpan time) => (long)Math.Ceiling((double)time.Ticks / TimeSpan.TicksPerMillisecond);
+
+    private async Task<(long Wait, ulong Revision, int Moved, List<TakenMessage> Messages)> SendTakeAsync(
+        Action<PooledBuffer> encode, CancellationToken cancellationToken)
+    {
+        var result = await SendAsync(CollectionCommands.Encode(encode), null, cancellationToken).ConfigureAwait(false);
+        var (wait, moved, messages) = QueueTakeCommand.ReadResult(new CommandResult(result));
+        return (wait, new CommandResult(result).Revision, moved, messages);
+    }
+}

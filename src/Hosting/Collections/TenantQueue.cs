@@ -1,0 +1,174 @@
+using System.Diagnostics.CodeAnalysis;
+using RaftKv.Engine.State.Commands.Queues;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.Store;
+using RaftKv.Hosting.Requests;
+using RaftKv.Hosting.Transactions;
+
+namespace RaftKv.Hosting.Collections;
+
+/// <summary>
+/// A work queue. Each message goes to one worker, and again to another if that one fails. Messages begin in the order in which they become due.
+/// Thread-safe, except in a transaction.
+/// </summary>
+/// <remarks>
+/// Exceptions and cancellation are those of <see cref="TenantCollection"/>. A quota of keys or bytes refuses only new messages.
+/// </remarks>
+/// <typeparam name="T">Type of the values.</typeparam>
+[SuppressMessage("Naming", "CA1711", Justification = "It is a queue, although its messages are remote.")]
+public sealed class TenantQueue<T>
+{
+    private const int MaxConcurrency = 10_000;
+
+    private readonly IValueSerializer<T> _serializer;
+    private readonly StoredQueue _stored;
+    private readonly TenantTransaction? _transaction;
+
+    internal TenantQueue(string name, IValueSerializer<T> serializer, StoredQueue stored, TenantTransaction? transaction = null) =>
+        (Name, _serializer, _stored, _transaction) = (name, serializer, stored, transaction);
+
+    /// <summary>Name of the queue.</summary>
+    public string Name { get; }
+
+    /// <summary>Messages that have failed too often or cannot be read, as a queue of their own. Its messages stay in it if they fail again.</summary>
+    public TenantQueue<T> DeadLetters =>
+        _stored.HasDeadLetters ? field ??= new(_stored.DeadLetters.Prefix, _serializer, _stored.DeadLetters, _transaction) : this;
+
+    /// <summary>Adds a message. Returns false if a message with the same id waits for its first attempt.</summary>
+    /// <remarks>In a transaction, only a message with an id needs a request, and only a change of this id repeats the transaction.</remarks>
+    public ValueTask<bool> EnqueueAsync(T value, EnqueueOptions options = default, CancellationToken cancellationToken = default)
+    {
+        var id = options.Id is null ? [] : StrictText.Encode(options.Id, nameof(options));
+        if (options.Id is "")
+            throw new ArgumentException("Id is empty. Use null for a message without an id.", nameof(options));
+        if (_stored.Tenant.Limits.CheckName(id.Length, "id", MessageState.IdCeiling) is { } sentence)
+            throw new TooLongException(sentence);
+        var bytes = Tenant.Serialize(value, _serializer);
+        TenantChecks.Value(_stored.Tenant.Limits, bytes.Length);
+        var command = _stored.EncodeAdd(bytes, options.Delay, id);
+        return _transaction is null ? AddAsync(command, cancellationToken) : AddAsync(_transaction, command, options.Id, cancellationToken);
+    }
+
+    /// <summary>Handles messages until the token fires: completes them if the handler returns, repeats them if it throws.</summary>
+    /// <remarks>
+    /// The handler's token fires with <paramref name="cancellationToken"/> and with <see cref="QueueMessage{T}.Lost"/>. At the end the task waits
+    /// for the handlers, and returns the messages of those that throw, without counting the attempt. An outage does not end the task.
+    /// </remarks>
+    /// <param name="handler">Handles a message. It may complete or retry the message itself.</param>
+    /// <param name="concurrency">Maximum number of handlers at a time, from 1 to 10,000.</param>
+    /// <param name="cancellationToken">Ends the task without an exception.</param>
+    /// <exception cref="UnavailableException">This node has stopped.</exception>
+    /// <exception cref="WrongValueException">A key of the queue holds another kind of value.</exception>
+    public Task ProcessAsync(
+        Func<QueueMessage<T>, CancellationToken, Task> handler, int concurrency = 1, CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(handler);
+        ArgumentOutOfRangeException.ThrowIfLessThan(concurrency, 1);
+        ArgumentOutOfRangeException.ThrowIfGreaterThan(concurrency, MaxConcurrency);
+        ThrowInTransaction();
+        return new QueueProcessor<T>(this, _stored, handler).RunAsync(concurrency, cancellationToken);
+    }
+
+    /// <summary>Waits for a message and takes it. Dispose the message: the node renews it until then.</summary>
+    /// <remarks>A message that the serializer cannot read becomes a dead letter, and the call goes on.</remarks>
+    /// <exception cref="UnavailableException">The cluster did not answer within the request timeout, or this node has stopped.</exception>
+    public async Task<QueueMessage<T>> DequeueAsync(CancellationToken cancellationToken = default)
+    {
+        ThrowInTransaction();
+        while (true)
+        {
+            var delivery = await _stored.Node.ReceiveAsync(_stored, cancellationToken).ConfigureAwait(false);
+            if (await TryReadAsync(delivery).ConfigureAwait(false) is { } message)
+                return message;
+        }
+    }
+
+    /// <summary>Like <see cref="DequeueAsync"/>, but returns null at once if no message is due.</summary>
+    /// <exception cref="OutcomeUnknownException">A message may have been taken. It comes back after the lease time.</exception>
+    public async Task<QueueMessage<T>?> TryDequeueAsync(CancellationToken cancellationToken = default)
+    {
+        ThrowInTransaction();
+        while ((await _stored.PeekAsync(cancellationToken).ConfigureAwait(false)).Wait == 0)
+        {
+            var taking = _stored.TakeAsync(1);
+            await ((Task)taking).WaitAsync(cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            if (!taking.IsCompleted)
+            {
+                _ = ReleaseAsync(taking);
+                throw new OperationCanceledException(cancellationToken);
+            }
+
+            if ((await taking.ConfigureAwait(false)).Deliveries is [var delivery]
+                && await TryReadAsync(delivery).ConfigureAwait(false) is { } message)
+                return message;
+        }
+
+        return null;
+    }
+
+    /// <summary>Puts the dead letters back into the queue with new attempts. Returns their number.</summary>
+    /// <remarks>They move in steps, each of which is atomic. Dead letters that a worker has taken or delayed stay.</remarks>
+    public async Task<long> RetryDeadLettersAsync(CancellationToken cancellationToken = default)
+    {
+        ThrowInTransaction();
+        // Messages that fail again meanwhile must not prolong the call.
+        var (left, total) = (_stored.HasDeadLetters ? await DeadLetters.CountAsync(cancellationToken).ConfigureAwait(false) : 0, 0L);
+        for (var hasMore = true; hasMore && total < left;)
+        {
+            var steps = (int)Math.Min(left - total, QueueTakeCommand.MaxSteps);
+            (var moved, hasMore) = await _stored.ReviveAsync(steps, cancellationToken).ConfigureAwait(false);
+            total += moved;
+        }
+
+        return total;
+    }
+
+    /// <summary>Returns the number of messages, with those that are delayed or in work, and without dead letters.</summary>
+    public ValueTask<long> CountAsync(CancellationToken cancellationToken = default)
+    {
+        ThrowInTransaction();
+        return new StoredCollection(_stored.Tenant, _stored.DueKey, ValueKind.SortedSet).CountAsync(default, cancellationToken);
+    }
+
+    /// <summary>Returns the same queue as part of a transaction, to add messages. Its other methods throw.</summary>
+    /// <exception cref="ArgumentException">The transaction belongs to another tenant.</exception>
+    public TenantQueue<T> In(TenantTransaction transaction) => new(Name, _serializer, _stored, _stored.Check(transaction));
+
+    private static async Task ReleaseAsync(Task<(long Wait, ulong Revision, List<QueueDelivery> Deliveries)> taking)
+    {
+        await ((Task)taking).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (taking.IsCompletedSuccessfully)
+            await QueueDelivery.ReleaseAsync((await taking.ConfigureAwait(false)).Deliveries).ConfigureAwait(false);
+    }
+
+    private async ValueTask<bool> AddAsync(byte[] command, CancellationToken cancellationToken)
+    {
+        var result = await _stored.SendAsync(command, null, cancellationToken).ConfigureAwait(false);
+        return new CommandResult(result).Number != 0;
+    }
+
+    private async ValueTask<bool> AddAsync(TenantTransaction transaction, byte[] command, string? id, CancellationToken cancellationToken)
+    {
+        cancellationToken.ThrowIfCancellationRequested();
+        var isWaiting = id is not null
+            && await _stored.Tenant.Hash(_stored.IdsKey).In(transaction).GetAsync(id, default, cancellationToken).ConfigureAwait(false) is not null;
+        // The command is sent in any case: only it can tell that a Redis client has removed the message of the id.
+        return transaction.AddQueueCommand(_stored.DueKey, command, id is null ? null : (_stored.Prefix, id)) && !isWaiting;
+    }
+
+    /// <summary>Returns null if the message has become a dead letter.</summary>
+    private async ValueTask<QueueMessage<T>?> TryReadAsync(QueueDelivery delivery)
+    {
+        var message = new QueueMessage<T>(delivery, _serializer);
+        if (message.ReadError is null || !_stored.HasDeadLetters)
+            return message;
+        await delivery.EndAsync(Settlement.DeadLetter, error: message.ReadError).ConfigureAwait(false);
+        return null;
+    }
+
+    private void ThrowInTransaction()
+    {
+        if (_transaction is not null)
+            throw new InvalidOperationException("A queue in a transaction only adds messages. Call this method on the handle without In.");
+    }
+}
