@@ -36,6 +36,17 @@ public sealed class KeyEventTests : IDisposable
     }
 
     [Fact]
+    public void A_write_over_an_expired_record_reports_the_expiry_and_a_new_key()
+    {
+        _group.Apply(into => SetFeatureLevelCommand.Encode(into, 3));
+        _group.Apply(into => PutCommand.Encode(into, "a"u8, "1"u8, expiry: Expiry.After(10)));
+        _group.Apply(into => PutCommand.Encode(into, "b"u8, "1"u8, expiry: Expiry.After(1_000)));
+        _group.Time += 100;
+        Assert.Equal(["b:Set"], EventsOf(into => PutCommand.Encode(into, "b"u8, "2"u8)));
+        Assert.Equal(["a:Expired,New,Set,Expire"], EventsOf(into => PutCommand.Encode(into, "a"u8, "2"u8, expiry: Expiry.After(10))));
+    }
+
+    [Fact]
     public void A_command_with_two_effects_has_an_event_for_each()
     {
         _group.Apply(into => SetFeatureLevelCommand.Encode(into, 3));

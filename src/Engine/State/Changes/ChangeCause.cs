@@ -10,7 +10,7 @@ namespace RaftKv.Engine.State.Changes;
 /// <remarks>Invariant: below feature level 3 the lists are empty, because earlier versions cannot read them (<c>KeyEventTests</c>).</remarks>
 internal sealed class ChangeCause
 {
-    private readonly byte[] _events = new byte[3];
+    private readonly byte[] _events = new byte[4];
     private KeyEvent _first;
     private KeyEvent? _second;
     private List<byte>? _prepared;
@@ -28,12 +28,14 @@ internal sealed class ChangeCause
     public void SetPrepared(List<byte>? events) => (_first, _second, _prepared) = (KeyEvent.Write, null, events);
 
     /// <summary>Returns the events of a write. They are valid until the next call.</summary>
-    public ReadOnlySpan<byte> OfWrite(bool isNew)
+    /// <param name="hasExpired">True if the write replaces a record that has expired and was not removed yet.</param>
+    public ReadOnlySpan<byte> OfWrite(bool isNew, bool hasExpired)
     {
         if (!IsRecorded || _prepared is not null)
             return CollectionsMarshal.AsSpan(_prepared);
-        (_events[0], _events[1], _events[2]) = ((byte)KeyEvent.New, (byte)_first, (byte)_second.GetValueOrDefault());
-        return _events.AsSpan()[(isNew ? 0 : 1)..(_second is null ? 2 : 3)];
+        (_events[0], _events[1]) = ((byte)KeyEvent.Expired, (byte)KeyEvent.New);
+        (_events[2], _events[3]) = ((byte)_first, (byte)_second.GetValueOrDefault());
+        return _events.AsSpan()[(hasExpired ? 0 : isNew ? 1 : 2)..(_second is null ? 3 : 4)];
     }
 
     /// <summary>Like <see cref="OfWrite"/>, for the removal of a key.</summary>

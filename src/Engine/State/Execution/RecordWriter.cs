@@ -100,6 +100,9 @@ internal sealed class RecordWriter(StagedState state, PartitionTable partitions,
             HasChangedSystemRecord |= space.Keyspace == Keyspace.System;
         }
 
+        // Mostly no record is due, which saves the lookup.
+        var hasExpired = IsUserChange(space) && state.EarliestExpiry < _time && state.TryGetListed(space, key, out var old)
+            && old.ExpireAt != 0 && _time > old.ExpireAt && !old.IsLock;
         var isNew = state.Write(space, key, header, value);
         if (IsSameEverywhere(space))
             WrittenHash += HashOf(space, key, XxHash3.HashToUInt64(value, header.ExpireAt ^ (long)header.Revision ^ ((long)header.Kind << 60)));
@@ -107,7 +110,7 @@ internal sealed class RecordWriter(StagedState state, PartitionTable partitions,
         HasIrreversibleChange |= _undo is null;
         if (!IsUserChange(space) || header.Kind == ValueKind.Lock)
             return;
-        var events = Cause.OfWrite(isNew);
+        var events = Cause.OfWrite(isNew, hasExpired);
         if (state.IsActive)
             state.AddEvents(space, key, events);
         else

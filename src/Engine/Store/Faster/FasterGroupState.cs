@@ -42,14 +42,7 @@ internal sealed class FasterGroupState : IGroupState, IDisposable
     /// <summary>The current spaces, in order.</summary>
     public IEnumerable<StoreSpace> Spaces => _spaces.Values.OrderBy(space => space.Name.Order);
 
-    public long EarliestExpiry
-    {
-        get
-        {
-            _scratch.Clear();
-            return _earliestExpiries.TryGetAt(0, _scratch) ? StoreSpace.ReadExpiry(_scratch.Span) : long.MaxValue;
-        }
-    }
+    public long EarliestExpiry { get; private set; } = long.MaxValue;
 
     public bool Read(Space space, ReadOnlySpan<byte> key, PooledBuffer value, out RecordHeader header) =>
         TryReadRecord(space, key, value, out header);
@@ -342,6 +335,7 @@ internal sealed class FasterGroupState : IGroupState, IDisposable
         space.EarliestExpiry = earliest;
         if (earliest != long.MaxValue)
             _earliestExpiries.Set(EarliestExpiryKey(space), default, out _);
+        EarliestExpiry = TryReadEarliest(0, out var due) ? due.ExpireAt : long.MaxValue;
     }
 
     private static void MoveTo(ExpiryCursor cursor, Space space, ReadOnlySpan<byte> expiry) =>
