@@ -44,24 +44,8 @@ internal sealed record ChangePage(IReadOnlyList<(ulong Revision, IReadOnlyList<C
         return new ChangePage(entries, through);
     }
 
-    /// <summary>Returns the last change of each key. A batch can change a key several times, but only the last change was ever visible.</summary>
-    public static IReadOnlyList<Change> KeepLast(IReadOnlyList<Change> changes)
-    {
-        if (changes.Count <= 1)
-            return changes;
-        var (first, last) = (0, new Dictionary<ReadOnlyMemory<byte>, int>(changes.Count, BytesComparer.Instance));
-        for (var i = 0; i < changes.Count; i++)
-        {
-            if (changes[i].Type == ChangeType.Cleared)
-                first = i;
-            else
-                last[changes[i].Key] = i;
-        }
-
-        return [.. changes.Where((c, i) => i >= first && (c.Type == ChangeType.Cleared || last[c.Key] == i))];
-    }
-
-    private static IReadOnlyList<Change> ReadEntry(ReadOnlySpan<byte> encoded, EntryReader read, bool hasEvents)
+    /// <summary>Reads the changes of an entry. A batch can change a key several times. Only the last change was ever visible.</summary>
+    private static List<Change> ReadEntry(ReadOnlySpan<byte> encoded, EntryReader read, bool hasEvents)
     {
         var changes = new List<Change>();
         for (var keys = new ChangedKeys(encoded); keys.MoveNext();)
@@ -72,6 +56,12 @@ internal sealed record ChangePage(IReadOnlyList<(ulong Revision, IReadOnlyList<C
             });
         }
 
-        return hasEvents ? changes : KeepLast(changes);
+        if (changes.Count == 1 || hasEvents)
+            return changes;
+        changes.RemoveRange(0, Math.Max(0, changes.FindLastIndex(c => c.Type == ChangeType.Cleared)));
+        var last = new Dictionary<ReadOnlyMemory<byte>, int>(changes.Count, BytesComparer.Instance);
+        for (var i = 0; i < changes.Count; i++)
+            last[changes[i].Key] = i;
+        return [.. changes.Where((c, i) => c.Type == ChangeType.Cleared || last[c.Key] == i)];
     }
 }

@@ -37,7 +37,7 @@ internal static class DevCommand
             HelpName = "PORT,PORT,PORT",
         };
         var verbose = new Option<bool>("--verbose") { Description = "Logs all events of the nodes: --log-level info", Arity = ArgumentArity.Zero };
-        var flags = Setting.All.Where(s => s.Key is "corsOrigins" or "logLevel")
+        var flags = Setting.All.Where(s => s.Key is "corsOrigins" or "logLevel" or "notifyKeyspaceEvents")
             .Select(s => (Setting: s, Flag: (Option<string?>)s.CreateFlag(s.Key == "logLevel" ? QuietLevel : null))).ToList();
         var command = new Command("dev", """
             Runs a three-node cluster in this process, for a laptop. The data is kept, and its directory can be moved.

@@ -184,6 +184,7 @@ internal sealed partial class HostRun(ClientEndpoints endpoints, IReadOnlyList<R
         var channels = new ChannelHub(node.Runtime.BroadcastToOlder, isBehind: () => node.Runtime.IsBroadcastBehind, logger: logger)
         {
             Nodes = new NodeQuestions(node.Runtime.FindAnsweringPeers, node.Runtime.TryAsk, options.ElectionTimeout, TimeProvider.System),
+            InitialSetting = settings.InitialEvents,
         };
         var context = new ServerContext(node.Executor, node.DefaultKeys, node.Describe, logger)
         {

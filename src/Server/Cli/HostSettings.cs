@@ -3,6 +3,7 @@ using RaftKv.Hosting;
 using RaftKv.Hosting.Settings;
 using RaftKv.Server.Cli.Texts;
 using RaftKv.Server.Http;
+using RaftKv.Server.Resp.Channels;
 using RaftKv.Server.Telemetry;
 
 namespace RaftKv.Server.Cli;
@@ -17,6 +18,7 @@ internal sealed class HostSettings
     public const string DefaultHttp = "127.0.0.1:8080";
 
     private const string CollectorRule = "an http or https URL without a password, or none";
+    private const string EventsRule = "some of " + KeyEventSetting.Flags;
 
     private string[] _origins = [];
     private string[] _hostNames = [];
@@ -88,6 +90,16 @@ internal sealed class HostSettings
             field = value;
         }
     } = "";
+
+    [Setting("Enables Redis' keyspace events, with these flags at first", Placeholder = "FLAGS", Allowed = EventsRule, Default = "none")]
+    public string NotifyKeyspaceEvents
+    {
+        get;
+        set => field = Allowed.If(value.Length > 0 && KeyEventSetting.Parse(value) is not null, value, EventsRule);
+    } = "";
+
+    /// <summary>Null without <see cref="NotifyKeyspaceEvents"/>.</summary>
+    public KeyEventSetting? InitialEvents => NotifyKeyspaceEvents.Length == 0 ? null : KeyEventSetting.Parse(NotifyKeyspaceEvents);
 
     public LogLevel MinimumLevel => LogLevels.TryParse(LogLevel)!.Value;
 

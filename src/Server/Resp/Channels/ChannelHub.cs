@@ -42,12 +42,15 @@ internal sealed partial class ChannelHub(
     /// <summary>The other nodes that answer a message with the number of their subscribers.</summary>
     public NodeQuestions Nodes { get; init; } = NodeQuestions.None;
 
+    /// <summary>Each tenant's first value of <c>notify-keyspace-events</c>; null if the node was started without one.</summary>
+    public KeyEventSetting? InitialSetting { get; init; }
+
     public void Subscribe(string tenant, Subscriber subscriber, byte[] name, bool isPattern)
     {
         lock (_gate)
         {
             if (!_tenants.TryGetValue(tenant, out var channels))
-                _tenants.Add(tenant, channels = new TenantChannels());
+                _tenants.Add(tenant, channels = new TenantChannels(GetsEvents));
             channels.Add(subscriber, name, isPattern);
         }
     }
@@ -60,8 +63,7 @@ internal sealed partial class ChannelHub(
         {
             if (!_tenants.TryGetValue(tenant, out var channels))
                 return;
-            channels.Remove(subscriber, name, isPattern);
-            unneeded = channels.TakeUnneededFeeds(_settings.GetValueOrDefault(tenant));
+            unneeded = channels.Remove(subscriber, name, isPattern);
             if (channels.IsEmpty)
                 _tenants.Remove(tenant);
         }
@@ -70,31 +72,23 @@ internal sealed partial class ChannelHub(
             events.Dispose();
     }
 
-    /// <summary>Returns the tenant's <c>notify-keyspace-events</c> on this node; null if no client has set it since the node's start.</summary>
+    /// <summary>True if a subscription may get keyspace notifications. It then needs the change feeds, whatever flags the tenant has set.</summary>
+    public bool GetsEvents(ReadOnlySpan<byte> name, bool isPattern) =>
+        KeyEvents.IsKeyEventChannel(name) || (isPattern && InitialSetting is not null && KeyEvents.IsWidePattern(name));
+
+    /// <summary>Returns the tenant's <c>notify-keyspace-events</c> on this node; null without <see cref="InitialSetting"/>.</summary>
     public KeyEventSetting? FindSetting(string tenant)
     {
+        if (InitialSetting is null)
+            return null;
         lock (_gate)
-            return _settings.GetValueOrDefault(tenant);
+            return _settings.GetValueOrDefault(tenant, InitialSetting);
     }
 
     public void ChangeSetting(string tenant, KeyEventSetting setting)
     {
-        IReadOnlyCollection<KeyEvents> unneeded;
         lock (_gate)
-        {
             _settings[tenant] = setting;
-            unneeded = _tenants.GetValueOrDefault(tenant)?.TakeUnneededFeeds(setting) ?? [];
-        }
-
-        foreach (var events in unneeded)
-            events.Dispose();
-    }
-
-    /// <inheritdoc cref="TenantChannels.HasWidePatterns"/>
-    public bool HasWidePatterns(string tenant)
-    {
-        lock (_gate)
-            return _tenants.TryGetValue(tenant, out var channels) && channels.HasWidePatterns;
     }
 
     /// <summary>
@@ -106,8 +100,7 @@ internal sealed partial class ChannelHub(
         KeyEvents begun;
         lock (_gate)
         {
-            if (!_tenants.TryGetValue(tenant, out var channels) || !channels.NeedsFeeds(_settings.GetValueOrDefault(tenant))
-                || channels.Feeds.ContainsKey(database))
+            if (!_tenants.TryGetValue(tenant, out var channels) || !channels.HasKeyEventSubscribers || channels.Feeds.ContainsKey(database))
                 return;
             channels.Feeds.Add(database, begun = begin());
         }

@@ -5,8 +5,11 @@ namespace RaftKv.Server.Resp.Channels;
 /// </summary>
 internal sealed class KeyEventSetting
 {
-    /// <summary>Accepted flags. Evictions (e) and modules (d) do not occur. Misses (m) are refused, because they occur and are not sent.</summary>
-    public const string Flags = "KEA" + AllClasses + "n";
+    /// <summary>Flags that a node without a setting accepts and ignores. Evictions (e) and modules (d) do not occur.</summary>
+    public const string DefaultFlags = "KEA" + AllClasses;
+
+    /// <summary>Accepted flags. Misses (m) are refused, because they occur and are not sent.</summary>
+    public const string Flags = DefaultFlags + "n";
 
     /// <summary>The classes for which A stands.</summary>
     private const string AllClasses = "g$lshzxetd";
@@ -17,11 +20,8 @@ internal sealed class KeyEventSetting
     private KeyEventSetting(string flags) =>
         _flags = string.Concat((AllClasses + "nKE").Where(flags.Replace("A", AllClasses, StringComparison.Ordinal).Contains));
 
-    /// <summary>The value that a tenant without a setting sees.</summary>
+    /// <summary>The value that tenants see on a node without a setting.</summary>
     public static KeyEventSetting Default { get; } = new("AKE");
-
-    /// <summary>True if any event is published.</summary>
-    public bool IsOn => (Has('K') || Has('E')) && _flags[0] is not ('K' or 'E');
 
     /// <summary>Returns null if a flag is not accepted.</summary>
     public static KeyEventSetting? Parse(string flags) => flags.All(Flags.Contains) ? new(flags) : null;

@@ -9,8 +9,8 @@ namespace RaftKv.Server.Resp.Channels;
 /// Redis keyspace notifications for one database of a tenant.
 /// Subscribers of <c>__keyspace@0__:KEY</c> receive the event, and subscribers of <c>__keyevent@0__:EVENT</c> the key.
 /// They come from the change feed, on every node, in order for each key, while a subscription needs them (KeyEventsTests).
-/// With a <see cref="KeyEventSetting"/>, each command has its own events. Without one, a batch has one typical event for each key, which reaches
-/// only channels and patterns that begin with <c>__key</c>: programs for earlier versions rely on that (KeyEventSettingTests).
+/// With <see cref="ChannelHub.InitialSetting"/>, each command has its own events. Without it, a batch has one typical event for each key, which
+/// reaches only channels and patterns that begin with <c>__key</c>: programs for earlier versions rely on that (KeyEventSettingTests).
 /// </summary>
 internal sealed partial class KeyEvents : IThreadPoolWorkItem, IDisposable
 {
@@ -135,18 +135,20 @@ internal sealed partial class KeyEvents : IThreadPoolWorkItem, IDisposable
     }
 
     /// <summary>Returns the events of a batch in the order of Redis.</summary>
-    private static List<(KeyEvent Cause, ReadOnlyMemory<byte> Key)> EventsOf(IReadOnlyList<Change> changes)
+    public static List<(KeyEvent Cause, ReadOnlyMemory<byte> Key)> EventsOf(IReadOnlyList<Change> changes)
     {
         var events = new List<(KeyEvent Cause, ReadOnlyMemory<byte> Key)>(changes.Count);
+        var targetsAhead = 0;
         foreach (var change in changes)
         {
             foreach (var number in change.Events is [_, ..] known ? known : [(byte)KeyEvent.Write])
             {
                 var cause = number == (byte)KeyEvent.Write ? KeyEventNames.TypicalOf(change) : (KeyEvent)number;
-                // A rename writes its target first.
-                var isEarlier = cause == KeyEvent.RenameFrom && events is [.., (KeyEvent.RenameTo, var target)]
+                // A rename writes its target first. A transaction over several groups writes in key order, so the source can be first.
+                var isEarlier = cause == KeyEvent.RenameFrom && targetsAhead > 0 && events is [.., (KeyEvent.RenameTo, var target)]
                     && !target.Span.SequenceEqual(change.Key.Span);
                 events.Insert(isEarlier ? events.Count - 1 : events.Count, (cause, change.Key));
+                targetsAhead += cause switch { KeyEvent.RenameTo => 1, KeyEvent.RenameFrom => -1, _ => 0 };
             }
         }
 
@@ -156,9 +158,8 @@ internal sealed partial class KeyEvents : IThreadPoolWorkItem, IDisposable
     private void Publish(IReadOnlyList<Change> changes)
     {
         var setting = _hub.FindSetting(_scope);
-        var events = setting is null ? ChangePage.KeepLast(changes).Select(c => (KeyEventNames.TypicalOf(c), c.Key)) : EventsOf(changes);
         var flags = setting ?? KeyEventSetting.Default;
-        foreach (var (cause, key) in events)
+        foreach (var (cause, key) in EventsOf(changes))
         {
             if (KeyEventNames.Find(cause) is not var (flag, text) || !flags.Has(flag))
                 continue;

@@ -4,7 +4,8 @@ using RaftKv.Server.Resp.Protocol;
 namespace RaftKv.Server.Resp.Channels;
 
 /// <summary>Subscriptions to one tenant's channels on this node. Guarded by the lock of <see cref="ChannelHub"/>.</summary>
-internal sealed class TenantChannels
+/// <param name="getsEvents">See <see cref="ChannelHub.GetsEvents"/>.</param>
+internal sealed class TenantChannels(Func<ReadOnlySpan<byte>, bool, bool> getsEvents)
 {
     private const long FewWords = 100_000;
 
@@ -18,13 +19,11 @@ internal sealed class TenantChannels
     // Upper bound of the cost of comparing a channel with all patterns, for each byte of its name.
     private long _patternWords;
     private int _keyEventSubscriptions;
-    private int _widePatterns;
 
     /// <summary>Running keyspace notifications by database; empty without subscribers.</summary>
     public Dictionary<int, KeyEvents> Feeds { get; private set; } = [];
 
-    /// <summary>See <see cref="KeyEvents.IsWidePattern"/>.</summary>
-    public bool HasWidePatterns => _widePatterns > 0;
+    public bool HasKeyEventSubscribers => _keyEventSubscriptions > 0;
 
     public bool IsEmpty => _channels.Count == 0 && _patterns.Count == 0;
 
@@ -47,8 +46,6 @@ internal sealed class TenantChannels
     /// </summary>
     public bool IsSlow(int length) => _patternWords * (length + WordsForEach) > FewWords;
 
-    public bool NeedsFeeds(KeyEventSetting? setting) => _keyEventSubscriptions > 0 || (HasWidePatterns && setting is { IsOn: true });
-
     public int Count(ReadOnlySpan<byte> channel) =>
         _channels.GetAlternateLookup<ReadOnlySpan<byte>>().TryGetValue(channel, out var subscribers) ? subscribers.Count : 0;
 
@@ -70,37 +67,29 @@ internal sealed class TenantChannels
             _patterns.Add(name, pattern);
             _patternList = null;
             _patternWords += pattern.Pattern.Words;
-            _widePatterns += KeyEvents.IsWidePattern(name) ? 1 : 0;
         }
 
-        if (subscribers.Add(subscriber) && KeyEvents.IsKeyEventChannel(name))
+        if (subscribers.Add(subscriber) && getsEvents(name, isPattern))
             _keyEventSubscriptions++;
     }
 
-    public void Remove(Subscriber subscriber, byte[] name, bool isPattern)
+    /// <summary>Removes a subscription. Returns the keyspace notifications that no subscription needs any more.</summary>
+    public IReadOnlyCollection<KeyEvents> Remove(Subscriber subscriber, byte[] name, bool isPattern)
     {
         var subscribers = isPattern ? _patterns.GetValueOrDefault(name)?.Subscribers : _channels.GetValueOrDefault(name);
         if (subscribers is null || !subscribers.Remove(subscriber))
-            return;
+            return [];
         if (subscribers.Count == 0 && isPattern && _patterns.Remove(name, out var pattern))
         {
             _patternList = null;
             _patternWords -= pattern.Pattern.Words;
-            _widePatterns -= KeyEvents.IsWidePattern(name) ? 1 : 0;
         }
         else if (subscribers.Count == 0)
         {
             _channels.Remove(name);
         }
 
-        if (KeyEvents.IsKeyEventChannel(name))
-            _keyEventSubscriptions--;
-    }
-
-    /// <summary>Removes and returns the keyspace notifications if no subscription needs them.</summary>
-    public IReadOnlyCollection<KeyEvents> TakeUnneededFeeds(KeyEventSetting? setting)
-    {
-        if (Feeds.Count == 0 || NeedsFeeds(setting))
+        if (!getsEvents(name, isPattern) || --_keyEventSubscriptions > 0)
             return [];
         var unneeded = Feeds;
         Feeds = [];

@@ -345,12 +345,7 @@ internal static partial class CommandTable
             Subcommand("config|resetstat", 2, CommandFlags.Admin | AlwaysNoScript, "",
                 "No effect: the counters belong to all tenants.", ConfigCommands.ResetStat),
             Subcommand("config|set", -4, CommandFlags.Admin | AlwaysNoScript,
-                "<setting> <value> ...", "Sets notify-keyspace-events. Other settings keep their values.", ConfigCommands.Set) with
-            {
-                Encode = ConfigCommands.SetAndFollow,
-                NeedsGroupWhen = ConfigCommands.StartsEvents,
-                IsLocalInMulti = true,
-            },
+                "<setting> <value> ...", "Accepts only the value that a setting already has.", ConfigCommands.Set),
         ]) with { Flags = CommandFlags.Admin | AlwaysNoScript },
         Container("function", "scripting", "Functions are not supported.",
         [

@@ -10,8 +10,8 @@ namespace RaftKv.Server.Resp.Commands;
 /// <summary>
 /// CONFIG GET and SET, for monitors, test suites and libraries that read or change settings of Redis. Settings of a
 /// node come from its command line and concern all tenants, so a client cannot change them. SET accepts the value that
-/// a setting already has and refuses all others, so the reply OK is always true. The exception is <c>notify-keyspace-events</c>,
-/// which each tenant sets for itself on each node.
+/// a setting already has and refuses all others, so the reply OK is always true. The exception is <c>notify-keyspace-events</c>:
+/// if the node has <see cref="ChannelHub.InitialSetting"/>, each tenant can change it for itself.
 /// </summary>
 internal static class ConfigCommands
 {
@@ -58,7 +58,7 @@ internal static class ConfigCommands
         ("slowlog-log-slower-than", static _ => "-1"),
         ("latency-monitor-threshold", static _ => "0"),
         ("latency-tracking", static _ => "no"),
-        (Notifications, static s => EventsOf(s).ToString()),
+        (Notifications, static s => (s.Server.Channels.FindSetting(s.ChannelScope) ?? KeyEventSetting.Default).ToString()),
         .. Tunings.Select(static t => (t.Name, (Func<RespSession, string>)(_ => Text(t.Value)))),
         ("proto-max-bulk-len", static s => Text(s.Server.Limits.MaxValueBytes)),
         ("client-query-buffer-limit", static s => Text(s.Server.Limits.MaxCommandBytes)),
@@ -96,57 +96,56 @@ internal static class ConfigCommands
     /// <summary>CONFIG SET name value [name value ...]</summary>
     public static void Set(RespSession session, RespArguments a)
     {
-        ReadSet(session, a).Complete(session);
-        KeyEventCommands.FollowMissing(session);
+        if (a.Count % 2 != 0)
+        {
+            session.Writer.Error(Replies.Syntax);
+            return;
+        }
+
+        var (names, refusal, events) = (new HashSet<int>(), (string?)null, (KeyEventSetting?)null);
+        for (var i = 2; i < a.Count; i += 2)
+        {
+            var name = Encoding.Latin1.GetString(a[i][..Math.Min(a[i].Length, GlobPattern.MaxBytes)]);
+            var setting = Array.FindIndex(Settings, s => s.Name.Equals(name, StringComparison.OrdinalIgnoreCase));
+            if (setting < 0)
+            {
+                session.Writer.Error($"ERR Unknown option or number of arguments for CONFIG SET - '{CommandIndex.Quote(a[i])}'");
+                return;
+            }
+
+            var value = Encoding.Latin1.GetString(a[i + 1][..Math.Min(a[i + 1].Length, GlobPattern.MaxBytes)]);
+            refusal ??= !names.Add(setting) ? Refuse(Settings[setting].Name, "duplicate parameter")
+                : Settings[setting].Name == Notifications ? ReadEvents(session, value, out events)
+                : RefusalOf(Settings[setting].Name, Settings[setting].Value(session), value);
+        }
+
+        // Without the values: one of them can be a password.
+        session.BeginAudit($"CONFIG SET {string.Join(' ', names.Select(n => Settings[n].Name))}")?.End(refusal ?? "OK");
+        if (refusal is null && events is not null)
+            session.Server.Channels.ChangeSetting(session.ChannelScope, events);
+        if (refusal is null)
+            session.Writer.Ok();
+        else
+            session.Writer.Error(refusal);
     }
-
-    /// <summary>True if CONFIG SET switches on events for patterns that clients have subscribed to before.</summary>
-    public static bool StartsEvents(RespSession session, RespArguments a) =>
-        session.Server.Channels.HasWidePatterns(session.ChannelScope) && ReadSet(session, a) is { Refusal: null, Events.IsOn: true };
-
-    /// <summary>CONFIG SET with <see cref="StartsEvents"/>: the subscribers get every change after the reply.</summary>
-    public static ReplyPlan SetAndFollow(RespSession session, RespArguments a, CommandSink sink) =>
-        KeyEventCommands.FollowAll(session, sink, ReadSet(session, a).Complete);
 
     /// <summary>CONFIG RESETSTAT has no effect: the counters belong to all tenants.</summary>
     public static void ResetStat(RespSession session, RespArguments a) => session.Writer.Ok();
 
-    private static KeyEventSetting EventsOf(RespSession session) =>
-        session.Server.Channels.FindSetting(session.ChannelScope) ?? KeyEventSetting.Default;
-
-    private static SetRequest ReadSet(RespSession session, RespArguments a)
-    {
-        if (a.Count % 2 != 0)
-            return new(Replies.Syntax);
-        var (names, refusal, events) = (new List<string>(), (string?)null, (KeyEventSetting?)null);
-        for (var i = 2; i < a.Count; i += 2)
-        {
-            var given = Encoding.Latin1.GetString(a[i][..Math.Min(a[i].Length, GlobPattern.MaxBytes)]);
-            var (name, current) = Array.Find(Settings, s => s.Name.Equals(given, StringComparison.OrdinalIgnoreCase));
-            if (name is null)
-                return new($"ERR Unknown option or number of arguments for CONFIG SET - '{CommandIndex.Quote(a[i])}'");
-            var value = Encoding.Latin1.GetString(a[i + 1][..Math.Min(a[i + 1].Length, GlobPattern.MaxBytes)]);
-            if (names.Contains(name))
-            {
-                refusal ??= Refuse(name, "duplicate parameter");
-                continue;
-            }
-
-            names.Add(name);
-            refusal ??= name == Notifications ? ReadEvents(session, value, out events) : RefusalOf(name, current(session), value);
-        }
-
-        return new(refusal, string.Join(' ', names), events);
-    }
-
     /// <summary>Returns a refusal or null. A token that can only read changes nothing, and may ask for flags that are set already.</summary>
+    /// <param name="events">The tenant's new setting; null if it stays.</param>
     private static string? ReadEvents(RespSession session, string value, out KeyEventSetting? events)
     {
         events = null;
-        if (KeyEventSetting.Parse(value) is not { } wanted)
-            return Refuse(Notifications, $"allowed event classes are {KeyEventSetting.Flags}");
+        var current = session.Server.Channels.FindSetting(session.ChannelScope);
+        var allowed = current is null ? KeyEventSetting.DefaultFlags : KeyEventSetting.Flags;
+        if (!value.All(allowed.Contains))
+            return Refuse(Notifications, $"allowed event classes are {allowed}");
+        if (current is null)
+            return null;
+        var wanted = KeyEventSetting.Parse(value)!;
         if (session.Grant is { Role: TokenRole.ReadOnly } grant)
-            return EventsOf(session).Includes(wanted) ? null : $"NOPERM The token '{grant.Name}' can only read, and cannot change {Notifications}";
+            return current.Includes(wanted) ? null : $"NOPERM The token '{grant.Name}' can only read, and cannot change {Notifications}";
         events = wanted;
         return null;
     }
@@ -181,25 +180,4 @@ internal static class ConfigCommands
     }
 
     private static string Text(long number) => number.ToString(CultureInfo.InvariantCulture);
-
-    /// <summary>A checked CONFIG SET.</summary>
-    /// <param name="Names">Names for the audit log, without the values: one of them can be a password. Null if the command is malformed.</param>
-    /// <param name="Events">The new setting for notifications; null if it stays.</param>
-    private sealed record SetRequest(string? Refusal, string? Names = null, KeyEventSetting? Events = null)
-    {
-        public void Complete(RespSession session)
-        {
-            if (Names is not null)
-                session.BeginAudit($"CONFIG SET {Names}")?.End(Refusal ?? "OK");
-            if (Refusal is not null)
-            {
-                session.Writer.Error(Refusal);
-                return;
-            }
-
-            if (Events is not null)
-                session.Server.Channels.ChangeSetting(session.ChannelScope, Events);
-            session.Writer.Ok();
-        }
-    }
 }

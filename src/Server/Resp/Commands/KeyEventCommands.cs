@@ -82,7 +82,7 @@ internal static class KeyEventCommands
     {
         for (var i = 1; i < a.Count; i++)
         {
-            if (GetsEvents(session, a[i], PubSubCommands.IsPattern(a)))
+            if (session.Server.Channels.GetsEvents(a[i], PubSubCommands.IsPattern(a)))
                 return true;
         }
 
@@ -104,52 +104,11 @@ internal static class KeyEventCommands
 
     public static ReplyPlan Subscribe(RespSession session, RespArguments a, CommandSink sink)
     {
-        var (isPattern, names) = (PubSubCommands.IsPattern(a), new List<byte[]>());
-        if (PubSubCommands.DescribeRefusal(session, a, isPattern) is { } refusal)
+        var request = new SubscriptionRequest(PubSubCommands.IsPattern(a));
+        if (PubSubCommands.DescribeRefusal(session, a, request.IsPattern) is { } refusal)
             return ReplyPlan.Fail(refusal);
-        var request = new SubscriptionRequest(s =>
-        {
-            s.Channel.Begin(silent: false);
-            names.ForEach(name => s.Subscribe(name, isPattern));
-        });
         for (var i = 1; i < a.Count; i++)
-        {
-            names.Add(a[i].ToArray());
-            if (GetsEvents(session, a[i], isPattern))
-                request.Add(a[i], isPattern);
-        }
-
-        return ReadPositions(session, request, sink);
-    }
-
-    /// <summary>Begins the notifications of all databases, for a command that switches them on. <paramref name="complete"/> does that.</summary>
-    public static ReplyPlan FollowAll(RespSession session, CommandSink sink, Action<RespSession> complete)
-    {
-        var request = new SubscriptionRequest(complete);
-        request.Add("*"u8, isPattern: true);
-        return ReadPositions(session, request, sink);
-    }
-
-    /// <summary>
-    /// Begins the notifications that wide patterns lack, for database 0, the selected one and new ones, without waiting for positions. They
-    /// lack them after CONFIG SET inside MULTI, or if a subscription and the setting came at the same moment.
-    /// </summary>
-    public static void FollowMissing(RespSession session)
-    {
-        if (!HasEventsOn(session) || !session.Server.Channels.HasWidePatterns(session.ChannelScope))
-            return;
-        Follow(session.Server, session.ChannelScope, session.KeysOf(0), 0, null);
-        Follow(session.Server, session.ChannelScope, session.Keys, session.Database, null);
-        FollowCatalogue(session, null);
-    }
-
-    private static bool HasEventsOn(RespSession session) => session.Server.Channels.FindSetting(session.ChannelScope) is { IsOn: true };
-
-    private static bool GetsEvents(RespSession session, ReadOnlySpan<byte> name, bool isPattern) =>
-        KeyEvents.IsKeyEventChannel(name) || (isPattern && KeyEvents.IsWidePattern(name) && HasEventsOn(session));
-
-    private static ReplyPlan ReadPositions(RespSession session, SubscriptionRequest request, CommandSink sink)
-    {
+            request.Add(a[i].ToArray(), session.Server.Channels);
         WatchCommand.Encode(sink.BeginCommand(), 0, 0, isWhole: false, []);
         // The first request goes to the selected database if it is the only one, else to the catalogue.
         return !request.CoversAllDatabases && request.Databases.SetEquals([session.Database])
@@ -157,7 +116,7 @@ internal static class KeyEventCommands
             : new ReplyPlan { Write = CatalogueRead, ResultCount = 1, IsExclusive = true, IsForCatalogue = true, State = request };
     }
 
-    /// <summary>Reads the partitions of the next database, or completes the request if there is none left.</summary>
+    /// <summary>Reads the partitions of the next database, or subscribes if there is none left.</summary>
     private static bool ReadNextDatabase(RespSession session, RespOperation operation, SubscriptionRequest request)
     {
         request.Revisions.Clear();
@@ -170,7 +129,9 @@ internal static class KeyEventCommands
             return false;
         }
 
-        request.Complete(session);
+        session.Channel.Begin(silent: false);
+        foreach (var name in request.Names)
+            session.Subscribe(name, request.IsPattern);
         foreach (var (database, position) in request.Feeds)
         {
             if (database == Catalogue)
@@ -179,14 +140,13 @@ internal static class KeyEventCommands
                 Follow(session.Server, session.ChannelScope, session.KeysOf(database), database, position);
         }
 
-        FollowMissing(session);
         return true;
     }
 
     private static void Follow(ServerContext server, string channels, IKeyRouter keys, int database, string? position, bool isNew = false) =>
         server.Channels.StartKeyEvents(channels, database, () =>
         {
-            var changes = server.WatchKeys?.Invoke(keys) ?? Watch(server, keys, ""u8, hasEvents: true);
+            var changes = server.WatchKeys?.Invoke(keys) ?? Watch(server, keys, ""u8, hasEvents: server.Channels.InitialSetting is not null);
             return new KeyEvents(server.Channels, channels, changes, position, server.Clock, server.Logger, database)
             {
                 IsNew = isNew, FindBeginning = () => PositionOf(keys, [.. Enumerable.Repeat(1UL, keys.Partitions)]),
@@ -223,10 +183,11 @@ internal static class KeyEventCommands
     private static string? PositionOf(IKeyRouter keys, ReadOnlySpan<ulong> revisions) =>
         keys.Layout is { } layout && layout.Partitions.Count == revisions.Length ? WatchPosition.Format(layout, revisions) : null;
 
-    /// <summary>The change feeds that subscriptions need.</summary>
-    /// <param name="Complete">Executes the command and writes its reply, after the positions were read.</param>
-    private sealed record SubscriptionRequest(Action<RespSession> Complete)
+    /// <summary>The channels that a client subscribes to, and the change feeds that they need.</summary>
+    private sealed record SubscriptionRequest(bool IsPattern)
     {
+        public List<byte[]> Names { get; } = [];
+
         /// <summary>Databases whose partitions have not been read.</summary>
         public SortedSet<int> Databases { get; } = [];
 
@@ -239,11 +200,19 @@ internal static class KeyEventCommands
         /// <summary>Databases with the start positions of their change feeds.</summary>
         public List<(int Database, string? Position)> Feeds { get; } = [];
 
-        public void Add(ReadOnlySpan<byte> name, bool isPattern)
+        public void Add(byte[] name, ChannelHub hub)
         {
-            var database = DatabaseOf(name, isPattern);
-            Databases.Add(database ?? 0);
-            CoversAllDatabases |= isPattern && database is null;
+            Names.Add(name);
+            if (!hub.GetsEvents(name, IsPattern))
+                return;
+            if (DatabaseOf(name, IsPattern) is { } database)
+            {
+                Databases.Add(database);
+                return;
+            }
+
+            Databases.Add(0);
+            CoversAllDatabases |= IsPattern;
         }
     }
 }

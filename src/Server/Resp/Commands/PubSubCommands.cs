@@ -20,7 +20,6 @@ internal static class PubSubCommands
         session.Channel.Begin(silent: false);
         for (var i = 1; i < a.Count; i++)
             session.Subscribe(a[i].ToArray(), isPattern);
-        KeyEventCommands.FollowMissing(session);
     }
 
     public static void Unsubscribe(RespSession session, RespArguments a)

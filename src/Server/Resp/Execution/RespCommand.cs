@@ -41,7 +41,7 @@ internal readonly record struct KeyPositions(int First, int Last, int Step)
 
 /// <summary>
 /// A Redis command: its properties and its handler. Declared once, in <see cref="Commands.CommandTable"/>. Immutable.
-/// Invariant: a command has either <see cref="Handle"/> or <see cref="Encode"/>. Exceptions: WATCH, HELLO, INFO, CONFIG SET,
+/// Invariant: a command has either <see cref="Handle"/> or <see cref="Encode"/>. Exceptions: WATCH, HELLO, INFO,
 /// PUBLISH and SUBSCRIBE have both; EXEC and containers of subcommands have neither (RespCommandTests).
 /// </summary>
 internal sealed record RespCommand(string Name, int Arity, CommandFlags Flags, KeyPositions Keys, string Group, string Summary)

@@ -112,7 +112,7 @@ public sealed class InfoTests : IDisposable
     [InlineData("maxmemory 0 MAXMEMORY 0", "'maxmemory') - duplicate parameter")]
     [InlineData("zset-max-ziplist-entries -1", "'zset-max-ziplist-entries') - argument couldn't be parsed into an integer")]
     [InlineData("save 60", "'save') - the value is '', and clients cannot change it")]
-    [InlineData("notify-keyspace-events KEm", "'notify-keyspace-events') - allowed event classes are KEAg$lshzxetdn")]
+    [InlineData("notify-keyspace-events KEm", "'notify-keyspace-events') - allowed event classes are KEAg$lshzxetd")]
     public void CONFIG_SET_refuses_other_values_with_the_name(string settings, string problem) =>
         Assert.Equal($"-ERR CONFIG SET failed (possibly related to argument {problem}\r\n",
         _fixture.Connect().Do(["CONFIG", "SET", .. settings.Split(' ')]));

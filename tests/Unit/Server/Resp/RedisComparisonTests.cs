@@ -57,7 +57,7 @@ public sealed partial class RedisComparisonTests
             while (await redis.StandardOutput.ReadLineAsync() is { } line && !line.Contains("Ready to accept", StringComparison.Ordinal))
                 log.Add(line);
             Skip.IfNot(log.Exists(l => l.Contains("version=7.0.", StringComparison.Ordinal)), $"{Program} is not of version 7.0");
-            using var fixture = new RespFixture(schedule: static item => item.Execute());
+            using var fixture = new RespFixture(schedule: static item => item.Execute(), channels: KeyEventSettingTests.CreateHub("K"));
             fixture.Executor.FeatureLevel = FeatureLevel.Current;
             var token = await fixture.CreateTenantAsync("shop", new TenantSettings { Partitions = partitions });
             for (var i = 0; i < 3; i++)
