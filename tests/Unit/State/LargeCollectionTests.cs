@@ -152,6 +152,16 @@ public sealed class LargeCollectionTests : IDisposable
     }
 
     [Fact]
+    public void A_batch_of_long_values_removes_one_step_of_short_elements()
+    {
+        _group.Run(Put("short", Numbered(5_000)));
+        _group.Run(Delete("short"));
+        var value = new string('v', 700_000);
+        _group.Apply(into => CommandSample.EncodeBatch(into, Put("h", $"a={value}"), Put("h", $"b={value}")));
+        Assert.InRange(_group.CountElements(), 3_090, 3_110);
+    }
+
+    [Fact]
     public void A_failed_batch_leaves_elements_and_garbage_as_they_were()
     {
         _group.Run(Put("dead", Numbered(70)));

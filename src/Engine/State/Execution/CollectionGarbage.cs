@@ -12,7 +12,8 @@ namespace RaftKv.Engine.State.Execution;
 /// Records in <see cref="Keyspace.Garbage"/>, all without a value: one under each id (8, big-endian), and one under the empty key that has
 /// already expired. It makes the leader propose <c>ExpireDueCommand</c>, which calls <see cref="TryCollect"/>.
 /// Invariant: a partition that is arriving keeps its garbage, because a key that refers to it may still come (<c>LargeCollectionTests</c>).
-/// Invariant: while a served partition has garbage, writes do not increase the weight of all its elements (<c>LargeCollectionTests</c>).
+/// Invariant: while a served partition has garbage, an entry removes the weight that it adds, but at most the records of a step more than it
+/// adds (<c>LargeCollectionTests</c>).
 /// </remarks>
 internal sealed class CollectionGarbage(CommandContext context, StagedState state, PartitionTable partitions) : IDisposable
 {
@@ -79,8 +80,10 @@ internal sealed class CollectionGarbage(CommandContext context, StagedState stat
         if (state.IsActive || state.Count(SpaceOf(partition)) == 0)
             return;
         // A collection also has the record of its id.
-        _owed += (elements == 0 ? 0 : (elements + 1) * RecordWeight) + Math.Max(0, bytes);
-        while (_owed > 0 && TryRemoveNext(partition, out var removed))
+        var records = elements == 0 ? 0 : elements + 1;
+        _owed += (records * RecordWeight) + Math.Max(0, bytes);
+        // One long value weighs as much as tens of thousands of short elements, whose removal no meter counts.
+        for (_records += records; _owed > 0 && _records > 0 && TryRemoveNext(partition, out var removed); _records--)
             _owed -= RecordWeight + removed;
     }
 
