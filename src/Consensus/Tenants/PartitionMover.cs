@@ -94,8 +94,7 @@ public sealed class PartitionMover : Operation
     private RecordName? _last;
     private bool _hasMore;
 
-    // Records of the latest page if it ends with an element, and the time at which the next page may be read.
-    private uint _copied;
+    // Time at which the next page of the first copy may be read.
     private long _nextReadAt;
 
     // The partition is released when at most this many bytes have changed since the latest round.
@@ -390,17 +389,8 @@ public sealed class PartitionMover : Operation
 
         Interlocked.Add(ref _sentBytes, page.Records.Length);
         _part++;
-        _copied = writeStep == Step.WriteRecords && page.Last.IsElement ? CountRecords(page.Records) : 0;
         DistributeRecords(page.Records);
         SubmitStep(writeStep);
-    }
-
-    private static uint CountRecords(ReadOnlySpan<byte> records)
-    {
-        var count = 0u;
-        for (var read = new TransferredRecords(records); read.MoveNext();)
-            count++;
-        return count;
     }
 
     private void OnReleased(in CommandResult result)
@@ -515,7 +505,7 @@ public sealed class PartitionMover : Operation
                 ImportCommand.Encode(into, _move.From, _transferNumber, _part, target.Records.Span);
                 break;
             case Step.ReportCopied:
-                ForgetChangesCommand.EncodeCopied(into, _transferNumber, _copied);
+                ForgetChangesCommand.Encode(into, _transferNumber, through: 0, _last!.Value);
                 break;
             case Step.ForgetChanges:
                 ForgetChangesCommand.Encode(into, _transferNumber, _readIndex, _last!.Value);

@@ -99,19 +99,75 @@ public sealed class MoveThrottleTests : IDisposable
         Assert.InRange(client.LongestWait, 1_100, 4_000);
     }
 
-    /// <summary>New names follow all others, as in a list or a stream. The copy would never reach the end if they came faster.</summary>
-    [Fact]
-    public void Writes_wait_while_they_are_far_ahead_of_the_first_copy()
+    /// <summary>New names follow all others, as in a list or a stream. A page has one record, or about ten.</summary>
+    [Theory]
+    [InlineData(4, false)]
+    [InlineData(4, true)]
+    [InlineData(1_600, false)]
+    public void The_partition_arrives_although_a_collection_grows_faster_than_its_first_copy(int longestCommand, bool isQueue)
     {
         _node.FeatureLevel = FeatureLevel.Current;
         _node.Run(10);
-        Submit(Busy, SetDriver.Add("set", SetDriver.Range(0, 3_000)));
-        StartMove();
-        Run(20);
-        Submit(Busy, SetDriver.Add("set", SetDriver.Range(3_000, 35_000)));
-        var client = StartClients(Busy, 1, 1, 1)[0];
-        Run(100);
-        Assert.InRange(client.LongestWait, 15, 90);
+        var next = 0;
+        Submit(Busy, HashDriver.Put("hash", Fields(0, 10, "=".PadRight(120, 'v'))));
+        var client = StartClients(Busy, 1, 0, 1)[0];
+        client.Command = into =>
+        {
+            Assert.InRange(next += 5, 0, 5_000);
+            CommandSample.EncodeBatch(
+                into, HashDriver.Put("hash", Fields(next + 5, 5, "=v")), HashDriver.Remove("hash", Fields(isQueue ? next - 5 : 90_000, 5)));
+        };
+        StartMove(longestCommand);
+        for (var passed = 0; passed < 20_000 && _outcome is null; passed++)
+            Run(1);
+        Assert.Equal(MoveOutcome.Moved, _outcome);
+        var elements = _target.Machine.State.Count(new Space(Busy, Keyspace.Elements));
+        Assert.InRange(elements, isQueue ? 10 : next, isQueue ? 10 : next + 10);
+        Assert.InRange(client.LongestWait, 5, 500);
+
+        static string[] Fields(int first, int count, string value = "") => [.. Enumerable.Range(first, count).Select(i => $"{i:D5}{value}")];
+    }
+
+    /// <summary>A page has one record.</summary>
+    [Fact]
+    public void No_write_waits_for_the_first_copy_of_elements_that_have_not_changed()
+    {
+        _node.FeatureLevel = FeatureLevel.Current;
+        _node.Run(10);
+        Submit(Busy, SetDriver.Add("set", SetDriver.Range(0, 1_000)));
+        StartMove(longestCommand: 4);
+        Run(50);
+        Submit(Busy, SetDriver.Add("other", SetDriver.Range(0, 33_000)));
+        var client = StartClients(Busy, 1, 1, 1_000)[0];
+        Run(200);
+        Assert.InRange(client.LongestWait, 1, 5);
+        Assert.InRange(_written.Count, 40, 200);
+    }
+
+    /// <summary>A round takes 10 ms and sends one record, or five. A write has added 100,000 while the throttle was active.</summary>
+    [Theory]
+    [InlineData(1, false, 0, 1_000)]
+    [InlineData(5, false, 0, 1_000)]
+    [InlineData(1, true, 0, 4_000)]
+    [InlineData(5, true, 0, 4_000)]
+    [InlineData(5, true, 200, 2_000)]
+    public void A_stop_ends_however_much_is_left(int sent, bool hasElements, int expiredTwiceASecond, int milliseconds)
+    {
+        const long Millisecond = 1_000_000;
+        var throttle = new MoveThrottle(1_000 * Millisecond);
+        var (changed, now) = (1_000L, 0L);
+        for (var round = 0; round < 5; round++)
+            throttle.OnRound(changed + sent, changed, hasElements, now);
+        for (changed += 100_000; now < 10_000 && throttle.MustWait(changed, 0, now * Millisecond);)
+        {
+            now += 10;
+            changed += now % 500 == 0 ? expiredTwiceASecond : 0;
+            throttle.OnRound(changed, changed -= sent, hasElements, now * Millisecond);
+        }
+
+        Assert.InRange(now, milliseconds, milliseconds + 500);
+        // Only a stop that has helped leaves the throttle active.
+        Assert.Equal(milliseconds == 4_000, throttle.MustWait(changed + 10, 0, now * Millisecond));
     }
 
     /// <summary>The node of the mover stops while the writes wait for the mover.</summary>

@@ -241,8 +241,8 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
             context.Queue.OnMoveRound(replica.Group, CommandEnvelope.Partition(command), before);
         else if (CommandEnvelope.Kind(command) is CommandKind.Release or CommandKind.BeginExport)
             context.Queue.OnMoveEnded(replica.Group, CommandEnvelope.Partition(command));
-        else if (ForgetChangesCommand.CountCopied(command) is > 0 and var records)
-            context.Queue.OnMoveCopied(replica.Group, CommandEnvelope.Partition(command), records);
+        else if (ForgetChangesCommand.TryReadCopied(command, out var last))
+            context.Queue.OnMoveCopied(replica.Group, CommandEnvelope.Partition(command), last);
     }
 
     private void Apply(in LogEntry entry, PooledBuffer result)

@@ -222,12 +222,35 @@ internal sealed class FairQueue(NodeConfiguration configuration, ShardTime time,
         ? state.Count(new Space(partition, Keyspace.Changes)) + state.Count(new Space(partition, Keyspace.ChangedElements)) : 0;
 
     /// <summary>A move has sent a page of changed keys. <paramref name="before"/> is their number before its entry was applied.</summary>
-    public void OnMoveRound(uint group, uint partition, long before) =>
-        ThrottleOf(group, partition).OnRound(before, CountChanges(group, partition), time.Now);
+    public void OnMoveRound(uint group, uint partition, long before)
+    {
+        var flow = Find(group, partition);
+        if (flow.Throttle is not { CopyPosition: null })
+            flow.Throttle = NewThrottle();
+        var hasElements = stateOf(group)?.Count(new Space(partition, Keyspace.ChangedElements)) > 0;
+        flow.Throttle.OnRound(before, CountChanges(group, partition), hasElements, time.Now);
+    }
 
-    /// <summary>A move has sent a page of its first copy.</summary>
-    public void OnMoveCopied(uint group, uint partition, long records) =>
-        ThrottleOf(group, partition).OnCopied(records, CountChanges(group, partition), time.Now);
+    /// <summary>
+    /// The first copy of a move has reached an element. The copy would never reach the end of a list or stream that grows faster, so pages that
+    /// end with a new element count as rounds. The other pages need no throttle: their number cannot grow.
+    /// </summary>
+    public void OnMoveCopied(uint group, uint partition, ReadOnlySpan<byte> last)
+    {
+        var flow = Find(group, partition);
+        if (stateOf(group) is not { } state || (state.GetValueLength(new Space(partition, Keyspace.Elements), last) >= 0
+                && state.GetValueLength(new Space(partition, Keyspace.ChangedElements), last) < 0))
+        {
+            flow.Throttle = null;
+            return;
+        }
+
+        byte[] position = [.. last, 0];
+        var throttle = flow.Throttle ??= NewThrottle();
+        var before = CountUnsent(flow, throttle.CopyPosition ?? position);
+        throttle.CopyPosition = position;
+        throttle.OnRound(before, CountUnsent(flow, position), hasElements: true, time.Now);
+    }
 
     /// <summary>A partition was released, or its move was cancelled or begins again.</summary>
     public void OnMoveEnded(uint group, uint partition) => Find(group, partition).Throttle = null;
@@ -296,10 +319,17 @@ internal sealed class FairQueue(NodeConfiguration configuration, ShardTime time,
     }
 
     private bool HasRoom(PartitionFlow flow, long cost) =>
-        flow.HasRoom(cost) && flow.Throttle?.MustWait(CountChanges(flow.Group, flow.Partition), flow.BytesUnderWay, time.Now) != true;
+        flow.HasRoom(cost) && flow.Throttle?.MustWait(CountUnsent(flow, flow.Throttle.CopyPosition), flow.BytesUnderWay, time.Now) != true;
 
-    private MoveThrottle ThrottleOf(uint group, uint partition) =>
-        Find(group, partition).Throttle ??= new MoveThrottle(configuration.OverdueAfter(LongestStop));
+    /// <summary>Counts the elements from a position of the first copy on; without one, the changes.</summary>
+    private long CountUnsent(PartitionFlow flow, byte[]? copyPosition)
+    {
+        var elements = new Space(flow.Partition, Keyspace.Elements);
+        return copyPosition is not null && stateOf(flow.Group) is { } state
+            ? state.Count(elements) - state.CountBelow(elements, copyPosition) : CountChanges(flow.Group, flow.Partition);
+    }
+
+    private MoveThrottle NewThrottle() => new(configuration.OverdueAfter(LongestStop));
 
     private bool HasShareLeft(PartitionFlow flow) => !IsShared || flow.Share.HasBytesLeft(_round, _roundScale);
 

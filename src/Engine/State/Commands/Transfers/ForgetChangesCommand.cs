@@ -9,7 +9,7 @@ namespace RaftKv.Engine.State.Commands.Transfers;
 /// Removes changed keys from the record of changes after the other group has received them, unless they have changed again.
 /// Result: Ok and log time (8); ConditionFailed if this transfer is not the current one.
 /// Body: the transfer's number (8), the log index at which the records were read (8), the last key that was sent (length, bytes),
-/// and 1 (1) if it is that of an element. A report of a copied page has index 0, an empty key, 2 (1) and the number of its records (4).
+/// and 1 (1) if it is that of an element. With index 0 it forgets nothing; an element then tells each replica how far the first copy is.
 /// </summary>
 public static class ForgetChangesCommand
 {
@@ -18,8 +18,6 @@ public static class ForgetChangesCommand
         CommandTraits.ForAnyPartition | CommandTraits.ChangesSeveral | CommandTraits.NeedsNoSpace | CommandTraits.IgnoresTransactions
             | CommandTraits.Urgent,
         TryApply);
-
-    private const byte CopiedMark = 2;
 
     public static void Encode(PooledBuffer into, ulong number, ulong through, RecordName last)
     {
@@ -31,22 +29,14 @@ public static class ForgetChangesCommand
             into.WriteByte(1);
     }
 
-    /// <summary>Appends a command that forgets nothing, and tells each replica that a page of the first copy has arrived. From level 3.</summary>
-    public static void EncodeCopied(PooledBuffer into, ulong number, uint records)
+    /// <summary>True if an encoded command reports a page of the first copy. <paramref name="last"/> is the key of its last element.</summary>
+    public static bool TryReadCopied(ReadOnlySpan<byte> command, out ReadOnlySpan<byte> last)
     {
-        Encode(into, number, through: 0, new([]));
-        into.WriteByte(CopiedMark);
-        into.WriteUInt32(records);
-    }
-
-    /// <summary>Returns the records that a command of <see cref="EncodeCopied"/> reports; 0 for any other command.</summary>
-    public static uint CountCopied(ReadOnlySpan<byte> command)
-    {
+        last = default;
         if (CommandEnvelope.Kind(command) != CommandKind.ForgetChanges)
-            return 0;
+            return false;
         var reader = new ByteReader(command[CommandEnvelope.Size..]);
-        return reader.TryReadExactly(2 * sizeof(ulong), out _) && reader.TryReadBytes(out _) && reader.TryReadByte(out var mark)
-            && mark == CopiedMark && reader.TryReadUInt32(out var records) ? records : 0;
+        return reader.TryReadUInt64(out _) && reader.TryReadUInt64(out var through) && through == 0 && reader.TryReadBytes(out last) && !reader.AtEnd;
     }
 
     /// <summary>True if an encoded command reports a page that was sent. With log index 0 it only asks for the log time.</summary>
@@ -62,12 +52,13 @@ public static class ForgetChangesCommand
     {
         var reader = new ByteReader(body);
         if (!reader.TryReadUInt64(out var number) || !reader.TryReadUInt64(out var through) || !reader.TryReadBytes(out var last)
-            || !(reader.AtEnd || (reader.Rest is [1] or [CopiedMark, _, _, _, _] && context.Level >= LargeCollections.Level)))
+            || !(reader.AtEnd || (reader.Rest is [1] && context.Level >= LargeCollections.Level)))
             return false;
         if (context.Partition.Transfer is not { Phase: PartitionPhase.Exporting } transfer || transfer.Number != number)
             return context.Reply.Write(ResultStatus.ConditionFailed);
 
-        context.Transfer.ForgetChanges(context.PartitionNumber, new RecordName(last.ToArray(), IsElement: reader.Rest is [1]), through);
+        if (through > 0)
+            context.Transfer.ForgetChanges(context.PartitionNumber, new RecordName(last.ToArray(), IsElement: !reader.AtEnd), through);
         return context.Reply.WriteNumber(context.Time);
     }
 }
