@@ -36,14 +36,14 @@ internal sealed class PartitionFlow(uint group, uint partition, long maxUnderWay
 
     /// <summary>
     /// Estimates the cost of a write that reads a record whose length an unfinished write may change: at least the
-    /// highest cost of the writes under way.
+    /// most bytes that one of the writes under way reads and writes.
     /// </summary>
     public long EstimateCost(long cost) => Math.Max(cost, _largest);
 
-    public void Begin(long cost)
+    public void Begin(long cost, long bytes)
     {
         BytesUnderWay += cost;
-        _largest = Math.Max(_largest, cost);
+        _largest = Math.Max(_largest, bytes);
     }
 
     public void End(long cost)

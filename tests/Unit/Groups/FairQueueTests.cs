@@ -101,6 +101,18 @@ public sealed class FairQueueTests : IDisposable
     }
 
     [Fact]
+    public void Small_writes_behind_one_of_many_elements_are_under_way_together()
+    {
+        _node.FeatureLevel = FeatureLevel.Current;
+        _node.Run(1_000);
+        New(Busy, OperationKind.Write, SetDriver.Add("set", SetDriver.Range(0, 1_000)));
+        var adds = Enumerable.Range(0, 50).Select(i => New(Busy, OperationKind.Write, SetDriver.Add("other", SetDriver.Range(i, 1)))).ToList();
+        _node.Run(100);
+        Assert.All(adds, o => Assert.Equal(ResultStatus.Ok, new CommandResult(o.Result.Span).Status));
+        Assert.InRange(adds.CountBy(o => o.CompletedAt).Max(turn => turn.Value), 25, 50);
+    }
+
+    [Fact]
     public void A_partition_with_twice_the_weight_gets_twice_the_share()
     {
         _node.Weights = new TenantWeights([(200, [Busy])]);

@@ -313,7 +313,9 @@ internal sealed class FairQueue(NodeConfiguration configuration, ShardTime time,
         cost = CostOf(flow, command);
         if (!HasRoom(flow, cost))
             return false;
-        flow.Begin(cost);
+        // The cost of its elements says nothing about the length of a record that later writes may read.
+        flow.Begin(cost, cost > flow.EstimateCost(SmallestCost) && !CommandCost.IsLength(command) && stateOf(flow.Group) is { } state
+            ? CommandCost.Of(command, state) : cost);
         Charge(flow, GroupView.RequestCost + command.Length);
         return true;
     }
