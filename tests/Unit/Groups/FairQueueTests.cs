@@ -109,7 +109,7 @@ public sealed class FairQueueTests : IDisposable
         var adds = Enumerable.Range(0, 50).Select(i => New(Busy, OperationKind.Write, SetDriver.Add("other", SetDriver.Range(i, 1)))).ToList();
         _node.Run(100);
         Assert.All(adds, o => Assert.Equal(ResultStatus.Ok, new CommandResult(o.Result.Span).Status));
-        Assert.InRange(adds.CountBy(o => o.CompletedAt).Max(turn => turn.Value), 25, 50);
+        Assert.Single(adds.DistinctBy(o => o.CompletedAt));
     }
 
     [Fact]

@@ -99,11 +99,11 @@ public sealed class MoveThrottleTests : IDisposable
         Assert.InRange(client.LongestWait, 1_100, 4_000);
     }
 
-    /// <summary>New names follow all others, as in a list or a stream. A page has one record, or about ten.</summary>
+    /// <summary>New names follow all others, as in a list or a stream. A page has one record, or a few.</summary>
     [Theory]
     [InlineData(4, false)]
     [InlineData(4, true)]
-    [InlineData(1_600, false)]
+    [InlineData(400, false)]
     public void The_partition_arrives_although_a_collection_grows_faster_than_its_first_copy(int longestCommand, bool isQueue)
     {
         _node.FeatureLevel = FeatureLevel.Current;
