@@ -42,7 +42,7 @@ public sealed class AuditTrailTests
 
     /// <summary>A node can stop at any moment after it has submitted the action.</summary>
     [Fact]
-    public async Task The_record_is_submitted_before_the_action_and_does_not_delay_it()
+    public void The_record_is_submitted_before_the_action_and_does_not_delay_it()
     {
         using var executor = new MemoryExecutor(MemoryExecutorMode.Manual);
         var trail = new AuditTrail(executor, "n1", TimeSpan.FromSeconds(5));
@@ -50,15 +50,18 @@ public sealed class AuditTrailTests
         // The second operation can be the removal of old records.
         Assert.InRange(executor.Waiting, 1, 2);
         executor.Turn();
-        var list = trail.ListAsync(null, null, 10, default);
-        while (!list.IsCompleted)
-            executor.Turn();
-        Assert.Null(Assert.Single((await list).Entries).Outcome);
+        Assert.Null(ReadOutcome());
         action.End("204");
-        list = trail.ListAsync(null, null, 10, default);
-        while (!list.IsCompleted)
-            executor.Turn();
-        Assert.Equal("204", Assert.Single((await list).Entries).Outcome);
+        // A pool thread submits the outcome if it has not seen the first write end yet.
+        Assert.True(SpinWait.SpinUntil(() => ReadOutcome() == "204", TimeSpan.FromMinutes(1)));
+
+        string? ReadOutcome()
+        {
+            var list = trail.ListAsync(null, null, 10, default);
+            while (!list.IsCompleted)
+                executor.Turn();
+            return Assert.Single(list.GetAwaiter().GetResult().Entries).Outcome;
+        }
     }
 
     [Fact]
