@@ -68,6 +68,7 @@ public readonly ref struct TakePermitsCommand : IRecordCommand<TakePermitsComman
             bucket = bucket.Take(Permits, Rate);
             context.Scratch.Clear();
             bucket.Write(context.Scratch);
+            context.Cause.Set(KeyEvent.Set, KeyEvent.Expire);
             context.Keys.Write(Key, ValueKind.Bytes, Expiry.After(bucket.TimeToFill), default, context.Scratch.Span);
         }
 
