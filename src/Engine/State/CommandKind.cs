@@ -253,6 +253,9 @@ public enum CommandKind : byte
     [SinceLevel(3)]
     QueuePeek = 193,
 
+    [SinceLevel(3)]
+    QueueDeadLetter = 194,
+
     // Rate limits: 200 and 201
     [SinceLevel(3)]
     TakePermits = 200,

@@ -1,7 +1,10 @@
 using System.Text;
 using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Queues;
+using RaftKv.Engine.State.Commands.SortedSets;
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.Store;
 using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Transactions;
 
@@ -68,6 +71,24 @@ internal sealed class StoredQueue
             foreach (var delivery in deliveries)
                 QueueSettleCommand.AddDelivery(into, delivery.Number, delivery.State.Token);
         });
+
+    public byte[] EncodeClear() => CollectionCommands.Encode(into =>
+    {
+        DeleteCommand.Encode(into, DueKey);
+        DeleteCommand.AddKey(into, QueueKeys.MessagesOf(_prefix));
+        DeleteCommand.AddKey(into, QueueKeys.IdsOf(_prefix));
+    });
+
+    /// <summary>True if a message has its time and its value.</summary>
+    public async ValueTask<bool> ContainsAsync(byte[] number, CancellationToken cancellationToken)
+    {
+        var messages = QueueKeys.MessagesOf(_prefix);
+        var due = await Tenant.QueryAsync(DueKey, SortedSetQueries.Member(DueKey, number, PlaceOrder.Ascending), default, cancellationToken)
+            .ConfigureAwait(false);
+        var value = await Tenant.QueryAsync(
+            messages, HashQueries.Count(ValueKind.Hash, messages, [QueueKeys.ValueName(number)]), default, cancellationToken).ConfigureAwait(false);
+        return SortedSetQueries.ReadPlace(due) is not null && HashQueries.ReadExistence(value).Single();
+    }
 
     /// <summary>Returns the milliseconds until a message is due, and the revision at which that was true.</summary>
     public async ValueTask<(long Wait, ulong Revision)> PeekAsync(CancellationToken cancellationToken)

@@ -1,4 +1,5 @@
 using System.Diagnostics.CodeAnalysis;
+using System.Text;
 using RaftKv.Engine.State.Commands.Queues;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
@@ -13,6 +14,7 @@ namespace RaftKv.Hosting.Collections;
 /// </summary>
 /// <remarks>
 /// Exceptions and cancellation are those of <see cref="TenantCollection"/>. A quota of keys or bytes refuses only new messages.
+/// While the disk is nearly full, workers can end their messages but get no others.
 /// </remarks>
 /// <typeparam name="T">Type of the values.</typeparam>
 [SuppressMessage("Naming", "CA1711", Justification = "It is a queue, although its messages are remote.")]
@@ -130,6 +132,13 @@ public sealed class TenantQueue<T>
         return new StoredCollection(_stored.Tenant, _stored.DueKey, ValueKind.SortedSet).CountAsync(default, cancellationToken);
     }
 
+    /// <summary>Removes all messages at once, but no dead letters. Workers lose the messages that they have taken.</summary>
+    public async ValueTask ClearAsync(CancellationToken cancellationToken = default)
+    {
+        ThrowInTransaction();
+        await _stored.SendAsync(_stored.EncodeClear(), null, cancellationToken).ConfigureAwait(false);
+    }
+
     /// <summary>Returns the same queue as part of a transaction, to add messages. Its other methods throw.</summary>
     /// <exception cref="ArgumentException">The transaction belongs to another tenant.</exception>
     public TenantQueue<T> In(TenantTransaction transaction) => new(Name, _serializer, _stored, _stored.Check(transaction));
@@ -150,10 +159,11 @@ public sealed class TenantQueue<T>
     private async ValueTask<bool> AddAsync(TenantTransaction transaction, byte[] command, string? id, CancellationToken cancellationToken)
     {
         cancellationToken.ThrowIfCancellationRequested();
+        // A Redis client may have removed the message of an id. The transaction need not depend on that read: a take changes the id too.
         var isWaiting = id is not null
-            && await _stored.Tenant.Hash(_stored.IdsKey).In(transaction).GetAsync(id, default, cancellationToken).ConfigureAwait(false) is not null;
-        // The command is sent in any case: only it can tell that a Redis client has removed the message of the id.
-        return transaction.AddQueueCommand(_stored.DueKey, command, id is null ? null : (_stored.Prefix, id)) && !isWaiting;
+            && await _stored.Tenant.Hash(_stored.IdsKey).In(transaction).GetAsync(id, default, cancellationToken).ConfigureAwait(false) is { } number
+            && await _stored.ContainsAsync(Encoding.UTF8.GetBytes(number.Value), cancellationToken).ConfigureAwait(false);
+        return !isWaiting && transaction.AddQueueCommand(_stored.DueKey, command, id is null ? null : (_stored.Prefix, id));
     }
 
     /// <summary>Returns null if the message has become a dead letter.</summary>

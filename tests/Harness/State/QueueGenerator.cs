@@ -32,7 +32,7 @@ internal static class QueueGenerator
             if (random.Next(2) == 0)
                 return QueueKeys.Encode("q"u8, hasTarget ? "d"u8 : []);
             using var keys = new PooledBuffer();
-            for (var i = hasTarget ? 5 : 3; i > 0; i--)
+            for (var i = hasTarget ? 6 : 3; i > 0; i--)
                 keys.WriteBytes(key());
             return keys.Span.ToArray();
         }

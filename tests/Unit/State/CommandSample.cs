@@ -9,6 +9,7 @@ using RaftKv.Engine.State.Commands.HyperLogLogs;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Lists;
 using RaftKv.Engine.State.Commands.Locks;
+using RaftKv.Engine.State.Commands.Queues;
 using RaftKv.Engine.State.Commands.Streams;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Commands.Transactions;
@@ -92,6 +93,7 @@ internal sealed record CommandSample(Action<PooledBuffer> Encode)
         [CommandKind.QueueAdd] = new(QueueDriver.Add("mail", id: "id")),
         [CommandKind.QueueTake] = new(QueueDriver.Take(1)) { Before = QueueDriver.Fill },
         [CommandKind.QueueSettle] = new(QueueDriver.Settle(default, "absent", 1)) { Before = QueueDriver.Fill },
+        [CommandKind.QueueDeadLetter] = new(QueueDriver.Settle(Settlement.DeadLetter, "n", 1)) { Before = QueueDriver.FillTaken },
         [CommandKind.QueuePeek] = new(QueueDriver.Peek) { Before = QueueDriver.Fill },
         [CommandKind.Clear] = new(ClearCommand.Encode),
         [CommandKind.GetDelete] = new(into => GetDeleteCommand.Encode(into, "text"u8)),

@@ -5,6 +5,7 @@ using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Commands.Elements;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Lists;
+using RaftKv.Engine.State.Commands.Queues;
 using RaftKv.Engine.State.Commands.Sets;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Commands.Transactions;
@@ -54,6 +55,17 @@ public sealed class KeyEventTests : IDisposable
         Assert.Equal(["b:New,SAdd", "a:SRem,Delete"], EventsOf(into => SetMoveCommand.Encode(into, "a"u8, "b"u8, "m"u8)));
         _group.Apply(into => ListPushCommand.Encode(into, "l"u8, ListEnd.Last, "1"u8));
         Assert.Equal(["l:RPush,LTrim"], EventsOf(into => ListPushCommand.Encode(into, "l"u8, ListEnd.Last, "2"u8, maxCount: 1)));
+    }
+
+    [Fact]
+    public void Queues_and_rate_limits_have_the_events_of_their_keys()
+    {
+        _group.Apply(into => SetFeatureLevelCommand.Encode(into, 3));
+        Assert.Equal(["q:messages:New,HSet", "q:due:New,ZAdd", "q:ids:New,HSet"], EventsOf(QueueDriver.Add("a", id: "id")));
+        var number = $"{_group.Index:x16}00000";
+        Assert.Equal(["q:due:ZAdd", "q:ids:HDel,Delete", "q:messages:HSet"], EventsOf(QueueDriver.Take(1)));
+        Assert.Equal(["q:due:ZRem,Delete", "q:messages:HDel,Delete"], EventsOf(QueueDriver.Settle(Settlement.Complete, number, _group.Index)));
+        Assert.Equal(["r:New,Set,Expire"], EventsOf(into => TakePermitsCommand.Encode(into, "r"u8, 1, 1, new RefillRate(1, TimeSpan.TicksPerDay))));
     }
 
     [Theory]

@@ -1,4 +1,5 @@
 using System.Text;
+using RaftKv.Consensus.Groups.Status;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Control;
@@ -8,6 +9,7 @@ using RaftKv.Engine.State.Commands.Locks;
 using RaftKv.Engine.State.Commands.Queues;
 using RaftKv.Engine.State.Commands.SortedSets;
 using RaftKv.Engine.State.Commands.Strings;
+using RaftKv.Engine.State.Commands.Transfers;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Partitions;
 using RaftKv.Engine.Store;
@@ -21,6 +23,8 @@ namespace RaftKv.Tests.Unit.State;
 /// <summary>The commands of work queues.</summary>
 public sealed class QueueCommandTests : IDisposable
 {
+    private const long Hour = 3_600_000;
+
     private readonly CommandDriver _group = new();
 
     public QueueCommandTests()
@@ -58,6 +62,9 @@ public sealed class QueueCommandTests : IDisposable
                     var revived = Due(isDead: true).Take(2).ToList();
                     Assert.Equal(revived.Count, QueueTakeCommand.ReadResult(Apply(Revive(2))).Moved);
                     revived.ForEach(Move);
+                    break;
+                case 7 when deliveries.FindAll(d => d.Message.Token > d.Token && messages.Contains(d.Message)) is [.., var late]:
+                    SettleInBoth(late, (Settlement)random.Next(5), random.Next(150));
                     break;
                 case > 6 when deliveries.Count > 0:
                     SettleInBoth(deliveries[^random.Next(1, Math.Min(deliveries.Count, 4) + 1)], (Settlement)random.Next(5), random.Next(150));
@@ -115,6 +122,101 @@ public sealed class QueueCommandTests : IDisposable
                 Move(m);
             if (settlement == Settlement.Complete)
                 messages.Remove(m);
+        }
+    }
+
+    [Theory]
+    [InlineData(5 * Hour)]
+    [InlineData(-5 * Hour)]
+    public void Delays_and_leases_keep_their_remaining_time_in_a_group_with_another_log_time(long lead)
+    {
+        _group.Time = 100 * Hour;
+        _group.Run(Add("leased"));
+        TakeNow(1);
+        _group.Run(Add("delayed", delay: Lease + 50));
+        _group.Run(Add("dead"));
+        _group.Run(Take(1, attempts: 0));
+        _group.Run(Add("ready"));
+        _group.Time += 30;
+        using var second = MoveTo(_group, lead);
+        second.Run(Add("added", delay: Lease + 40));
+        using var third = MoveTo(second, lead);
+        var start = third.Time - 30;
+        Assert.Equal([("ready", start)], CompleteDue());
+        Assert.Equal(1, QueueTakeCommand.ReadResult(third.Run(Revive(9))).Moved);
+        Assert.Equal([("dead", start)], CompleteDue());
+        foreach (var (value, due, addedAt) in new[] { ("leased", Lease, 0), ("delayed", Lease + 50, 0), ("added", Lease + 70, 30) })
+        {
+            third.Time = start + due - 1;
+            Assert.Empty(CompleteDue());
+            Assert.Equal(1, third.Run(Peek).Number);
+            third.Time++;
+            Assert.Equal([(value, start + addedAt)], CompleteDue());
+        }
+
+        List<(string, long)> CompleteDue()
+        {
+            var taken = QueueTakeCommand.ReadResult(third.Run(Take(9))).Messages;
+            taken.ForEach(m => third.Run(Settle(Settlement.Complete, Text(m.Number), m.State.Token)));
+            return taken.ConvertAll(m => (Text(m.Value), m.State.AddedAt));
+        }
+    }
+
+    [Fact]
+    public void A_queue_whose_expiry_a_client_has_changed_goes_on()
+    {
+        foreach (var expiry in new[] { Expiry.None, Expiry.After(Hour) })
+        {
+            _group.Run(Add("a", delay: 10));
+            _group.Run(into => ExpireCommand.Encode(into, "q:due"u8, expiry));
+            _group.Run(Add("b", delay: 20));
+            Assert.Equal(10, _group.Run(Peek).Number);
+            _group.Time += 20;
+            Assert.Equal(["a", "b"], TakeNow(9).Select(m => Text(m.Value)));
+        }
+
+        _group.Time += Hour;
+        Assert.Empty(TakeNow(9));
+    }
+
+    [Theory]
+    [InlineData("q:due")]
+    [InlineData("q:messages")]
+    public void A_queue_that_lacks_a_key_is_empty_also_for_a_full_quota(string key)
+    {
+        _group.Run(Add(new string('v', 3_000), id: "a"));
+        _group.Run(Add("old", id: "b"));
+        _group.Run(Delete(key));
+        _group.Apply(into => SetPartitionCommand.Encode(into, new PartitionQuota(1_000, 3)));
+        Assert.Equal(1, _group.Run(Add("new", id: "b")).Number);
+        Assert.Equal((2, 1), (Count("q:messages"), Count("q:ids")));
+        var taken = Assert.Single(TakeNow(9));
+        _group.Run(Settle(Settlement.Complete, Text(taken.Number), taken.State.Token));
+        Assert.Equal(0, _group.Run(CountCommand.Encode).Number);
+    }
+
+    [Fact]
+    public void The_length_of_the_keys_counts_only_once()
+    {
+        var (name, target) = (new string('q', 60_000), new string('d', 60_000));
+        _group.Run(into => CommandSample.EncodeBatch(
+            into, [.. Enumerable.Repeat<Action<PooledBuffer>>(add => QueueAddCommand.Encode(add, QueueKeys.Encode(Bytes(name)), []), 20)]));
+        var result = _group.Run(into => QueueTakeCommand.Encode(into, QueueKeys.Encode(Bytes(name), Bytes(target)), 1, 99, 0, 1));
+        Assert.Equal(20, QueueTakeCommand.ReadResult(result).Moved);
+        Assert.InRange(_group.Machine.TouchedBytes, 0, 30 * name.Length);
+    }
+
+    [Fact]
+    public void A_nearly_full_disk_lets_workers_end_their_messages_but_not_take_or_move_any()
+    {
+        Assert.Equal([Settlement.DeadLetter], Enum.GetValues<Settlement>().Where(settlement => !IsAccepted(Settle(settlement, "n", 1))));
+        Assert.False(IsAccepted(Take(1)));
+
+        static bool IsAccepted(Action<PooledBuffer> encode)
+        {
+            using var command = new PooledBuffer();
+            encode(command);
+            return DiskHealth.NeedsNoSpace(1, command.Span);
         }
     }
 
@@ -238,6 +340,22 @@ public sealed class QueueCommandTests : IDisposable
     }
 
     private static string Text(ReadOnlyMemory<byte> bytes) => Encoding.UTF8.GetString(bytes.Span);
+
+    /// <summary>Moves the partition to a new group whose log time is ahead by some milliseconds.</summary>
+    private static CommandDriver MoveTo(CommandDriver from, long lead)
+    {
+        var (group, to) = (from.State.Group, new CommandDriver(from.State.Group + 1) { Time = from.Time + lead });
+        to.Apply(into => SetFeatureLevelCommand.Encode(into, FeatureLevel.Current));
+        to.Partition = from.Partition;
+        var begun = from.Run(into => BeginExportCommand.Encode(into, group + 1, group));
+        Assert.True(BeginExportCommand.TryReadResult(begun, out var time, out var move));
+        to.Apply(into => BeginImportCommand.Encode(into, group, move.Number, group, time));
+        var page = from.Query(into => ExportCommand.Encode(into, move.Number, onlyChanged: false, 1 << 20, behind: null));
+        to.Apply(into => ImportCommand.Encode(into, group, move.Number, 1, ExportPage.Read(new CommandResult(page)).Records));
+        var released = from.Apply(into => ReleaseCommand.Encode(into, move.Number, 1 << 20));
+        to.Run(into => ActivateCommand.Encode(into, group, move.Number, new CommandResult(released).Revision, [], new CommandResult(released).Body));
+        return to;
+    }
 
     private CommandResult Apply(Action<PooledBuffer> encode) => new(_group.Apply(encode));
 

@@ -1,5 +1,6 @@
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Commands.Queues;
+using RaftKv.Engine.State.Commands.SortedSets;
 using RaftKv.Tests.Harness.State;
 using static RaftKv.Tests.Unit.State.HashDriver;
 
@@ -27,4 +28,11 @@ internal static class QueueDriver
     public static void Peek(PooledBuffer into) => QueuePeekCommand.Encode(into, "q:due"u8);
 
     public static void Fill(CommandDriver group) => group.Apply(Add(new string('v', 10_000), id: "id"));
+
+    /// <summary>Stores a message with the number n and the token 1.</summary>
+    public static void FillTaken(CommandDriver group)
+    {
+        group.Apply(into => SortedSetAddCommand.Encode(into, "q:due"u8, "n"u8, 0));
+        group.Apply(Put("q:messages", $"value:n={new string('v', 10_000)}", $"state:n={"\0\0\0\0\u0001".PadRight(22, '\0')}"));
+    }
 }

@@ -36,6 +36,9 @@ internal sealed class CollectionReader(CommandContext context, StagedState state
     /// <summary>Bytes that the value of the key counts against a quota.</summary>
     public long Bytes => _record.Length + (Head?.Bytes ?? 0);
 
+    /// <summary>The value of the key, for <see cref="Open"/>.</summary>
+    public ReadOnlySpan<byte> Record => _record.Span;
+
     /// <summary>The elements of a small collection.</summary>
     public ElementList Small => new(_record.Span is [CollectionHead.SmallForm, .. var elements] ? elements : []);
 

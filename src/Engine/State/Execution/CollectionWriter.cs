@@ -69,6 +69,9 @@ internal sealed class CollectionWriter(CommandContext context, CollectionReader 
     /// <summary>Writes the changes; the key keeps its expiry. Returns false if the command ends here; its result is written then.</summary>
     public bool Save(ReadOnlySpan<byte> key) => Save(key, Expiry.Keep, opened.Header);
 
+    /// <summary>Like <see cref="Save(ReadOnlySpan{byte})"/>, with an expiry for the key.</summary>
+    public bool Save(ReadOnlySpan<byte> key, Expiry expiry) => Save(key, expiry, opened.Header);
+
     /// <summary>
     /// Like <see cref="Save(ReadOnlySpan{byte})"/>, for a new collection in the place of any value. <paramref name="whole"/> comes from
     /// <see cref="CollectionReader.TryWriteWhole"/>.

@@ -62,6 +62,7 @@ public static class CommandTable
         QueueAddCommand.Definition,
         QueueTakeCommand.Definition,
         QueueSettleCommand.Definition,
+        QueueSettleCommand.DeadLetterDefinition,
         QueuePeekCommand.Definition,
         SortedSetAddCommand.Definition,
         SortedSetRemoveCommand.Definition,

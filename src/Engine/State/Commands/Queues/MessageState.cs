@@ -9,7 +9,7 @@ namespace RaftKv.Engine.State.Commands.Queues;
 /// </summary>
 /// <param name="Attempts">Number of deliveries that count.</param>
 /// <param name="Token">Fencing token of the present delivery; 0 if no worker has the message.</param>
-/// <param name="AddedAt">Log time at which the message was added.</param>
+/// <param name="AddedAt">Log time at which the message was added. It is stored in the scale of <see cref="QueueClock"/>.</param>
 /// <param name="Id">The caller's id, or empty.</param>
 /// <param name="Error">Reason why the last attempt failed, or empty.</param>
 public readonly record struct MessageState(uint Attempts, ulong Token, long AddedAt, ReadOnlyMemory<byte> Id, ReadOnlyMemory<byte> Error)

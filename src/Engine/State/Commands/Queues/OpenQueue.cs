@@ -11,6 +11,7 @@ namespace RaftKv.Engine.State.Commands.Queues;
 /// Invariant: kinds, guards and the quota are checked for all keys before the first write, so a command changes all of them or none
 /// (<c>QueueCommandTests</c>).
 /// Invariant: no content of the collections blocks the queue, because Redis clients can change them (<c>QueueCommandTests</c>).
+/// Invariant: a queue without its sorted set or its messages is empty, and <see cref="Save"/> removes its other keys (<c>QueueCommandTests</c>).
 /// </remarks>
 internal sealed class OpenQueue
 {
@@ -21,7 +22,8 @@ internal sealed class OpenQueue
     private const int ElementOverhead = 8;
 
     private readonly CommandContext _context;
-    private readonly List<byte[]> _keys = [];
+    private readonly List<StoredKey> _keys = [];
+    private readonly List<(byte[] Key, long Bytes)> _leftovers = [];
     private readonly List<(int Key, byte[] Name, byte[]? Value)> _changes = [];
     private int _open = -1;
     private long _counter;
@@ -39,7 +41,7 @@ internal sealed class OpenQueue
         for (var list = new ByteReader(keys); list.TryReadBytes(out var key);)
         {
             var copy = key.ToArray();
-            if (queue._keys.Exists(other => other.AsSpan().SequenceEqual(copy)))
+            if (queue._keys.Exists(other => other.Name.AsSpan().SequenceEqual(copy)))
             {
                 context.Reply.Write(ResultStatus.Malformed);
                 return null;
@@ -47,27 +49,34 @@ internal sealed class OpenQueue
 
             if (!context.Collection.TryOpen(key, KindOf(queue._keys.Count)) || !context.Keys.GuardsAllow(key))
                 return null;
-            queue._keys.Add(copy);
+            queue._keys.Add(new StoredKey(copy, context.Collection.Header, context.Collection.Record.ToArray(), context.Collection.Bytes));
         }
 
+        for (var first = 0; first < queue._keys.Count; first += Target)
+            queue.HideLeftovers(first);
         return queue;
     }
 
     /// <summary>Returns the milliseconds until the first message of the opened sorted set is due: 0 if it is, and at most 2^31 - 1.</summary>
-    public static int GetWait(CommandContext context) => TryGetDue(context.Collection, 0, out var name)
-        ? (int)Math.Clamp(Math.Ceiling(SortedSetFormat.ScoreOf(name, []) - context.Time), 0, int.MaxValue) : int.MaxValue;
+    public static int GetWait(CommandContext context)
+    {
+        var now = context.Time - QueueClock.ShiftOf(context.Collection.Header);
+        return TryGetDue(context.Collection, 0, out var name)
+            ? (int)Math.Clamp(Math.Ceiling(SortedSetFormat.ScoreOf(name, []) - now), 0, int.MaxValue) : int.MaxValue;
+    }
 
     /// <summary>Returns the result of the other overload, after <see cref="Save"/>.</summary>
     public int GetWait()
     {
-        Open(Due);
+        // Only an exceeded ceiling can fail this, and the entry is undone then.
+        _context.Collection.TryOpen(_keys[Due].Name, ValueKind.SortedSet);
         return GetWait(_context);
     }
 
     /// <summary>Removes the first messages that are due from the sorted set, and returns their numbers one by one.</summary>
     public IEnumerable<byte[]> TakeDue()
     {
-        for (var index = 0; TryGetDue(Open(Due), index, out var found) && SortedSetFormat.ScoreOf(found, []) <= _context.Time; index++)
+        for (var index = 0; TryGetDue(Open(Due), index, out var found) && SortedSetFormat.ScoreOf(found, []) <= NowOf(Due); index++)
         {
             var (name, number) = (found.ToArray(), SortedSetFormat.MemberOf(found).ToArray());
             Change(Due, name, null);
@@ -81,7 +90,11 @@ internal sealed class OpenQueue
 
     public byte[] GetValue(byte[] number) => Get(Messages, ValueName(number), CommandLimits.ValueCeiling) ?? [];
 
-    public MessageState GetState(byte[] number) => MessageState.Read(Get(Messages, StateName(number), MessageState.Ceiling));
+    public MessageState GetState(byte[] number)
+    {
+        var state = MessageState.Read(Get(Messages, StateName(number), MessageState.Ceiling));
+        return state with { AddedAt = unchecked(state.AddedAt + ShiftOf(Due)) };
+    }
 
     /// <summary>True if a message with this id waits. An id whose message a Redis client has damaged does not count.</summary>
     public bool IsWaiting(byte[] id) => Get(Ids, id, NumberCeiling) is { } number
@@ -100,7 +113,7 @@ internal sealed class OpenQueue
     /// <summary>Sets the state of a message, and makes it due after some milliseconds.</summary>
     public void Update(byte[] number, in MessageState state, long delay)
     {
-        Change(Messages, StateName(number), state.Encode(_context.Scratch));
+        SetState(Due, number, state);
         Schedule(number, delay);
     }
 
@@ -127,7 +140,7 @@ internal sealed class OpenQueue
     {
         var moved = Open(Target + Messages).GetLength(ValueName(number)) < 0 ? number : NewNumber(Target + Messages);
         Change(Target + Messages, ValueName(moved), GetValue(number));
-        Change(Target + Messages, StateName(moved), (state with { Attempts = 0, Token = 0 }).Encode(_context.Scratch));
+        SetState(Target + Due, moved, state with { Attempts = 0, Token = 0 });
         Schedule(Target + Due, moved, 0);
         Remove(number);
     }
@@ -142,38 +155,62 @@ internal sealed class OpenQueue
     public bool Save(bool isGrowth = false)
     {
         var changes = _changes.GroupBy(static change => change.Key).ToList();
-        var (keys, bytes) = (0, ChangedBytes + (_changes.Count * ElementOverhead));
+        var (keys, bytes) = (-_leftovers.Count, ChangedBytes + (_changes.Count * ElementOverhead) - _leftovers.Sum(static left => left.Bytes));
         foreach (var key in isGrowth ? changes : [])
         {
-            var isNew = Open(key.Key).Header.Revision == 0;
-            (keys, bytes) = (keys + (isNew ? 1 : 0), bytes + CollectionHead.Size + (isNew ? _keys[key.Key].Length : 0));
+            var isNew = _keys[key.Key].Header.Revision == 0;
+            (keys, bytes) = (keys + (isNew ? 1 : 0), bytes + CollectionHead.Size + (isNew ? _keys[key.Key].Name.Length : 0));
         }
 
         if (!_context.Quota.Reserve(_context.Partition, keys, isGrowth ? bytes : 0))
             return _context.Reply.Refuse(ResultStatus.QuotaExceeded);
-        var writer = _context.CollectionWriter;
-        _open = -1;
-        foreach (var key in changes)
-        {
-            if (!writer.TryOpen(_keys[key.Key], KindOf(key.Key)))
-                return false;
-            foreach (var (_, name, value) in key)
-                _ = value is null ? writer.Remove(name) : writer.Put(name, value, isCopy: true);
-            if (!writer.Save(_keys[key.Key]))
-                return false;
-        }
-
-        return true;
+        _context.Cause.Set(KeyEvent.Delete);
+        foreach (var (key, _) in _leftovers)
+            _context.Keys.Remove(key);
+        return changes.TrueForAll(Write);
     }
 
     private static ValueKind KindOf(int key) => key % Target == Due ? ValueKind.SortedSet : ValueKind.Hash;
 
-    private static byte[] ValueName(byte[] number) => [.. "value:"u8, .. number];
-
-    private static byte[] StateName(byte[] number) => [.. "state:"u8, .. number];
-
     private static bool TryGetDue(CollectionReader due, int index, out ReadOnlySpan<byte> name) =>
         due.TryGetNameAt(due.CountBelow([SortedSetFormat.ByScore]) + index, out name);
+
+    /// <summary>Makes all keys of a queue appear absent if a Redis client has removed one that each message needs.</summary>
+    private void HideLeftovers(int first)
+    {
+        if (_keys[first + Due].Header.Revision != 0 && _keys[first + Messages].Header.Revision != 0)
+            return;
+        for (var key = first; key < first + Target; key++)
+        {
+            var (name, header, _, bytes) = _keys[key];
+            if (header.Revision != 0)
+                _leftovers.Add((name, name.Length + bytes));
+            _keys[key] = new StoredKey(name, default, [], 0);
+        }
+    }
+
+    private bool Write(IGrouping<int, (int Key, byte[] Name, byte[]? Value)> changes)
+    {
+        var (writer, key, kind, hasPut) = (_context.CollectionWriter, _keys[changes.Key], KindOf(changes.Key), false);
+        if (!writer.TryOpen(key.Name, kind))
+            return false;
+        foreach (var (_, name, value) in changes)
+        {
+            _ = value is null ? writer.Remove(name) : writer.Put(name, value, isCopy: true);
+            hasPut |= value is not null;
+        }
+
+        var isDue = kind == ValueKind.SortedSet;
+        _context.Cause.Set(isDue ? (hasPut ? KeyEvent.ZAdd : KeyEvent.ZRem) : hasPut ? KeyEvent.HSet : KeyEvent.HDel);
+        return writer.Save(key.Name, isDue ? QueueClock.ExpiryOf(key.Header) : Expiry.Keep);
+    }
+
+    private long ShiftOf(int due) => QueueClock.ShiftOf(_keys[due].Header);
+
+    private long NowOf(int due) => _context.Time - ShiftOf(due);
+
+    private void SetState(int due, byte[] number, in MessageState state) =>
+        Change(due + Messages, StateName(number), (state with { AddedAt = unchecked(state.AddedAt - ShiftOf(due)) }).Encode(_context.Scratch));
 
     /// <summary>Returns the revision of the entry and a counter, in hexadecimal digits. So later numbers are greater in byte order too.</summary>
     private byte[] NewNumber(int key)
@@ -197,7 +234,7 @@ internal sealed class OpenQueue
     {
         Unschedule(key, number);
         var score = new byte[SortedSetFormat.ScoreSize];
-        SortedSetFormat.WriteScore(score, (double)_context.Time + delay);
+        SortedSetFormat.WriteScore(score, (double)NowOf(key) + delay);
         Change(key, [SortedSetFormat.ByMember, .. number], score);
         Change(key, [SortedSetFormat.ByScore, .. score, .. number], []);
     }
@@ -222,12 +259,19 @@ internal sealed class OpenQueue
         ChangedBytes += name.Length + (value?.Length ?? 0);
     }
 
-    /// <summary>Only an exceeded ceiling can fail this. The collection is empty then, and the entry is undone.</summary>
+    /// <summary>Uses the copy of the key's record, so the length of the key counts only once. Not valid after <see cref="Save"/>.</summary>
     private CollectionReader Open(int key)
     {
         if (_open != key)
-            _context.Collection.TryOpen(_keys[key], KindOf(key));
+        {
+            var (_, header, record, _) = _keys[key];
+            _context.Collection.Open(header, _context.Meter.CountRead(record.Length) ? record : []);
+        }
+
         _open = key;
         return _context.Collection;
     }
+
+    /// <param name="Bytes">See <see cref="CollectionReader.Bytes"/>.</param>
+    private readonly record struct StoredKey(byte[] Name, RecordHeader Header, byte[] Record, long Bytes);
 }

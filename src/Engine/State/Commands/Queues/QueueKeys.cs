@@ -6,23 +6,27 @@ namespace RaftKv.Engine.State.Commands.Queues;
 
 /// <summary>
 /// The keys of a work queue, which begin with one prefix:
-/// 1. PREFIX:due, a sorted set: the number of each message, with the log time from which a worker can take it.
+/// 1. PREFIX:due, a sorted set: the number of each message, with the time from which a worker can take it (<see cref="QueueClock"/>).
 /// 2. PREFIX:messages, a hash: value:NUMBER with the value, and state:NUMBER with a <see cref="MessageState"/>.
 /// 3. PREFIX:ids, a hash: the caller's id with the number, until the message is taken for the first time.
-/// The body of a write begins with these keys as one field (length, bytes). The first two keys of a target queue may follow them in the field.
+/// The body of a write begins with these keys as one field (length, bytes). The keys of a target queue may follow them in the field.
 /// </summary>
 public static class QueueKeys
 {
     /// <summary>Positions of the keys. Those of the target begin at <see cref="Target"/>.</summary>
     internal const int Due = 0, Messages = 1, Ids = 2, Target = 3;
 
-    private const int CountWithTarget = Target + 2;
+    private const int CountWithTarget = 2 * Target;
 
     public static byte[] DueOf(ReadOnlySpan<byte> prefix) => [.. prefix, .. ":due"u8];
 
     public static byte[] MessagesOf(ReadOnlySpan<byte> prefix) => [.. prefix, .. ":messages"u8];
 
     public static byte[] IdsOf(ReadOnlySpan<byte> prefix) => [.. prefix, .. ":ids"u8];
+
+    public static byte[] ValueName(ReadOnlySpan<byte> number) => [.. "value:"u8, .. number];
+
+    internal static byte[] StateName(ReadOnlySpan<byte> number) => [.. "state:"u8, .. number];
 
     /// <summary>Returns the keys for a command. <paramref name="target"/> is the prefix of the queue to which it moves messages, or empty.</summary>
     public static byte[] Encode(ReadOnlySpan<byte> prefix, ReadOnlySpan<byte> target = default)
@@ -35,6 +39,7 @@ public static class QueueKeys
         {
             keys.WriteBytes(DueOf(target));
             keys.WriteBytes(MessagesOf(target));
+            keys.WriteBytes(IdsOf(target));
         }
 
         return keys.Span.ToArray();

@@ -40,6 +40,10 @@ public readonly ref struct QueueSettleCommand : ICommand<QueueSettleCommand>
             ? QueueKeys.EstimateCost(records, command.Keys, command.Count, command.Settlement == Settlement.DeadLetter ? 1 : 0) : 0,
     };
 
+    /// <summary>A move to the dead letters copies the value. So it has a kind of its own, which a nearly full disk refuses.</summary>
+    internal static CommandDefinition DeadLetterDefinition { get; } =
+        Definition with { Kind = CommandKind.QueueDeadLetter, Traits = Definition.Traits & ~CommandTraits.NeedsNoSpace };
+
     /// <summary>Maximum number of deliveries in a renewal.</summary>
     public const int MaxRenewals = 512;
 
@@ -59,7 +63,7 @@ public readonly ref struct QueueSettleCommand : ICommand<QueueSettleCommand>
     public static void Encode(
         PooledBuffer into, ReadOnlySpan<byte> keys, Settlement settlement, long milliseconds = 0, ReadOnlySpan<byte> error = default)
     {
-        into.WriteEnvelope(CommandKind.QueueSettle);
+        into.WriteEnvelope(settlement == Settlement.DeadLetter ? CommandKind.QueueDeadLetter : CommandKind.QueueSettle);
         into.WriteBytes(keys);
         into.WriteByte((byte)settlement);
         into.WriteInt64(milliseconds);

@@ -8,6 +8,7 @@ namespace RaftKv.Engine.State.Commands.Queues;
 /// Delivers the first messages that are due. Each gets an attempt and a new token, frees its id, and is due again at the end of its lease.
 /// If there is a target, a message without attempts left moves there instead. So with 0 attempts the command only moves messages.
 /// A number without a value is dropped. The command ends early after some steps or bytes. No quota refuses it.
+/// A nearly full disk does: it would also refuse the transactions of the handlers, and so use up the attempts of all messages.
 /// Result: Ok, the wait as of <see cref="QueuePeekCommand"/> (8), number of moved messages (4). For each message: number, state and value (each
 /// length, bytes).
 /// Body: <see cref="QueueKeys"/>, messages to deliver (4), steps (4), attempts (4), lease in milliseconds (4), the error for messages whose lease
@@ -16,7 +17,7 @@ namespace RaftKv.Engine.State.Commands.Queues;
 public readonly ref struct QueueTakeCommand : ICommand<QueueTakeCommand>
 {
     internal static CommandDefinition Definition { get; } = CommandDefinition.For<QueueTakeCommand>(
-        CommandKind.QueueTake, CommandTraits.InBatch | CommandTraits.ChangesSeveral | CommandTraits.NeedsNoSpace) with
+        CommandKind.QueueTake, CommandTraits.InBatch | CommandTraits.ChangesSeveral) with
     {
         ReadKeys = QueueKeys.Of,
         EstimateCost = static (records, body) =>

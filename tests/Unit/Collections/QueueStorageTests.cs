@@ -1,0 +1,76 @@
+using RaftKv.Hosting;
+using RaftKv.Hosting.Backup;
+using RaftKv.Hosting.Collections;
+using RaftKv.Testing;
+using Xunit;
+
+namespace RaftKv.Tests.Unit.Collections;
+
+/// <summary>Work queues whose keys are restored or removed.</summary>
+public sealed class QueueStorageTests : IAsyncLifetime
+{
+    private static readonly TimeSpan Hour = TimeSpan.FromHours(1);
+    private static readonly QueueOptions Options = new() { MaxAttempts = 2, LeaseTime = 12 * Hour };
+
+    private TestCluster _cluster = null!;
+
+    private Tenant Tenant => _cluster.Tenant;
+
+    public async Task InitializeAsync() => _cluster = await TestCluster.StartAsync(1, o => o.RequestTimeout = TimeSpan.FromMinutes(1));
+
+    public async Task DisposeAsync() => await _cluster.DisposeAsync();
+
+    [Fact]
+    public async Task Delays_and_leases_resume_after_a_restore()
+    {
+        var node = _cluster.Nodes[0].Node;
+        var queue = (await node.Tenants.CreateAsync("shop")).Queue("q", Options);
+        await queue.EnqueueAsync("leased");
+        await queue.EnqueueAsync("delayed", new EnqueueOptions { Delay = 4 * Hour });
+        await queue.EnqueueAsync("ready");
+        using var backup = new MemoryStream();
+        await using (await queue.DequeueAsync())
+            await node.BackupAsync(backup, new BackupOptions { Tenants = ["shop"] });
+        await _cluster.Clock.AdvanceAsync(100 * Hour);
+        backup.Position = 0;
+        await node.RestoreAsync(backup, new RestoreOptions { Tenants = ["shop"], As = "copy" });
+        var copy = node.Tenants.Open("copy").Queue("q", Options);
+        foreach (var (hours, value) in new[] { (3, "ready"), (8, "delayed"), (2, "leased") })
+        {
+            await _cluster.Clock.AdvanceAsync(hours * Hour);
+            var message = await copy.TryDequeueAsync();
+            Assert.Equal(value, message?.Value);
+            Assert.Null(await copy.TryDequeueAsync());
+            await message!.CompleteAsync();
+        }
+    }
+
+    [Fact]
+    public async Task Clearing_removes_all_messages_and_ids_but_no_dead_letters()
+    {
+        var queue = Tenant.Queue("q", Options);
+        await queue.DeadLetters.EnqueueAsync("dead");
+        await queue.EnqueueAsync("taken");
+        await queue.EnqueueAsync("waiting", new EnqueueOptions { Id = "id" });
+        var taken = await queue.DequeueAsync();
+        await queue.ClearAsync();
+        Assert.Equal(
+            (0, 0, 0, 1),
+            (await queue.CountAsync(), await Tenant.Hash("{q}:messages").CountAsync(), await Tenant.Hash("{q}:ids").CountAsync(),
+                await queue.DeadLetters.CountAsync()));
+        Assert.False(await taken.CompleteAsync());
+    }
+
+    [Theory]
+    [InlineData("{q}:due")]
+    [InlineData("{q}:messages")]
+    public async Task A_transaction_knows_that_the_id_of_a_removed_message_is_free(string key)
+    {
+        var (queue, options) = (Tenant.Queue("q", Options), new EnqueueOptions { Id = "id" });
+        await queue.EnqueueAsync("old", options);
+        await Tenant.DeleteAsync(key);
+        Assert.True(await Tenant.TransactAsync(tx => queue.In(tx).EnqueueAsync("new", options).AsTask()));
+        Assert.False(await Tenant.TransactAsync(tx => queue.In(tx).EnqueueAsync("twin", options).AsTask()));
+        Assert.Equal((1, "new"), (await queue.CountAsync(), (await queue.TryDequeueAsync())?.Value));
+    }
+}
