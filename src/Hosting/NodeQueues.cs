@@ -1,3 +1,5 @@
+using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Logging.Abstractions;
 using RaftKv.Hosting.Collections;
 
 namespace RaftKv.Hosting;
@@ -6,15 +8,18 @@ namespace RaftKv.Hosting;
 /// The work that a node does for the callers of its work queues. A queue has a receiver while callers wait, and a renewer while they have
 /// messages. Thread-safe.
 /// </summary>
+/// <param name="time">The node's <see cref="Tenant.Time"/>.</param>
 /// <param name="stopping">Fires when the node stops.</param>
-internal sealed class NodeQueues(CancellationToken stopping)
+internal sealed class NodeQueues(TimeProvider time, CancellationToken stopping)
 {
     private readonly Lock _gate = new();
     private readonly Dictionary<StoredQueue, QueueReceiver> _receivers = [];
     private readonly Dictionary<StoredQueue, QueueRenewer> _renewers = [];
 
-    /// <summary>The clock of timers and leases. A test cluster replaces it before the first call.</summary>
-    public TimeProvider Time { get; set; } = TimeProvider.System;
+    public TimeProvider Time => time;
+
+    /// <summary>Set when the node starts.</summary>
+    public ILogger Logger { get; set; } = NullLogger.Instance;
 
     public CancellationToken Stopping => stopping;
 
@@ -50,7 +55,8 @@ internal sealed class NodeQueues(CancellationToken stopping)
             if (!_renewers.TryGetValue(queue, out var renewer))
             {
                 _renewers.Add(queue, renewer = new QueueRenewer(queue, _gate, () => _renewers.Remove(queue)));
-                Start(renewer.RunAsync);
+                var timer = renewer.StartTimer();
+                Start(() => renewer.RunAsync(timer));
             }
 
             renewer.Deliveries.UnionWith(deliveries);

@@ -47,13 +47,15 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
     private volatile RunningNode? _running;
 
     /// <summary>Creates a node that does not run yet.</summary>
+    /// <param name="options">Options of the node.</param>
+    /// <param name="time">The <see cref="Tenant.Time"/> of its tenants; null for the system's clock.</param>
     /// <exception cref="ArgumentException">An option is not allowed.</exception>
-    internal RaftKvNode(RaftKvOptions options)
-        : this(Validated(options), refusal: null)
+    internal RaftKvNode(RaftKvOptions options, TimeProvider? time = null)
+        : this(Validated(options), time ?? TimeProvider.System, refusal: null)
     {
     }
 
-    private RaftKvNode(RaftKvOptions options, ArgumentException? refusal)
+    private RaftKvNode(RaftKvOptions options, TimeProvider time, ArgumentException? refusal)
     {
         _refusal = refusal;
         // The caller can change its options, or use them for another node.
@@ -68,7 +70,8 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
             Metrics = Metrics.Requests,
             Commands = Commands,
             Level = new ClusterLevel(_link),
-            Queues = new NodeQueues(_stopping.Token),
+            Time = time,
+            Queues = new NodeQueues(time, _stopping.Token),
         };
         Audit = new AuditTrail(_starting, Options.NodeName, Options.RequestTimeout, _stopping.Token);
         Tenants = new TenantDirectory(_starting, _link.FindRing, limits, Options.RequestTimeout, Limiters, Renewer, Metrics.Requests)
@@ -76,6 +79,7 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
             Audit = Audit,
             Commands = Commands,
             Level = DefaultTenant.Level,
+            Time = time,
             Queues = DefaultTenant.Queues,
             Stopping = _stopping.Token,
         };
@@ -97,7 +101,7 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
         catch (Exception e) when ((e is TargetInvocationException ? e.InnerException : e) is ArgumentException refusal)
         {
             // The binder of configurations wraps exceptions of setters.
-            return new RaftKvNode(new RaftKvOptions(), refusal);
+            return new RaftKvNode(new RaftKvOptions(), TimeProvider.System, refusal);
         }
     }
 
@@ -462,6 +466,7 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
     private async Task<OpenNode> OpenPartsAsync(ILoggerFactory loggers, CancellationToken cancellationToken)
     {
         var logger = loggers.CreateLogger<RaftKvNode>();
+        Renewer.Logger = DefaultTenant.Queues!.Logger = logger;
         var choosesAddress = Options.Members.Count == 0;
         if (choosesAddress)
             Options.Members = [new RaftKvMember(Name, NodeStarter.LastAddress(Files, Options.DataDirectory, Name))];

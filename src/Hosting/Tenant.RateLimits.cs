@@ -19,7 +19,7 @@ public sealed partial class Tenant
     /// <summary>Shared by all limiters, because a partitioned limiter creates one for each user.</summary>
     internal GroupOutages Outages => _outages ?? Interlocked.CompareExchange(ref _outages, new(this), null) ?? _outages;
 
-    /// <summary>Monotonic milliseconds of this node.</summary>
+    /// <summary>Milliseconds on the clock of timeouts. An advance of <see cref="Time"/> does not change them, so it is no outage.</summary>
     internal long Milliseconds => _executor.Now / 1_000_000;
 
     /// <summary>

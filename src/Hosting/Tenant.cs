@@ -79,6 +79,9 @@ public sealed partial class Tenant
     /// <summary>Keeps the tenant's limits up to date while this object is in use.</summary>
     internal object? LimiterUser { get; init; }
 
+    /// <summary>The node's clock for queues and rate limiters. A test cluster advances it. Timeouts of requests do not follow it.</summary>
+    internal TimeProvider Time { get; init; } = TimeProvider.System;
+
     /// <summary>Measures calls; null for the node's own use.</summary>
     internal RequestMetrics? Metrics { get; init; }
 

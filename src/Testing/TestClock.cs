@@ -4,8 +4,8 @@ namespace RaftKv.Testing;
 /// The clock of a <see cref="TestCluster"/>. It runs like a real one, and <see cref="AdvanceAsync"/> adds to it. Thread-safe.
 /// </summary>
 /// <remarks>
-/// Keys, leases and locks of the cluster expire by this clock, and messages of queues become due. A service that gets it as its
-/// <see cref="TimeProvider"/> has the same time: its timers and delays fire when the test advances the clock.
+/// Keys, leases and locks of the cluster expire by this clock, messages of queues become due, and rate limiters refill. A service that
+/// gets it as its <see cref="TimeProvider"/> has the same time: its timers and delays fire when the test advances the clock.
 /// </remarks>
 public sealed class TestClock : TimeProvider
 {

@@ -225,12 +225,7 @@ public sealed class TestNode
         }
     }
 
-    private RaftKvNode Create()
-    {
-        var node = new RaftKvNode(_options) { Starter = loggers => Task.Run(() => Open(loggers)) };
-        node.DefaultTenant.Queues!.Time = _time;
-        return node;
-    }
+    private RaftKvNode Create() => new(_options, _time) { Starter = loggers => Task.Run(() => Open(loggers)) };
 
     private OpenNode Open(ILoggerFactory loggers)
     {

@@ -1,6 +1,8 @@
-using System.Diagnostics.CodeAnalysis;
+using System.Security.Cryptography;
+using System.Text;
 using RaftKv.Engine.State.Commands.Queues;
 using RaftKv.Hosting.Transactions;
+using UnknownTenantException = RaftKv.Hosting.Tenants.UnknownTenantException;
 
 namespace RaftKv.Hosting.Collections;
 
@@ -8,14 +10,13 @@ namespace RaftKv.Hosting.Collections;
 /// <remarks>
 /// Invariant: the lease counts from before the request that got it, so it ends here no later than in the group (<c>QueueFailureTests</c>).
 /// </remarks>
-[SuppressMessage("Design", "CA1001", Justification = "The token stays usable after the end, which stops the timer of its source.")]
 internal sealed class QueueDelivery
 {
     /// <summary>Pause after a request that the cluster has not served. Like timeouts, it does not follow the clock of a test.</summary>
     public static readonly TimeSpan Backoff = TimeSpan.FromMilliseconds(250);
 
     private readonly Lock _gate = new();
-    private readonly CancellationTokenSource _lost;
+    private readonly CancellationSignal _lost;
     private long _renewedAt;
     private volatile bool _isSettling;
     private volatile bool _hasEnded;
@@ -27,13 +28,19 @@ internal sealed class QueueDelivery
     public QueueDelivery(StoredQueue queue, TakenMessage message, long askedAt)
     {
         (Queue, Number, State, Value) = (queue, message.Number, message.State, message.Value);
-        _lost = new CancellationTokenSource(Timeout.InfiniteTimeSpan, queue.Node.Time);
+        _lost = new CancellationSignal(queue.Node.Logger, queue.Node.Time);
         Extend(askedAt);
     }
 
     public StoredQueue Queue { get; }
 
     public byte[] Number { get; }
+
+    /// <summary>
+    /// The number, and a hash of the tenant, the queue and the time of adding. Numbers alone repeat in other queues and in a new cluster.
+    /// Applications store ids, so the format must not change.
+    /// </summary>
+    public string Id => field ??= $"{Encoding.UTF8.GetString(Number)}-{Convert.ToHexStringLower(HashOrigin(), 0, 7)}";
 
     public MessageState State { get; }
 
@@ -42,7 +49,7 @@ internal sealed class QueueDelivery
     public CancellationToken Lost => _lost.Token;
 
     /// <summary>Also true if the lease has ended and the timer of <see cref="Lost"/> is late.</summary>
-    public bool IsLost => _lost.IsCancellationRequested || Left <= TimeSpan.Zero;
+    public bool IsLost => Lost.IsCancellationRequested || Left <= TimeSpan.Zero;
 
     /// <summary>What follows a failure of this attempt.</summary>
     public Settlement AfterFailure => Queue.HasDeadLetters && State.Attempts >= Queue.Options.MaxAttempts ? Settlement.DeadLetter : Settlement.Retry;
@@ -51,7 +58,8 @@ internal sealed class QueueDelivery
 
     /// <summary>True if the cluster may serve a request later.</summary>
     public static bool IsTransient(Exception e) =>
-        e is UnavailableException or OutcomeUnknownException or QuotaExceededException { Quota: TenantQuota.Operations };
+        e is (UnavailableException and not UnknownTenantException) or OutcomeUnknownException
+            or QuotaExceededException { Quota: TenantQuota.Operations };
 
     /// <summary>Returns messages that no handler has worked on to the end. Their attempts do not count.</summary>
     public static Task ReleaseAsync(params IEnumerable<QueueDelivery> deliveries) =>
@@ -83,6 +91,8 @@ internal sealed class QueueDelivery
         {
             await Queue.SendAsync(Queue.EncodeSettle(settlement, delay, error, this), null, cancellationToken).ConfigureAwait(false);
             End(settlement == Settlement.Complete);
+            if (settlement == Settlement.DeadLetter)
+                QueueLog.DeadLetter(this);
             return true;
         }
         catch (MessageLostException)
@@ -103,14 +113,20 @@ internal sealed class QueueDelivery
         {
             try
             {
-                await SettleAsync(settlement, delay, error, CancellationToken.None).ConfigureAwait(false);
+                if (!await SettleAsync(settlement, delay, error, CancellationToken.None).ConfigureAwait(false) && settlement == Settlement.Complete)
+                    QueueLog.NotSettled(this, "Another worker has got it, or an unanswered request has completed it.");
             }
             catch (Exception e) when (e is RaftKvException or ObjectDisposedException)
             {
                 if (IsTransient(e) && giveUp is { IsCancellationRequested: false } token)
+                {
                     await Task.Delay(Backoff, token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                }
                 else
+                {
                     End(isCompleted: false);
+                    QueueLog.NotSettled(this, e.Message);
+                }
             }
         }
     }
@@ -121,6 +137,12 @@ internal sealed class QueueDelivery
         var command = Queue.EncodeSettle(Settlement.Complete, TimeSpan.Zero, null, this);
         transaction.AddQueueCommand(Queue.DueKey, command, identity: this, onCompleted: () => End(isCompleted: true));
         _isSettling = true;
+    }
+
+    private byte[] HashOrigin()
+    {
+        var prefix = Queue.HasDeadLetters ? Queue.Prefix : Queue.Prefix[..^StoredQueue.DeadPrefixOf("").Length];
+        return SHA256.HashData(Encoding.UTF8.GetBytes(FormattableString.Invariant($"{Queue.Tenant.Name} {State.AddedAt} {prefix}")));
     }
 
     private void Extend(long askedAt)

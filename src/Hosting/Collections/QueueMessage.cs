@@ -16,7 +16,7 @@ public sealed class QueueMessage<T> : IAsyncDisposable
     {
         var state = delivery.State;
         Delivery = delivery;
-        Id = Encoding.UTF8.GetString(state.Id.IsEmpty ? delivery.Number : state.Id.Span);
+        EnqueueId = state.Id.IsEmpty ? null : Encoding.UTF8.GetString(state.Id.Span);
         Error = state.Error.IsEmpty ? null : Encoding.UTF8.GetString(state.Error.Span);
         EnqueuedAt = delivery.Queue.Tenant.ToDate(delivery.Queue.DueKey, state.AddedAt);
         try
@@ -31,8 +31,14 @@ public sealed class QueueMessage<T> : IAsyncDisposable
         }
     }
 
-    /// <summary>Id of the message, the same at each attempt: <see cref="EnqueueOptions.Id"/>, or else a number that is unique in the queue.</summary>
-    public string Id { get; }
+    /// <summary>
+    /// Id by which other systems can detect a repeat: 36 characters, the same at each attempt and in the dead letters. No other message of
+    /// any queue or tenant has it.
+    /// </summary>
+    public string Id => Delivery.Id;
+
+    /// <summary>The <see cref="EnqueueOptions.Id"/> of the message; null if it had none. A later message can have the same.</summary>
+    public string? EnqueueId { get; }
 
     /// <summary>The value.</summary>
     /// <exception cref="WrongValueException">The message is a dead letter whose value the serializer cannot read.</exception>
@@ -47,7 +53,7 @@ public sealed class QueueMessage<T> : IAsyncDisposable
     /// <summary>Last reason that was given for a failed attempt, cut to 682 characters; null if there is none.</summary>
     public string? Error { get; }
 
-    /// <summary>Fires when another worker may get the message, because this node could not renew it.</summary>
+    /// <summary>Fires when another worker may get the message, because this node could not renew it. Exceptions of callbacks are logged.</summary>
     public CancellationToken Lost => Delivery.Lost;
 
     internal QueueDelivery Delivery { get; }

@@ -3,11 +3,23 @@ using RaftKv.Engine.State.Commands.Queues;
 namespace RaftKv.Hosting.Collections;
 
 /// <summary>The workers of one call of <see cref="TenantQueue{T}.ProcessAsync"/>. Each takes a message, handles it, and ends its delivery.</summary>
+/// <remarks>
+/// Invariant: a cancelled handler's message is released however the handler ends, because its work may be unfinished (<c>QueueWorkerTests</c>).
+/// </remarks>
 /// <typeparam name="T">Type of the values.</typeparam>
 internal sealed class QueueProcessor<T>(TenantQueue<T> queue, StoredQueue stored, Func<QueueMessage<T>, CancellationToken, Task> handler)
 {
+    private readonly Lock _gate = new();
+    private CancellationToken _caller;
+    private long? _loggedAt;
+
+    /// <summary>A handler can see the caller's token before the linked one has fired.</summary>
+    private bool IsStopping => _caller.IsCancellationRequested || stored.Node.Stopping.IsCancellationRequested;
+
+    /// <summary>Call it once.</summary>
     public async Task RunAsync(int concurrency, CancellationToken cancellationToken)
     {
+        _caller = cancellationToken;
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, stored.Node.Stopping);
         try
         {
@@ -28,7 +40,7 @@ internal sealed class QueueProcessor<T>(TenantQueue<T> queue, StoredQueue stored
     {
         try
         {
-            while (!stop.IsCancellationRequested)
+            while (!IsStopping && !stop.IsCancellationRequested)
             {
                 if (await TryDequeueAsync(stop.Token).ConfigureAwait(false) is { } message)
                     await HandleAsync(message, stop.Token).ConfigureAwait(false);
@@ -48,31 +60,51 @@ internal sealed class QueueProcessor<T>(TenantQueue<T> queue, StoredQueue stored
         }
         catch (Exception e) when (QueueDelivery.IsTransient(e) || stop.IsCancellationRequested)
         {
+            if (!IsStopping && !stop.IsCancellationRequested && TryBeginLogInterval())
+                QueueLog.CannotTake(stored, e.Message);
             await Task.Delay(QueueDelivery.Backoff, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             return null;
         }
     }
 
+    private bool TryBeginLogInterval()
+    {
+        lock (_gate)
+        {
+            if (_loggedAt is { } last && stored.Node.Time.GetElapsedTime(last) < TimeSpan.FromMinutes(1))
+                return false;
+            _loggedAt = stored.Node.Time.GetTimestamp();
+            return true;
+        }
+    }
+
     private async Task HandleAsync(QueueMessage<T> message, CancellationToken stop)
     {
-        using var either = CancellationTokenSource.CreateLinkedTokenSource(stop, message.Lost);
-        var (settlement, delay, error) = (Settlement.Complete, TimeSpan.Zero, default(string));
+        var (delivery, failure) = (message.Delivery, default(Exception));
         try
         {
-            stop.ThrowIfCancellationRequested();
-            await handler(message, either.Token).ConfigureAwait(false);
-        }
-        catch (Exception) when (stop.IsCancellationRequested)
-        {
-            settlement = Settlement.Release;
+            var either = new CancellationSignal(stored.Node.Logger, stored.Node.Time);
+            using var onStop = either.CancelWith(stop);
+            using var onLoss = either.CancelWith(message.Lost);
+            if (!IsCancelled())
+                await handler(message, either.Token).ConfigureAwait(false);
         }
 #pragma warning disable CA1031 // the message keeps the exception as its error
         catch (Exception e)
 #pragma warning restore CA1031
         {
-            (settlement, delay, error) = (message.Delivery.AfterFailure, stored.Options.DelayAfter(message.Attempt), QueueMessage<T>.Describe(e));
+            failure = e;
         }
 
-        await message.Delivery.EndAsync(settlement, delay, error, giveUp: either.Token).ConfigureAwait(false);
+        var isCancelled = IsCancelled();
+        if (failure is not null && !(isCancelled && failure is OperationCanceledException))
+            QueueLog.HandlerFailed(delivery, failure);
+        var (settlement, delay, error) = isCancelled ? (Settlement.Release, TimeSpan.Zero, null)
+            : failure is null ? (Settlement.Complete, TimeSpan.Zero, default(string))
+            : (delivery.AfterFailure, stored.Options.DelayAfter(message.Attempt), QueueMessage<T>.Describe(failure));
+        // The loss does not end the repetitions: the group accepts the request until another worker has taken the message.
+        await delivery.EndAsync(settlement, delay, error, giveUp: stop).ConfigureAwait(false);
+
+        bool IsCancelled() => IsStopping || stop.IsCancellationRequested || message.Lost.IsCancellationRequested;
     }
 }

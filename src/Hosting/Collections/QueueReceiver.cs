@@ -58,9 +58,10 @@ internal sealed class QueueReceiver(StoredQueue queue, Lock gate, Action unregis
                 if (!_isDue && HasWaiters())
                     await WaitAsync(TimeSpan.FromMilliseconds(wait), revision, stop.Token).ConfigureAwait(false);
             }
-            catch (OutcomeUnknownException)
+            catch (OutcomeUnknownException e)
             {
                 // Messages of this take come back after their lease. The next read shows whether the cluster answers.
+                QueueLog.CannotTake(queue, e.Message);
                 _isDue = false;
             }
 #pragma warning disable CA1031 // the waiters get the exception

@@ -13,12 +13,15 @@ internal sealed class QueueRenewer(StoredQueue queue, Lock gate, Action unregist
 
     private TimeSpan Interval => queue.Options.LeaseTime / 3;
 
+    /// <summary>Starts the timer at once, so that a busy thread pool does not postpone the first renewal.</summary>
+    public PeriodicTimer StartTimer() => new(Interval, queue.Node.Time);
+
     /// <summary>Runs until no message is left. If the node stops, the messages are lost.</summary>
-    public async Task RunAsync()
+    /// <param name="timer">The result of <see cref="StartTimer"/>. This method disposes it.</param>
+    public async Task RunAsync(PeriodicTimer timer)
     {
         try
         {
-            using var timer = new PeriodicTimer(Interval, queue.Node.Time);
             while (await timer.WaitForNextTickAsync(queue.Node.Stopping).ConfigureAwait(false) && !TryEnd(isForced: false))
                 await RenewAsync().ConfigureAwait(false);
         }
@@ -26,22 +29,26 @@ internal sealed class QueueRenewer(StoredQueue queue, Lock gate, Action unregist
         {
             TryEnd(isForced: true);
         }
+        finally
+        {
+            timer.Dispose();
+        }
     }
 
     public Task RenewAsync()
     {
-        QueueDelivery[] held;
+        QueueDelivery[] held, lost;
         lock (gate)
         {
-            foreach (var lost in Deliveries.Where(static delivery => delivery.IsLost).ToList())
-            {
-                lost.MarkLost();
-                Deliveries.Remove(lost);
-            }
-
+            lost = [.. Deliveries.Where(static delivery => delivery.IsLost)];
+            Deliveries.ExceptWith(lost);
             held = [.. Deliveries];
         }
 
+        foreach (var delivery in lost)
+            delivery.MarkLost();
+        if (lost.Length > 0)
+            QueueLog.NotRenewed(queue, lost.Length, "Their lease has ended, and other workers can get them.");
         return Task.WhenAll(held.Chunk(QueueSettleCommand.MaxRenewals).Select(RenewAsync));
     }
 
@@ -71,7 +78,8 @@ internal sealed class QueueRenewer(StoredQueue queue, Lock gate, Action unregist
         catch (Exception e) when (e is RaftKvException or ObjectDisposedException or OperationCanceledException)
         {
             // The next renewal may succeed. Otherwise the leases end by their timers.
-            return;
+            if (!queue.Node.Stopping.IsCancellationRequested)
+                QueueLog.NotRenewed(queue, deliveries.Length, e.Message);
         }
     }
 }

@@ -103,11 +103,12 @@ internal sealed class StoredQueue
     {
         var askedAt = Node.Time.GetTimestamp();
         var steps = Math.Min(count + SpareSteps, QueueTakeCommand.MaxSteps);
-        var (wait, revision, _, messages) = await SendTakeAsync(
+        var (wait, revision, moved, messages) = await SendTakeAsync(
             into => QueueTakeCommand.Encode(
                 into, _keysWithDeadLetters ?? _keys, count, steps, Options.MaxAttempts, (int)Milliseconds(Options.LeaseTime),
                 HasDeadLetters ? "The worker did not answer within the lease time."u8 : []),
             CancellationToken.None).ConfigureAwait(false);
+        QueueLog.DeadLetters(this, moved);
         var deliveries = messages.ConvertAll(message => new QueueDelivery(this, message, askedAt));
         if (deliveries.Exists(static delivery => delivery.IsLost))
         {

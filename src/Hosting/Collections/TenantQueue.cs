@@ -53,13 +53,13 @@ public sealed class TenantQueue<T>
 
     /// <summary>Handles messages until the token fires: completes them if the handler returns, repeats them if it throws.</summary>
     /// <remarks>
-    /// The handler's token fires with <paramref name="cancellationToken"/> and with <see cref="QueueMessage{T}.Lost"/>. At the end the task waits
-    /// for the handlers, and returns the messages of those that throw, without counting the attempt. An outage does not end the task.
+    /// The handler's token fires with <paramref name="cancellationToken"/> and with <see cref="QueueMessage{T}.Lost"/>. Then the message goes back
+    /// without counting the attempt, unless the handler has completed it. The task waits for the handlers, and outlasts outages.
     /// </remarks>
     /// <param name="handler">Handles a message. It may complete or retry the message itself.</param>
     /// <param name="concurrency">Maximum number of handlers at a time, from 1 to 10,000.</param>
     /// <param name="cancellationToken">Ends the task without an exception.</param>
-    /// <exception cref="UnavailableException">This node has stopped.</exception>
+    /// <exception cref="UnavailableException">This node has stopped, or the tenant does not exist.</exception>
     /// <exception cref="WrongValueException">A key of the queue holds another kind of value.</exception>
     public Task ProcessAsync(
         Func<QueueMessage<T>, CancellationToken, Task> handler, int concurrency = 1, CancellationToken cancellationToken = default)

@@ -26,7 +26,7 @@ public sealed class HeldLock : IAsyncDisposable
     private readonly Tenant _tenant;
     private readonly LockRenewer _renewer;
     private readonly TimeSpan _timeToLive;
-    private readonly CancellationTokenSource _lost = new();
+    private readonly CancellationSignal _lost;
     private readonly Lock _gate = new();
     private bool _isDisposed;
 
@@ -34,6 +34,7 @@ public sealed class HeldLock : IAsyncDisposable
     {
         (_tenant, _renewer, Name, Owner, FencingToken, _timeToLive) = (tenant, renewer, name, owner, token, timeToLive);
         (Key, OwnerKey) = (System.Text.Encoding.UTF8.GetBytes(name), System.Text.Encoding.UTF8.GetBytes(owner));
+        _lost = new CancellationSignal(renewer.Logger, TimeProvider.System);
         Lost = _lost.Token;
         RestartTimeToLive(askedAt);
         RenewalDue = askedAt + (RenewalInterval.Ticks * 100);
@@ -60,7 +61,7 @@ public sealed class HeldLock : IAsyncDisposable
 
     /// <summary>
     /// Fires when another owner may hold the lock, because it was not renewed in time or was ended. It does not fire when
-    /// the lock is released. Registered callbacks must not throw: the exception would end the process.
+    /// the lock is released. Exceptions of registered callbacks are logged.
     /// </summary>
     public CancellationToken Lost { get; }
 
@@ -106,7 +107,7 @@ public sealed class HeldLock : IAsyncDisposable
         _renewer.Remove(this);
         var released = ReleaseAsync();
         // A lost lock is released in the background: the cluster probably does not answer.
-        if (!_lost.IsCancellationRequested)
+        if (!Lost.IsCancellationRequested)
             await released.ConfigureAwait(false);
     }
 

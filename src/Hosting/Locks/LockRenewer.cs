@@ -1,3 +1,5 @@
+using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Logging.Abstractions;
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Locks;
@@ -31,6 +33,9 @@ internal sealed class LockRenewer : IDisposable
 
     /// <summary>Gets the unexpected exceptions of the timer.</summary>
     public Action<Exception>? OnDefect { get; set; }
+
+    /// <summary>Gets the exceptions of callbacks of <see cref="HeldLock.Lost"/>.</summary>
+    public ILogger Logger { get; set; } = NullLogger.Instance;
 
     /// <summary>See <see cref="IOperationExecutor.Now"/>.</summary>
     public long Now => _executor.Now;

@@ -6,11 +6,12 @@ namespace RaftKv.Hosting.RateLimits;
 /// (<c>RateLimiterTests</c>).
 /// </remarks>
 /// <param name="limit">Maximum sum of the permits that calls wait for.</param>
+/// <param name="time">Clock of the pauses.</param>
 /// <param name="countAvailable">Returns the estimate of the available permits. A refusal lowers it below the refused number.</param>
 /// <param name="ask">Requests permits.</param>
-internal sealed class PermitQueue(int limit, Func<int> countAvailable, Func<int, ValueTask<PermitLease>> ask)
+internal sealed class PermitQueue(int limit, TimeProvider time, Func<int> countAvailable, Func<int, ValueTask<PermitLease>> ask)
 {
-    /// <summary>Maximum time for which a refusal is trusted. Permits come early if a client deletes the key or a test advances the clock.</summary>
+    /// <summary>Maximum time for which a refusal is trusted. Permits come early if a client deletes the key.</summary>
     public static readonly TimeSpan MaxPause = TimeSpan.FromSeconds(1);
 
     private readonly Lock _gate = new();
@@ -53,8 +54,8 @@ internal sealed class PermitQueue(int limit, Func<int> countAvailable, Func<int,
     }
 
     /// <summary>Ends early if the oldest call is cancelled, because the next one may need fewer permits.</summary>
-    private static async Task PauseAsync(Call oldest, TimeSpan wait) =>
-        await Task.WhenAny(oldest.Task, Task.Delay(wait < MaxPause ? wait : MaxPause)).ConfigureAwait(false);
+    private async Task PauseAsync(Call oldest, TimeSpan wait) =>
+        await Task.WhenAny(oldest.Task, Task.Delay(wait < MaxPause ? wait : MaxPause, time)).ConfigureAwait(false);
 
     private async Task ServeAsync(Task firstPause)
     {

@@ -38,10 +38,10 @@ internal sealed class SharedRateLimiter : RateLimiter
             throw new ArgumentException(problem, nameof(options));
         (_tenant, _key, _allowWhenUnavailable) = (tenant, key, allowWhenUnavailable);
         _limit = options.TokenLimit;
-        _queue = new PermitQueue(options.QueueLimit, CountAvailable, permits => AskAsync(permits, CancellationToken.None));
+        _queue = new PermitQueue(options.QueueLimit, tenant.Time, CountAvailable, permits => AskAsync(permits, CancellationToken.None));
         _rate = new RefillRate(options.TokensPerPeriod, options.ReplenishmentPeriod.Ticks);
         _local = new TokenBucket(_rate);
-        _busyUntil = _localTime = tenant.Milliseconds;
+        _busyUntil = _localTime = Now;
     }
 
     /// <summary>
@@ -53,9 +53,12 @@ internal sealed class SharedRateLimiter : RateLimiter
         get
         {
             lock (_gate)
-                return _calls == 0 && _tenant.Milliseconds - _busyUntil is >= 0 and var idle ? TimeSpan.FromMilliseconds(idle) : null;
+                return _calls == 0 && Now - _busyUntil is >= 0 and var idle ? TimeSpan.FromMilliseconds(idle) : null;
         }
     }
+
+    /// <summary>Milliseconds on the clock of the local bucket.</summary>
+    private long Now => _tenant.Time.GetElapsedTime(0).Ticks / TimeSpan.TicksPerMillisecond;
 
     public override RateLimiterStatistics GetStatistics()
     {
@@ -78,7 +81,7 @@ internal sealed class SharedRateLimiter : RateLimiter
         CheckCall(permitCount);
         lock (_gate)
         {
-            StayBusyUntil(_tenant.Milliseconds);
+            StayBusyUntil(Now);
             return permitCount == 0 ? PermitLease.After(Refill().TimeUntil(1, _limit)) : PermitLease.Refused;
         }
     }
@@ -139,7 +142,7 @@ internal sealed class SharedRateLimiter : RateLimiter
             {
                 _calls--;
                 _pendingPermits -= permits;
-                StayBusyUntil(_tenant.Milliseconds);
+                StayBusyUntil(Now);
             }
         }
     }
@@ -213,7 +216,7 @@ internal sealed class SharedRateLimiter : RateLimiter
     /// <summary>Brings the local bucket to the present time, and returns it.</summary>
     private TokenBucket Refill()
     {
-        var now = _tenant.Milliseconds;
+        var now = Now;
         (_local, _localTime) = (_local.After(now - _localTime), now);
         return _local;
     }

@@ -81,6 +81,9 @@ public sealed partial class TenantDirectory
     /// <summary>Feature level of the cluster, for the tenants.</summary>
     internal ClusterLevel? Level { get; init; }
 
+    /// <summary>The <see cref="Tenant.Time"/> of the tenants.</summary>
+    internal TimeProvider Time { get; init; } = TimeProvider.System;
+
     /// <summary>Receivers and renewers of work queues, for the tenants.</summary>
     internal NodeQueues? Queues { get; init; }
 
@@ -101,7 +104,7 @@ public sealed partial class TenantDirectory
         var user = _limiters?.AcquireUntilCollected(name, out limiter);
         return new Tenant(_executor, keys, _limits, _timeout, limiter, _renewer)
         {
-            LimiterUser = user, Metrics = _metrics, Commands = Commands, Level = Level, Queues = Queues,
+            LimiterUser = user, Metrics = _metrics, Commands = Commands, Level = Level, Time = Time, Queues = Queues,
         };
     }
 
@@ -149,7 +152,7 @@ public sealed partial class TenantDirectory
         });
         return new Tenant(waiting, new TenantRoutes(_executor, name), _limits, _timeout, _limiters?.Acquire(name), _renewer)
         {
-            Metrics = _metrics, Commands = Commands, Level = Level, Queues = Queues,
+            Metrics = _metrics, Commands = Commands, Level = Level, Time = Time, Queues = Queues,
         };
     }
 

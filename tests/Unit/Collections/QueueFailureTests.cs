@@ -122,7 +122,8 @@ public sealed class QueueFailureTests : IDisposable
             taken.SetResult();
         };
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(Patience);
-        var processing = queue.ProcessAsync((message, _) => Task.FromResult(handled.TrySetResult(message.Attempt)), 1, stop.Token);
+        var processing = queue.ProcessAsync(
+            async (message, token) => handled.TrySetResult(await message.CompleteAsync(token) ? message.Attempt : 0), 1, stop.Token);
         await taken.Task.WaitAsync(Patience);
         await cluster.Clock.AdvanceAsync(Options.LeaseTime);
         Assert.Equal(2, await handled.Task.WaitAsync(Patience));

@@ -43,7 +43,7 @@ public sealed class TenantQueueTests : IAsyncLifetime, IDisposable
         Assert.Null(await Mail.TryDequeueAsync());
         waiting = Mail.DequeueAsync(Patience);
         await _cluster.Clock.AdvanceAsync(Hour);
-        Assert.Equal(("late", "7"), ((await waiting).Value, (await waiting).Id));
+        Assert.Equal(("late", "7"), ((await waiting).Value, (await waiting).EnqueueId));
         Assert.True(await Mail.EnqueueAsync("twin", new EnqueueOptions { Id = "7" }));
         Assert.True(await soon.CompleteAsync());
         Assert.Equal(2, await Mail.CountAsync());

@@ -33,6 +33,22 @@ public sealed class RateLimiterClusterTests
     }
 
     [Fact]
+    public async Task An_advance_of_the_clock_ends_a_refusal()
+    {
+        await using var cluster = await TestCluster.StartAsync(1, o => o.RequestTimeout = TimeSpan.FromMinutes(1));
+        foreach (var tenant in new[] { cluster.Tenant, await cluster.Nodes[0].Node.Tenants.CreateAsync("shop") })
+        {
+            using var limiter = tenant.RateLimiter("k", Options);
+            var isAnswered = !(await limiter.AcquireAsync(10)).MetadataNames.Any();
+            await limiter.AcquireAsync();
+            await cluster.Clock.AdvanceAsync(10 * Day);
+            var lease = await limiter.AcquireAsync();
+            // On a slow machine, the first request can time out and take effect after the advance.
+            Assert.True(lease.IsAcquired || !isAnswered);
+        }
+    }
+
+    [Fact]
     public async Task A_restored_bucket_is_as_empty_as_at_the_backup()
     {
         await using var cluster = await TestCluster.StartAsync(1, o => o.RequestTimeout = TimeSpan.FromMinutes(1));

@@ -14,6 +14,7 @@ using RaftKv.Engine.Store;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Requests;
 using RaftKv.Tests.Harness.State;
+using RaftKv.Tests.Unit.Server.Http;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.RateLimits;
@@ -276,6 +277,34 @@ public sealed class RateLimiterTests : IDisposable
     }
 
     [Fact]
+    public async Task A_queued_call_waits_by_the_clock_of_the_node()
+    {
+        var clock = new ManualClock();
+        using var limiter = CreateTenant(time: clock).RateLimiter("k", Options(queueLimit: 1));
+        await limiter.AcquireAsync(3);
+        var queued = limiter.AcquireAsync().AsTask();
+        Assert.True(clock.HasTimers);
+        _group.Pass(Interval);
+        clock.Tick();
+        Assert.True((await queued.WaitAsync(Patience)).IsAcquired);
+    }
+
+    [Fact]
+    public async Task An_advance_of_the_clock_during_a_request_is_no_outage()
+    {
+        var clock = new ManualClock();
+        using var limiter = CreateTenant(time: clock).RateLimiter("k", Options());
+        _group.IsHolding = true;
+        var call = limiter.AcquireAsync().AsTask();
+        clock.Tick();
+        (await _group.NextHeldAsync()).Complete(OperationStatus.Unavailable, "overloaded");
+        await call.WaitAsync(Patience);
+        _group.IsHolding = false;
+        Assert.Empty((await limiter.AcquireAsync()).MetadataNames);
+        Assert.Equal(2, _group.Submitted);
+    }
+
+    [Fact]
     public async Task Probes_end_if_no_calls_come()
     {
         await BeginOutageAsync();
@@ -333,11 +362,15 @@ public sealed class RateLimiterTests : IDisposable
         Assert.True((await call.WaitAsync(Patience)).IsAcquired);
     }
 
-    private Tenant CreateTenant(uint partition = 0, RequestMetrics? metrics = null) =>
-        new(_group, new FixedRoute(new PartitionRoute(1, partition)), CommandLimits.Default, TimeSpan.FromSeconds(5)) { Metrics = metrics };
+    private Tenant CreateTenant(uint partition = 0, RequestMetrics? metrics = null, TimeProvider? time = null) =>
+        new(_group, new FixedRoute(new PartitionRoute(1, partition)), CommandLimits.Default, TimeSpan.FromSeconds(5))
+        {
+            Metrics = metrics,
+            Time = time ?? _group,
+        };
 
     /// <summary>Completes operations at once, or holds them for the test. Its clocks stand still until the test lets time pass.</summary>
-    private sealed class OneGroup : ICallerTime, IDisposable
+    private sealed class OneGroup : TimeProvider, ICallerTime, IDisposable
     {
         private readonly Lock _gate = new();
         private readonly Channel<Operation> _held = Channel.CreateUnbounded<Operation>();
@@ -359,6 +392,10 @@ public sealed class RateLimiterTests : IDisposable
         public long Now => Driver.Time * 1_000_000;
 
         public TimeProvider Clock => TimeProvider.System;
+
+        public override long TimestampFrequency => 1_000;
+
+        public override long GetTimestamp() => Driver.Time;
 
         public void Continue(IThreadPoolWorkItem caller) => caller.Execute();
 

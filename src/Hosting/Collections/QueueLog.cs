@@ -1,0 +1,43 @@
+using Microsoft.Extensions.Logging;
+
+namespace RaftKv.Hosting.Collections;
+
+/// <summary>Log messages of work queues. They have no value of a message, and no stored error, which can quote the value.</summary>
+internal static partial class QueueLog
+{
+    public static void HandlerFailed(QueueDelivery delivery, Exception exception) =>
+        HandlerFailed(delivery.Queue.Node.Logger, exception, delivery.Queue.Prefix, delivery.Queue.Tenant.Name, delivery.Id, delivery.State.Attempts);
+
+    public static void DeadLetter(QueueDelivery delivery) =>
+        DeadLetters(delivery.Queue.Node.Logger, delivery.Queue.Prefix, delivery.Queue.Tenant.Name, $"message {delivery.Id}");
+
+    /// <summary>Logs the messages that a take has moved, if there are any.</summary>
+    public static void DeadLetters(StoredQueue queue, int count)
+    {
+        if (count > 0)
+            DeadLetters(queue.Node.Logger, queue.Prefix, queue.Tenant.Name, $"{count} of its messages without attempts left");
+    }
+
+    public static void NotRenewed(StoredQueue queue, int count, string reason) =>
+        NotRenewed(queue.Node.Logger, queue.Prefix, queue.Tenant.Name, count, reason);
+
+    public static void NotSettled(QueueDelivery delivery, string reason) =>
+        NotSettled(delivery.Queue.Node.Logger, delivery.Queue.Prefix, delivery.Queue.Tenant.Name, delivery.Id, reason);
+
+    public static void CannotTake(StoredQueue queue, string reason) => CannotTake(queue.Node.Logger, queue.Prefix, queue.Tenant.Name, reason);
+
+    [LoggerMessage(40, LogLevel.Warning, "queue {queue} of tenant {tenant}: the handler of message {id} has thrown in attempt {attempt}")]
+    private static partial void HandlerFailed(ILogger logger, Exception exception, string queue, string? tenant, string id, uint attempt);
+
+    [LoggerMessage(41, LogLevel.Warning, "queue {queue} of tenant {tenant} has moved {messages} to the dead letters")]
+    private static partial void DeadLetters(ILogger logger, string queue, string? tenant, string messages);
+
+    [LoggerMessage(42, LogLevel.Warning, "queue {queue} of tenant {tenant} could not renew {count} of its messages: {reason}")]
+    private static partial void NotRenewed(ILogger logger, string queue, string? tenant, int count, string reason);
+
+    [LoggerMessage(43, LogLevel.Warning, "queue {queue} of tenant {tenant} may not have stored the result of message {id}: {reason}")]
+    private static partial void NotSettled(ILogger logger, string queue, string? tenant, string id, string reason);
+
+    [LoggerMessage(44, LogLevel.Warning, "queue {queue} of tenant {tenant} cannot take messages, and keeps trying: {reason}")]
+    private static partial void CannotTake(ILogger logger, string queue, string? tenant, string reason);
+}
