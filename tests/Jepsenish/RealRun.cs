@@ -292,9 +292,8 @@ internal sealed class RealRun
         CancellationToken end)
     {
         var total = cluster.Nodes.Count * (_options.ClientsPerNode + 2);
-        // A fixed course waits for each start, which full load makes several times as long on two cores. Its faults still meet full load.
-        Func<bool>? shouldPause = _options is { Script: null, Course: null } ? null
-            : () => cluster.Nodes.Any(n => n.Process is { Ready.IsCompleted: false });
+        // A fixed course waits for each start. Its faults still meet full load.
+        Func<bool>? shouldPause = _options is { Script: null, Course: null } ? null : () => cluster.IsStarting;
         return [.. Enumerable.Range(0, total).Select(i => Task.Run(async () =>
         {
             using var worker = new Worker(cluster.Nodes[i % cluster.Nodes.Count].RespPort, i, total, _login) { ShouldPause = shouldPause };

@@ -88,6 +88,9 @@ internal sealed class RealCluster : IDisposable
         return File.Exists(path) ? path : throw new FileNotFoundException($"the host is not built: there is no {path}");
     }
 
+    /// <summary>True while a node's process runs and is not ready yet. Load makes that several times as long on two cores.</summary>
+    public bool IsStarting => _nodes.Exists(n => n.Process is { Ready.IsCompleted: false });
+
     /// <summary>Starts all nodes and waits until they serve requests.</summary>
     public async Task StartAsync()
     {

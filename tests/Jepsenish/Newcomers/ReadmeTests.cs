@@ -35,8 +35,9 @@ public sealed partial class ReadmeTests(ITestOutputHelper output) : IDisposable
     {
         var repository = DataDrivenFile.FindInRepository("");
         CopySources(repository, Sources);
-        // The build of these tests has analyzed the same sources.
-        await File.WriteAllTextAsync(Path.Combine(_directory, "Directory.Build.rsp"), "-p:RunAnalyzers=false");
+        // The build of these tests has analyzed and documented the same sources.
+        await File.WriteAllTextAsync(Path.Combine(_directory, "Directory.Build.rsp"),
+            "-p:RunAnalyzers=false -p:GenerateDocumentationFile=false -p:DebugType=none");
         var page = await File.ReadAllTextAsync(Path.Combine(repository, "README.md"));
         var ports = UsualPort().Matches(page).Select(m => m.Value).Distinct().ToDictionary(p => p, _ => $"{FreePorts.Take()}");
         page = UsualPort().Replace(page, m => ports[m.Value]);
@@ -78,6 +79,9 @@ public sealed partial class ReadmeTests(ITestOutputHelper output) : IDisposable
         ChildProcess.Result? result = null;
         var succeeded = await RealTime.Until(async () =>
         {
+            // The server is being built, which takes a minute.
+            if (result is not null)
+                await RealTime.Pass(TimeSpan.FromSeconds(1));
             result = await ChildProcess.RunAsync("sh", Sources, ["-c", line], Patience, _end.Token);
             return result.ExitCode == NotInstalled
                 || (result.ExitCode == 0 && (answer is null || result.Tail.Contains(answer, StringComparison.Ordinal)));

@@ -10,7 +10,7 @@ namespace RaftKv.Tests.Jepsenish.Simulation;
 /// <summary>Command <c>sim</c>: simulates whole nodes under faults, from seeds.</summary>
 internal static class SimCommand
 {
-    private static readonly Option<ulong?> Seed = new("--seed") { Description = "Runs this one only." };
+    private static readonly Option<ulong[]> Seed = new("--seed") { Description = "Runs this one only. Can be repeated." };
     private static readonly Option<int?> Seeds = new("--seeds") { Description = "How many; default 200." };
     private static readonly Option<ulong> From = new("--from") { Description = "The first of them.", DefaultValueFactory = _ => 1 };
     private static readonly Option<WorkloadKinds> With = new("--with") { Description = "Skips seeds that lack this workload." };
@@ -50,8 +50,8 @@ internal static class SimCommand
     {
         if (parsed.GetValue(Scenario) is { } file)
             return RunFile(file, parsed);
-        if (parsed.GetValue(Seed) is { } seed)
-            return RunOne(SimulationOptions.Draw(seed), $"--seed {seed}", parsed);
+        if (parsed.GetValue(Seed) is [_, ..] seeds)
+            return seeds.Max(seed => RunOne(SimulationOptions.Draw(seed), $"--seed {seed}", parsed));
         return RunMany(parsed);
     }
 

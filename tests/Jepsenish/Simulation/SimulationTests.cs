@@ -45,17 +45,14 @@ public sealed class SimulationTests(ITestOutputHelper output)
         Assert.Null(Simulation.Run(scenario.Options).Failure);
     }
 
-    [Theory]
-    [InlineData(3)]
-    [InlineData(5)]
-    [InlineData(11)]
-    [InlineData(14)]
-    public async Task A_seed_tells_the_same_story_in_another_process(ulong seed)
+    [Fact]
+    public async Task A_seed_tells_the_same_story_in_another_process()
     {
-        var here = Simulation.Run(SimulationOptions.Draw(seed));
-        string[] arguments = [Assembly.GetExecutingAssembly().Location, "sim", "--seed", seed.ToString(CultureInfo.InvariantCulture)];
+        ulong[] seeds = [3, 5, 11, 14];
+        string[] arguments = [Assembly.GetExecutingAssembly().Location, "sim", .. seeds.Select(seed => $"--seed={seed}")];
         var there = await ChildProcess.RunDotnetAsync(Repository.Root, arguments, TimeSpan.FromMinutes(20), CancellationToken.None);
-        Assert.Contains(there.Lines, l => l.StartsWith($"hash {here.Hash:x16} after {here.Events} events", StringComparison.Ordinal));
+        foreach (var here in seeds.Select(seed => Simulation.Run(SimulationOptions.Draw(seed))))
+            Assert.Contains(there.Lines, l => l.StartsWith($"hash {here.Hash:x16} after {here.Events} events", StringComparison.Ordinal));
         // The child process also fails if a run uses the thread pool.
         Assert.Equal(0, there.ExitCode);
     }

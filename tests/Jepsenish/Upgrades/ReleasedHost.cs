@@ -43,7 +43,8 @@ internal static class ReleasedHost
             await RequireAsync("git", root, "archive", "--output", Path.Combine(source, "source.tar"), commit, "src", "Directory.Build.props",
                 "Directory.Packages.props", "global.json", ".editorconfig");
             await RequireAsync("tar", source, "xf", "source.tar");
-            await RequireAsync("dotnet", source, "build", "src/Server", "-c", "Release", "-p:RunAnalyzers=false", "-p:NuGetAudit=false");
+            await RequireAsync("dotnet", source, "build", "src/Server", "-c", "Release", "-p:RunAnalyzers=false", "-p:NuGetAudit=false",
+                "-p:GenerateDocumentationFile=false", "-p:DebugType=none");
             if (!Directory.Exists(host))
                 Directory.Move(Path.Combine(source, "artifacts", "bin", "RaftKv.Server", "release"), host);
         }

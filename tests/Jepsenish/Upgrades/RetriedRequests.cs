@@ -57,7 +57,7 @@ internal sealed class RetriedRequests(RealCluster cluster, Login? login, string 
                     _written.Add(key);
                 await AskAsync(connections, number + i + 1, ["GET", key], key);
                 // The load comes from other clients; these only sample it.
-                await RealTime.Pass(TimeSpan.FromMilliseconds(5), cancellation);
+                await RealTime.Pass(TimeSpan.FromMilliseconds(cluster.IsStarting ? 40 : 5), cancellation);
             }
         }
         finally
