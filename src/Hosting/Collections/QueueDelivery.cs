@@ -142,7 +142,7 @@ internal sealed class QueueDelivery
     private byte[] HashOrigin()
     {
         var prefix = Queue.HasDeadLetters ? Queue.Prefix : Queue.Prefix[..^StoredQueue.DeadPrefixOf("").Length];
-        return SHA256.HashData(Encoding.UTF8.GetBytes(FormattableString.Invariant($"{Queue.Tenant.Name} {State.AddedAt} {prefix}")));
+        return SHA256.HashData(Encoding.UTF8.GetBytes(FormattableString.Invariant($"{Queue.Tenant.Name} {State.Origin} {prefix}")));
     }
 
     private void Extend(long askedAt)

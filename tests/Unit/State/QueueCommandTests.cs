@@ -158,6 +158,8 @@ public sealed class QueueCommandTests : IDisposable
         {
             var taken = QueueTakeCommand.ReadResult(third.Run(Take(9))).Messages;
             taken.ForEach(m => third.Run(Settle(Settlement.Complete, Text(m.Number), m.State.Token)));
+            // Ids of messages depend on it.
+            Assert.All(taken, m => Assert.Equal(Text(m.Value) == "added" ? second.Time : 100 * Hour, m.State.Origin));
             return taken.ConvertAll(m => (Text(m.Value), m.State.AddedAt));
         }
     }

@@ -105,7 +105,7 @@ internal sealed class OpenQueue
     {
         var number = NewNumber(Messages);
         Change(Messages, ValueName(number), value);
-        Update(number, new MessageState(0, 0, _context.Time, id, default), delay);
+        Update(number, new MessageState(0, 0, _context.Time, _context.Time, id, default), delay);
         if (id.Length > 0)
             Change(Ids, id, number);
     }
