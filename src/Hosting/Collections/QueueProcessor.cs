@@ -4,7 +4,7 @@ namespace RaftKv.Hosting.Collections;
 
 /// <summary>The workers of one call of <see cref="TenantQueue{T}.ProcessAsync"/>. Each takes a message, handles it, and ends its delivery.</summary>
 /// <remarks>
-/// Invariant: a cancelled handler's message is released however the handler ends, because its work may be unfinished (<c>QueueWorkerTests</c>).
+/// Invariant: a cancelled handler's message goes back however the handler ends, because its work may be unfinished (<c>QueueWorkerTests</c>).
 /// </remarks>
 /// <typeparam name="T">Type of the values.</typeparam>
 internal sealed class QueueProcessor<T>(TenantQueue<T> queue, StoredQueue stored, Func<QueueMessage<T>, CancellationToken, Task> handler)
@@ -86,7 +86,7 @@ internal sealed class QueueProcessor<T>(TenantQueue<T> queue, StoredQueue stored
             var either = new CancellationSignal(stored.Node.Logger, stored.Node.Time);
             using var onStop = either.CancelWith(stop);
             using var onLoss = either.CancelWith(message.Lost);
-            if (!IsCancelled())
+            if (!IsStopped() && !message.Lost.IsCancellationRequested)
                 await handler(message, either.Token).ConfigureAwait(false);
         }
 #pragma warning disable CA1031 // the message keeps the exception as its error
@@ -96,15 +96,17 @@ internal sealed class QueueProcessor<T>(TenantQueue<T> queue, StoredQueue stored
             failure = e;
         }
 
-        var isCancelled = IsCancelled();
-        if (failure is not null && !(isCancelled && failure is OperationCanceledException))
+        var (isStopped, isLost) = (IsStopped(), message.Lost.IsCancellationRequested);
+        if (failure is not null && !((isStopped || isLost) && failure is OperationCanceledException))
             QueueLog.HandlerFailed(delivery, failure);
-        var (settlement, delay, error) = isCancelled ? (Settlement.Release, TimeSpan.Zero, null)
+        // A loss counts, because the handler may cause it at each attempt.
+        var (settlement, delay, error) = isStopped ? (Settlement.Release, TimeSpan.Zero, null)
+            : isLost ? (delivery.AfterFailure, TimeSpan.Zero, "The worker could not renew the message in time.")
             : failure is null ? (Settlement.Complete, TimeSpan.Zero, default(string))
             : (delivery.AfterFailure, stored.Options.DelayAfter(message.Attempt), QueueMessage<T>.Describe(failure));
         // The loss does not end the repetitions: the group accepts the request until another worker has taken the message.
         await delivery.EndAsync(settlement, delay, error, giveUp: stop).ConfigureAwait(false);
 
-        bool IsCancelled() => IsStopping || stop.IsCancellationRequested || message.Lost.IsCancellationRequested;
+        bool IsStopped() => IsStopping || stop.IsCancellationRequested;
     }
 }

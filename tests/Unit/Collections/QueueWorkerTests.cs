@@ -83,7 +83,7 @@ public sealed class QueueWorkerTests : IAsyncLifetime, IDisposable
     [Theory]
     [InlineData(ConfigureAwaitOptions.None)]
     [InlineData(ConfigureAwaitOptions.SuppressThrowing)]
-    public async Task A_message_that_is_lost_in_an_outage_comes_again_without_an_attempt(ConfigureAwaitOptions cancellation)
+    public async Task A_message_that_is_lost_in_an_outage_comes_again_as_the_next_attempt(ConfigureAwaitOptions cancellation)
     {
         var processing = Queue.ProcessAsync(async (message, stop) => await BeginAsync(message, stop).ConfigureAwait(cancellation), 1, _stop.Token);
         await _attempts.Reader.ReadAsync(Patience);
@@ -92,7 +92,7 @@ public sealed class QueueWorkerTests : IAsyncLifetime, IDisposable
         var release = await NextHeldAsync();
         _executor.Holds = null;
         Fail(release);
-        Assert.Equal(1, await _attempts.Reader.ReadAsync(Patience));
+        Assert.Equal(2, await _attempts.Reader.ReadAsync(Patience));
         await StopAsync(processing);
         Assert.DoesNotContain(_log.Drain(), e => e.Number == 40);
     }
