@@ -18,7 +18,8 @@ internal sealed class HostSettings
     public const string DefaultHttp = "127.0.0.1:8080";
 
     private const string CollectorRule = "an http or https URL without a password, or none";
-    private const string EventsRule = "some of " + KeyEventSetting.Flags;
+    private const string NoEvents = "none";
+    private const string EventsRule = "none, or some of " + KeyEventSetting.Flags;
 
     private string[] _origins = [];
     private string[] _hostNames = [];
@@ -91,15 +92,15 @@ internal sealed class HostSettings
         }
     } = "";
 
-    [Setting("Enables Redis' keyspace events, with these flags at first", Placeholder = "FLAGS", Allowed = EventsRule, Default = "none")]
+    [Setting("Enables Redis' keyspace events, with these flags at first", Placeholder = "FLAGS", Allowed = EventsRule)]
     public string NotifyKeyspaceEvents
     {
         get;
-        set => field = Allowed.If(value.Length > 0 && KeyEventSetting.Parse(value) is not null, value, EventsRule);
-    } = "";
+        set => field = Allowed.If(value == NoEvents || (value.Length > 0 && KeyEventSetting.Parse(value) is not null), value, EventsRule);
+    } = NoEvents;
 
     /// <summary>Null without <see cref="NotifyKeyspaceEvents"/>.</summary>
-    public KeyEventSetting? InitialEvents => NotifyKeyspaceEvents.Length == 0 ? null : KeyEventSetting.Parse(NotifyKeyspaceEvents);
+    public KeyEventSetting? InitialEvents => NotifyKeyspaceEvents == NoEvents ? null : KeyEventSetting.Parse(NotifyKeyspaceEvents);
 
     public LogLevel MinimumLevel => LogLevels.TryParse(LogLevel)!.Value;
 

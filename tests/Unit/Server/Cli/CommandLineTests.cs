@@ -50,7 +50,7 @@ public sealed class CommandLineTests
         + Three, "--http-names is '*.example.org'; allowed: whole names of hosts, as in kv.example.com.")]
     [InlineData("serve --id n1 --data d --log-format xml --cluster " + Three, "--log-format is 'xml'; allowed: text or json.")]
     [InlineData("serve --id n1 --data d --notify-keyspace-events KEm --cluster "
-        + Three, "--notify-keyspace-events is 'KEm'; allowed: some of KEAg$lshzxetdn.")]
+        + Three, "--notify-keyspace-events is 'KEm'; allowed: none, or some of KEAg$lshzxetdn.")]
     [InlineData("dev --resp nowhere", "--resp: 'nowhere' is no address of the form HOST:PORT (or none)")]
     [InlineData("serve --id n1 --data d --resp-tls 127.0.0.1:0 --tls-key k --cluster "
         + Three, "--tls-cert is missing: the PEM file with the certificate for clients")]
