@@ -33,6 +33,6 @@ internal static class QueueDriver
     public static void FillTaken(CommandDriver group)
     {
         group.Apply(into => SortedSetAddCommand.Encode(into, "q:due"u8, "n"u8, 0));
-        group.Apply(Put("q:messages", $"value:n={new string('v', 10_000)}", $"state:n={"\0\0\0\0\u0001".PadRight(22, '\0')}"));
+        group.Apply(Put("q:messages", $"value:n={new string('v', 10_000)}", $"state:n={"\0\0\0\0\u0001".PadRight(30, '\0')}"));
     }
 }
