@@ -13,7 +13,10 @@ public sealed class QueueOptions
     /// <summary>Time before the second attempt, from 0 to an hour. It doubles each time, up to an hour. Defaults to 1 s.</summary>
     public TimeSpan RetryDelay { get; init => field = Allowed.Between(value, TimeSpan.Zero, LongestDelay); } = TimeSpan.FromSeconds(1);
 
-    /// <summary>Time after which others get the messages of a node that has died, from 100 ms to a day. Defaults to 30 s.</summary>
+    /// <summary>
+    /// Time after which others get the messages of a node that has died, from 100 ms to a day. Defaults to 30 s. From the second attempt on,
+    /// they get them after up to twice this time, so that a message that ends its process does not meet the same others again.
+    /// </summary>
     public TimeSpan LeaseTime { get; init => field = Allowed.Between(value, TimeSpan.FromMilliseconds(100), TimeSpan.FromDays(1)); } =
         TimeSpan.FromSeconds(30);
 

@@ -215,7 +215,7 @@ public sealed class QueueWorkerTests : IAsyncLifetime, IDisposable
         await Direct.RetryDeadLettersAsync();
         await (await Direct.DequeueAsync(Patience)).DisposeAsync();
         await Direct.DequeueAsync(Patience);
-        await _cluster.Clock.AdvanceAsync(Lease);
+        await _cluster.Clock.AdvanceAsync(2 * Lease);
         Assert.Null(await Queue.TryDequeueAsync());
         await NextEventAsync(41);
     }

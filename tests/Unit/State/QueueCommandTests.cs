@@ -96,7 +96,7 @@ public sealed class QueueCommandTests : IDisposable
                     continue;
                 }
 
-                (m.Attempts, m.Token, m.Due) = (m.Attempts + 1, result.Revision, _group.Time + Lease);
+                (m.Attempts, m.Token) = (m.Attempts + 1, result.Revision);
                 expected.Add(m);
             }
 
@@ -104,7 +104,11 @@ public sealed class QueueCommandTests : IDisposable
             Assert.Equal(
                 expected.Select(m => (m.Value, m.Attempts, m.Token, m.Error)),
                 taken.Select(t => (Text(t.Value), t.State.Attempts, t.State.Token, Text(t.State.Error))));
-            deliveries.AddRange(expected.Zip(taken, (m, t) => (m, Text(t.Number), m.Token)));
+            foreach (var (m, t) in expected.Zip(taken))
+            {
+                m.Due = _group.Time + QueueLease.Of(Lease, t.Number, m.Attempts);
+                deliveries.Add((m, Text(t.Number), m.Token));
+            }
         }
 
         void SettleInBoth((Message Message, string Number, ulong Token) delivery, Settlement settlement, int time)
@@ -116,7 +120,8 @@ public sealed class QueueCommandTests : IDisposable
             Assert.Equal(isValid, result.Body is [1]);
             if (!isValid)
                 return;
-            (m.Due, m.Error, m.Token) = (_group.Time + time, error == "" ? m.Error : error, settlement == Settlement.Renew ? m.Token : 0);
+            m.Due = _group.Time + (settlement == Settlement.Renew ? QueueLease.Of(time, Bytes(delivery.Number), m.Attempts) : time);
+            (m.Error, m.Token) = (error == "" ? m.Error : error, settlement == Settlement.Renew ? m.Token : 0);
             m.Attempts -= settlement == Settlement.Release ? 1u : 0;
             if (settlement == Settlement.DeadLetter)
                 Move(m);
@@ -162,6 +167,34 @@ public sealed class QueueCommandTests : IDisposable
             Assert.All(taken, m => Assert.Equal(Text(m.Value) == "added" ? second.Time : 100 * Hour, m.State.Origin));
             return taken.ConvertAll(m => (Text(m.Value), m.State.AddedAt));
         }
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Messages_that_were_lost_together_twice_come_back_at_different_times(bool isRenewed)
+    {
+        for (var i = 0; i < 8; i++)
+            _group.Run(Add($"{i}"));
+        Assert.Equal(8, TakeAll().Count);
+        _group.Time += Lease;
+        var second = TakeAll();
+        Assert.Equal(8, second.Count);
+        foreach (var message in isRenewed ? second : [])
+            _group.Run(Settle(Settlement.Renew, Text(message.Number), message.State.Token, Lease));
+        _group.Time += Lease - 1;
+        Assert.Empty(TakeAll());
+        var counts = new List<int>();
+        for (var i = 0; i < Lease; i++)
+        {
+            _group.Time++;
+            counts.Add(TakeAll().Count);
+        }
+
+        Assert.Equal(8, counts.Sum());
+        Assert.InRange(counts.Max(), 1, 3);
+
+        List<TakenMessage> TakeAll() => QueueTakeCommand.ReadResult(_group.Run(Take(8, attempts: 5))).Messages;
     }
 
     [Fact]

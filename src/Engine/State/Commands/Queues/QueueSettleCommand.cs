@@ -125,7 +125,7 @@ public readonly ref struct QueueSettleCommand : ICommand<QueueSettleCommand>
         switch (Settlement)
         {
             case Settlement.Renew:
-                queue.Schedule(number, Milliseconds);
+                queue.Schedule(number, QueueLease.Of(Milliseconds, number, state.Attempts));
                 break;
             case Settlement.Complete:
                 queue.Remove(number);

@@ -136,7 +136,7 @@ public readonly ref struct QueueTakeCommand : ICommand<QueueTakeCommand>
         }
 
         state = state with { Attempts = Math.Min(state.Attempts + 1, int.MaxValue), Token = context.Revision };
-        queue.Update(number, state, Lease);
+        queue.Update(number, state, QueueLease.Of(Lease, number, state.Attempts));
         return new TakenMessage(number, state, queue.GetValue(number));
     }
 }
