@@ -2,6 +2,7 @@ using System.Buffers;
 using System.Net;
 using System.Net.Sockets;
 using Microsoft.Extensions.Logging.Abstractions;
+using RaftKv.Hosting;
 using RaftKv.Server.Http;
 using RaftKv.Server.Listeners;
 using RaftKv.Server.Resp.Connections;
@@ -42,7 +43,7 @@ public sealed class AllocationTests
     [InlineData(3, MostOfThree)]
     public async Task Embedded_puts_and_gets_allocate_nothing(int nodes, double most)
     {
-        await using var cluster = new TestCluster(nodes, o => o.ChangeHistoryBytes = 1 << 20, RamDisk);
+        await using var cluster = new TestCluster(nodes, Configure, RamDisk);
         await cluster.StartAllAsync();
         await cluster[0].FirstReady;
         var tenant = cluster.Nodes.Single(n => n!.Name == cluster[0].Describe().Groups[0].Leader)!.DefaultTenant;
@@ -71,7 +72,7 @@ public sealed class AllocationTests
     [Fact]
     public async Task A_Redis_client_s_SET_and_GET_allocate_nothing()
     {
-        await using var cluster = new TestCluster(1, o => o.ChangeHistoryBytes = 1 << 20, RamDisk);
+        await using var cluster = new TestCluster(1, Configure, RamDisk);
         var node = await cluster.StartAsync(0);
         await node.FirstReady;
         var context = new ServerContext(node.Executor, node.DefaultKeys, node.Describe, NullLogger.Instance)
@@ -104,6 +105,9 @@ public sealed class AllocationTests
 
         await app.StopAsync();
     }
+
+    /// <summary>The scrubber opens the log for each frame that it reads. On a slow machine, one pass lasts for all rounds.</summary>
+    private static void Configure(RaftKvOptions options) => (options.ChangeHistoryBytes, options.ScrubRate) = (1 << 20, 0);
 
     /// <summary>Asserts that one of the rounds allocates no more than the limit for each request.</summary>
     private static async Task AssertAllocatesAsync(double most, Func<Task> round)
