@@ -54,6 +54,10 @@ internal sealed class QueueDelivery
     /// <summary>What follows a failure of this attempt.</summary>
     public Settlement AfterFailure => Queue.HasDeadLetters && State.Attempts >= Queue.Options.MaxAttempts ? Settlement.DeadLetter : Settlement.Retry;
 
+    /// <summary>The part by which the group has prolonged the lease. Messages that were lost together must not return together.</summary>
+    public TimeSpan DelayAfterLoss =>
+        TimeSpan.FromMilliseconds(QueueLease.SpreadOf((long)Queue.Options.LeaseTime.TotalMilliseconds, Number, State.Attempts));
+
     private TimeSpan Left => Queue.Options.LeaseTime - Queue.Node.Time.GetElapsedTime(Volatile.Read(ref _renewedAt));
 
     /// <summary>True if the cluster may serve a request later.</summary>

@@ -15,7 +15,8 @@ public sealed class QueueOptions
 
     /// <summary>
     /// Time after which others get the messages of a node that has died, from 100 ms to a day. Defaults to 30 s. From the second attempt on,
-    /// they get them after up to twice this time, so that a message that ends its process does not meet the same others again.
+    /// they get them after up to twice this time, so that a message that ends its process is unlikely to meet the same others again. That needs
+    /// at least three attempts, and a worker that runs meanwhile.
     /// </summary>
     public TimeSpan LeaseTime { get; init => field = Allowed.Between(value, TimeSpan.FromMilliseconds(100), TimeSpan.FromDays(1)); } =
         TimeSpan.FromSeconds(30);

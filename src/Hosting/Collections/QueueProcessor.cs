@@ -80,13 +80,14 @@ internal sealed class QueueProcessor<T>(TenantQueue<T> queue, StoredQueue stored
 
     private async Task HandleAsync(QueueMessage<T> message, CancellationToken stop)
     {
-        var (delivery, failure) = (message.Delivery, default(Exception));
+        var (delivery, failure, hasBegun) = (message.Delivery, default(Exception), false);
         try
         {
             var either = new CancellationSignal(stored.Node.Logger, stored.Node.Time);
             using var onStop = either.CancelWith(stop);
             using var onLoss = either.CancelWith(message.Lost);
-            if (!IsStopped() && !message.Lost.IsCancellationRequested)
+            hasBegun = !IsStopped() && !message.Lost.IsCancellationRequested;
+            if (hasBegun)
                 await handler(message, either.Token).ConfigureAwait(false);
         }
 #pragma warning disable CA1031 // the message keeps the exception as its error
@@ -100,8 +101,8 @@ internal sealed class QueueProcessor<T>(TenantQueue<T> queue, StoredQueue stored
         if (failure is not null && !((isStopped || isLost) && failure is OperationCanceledException))
             QueueLog.HandlerFailed(delivery, failure);
         // A loss counts, because the handler may cause it at each attempt.
-        var (settlement, delay, error) = isStopped ? (Settlement.Release, TimeSpan.Zero, null)
-            : isLost ? (delivery.AfterFailure, TimeSpan.Zero, "The worker could not renew the message in time.")
+        var (settlement, delay, error) = isStopped || !hasBegun ? (Settlement.Release, TimeSpan.Zero, null)
+            : isLost ? (delivery.AfterFailure, delivery.DelayAfterLoss, "The worker could not renew the message in time.")
             : failure is null ? (Settlement.Complete, TimeSpan.Zero, default(string))
             : (delivery.AfterFailure, stored.Options.DelayAfter(message.Attempt), QueueMessage<T>.Describe(failure));
         // The loss does not end the repetitions: the group accepts the request until another worker has taken the message.

@@ -1,8 +1,10 @@
+using System.Text;
 using System.Threading.Channels;
 using Microsoft.Extensions.Logging;
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Queues;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
 using RaftKv.Hosting;
@@ -95,6 +97,25 @@ public sealed class QueueWorkerTests : IAsyncLifetime, IDisposable
         Assert.Equal(2, await _attempts.Reader.ReadAsync(Patience));
         await StopAsync(processing);
         Assert.DoesNotContain(_log.Drain(), e => e.Number == 40);
+    }
+
+    [Fact]
+    public async Task A_message_that_is_lost_in_its_second_attempt_keeps_the_spread_of_its_lease()
+    {
+        await (await Direct.DequeueAsync(Patience)).DisposeAsync();
+        var processing = _worker.Queue("q", new QueueOptions { LeaseTime = Lease }).ProcessAsync(BeginAsync, 1, _stop.Token);
+        Assert.Equal(2, await _attempts.Reader.ReadAsync(Patience));
+        var number = (await _cluster.Tenant.SortedSet("{q}:due").ScanAsync().SingleAsync(Patience)).Member;
+        var spread = QueueLease.SpreadOf((long)Lease.TotalMilliseconds, Encoding.UTF8.GetBytes(number), 2);
+        _executor.Holds = Is(CommandKind.QueueSettle);
+        await _clock.AdvanceAsync(Lease);
+        var retry = await NextHeldAsync();
+        _executor.Holds = null;
+        var body = new ByteReader(retry.Command.Span[CommandEnvelope.Size..]);
+        Assert.True(body.TryReadBytes(out _) & body.TryReadByte(out var settlement) & body.TryReadInt64(out var delay));
+        Assert.Equal((Settlement.Retry, spread), ((Settlement)settlement, delay));
+        _executor.Inner.Submit(retry);
+        await StopAsync(processing);
     }
 
     [Fact]
