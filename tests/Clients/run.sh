@@ -3,14 +3,14 @@
 # nodes, after the leader n3 was killed, and after its restart. Between the steps it pushes its name to the list "waiting" and blocks in a pop.
 # Needs Node.js 20, redis-cli, redis-benchmark, and micromamba or Python with venv. The client libraries go into a temporary folder.
 #   RAFTKV_SERVER   the program to test; it is built if this is not set
-#   RAFTKV_PORT     the first of nine ports on 127.0.0.1; defaults to 21600
+#   RAFTKV_PORT     the first of nine ports on 127.0.0.1; defaults to 11600
 set -euo pipefail
 if [ -n "${RAFTKV_SERVER-}" ]; then RAFTKV_SERVER=$(realpath -e "$RAFTKV_SERVER"); fi
 cd "$(dirname "$0")"
 export DOTNET_CLI_TELEMETRY_OPTOUT=1 DOTNET_NOLOGO=1
 
 redis_py=7.4.0 node_redis=6.4.0 ioredis=6.2.0
-first_port=${RAFTKV_PORT:-21600}
+first_port=${RAFTKV_PORT:-11600}
 work=$(mktemp -d)
 declare -A nodes clients
 

@@ -292,8 +292,9 @@ internal sealed class RealRun
         CancellationToken end)
     {
         var total = cluster.Nodes.Count * (_options.ClientsPerNode + 2);
-        // A fixed course waits for each start. Its faults still meet full load.
-        Func<bool>? shouldPause = _options is { Script: null, Course: null } ? null : () => cluster.IsStarting;
+        // A fixed course waits for each start. Its faults still meet full load, so a loop of restarts, which kills during starts, has no pauses.
+        var hasPauses = _options.Course is not null || _options.Script?.All(step => step.Fault != Fault.RestartLoop) == true;
+        Func<bool>? shouldPause = hasPauses ? () => cluster.IsStarting : null;
         return [.. Enumerable.Range(0, total).Select(i => Task.Run(async () =>
         {
             using var worker = new Worker(cluster.Nodes[i % cluster.Nodes.Count].RespPort, i, total, _login) { ShouldPause = shouldPause };

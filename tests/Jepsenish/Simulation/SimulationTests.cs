@@ -34,6 +34,11 @@ public sealed class SimulationTests(ITestOutputHelper output)
     public void Every_cut_is_the_state_of_all_groups_at_one_moment() =>
         RunAll([.. SeedRun.With(WorkloadKinds.Cuts, (ulong)Number("RAFTKV_SEED_FROM", 1), (int)Number("RAFTKV_CUT_SEEDS", 10))]);
 
+    /// <summary>Only a tenth of the seeds has collections.</summary>
+    [Fact]
+    public void Every_promise_holds_for_collections() =>
+        RunAll([.. SeedRun.With(WorkloadKinds.Collections, (ulong)Number("RAFTKV_SEED_FROM", 1), 10)]);
+
     [Fact]
     public void Every_promise_holds_in_seeds_that_failed_once() => RunAll([.. SeedList.Read(SeedList.File).Select(s => s.Seed)]);
 

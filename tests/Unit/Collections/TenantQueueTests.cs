@@ -141,7 +141,8 @@ public sealed class TenantQueueTests : IAsyncLifetime, IDisposable
         await Mail.EnqueueAsync("a");
         var processing = Mail.ProcessAsync((_, stop) => AwaitStopAsync(begun, stop), 2, Patience);
         await begun.Task.WaitAsync(Patience);
-        var waiting = Mail.DequeueAsync(Patience);
+        // A waiter of the same queue could get the message that the handler releases.
+        var waiting = Tenant.Queue("other").DequeueAsync(Patience);
         await _cluster.Nodes[0].Node.DisposeAsync();
         await Assert.ThrowsAsync<UnavailableException>(() => processing);
         await Assert.ThrowsAsync<UnavailableException>(() => waiting);

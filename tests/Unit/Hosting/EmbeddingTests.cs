@@ -22,6 +22,9 @@ namespace RaftKv.Tests.Unit.Hosting;
 /// <summary>A node in an application, whose host and service provider create, start, stop and dispose the node in any order.</summary>
 public sealed class EmbeddingTests : IDisposable
 {
+    /// <summary>Reasons for a lack of readiness which mean that the machine has stood still.</summary>
+    private const string StallReasons = "(has not moved for|has waited|for less than 250 ms)";
+
     private readonly string _directory = Directory.CreateTempSubdirectory("raftkv-embed-").FullName;
     private readonly int _port = FreePorts.Take();
 
@@ -441,6 +444,8 @@ public sealed class EmbeddingTests : IDisposable
             if (round == 0)
                 await NodeWaits.UntilAsync(() =>
                     node.Runtime.Views.All(v => v.FeatureLevel == FeatureLevel.Current && !v.Machine.HasToCompareStates));
+            if (node.DescribeReadiness() is { Ready: false } readiness)
+                Assert.Matches(StallReasons, readiness.Reason);
             await NodeWaits.UntilAsync(() => node.IsReady && node.DescribeReadiness().Ready);
             await node.TransferLeadershipsAsync();
             Assert.Equal("this node is stopping", node.DescribeReadiness().Reason);
@@ -461,9 +466,8 @@ public sealed class EmbeddingTests : IDisposable
 
         // Another thread logs the leadership, so this line has no fixed place.
         Assert.All(all.Split("a checkpoint was taken")[..2], life => Assert.Contains("n1 leads group", life, StringComparison.Ordinal));
-        // These reasons mean that the machine has stood still.
         Assert.All(lines.Where(line => line.Contains("Warning", StringComparison.Ordinal)), warning =>
-            Assert.Matches("is not ready: .*(has not moved for|has waited|for less than 250 ms)", warning));
+            Assert.Matches($"is not ready: .*{StallReasons}", warning));
     }
 
     [Fact]

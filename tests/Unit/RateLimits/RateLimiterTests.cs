@@ -102,11 +102,13 @@ public sealed class RateLimiterTests : IDisposable
     [Fact]
     public async Task A_call_for_no_permits_waits_for_one_and_leaves_it()
     {
-        using var limiter = _tenant.RateLimiter("k", Options());
+        var clock = new ManualClock();
+        using var limiter = CreateTenant(time: clock).RateLimiter("k", Options());
         await limiter.AcquireAsync(3);
         var waiting = limiter.AcquireAsync(0).AsTask();
         Assert.False(waiting.IsCompleted);
         _group.Pass(Interval);
+        clock.Tick();
         Assert.True((await waiting.WaitAsync(Patience)).IsAcquired);
         Assert.Equal(1, await CountGrantsAsync(limiter));
     }
