@@ -1,3 +1,4 @@
+using System.Buffers;
 using System.Text;
 
 namespace RaftKv.Bench.Load;
@@ -24,6 +25,9 @@ public sealed class ReplyScanner
     /// <summary>The latest integer.</summary>
     public long LastInteger { get; private set; }
 
+    /// <summary>Buffer for the latest bulk string and its line end; null to keep none.</summary>
+    public ArrayBufferWriter<byte>? LastBulk { get; set; }
+
     /// <summary>Examines the next bytes and returns the number of replies that they complete.</summary>
     /// <exception cref="InvalidDataException">The bytes are not a known kind of reply.</exception>
     public int Feed(ReadOnlySpan<byte> bytes)
@@ -34,6 +38,7 @@ public sealed class ReplyScanner
             if (_skip > 0)
             {
                 var skipped = (int)Math.Min(_skip, bytes.Length);
+                LastBulk?.Write(bytes[..skipped]);
                 bytes = bytes[skipped..];
                 _skip -= skipped;
                 complete += _skip == 0 ? Finish() : 0;
@@ -77,6 +82,7 @@ public sealed class ReplyScanner
                 return Finish();
             case '$' when long.TryParse(line.AsSpan(1), out var length):
                 HasEmptyReply |= length < 0;
+                LastBulk?.ResetWrittenCount();
                 _skip = length < 0 ? 0 : length + 2;
                 return length < 0 ? Finish() : 0;
             case '*' when long.TryParse(line.AsSpan(1), out var elements):

@@ -13,6 +13,9 @@ internal sealed class RedisPeer(string name, int replicas) : RespPeer(name)
 {
     private int _port;
 
+    /// <summary>Ports of the primary and its replicas; null for free ones.</summary>
+    public int[]? Ports { get; init; }
+
     /// <inheritdoc/>
     public override string Description => replicas == 0
         ? "one server, appendfsync always; a write is on its disk when it is acknowledged"
@@ -26,7 +29,7 @@ internal sealed class RedisPeer(string name, int replicas) : RespPeer(name)
     public override async Task StartAsync(string directory, CancellationToken cancellation)
     {
         var program = NotInstalledException.Find("redis-server");
-        var ports = LoopbackPorts.Free(1 + replicas);
+        var ports = Ports ?? LoopbackPorts.Free(1 + replicas);
         _port = ports[0];
         foreach (var port in ports)
         {

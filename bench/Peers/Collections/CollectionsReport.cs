@@ -51,10 +51,11 @@ internal sealed class CollectionsReport(CollectionsRun run, IReadOnlyList<string
             output.WriteLine(JsonSerializer.Serialize(new { peer, step, failure }));
     }
 
-    private static double? MedianOf(IEnumerable<double?> figures) => figures.OfType<double>().ToList() is [_, ..] known ? Median.Of(known) : null;
-
-    private static string Format(double? figure) =>
+    /// <summary>Formats a figure for a table.</summary>
+    public static string Format(double? figure) =>
         figure?.ToString(figure < 10 ? "0.00" : figure < 100 ? "0.0" : "0", CultureInfo.InvariantCulture) ?? "-";
+
+    private static double? MedianOf(IEnumerable<double?> figures) => figures.OfType<double>().ToList() is [_, ..] known ? Median.Of(known) : null;
 
     private IEnumerable<Cell> Cells() => run.Works.SelectMany(IEnumerable<Cell> (work) => work == CollectionWork.HandOver
         ? [new("BLPOP p50, ms", work, result => result.P50), new("BLPOP p99, ms", work, result => result.P99)]

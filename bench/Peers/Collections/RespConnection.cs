@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.Globalization;
+using System.Text;
 using System.Text.Unicode;
 using RaftKv.Bench.Load;
 using RaftKv.Engine.Sockets;
@@ -68,6 +69,14 @@ internal sealed class RespConnection : IDisposable
 
         if (_scanner.Errors > 0 || _scanner.HasEmptyReply)
             throw new InvalidDataException(_scanner.FirstError ?? "a reply was nil or empty");
+    }
+
+    /// <summary>Like <see cref="ExchangeAsync"/>, for a batch whose last reply is an ASCII text. Returns the text.</summary>
+    public async ValueTask<string> ExchangeForTextAsync(CancellationToken cancellation)
+    {
+        var bulk = _scanner.LastBulk ??= new();
+        await ExchangeAsync(cancellation);
+        return Encoding.ASCII.GetString(bulk.WrittenSpan[..^2]);
     }
 
     /// <inheritdoc/>

@@ -13,10 +13,16 @@ internal sealed class RaftKvNodes : IEmbeddedCluster
     private readonly ConcurrentDictionary<int, byte[]> _names = new();
     private Tenant? _keys;
 
+    /// <summary>Ports of the nodes; null for free ones.</summary>
+    public int[]? Ports { get; init; }
+
+    /// <summary>The default tenant on each node. The leader that was found last is at the end.</summary>
+    public IEnumerable<Tenant> Tenants => _nodes.Select(node => node.DefaultTenant).OrderBy(tenant => tenant == _keys);
+
     /// <inheritdoc/>
     public async Task StartAsync(string directory)
     {
-        RaftKvMember[] members = [.. LoopbackPorts.Free(3).Select((port, i) => new RaftKvMember($"n{i + 1}", $"127.0.0.1:{port}"))];
+        RaftKvMember[] members = [.. (Ports ?? LoopbackPorts.Free(3)).Select((port, i) => new RaftKvMember($"n{i + 1}", $"127.0.0.1:{port}"))];
         foreach (var member in members)
             _nodes.Add(await RaftKvNode.StartAsync(
                 new RaftKvOptions { NodeName = member.Name, DataDirectory = Path.Combine(directory, member.Name), Members = members }));
