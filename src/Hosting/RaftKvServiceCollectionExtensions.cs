@@ -3,6 +3,7 @@ using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Options;
+using RaftKv.Hosting.AppSettings;
 using RaftKv.Hosting.Locks.Medallion;
 using RaftKv.Hosting.Settings;
 using RaftKv.Hosting.Tenants;
@@ -39,6 +40,7 @@ public static class RaftKvServiceCollectionExtensions
         services.Configure(configure);
         services.TryAddSingleton(provider => RaftKvNode.ForHost(provider.GetRequiredService<IOptions<RaftKvOptions>>()));
         services.AddHostedService<RaftKvHostedService>();
+        SettingsService.AddTo(services);
         services.TryAddSingleton(provider => provider.GetRequiredService<RaftKvNode>().DefaultTenant);
         services.TryAddSingleton(provider => new RaftKvSynchronizationProvider(provider.GetRequiredService<Tenant>()));
         services.TryAddSingleton<IDistributedLockProvider>(provider => provider.GetRequiredService<RaftKvSynchronizationProvider>());

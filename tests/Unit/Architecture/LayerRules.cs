@@ -125,6 +125,7 @@ internal static partial class LayerRules
         ("src/Hosting/Tenants", [
             $"{Engine}*", $"{Consensus}*", $"{Hosting}.Requests", $"{Hosting}.Locks", $"{Hosting}.Node", $"{Hosting}.Audit", $"{Hosting}.Commands",
             $"{Hosting}.Cluster.GroupChangeException", $"{Hosting}.Backup.RestoreException"]),
+        ("src/Hosting/AppSettings", [$"{Engine}*", $"{Consensus}*", $"{Hosting}.Node", $"{Hosting}.Tenants", $"{Hosting}.Watches"]),
         ("src/Hosting/Cluster", [$"{Engine}*", $"{Consensus}*", $"{Hosting}.Settings", $"{Hosting}.Requests", $"{Hosting}.Node", $"{Hosting}.Audit",
             $"{Hosting}.Tenants"]),
         ("src/Hosting/Transactions", [$"{Engine}*", $"{Consensus}*", $"{Hosting}.Requests", $"{Hosting}.Locks", $"{Hosting}.Cluster"]),

@@ -1,0 +1,73 @@
+using Microsoft.Extensions.Configuration;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging;
+using RaftKv.Hosting.Node;
+
+namespace RaftKv.Hosting.AppSettings;
+
+/// <summary>Runs a <see cref="SettingsWatcher"/> for each source in the host's configuration. Does nothing if there is none.</summary>
+/// <remarks>
+/// A host creates all hosted services, then validates options, and only then starts the first service. A constructor that reads
+/// <c>IOptions</c> fixes their values for good. So this service is the first to be created, and its creation waits for the settings.
+/// Invariant: constructors of hosted services and <c>ValidateOnStart</c> see the settings: <c>AppSettingsTests</c>.
+/// </remarks>
+internal sealed class SettingsService : IHostedService, IDisposable
+{
+    /// <summary>Allows for both first reads, and for callbacks of the application.</summary>
+    private static readonly TimeSpan MaxWait = 3 * SettingsWatcher.FirstReadTime;
+
+    private static readonly ServiceDescriptor Descriptor = ServiceDescriptor.Singleton<IHostedService, SettingsService>(Create);
+
+    private Task _watchers = Task.CompletedTask;
+    private CancellationTokenSource? _stop;
+
+    public static void AddTo(IServiceCollection services)
+    {
+        if (!services.Contains(Descriptor))
+            services.Insert(0, Descriptor);
+    }
+
+    public Task StartAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+
+    public async Task StopAsync(CancellationToken cancellationToken)
+    {
+        Dispose();
+        await _watchers.WaitAsync(cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+    }
+
+    public void Dispose()
+    {
+        using var stop = Interlocked.Exchange(ref _stop, null);
+        stop?.Cancel();
+    }
+
+    private static SettingsService Create(IServiceProvider services)
+    {
+        var service = new SettingsService();
+        List<SettingsSource> sources = [.. services.GetServices<IConfiguration>().SelectMany(SettingsSource.FindIn).Distinct()];
+        if (sources.Count > 0)
+        {
+            var (node, loggers) = (services.GetRequiredService<RaftKvNode>(), services.GetRequiredService<ILoggerFactory>());
+            var stopping = services.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping;
+            Task.Run(() => service.LoadAsync(sources, node, loggers, stopping)).GetAwaiter().GetResult();
+        }
+
+        return service;
+    }
+
+    private async Task LoadAsync(List<SettingsSource> sources, RaftKvNode node, ILoggerFactory loggers, CancellationToken stopping)
+    {
+        // If the node cannot start, its own hosted service throws the reason. The watchers log it, because a validator can fail first.
+        await node.OpenAsync(loggers, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        _stop = CancellationTokenSource.CreateLinkedTokenSource(node.Tenants.Stopping);
+        var stop = _stop.Token;
+        using var forgiving = new ForgivingLoggerFactory(loggers);
+        var saver = new SettingsSaver(node);
+        var watchers = sources.ConvertAll(source => new SettingsWatcher(source, node, saver, forgiving.CreateLogger<RaftKvNode>()));
+        var watching = watchers.Select(watcher => Task.Run(() => watcher.RunAsync(stop), CancellationToken.None));
+        _watchers = Task.WhenAll(watching.Append(saver.RunAsync(stop)));
+        await Task.WhenAll(watchers.Select(watcher => watcher.FirstRead)).WaitAsync(MaxWait, stopping)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+    }
+}

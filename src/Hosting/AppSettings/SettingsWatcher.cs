@@ -1,0 +1,168 @@
+using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Options;
+using RaftKv.Consensus.Tenants;
+using RaftKv.Engine.State;
+using RaftKv.Hosting.Tenants;
+using RaftKv.Hosting.Watches;
+
+namespace RaftKv.Hosting.AppSettings;
+
+/// <summary>
+/// Keeps a <see cref="SettingsSource"/> up to date. Each round starts a watch, reads all keys, and waits until the watch reports a change.
+/// </summary>
+/// <remarks>
+/// The watch only wakes the reader. Its changes can be older than the keys that were read, and a delete has no revision that would show it.
+/// Invariant: settings never go back in time, because only the first read can be stale: <c>AppSettingsTests</c>.
+/// Invariant: only the stop ends the rounds, and no log line has a value: <c>AppSettingsTests</c>.
+/// </remarks>
+internal sealed partial class SettingsWatcher(SettingsSource source, RaftKvNode node, SettingsSaver saver, ILogger logger)
+{
+    /// <summary>Maximum time of the first read from the cluster, and of a read from the node's own replica.</summary>
+    public static readonly TimeSpan FirstReadTime = TimeSpan.FromSeconds(5);
+
+    /// <summary>Pauses between two rounds. The shortest gathers changes for one reload. It doubles while rounds fail.</summary>
+    private static readonly TimeSpan ShortestPause = TimeSpan.FromMilliseconds(200), LongestPause = TimeSpan.FromSeconds(3);
+
+    private readonly TaskCompletionSource _firstRead = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private TimeSpan _pause = ShortestPause;
+    private List<string> _loggedSkips = [];
+    private Type? _loggedFailure;
+    private bool _isTooLarge;
+
+    /// <summary>Completes when the source has the best values that the start of the application can get.</summary>
+    public Task FirstRead => _firstRead.Task;
+
+    /// <summary>Runs until the token fires. Does not throw.</summary>
+    public async Task RunAsync(CancellationToken stop)
+    {
+        try
+        {
+            var turn = source.Watching.WaitAsync(stop);
+            // The watcher of another host fills the source.
+            if (!turn.IsCompleted)
+                _firstRead.TrySetResult();
+            await turn.ConfigureAwait(false);
+            while (!stop.IsCancellationRequested)
+            {
+                await RunRoundAsync(stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                _firstRead.TrySetResult();
+                await Task.Delay(_pause, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                _pause = _pause * 2 < LongestPause ? _pause * 2 : LongestPause;
+            }
+
+            source.Watching.Release();
+        }
+        catch (OperationCanceledException)
+        {
+            // The host has stopped before its turn.
+        }
+
+        _firstRead.TrySetResult();
+    }
+
+    /// <summary>Names an exception of the application without its message: binders and validators put values there.</summary>
+    private static string Describe(Exception error) => error.GetBaseException() is var cause && cause is OptionsValidationException invalid
+        ? $"{nameof(OptionsValidationException)} for {invalid.OptionsType.Name}"
+        : $"{cause.GetType().Name}{Environment.NewLine}{cause.StackTrace}";
+
+    private async Task RunRoundAsync(CancellationToken stop)
+    {
+        try
+        {
+            await ReadAndAwaitChangeAsync(stop).ConfigureAwait(false);
+        }
+        catch (HistoryCompactedException)
+        {
+            // The watch has lost its place. The next round reads all keys anyway.
+        }
+        catch (Exception e) when (!stop.IsCancellationRequested)
+        {
+            if (_loggedFailure != e.GetType())
+                LogUnreadable(source, e is OperationCanceledException ? "the cluster has not answered in time" : e.Message);
+            _loggedFailure = e.GetType();
+            // If the replica cannot answer either, the round ends with its exception, and the next one tries again.
+            if (!source.IsLoaded && !_isTooLarge && e is not UnknownTenantException)
+                await ReadOwnReplicaAsync(stop).ConfigureAwait(false);
+        }
+    }
+
+    private async Task ReadAndAwaitChangeAsync(CancellationToken stop)
+    {
+        using var round = CancellationTokenSource.CreateLinkedTokenSource(stop);
+        if (!FirstRead.IsCompleted)
+            round.CancelAfter(FirstReadTime);
+        // The name can belong to a new tenant since the last round.
+        var tenant = node.Tenants.Open(source.Tenant);
+        var batches = tenant.WatchAsync(source.Prefix, default, round.Token).GetAsyncEnumerator(round.Token);
+        await using (batches.ConfigureAwait(false))
+        {
+            await batches.MoveNextAsync().ConfigureAwait(false);
+            var keys = await SettingsScan.ReadAsync(o => tenant.ScanAsync(source.Prefix, o, round.Token), ReadConsistency.Linearizable)
+                .ConfigureAwait(false);
+            round.CancelAfter(Timeout.InfiniteTimeSpan);
+            _loggedFailure = null;
+            if (keys is not null)
+                saver.Request();
+            Publish(keys);
+            _firstRead.TrySetResult();
+            while (await batches.MoveNextAsync().ConfigureAwait(false))
+            {
+                if (batches.Current.Changes.Count > 0)
+                    return;
+            }
+        }
+    }
+
+    private async Task ReadOwnReplicaAsync(CancellationToken stop)
+    {
+        using var read = CancellationTokenSource.CreateLinkedTokenSource(stop);
+        read.CancelAfter(FirstReadTime);
+        var tenant = node.DefaultTenant;
+        if (source.Tenant != TenantRecord.Default)
+        {
+            // An opened tenant would ask a leader for its routes.
+            if (await node.Tenants.ReadLocalRecordAsync(source.Tenant, read.Token).ConfigureAwait(false) is not { } record)
+                return;
+            tenant = new Tenant(node.Executor, node.RoutesOf(source.Tenant, record), CommandLimits.Default, FirstReadTime);
+        }
+
+        Publish(await SettingsScan.ReadAsync(o => tenant.ScanAsync(source.Prefix, o, read.Token), ReadConsistency.Stale).ConfigureAwait(false));
+    }
+
+    private void Publish(List<KeyEntry>? keys)
+    {
+        if (keys is null && !_isTooLarge)
+            LogTooLarge(source, SettingsScan.MaxKeys, SettingsScan.MaxBytes);
+        _isTooLarge = keys is null;
+        if (keys is null)
+            return;
+        _pause = ShortestPause;
+        var settings = SettingsScan.ToSettings(keys, source.Prefix.Length, out var skipped);
+        if (skipped.Except(_loggedSkips).FirstOrDefault() is { } example)
+            LogSkipped(source, skipped.Count, example);
+        _loggedSkips = skipped;
+        try
+        {
+            source.Replace(settings);
+        }
+#pragma warning disable CA1031 // the callbacks are the application's
+        catch (Exception e)
+#pragma warning restore CA1031
+        {
+            LogCallbackFailed(source, Describe(e));
+        }
+    }
+
+    [LoggerMessage(33, LogLevel.Warning, "the settings {source} can be old or missing until the cluster returns them: {reason}")]
+    private partial void LogUnreadable(SettingsSource source, string reason);
+
+    [LoggerMessage(34, LogLevel.Error,
+        "the settings {source} are not loaded, because they have more than {maxKeys} keys or {maxBytes} bytes; remove keys, or use a longer prefix")]
+    private partial void LogTooLarge(SettingsSource source, int maxKeys, int maxBytes);
+
+    [LoggerMessage(35, LogLevel.Warning, "the settings {source} leave out keys, {count} in all: {example}")]
+    private partial void LogSkipped(SettingsSource source, int count, string example);
+
+    [LoggerMessage(36, LogLevel.Warning, "the settings {source} have changed, and a callback or validator of the application has thrown {exception}")]
+    private partial void LogCallbackFailed(SettingsSource source, string exception);
+}

@@ -1,0 +1,288 @@
+using System.Collections.Concurrent;
+using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Hosting.Server;
+using Microsoft.AspNetCore.Http.Features;
+using Microsoft.Extensions.Configuration;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Options;
+using Microsoft.Extensions.Primitives;
+using RaftKv.Hosting;
+using RaftKv.Hosting.AppSettings;
+using RaftKv.Hosting.Tenants;
+using RaftKv.Testing;
+using Xunit;
+using static RaftKv.Tests.Unit.Hosting.NodeWaits;
+using MemoryCluster = RaftKv.Testing.TestCluster;
+
+namespace RaftKv.Tests.Unit.Hosting;
+
+/// <summary>Keys of the cluster as the configuration of an application.</summary>
+public sealed class AppSettingsTests
+{
+    private readonly ConcurrentQueue<string> _log = new();
+
+    [Theory]
+    [InlineData("web")]
+    [InlineData("application")]
+    [InlineData("chained")]
+    public async Task Constructors_of_hosted_services_and_validators_see_the_settings_but_code_before_the_start_does_not(string kind)
+    {
+        await using var cluster = await StartClusterAsync();
+        await cluster.Tenant.PutAsync("settings:Shop:Limit", "7");
+        using var host = Build();
+        Assert.Null(ConfigurationOf(host)["Shop:Limit"]);
+        await host.StartAsync();
+        Assert.Equal(7, host.Services.GetServices<IHostedService>().OfType<Worker>().Single().Limit);
+        await host.StopAsync();
+
+        IHost Build()
+        {
+            if (kind == "chained")
+                return new HostBuilder().ConfigureServices(Register).ConfigureHostConfiguration(c => c.AddRaftKv("settings:")).Build();
+            if (kind == "application")
+            {
+                var application = Host.CreateEmptyApplicationBuilder(null);
+                Register(application.Services);
+                application.Configuration.AddRaftKv("settings:");
+                return application.Build();
+            }
+
+            var web = WebApplication.CreateEmptyBuilder(new());
+            web.Services.AddSingleton<IServer, NoServer>();
+            web.Configuration.AddRaftKv("settings:");
+            Register(web.Services);
+            return web.Build();
+        }
+
+        void Register(IServiceCollection services)
+        {
+            services.AddHostedService<Worker>().AddOptions<Shop>().BindConfiguration("Shop").Validate(s => s.Limit > 0).ValidateOnStart();
+            services.AddRaftKv().AddRaftKv(cluster.Nodes[0]);
+        }
+    }
+
+    [Fact]
+    public async Task New_changed_removed_and_expired_keys_arrive_also_after_the_providers_were_built_again()
+    {
+        await using var cluster = await StartClusterAsync();
+        await cluster.Tenant.PutAsync("settings:Shop:Limit", "1");
+        await cluster.Tenant.PutAsync("settings:Removed", "x");
+        await cluster.Tenant.PutAsync("settings:Expired", "x", new WriteOptions { ExpiresAfter = TimeSpan.FromHours(1) });
+        using var host = await StartHostAsync(cluster.Nodes[0], c => c.AddRaftKv("settings:").AddRaftKv("local/"));
+        var (configuration, shop) = (ConfigurationOf(host), host.Services.GetRequiredService<IOptionsMonitor<Shop>>());
+        ((ConfigurationManager)configuration).Sources.RemoveAt(0);
+        configuration.Reload();
+        Assert.Equal((1, "x", "x"), (shop.CurrentValue.Limit, configuration["Removed"], configuration["Expired"]));
+
+        await cluster.Tenant.PutAsync("settings:Shop:Limit", "2");
+        await cluster.Tenant.DeleteAsync("settings:Removed");
+        await UntilAsync(() => shop.CurrentValue.Limit == 2 && configuration["Removed"] is null);
+        await cluster.Clock.AdvanceAsync(TimeSpan.FromHours(2));
+        await cluster.Tenant.PutAsync("local/Shop:Limit", "3");
+        await UntilAsync(() => shop.CurrentValue.Limit == 3 && configuration["Expired"] is null);
+    }
+
+    [Fact]
+    public async Task Changes_during_a_reload_give_one_more_reload_with_the_latest_values_even_if_the_history_has_lost_them()
+    {
+        await using var cluster = await StartClusterAsync(configure: o => o.ChangeHistoryBytes = 1 << 20);
+        using var host = await StartHostAsync(cluster.Nodes[0], c => c.AddRaftKv("settings:"));
+        var (configuration, seen) = (ConfigurationOf(host), new ConcurrentQueue<string?>());
+        var written = new TaskCompletionSource();
+        using var callback = ChangeToken.OnChange(configuration.GetReloadToken, () =>
+        {
+            seen.Enqueue(configuration["N"]);
+            written.Task.Wait(TimeSpan.FromMinutes(2));
+        });
+        await cluster.Tenant.PutAsync("settings:N", "0");
+        await UntilAsync(() => !seen.IsEmpty);
+        for (var i = 1; i <= 30; i++)
+        {
+            await cluster.Tenant.PutAsync("settings:N", $"{i}");
+            await cluster.Tenant.PutAsync("other", new string('x', 100_000));
+        }
+
+        written.SetResult();
+        await UntilAsync(() => seen.Count > 1);
+        Assert.Equal(["0", "30"], seen);
+    }
+
+    [Fact]
+    public async Task A_value_that_the_application_refuses_is_not_logged_and_the_next_one_arrives()
+    {
+        await using var cluster = await StartClusterAsync();
+        using var host = await StartHostAsync(cluster.Nodes[0], c => c.AddRaftKv("settings:"));
+        var shop = host.Services.GetRequiredService<IOptionsMonitor<Shop>>();
+        await cluster.Tenant.PutAsync("settings:Shop:Limit", "hunter2");
+        Assert.DoesNotContain("hunter2", await AwaitEventAsync(36), StringComparison.Ordinal);
+        var limit = 0;
+        using var callback = shop.OnChange(s => Volatile.Write(ref limit, s.Limit));
+        await cluster.Tenant.PutAsync("settings:Shop:Limit", "5");
+        await UntilAsync(() => Volatile.Read(ref limit) == 5);
+    }
+
+    [Fact]
+    public async Task Keys_that_are_no_settings_are_left_out_and_too_many_bytes_keep_the_last_values()
+    {
+        await using var cluster = await StartClusterAsync();
+        var kv = cluster.Tenant;
+        await kv.PutAsync("s:limit", "lower");
+        await kv.PutAsync("s:Limit", "upper");
+        await kv.PutAsync("s:", "no name");
+        await kv.PutAsync("s:bytes"u8.ToArray(), new byte[] { 0xFF });
+        await kv.PutAsync(new byte[] { (byte)'s', (byte)':', 0xFF }, "text"u8.ToArray());
+        await kv.Hash("s:hash").PutAsync("field", "value");
+        await using var held = await kv.LockAsync("s:lock");
+        using var host = await StartHostAsync(cluster.Nodes[0], c => c.AddRaftKv("s:"));
+        var configuration = ConfigurationOf(host);
+        Assert.Equal(["Limit"], configuration.Providers.Last().GetChildKeys([], null));
+        Assert.Contains("5 in all", await AwaitEventAsync(35), StringComparison.Ordinal);
+
+        await kv.PutAsync("s:huge", new string('x', SettingsScan.MaxBytes));
+        await kv.DeleteAsync("s:Limit");
+        await AwaitEventAsync(34);
+        Assert.Equal("upper", configuration["Limit"]);
+        await kv.DeleteAsync("s:huge");
+        await UntilAsync(() => configuration["Limit"] == "lower");
+    }
+
+    [Fact]
+    public async Task A_tenant_can_be_created_after_the_start_and_again_after_a_drop()
+    {
+        await using var cluster = await StartClusterAsync();
+        var tenants = cluster.Nodes[0].Node.Tenants;
+        using var host = await StartHostAsync(cluster.Nodes[0], c => c.AddRaftKv("", "config"));
+        await AwaitEventAsync(33);
+        await (await tenants.CreateAsync("config", new TenantSettings { Partitions = 3 })).PutAsync("Color", "blue");
+        await UntilAsync(() => ConfigurationOf(host)["Color"] == "blue");
+        await tenants.DropAsync("config");
+        await (await tenants.CreateAsync("config")).PutAsync("Color", "red");
+        await UntilAsync(() => ConfigurationOf(host)["Color"] == "red");
+    }
+
+    [Fact]
+    public async Task A_killed_node_that_restarts_without_a_majority_has_the_last_values_and_follows_when_the_majority_is_back()
+    {
+        await using var cluster = await StartClusterAsync(3);
+        var (first, second) = (cluster.Nodes[0], cluster.Nodes[1]);
+        await (await first.Node.Tenants.CreateAsync("config")).PutAsync("Size", "large");
+        await first.Tenant.PutAsync("settings:Color", "blue");
+        await first.Node.AwaitAppliedAsync("settings:Color");
+        await UntilAsync(async () => await first.Node.Tenants.ReadLocalRecordAsync("config", default) is not null
+            && await first.Node.Tenants.Open("config").GetAsync("Size", new ReadOptions { Consistency = ReadConsistency.Stale }) is not null);
+        var checkpoints = first.Node.Runtime.Shards.Single().Checkpoints;
+        var before = checkpoints.Completed;
+        using (await StartHostAsync(first, c => c.AddRaftKv("settings:")))
+            await UntilAsync(() => checkpoints.Completed > before);
+        await Task.WhenAll(cluster.Nodes.Select(n => n.KillAsync()));
+        await first.RestartAsync();
+
+        using var host = await StartHostAsync(first, c => c.AddRaftKv("settings:").AddRaftKv("", "config"));
+        var configuration = ConfigurationOf(host);
+        Assert.Equal(("blue", "large"), (configuration["Color"], configuration["Size"]));
+        await AwaitEventAsync(33);
+        await second.RestartAsync();
+        await second.Tenant.PutAsync("settings:Color", "red");
+        await UntilAsync(() => configuration["Color"] == "red");
+    }
+
+    [Theory]
+    [InlineData(new ulong[] { 1, 2, 2, 2 }, 3)]
+    [InlineData(new ulong[] { 1, 2, 3, 4, 5 }, 4)]
+    public async Task Keys_are_read_until_two_scans_agree_but_at_most_four_times(ulong[] revisions, int expectedScans)
+    {
+        var scans = 0;
+        var keys = await SettingsScan.ReadAsync(_ => Keys(1, revisions[scans++]), default);
+        Assert.Equal((expectedScans, revisions[expectedScans - 1]), (scans, keys!.Single().Entry.Revision));
+    }
+
+    [Fact]
+    public async Task A_scan_ends_at_the_limit_of_keys()
+    {
+        Assert.NotNull(await SettingsScan.ReadAsync(_ => Keys(SettingsScan.MaxKeys, 1), default));
+        Assert.Null(await SettingsScan.ReadAsync(_ => Keys(SettingsScan.MaxKeys + 1, 1), default));
+    }
+
+    [Theory]
+    [InlineData("", null, "prefix")]
+    [InlineData("settings", null, "prefix")]
+    [InlineData("settings:", "no name", "tenant")]
+    public void A_wrong_argument_is_refused_at_once(string prefix, string? tenant, string parameter) =>
+        Assert.Throws<ArgumentException>(parameter, () => new ConfigurationBuilder().AddRaftKv(prefix, tenant));
+
+    private static IAsyncEnumerable<KeyEntry> Keys(int count, ulong revision) =>
+        AsyncEnumerable.Repeat(new KeyEntry("k"u8.ToArray(), new Entry(default, revision, null)), count);
+
+    private static IConfigurationRoot ConfigurationOf(IHost host) => (IConfigurationRoot)host.Services.GetRequiredService<IConfiguration>();
+
+    private static Task<MemoryCluster> StartClusterAsync(int nodes = 1, Action<RaftKvOptions>? configure = null) =>
+        MemoryCluster.StartAsync(nodes, o =>
+        {
+            o.RequestTimeout = TimeSpan.FromMinutes(1);
+            configure?.Invoke(o);
+        });
+
+    private async Task<IHost> StartHostAsync(TestNode node, Action<IConfigurationBuilder> configure)
+    {
+        var builder = Host.CreateEmptyApplicationBuilder(null);
+        configure(builder.Configuration);
+        builder.Services.AddSingleton<ILoggerProvider>(_ => new EventLog(_log));
+        builder.Services.AddRaftKv(node).AddOptions<Shop>().BindConfiguration("Shop");
+        var host = builder.Build();
+        await host.StartAsync();
+        return host;
+    }
+
+    private async Task<string> AwaitEventAsync(int number)
+    {
+        string? found = null;
+        await UntilAsync(() => (found = _log.FirstOrDefault(line => line.StartsWith($"{number}:", StringComparison.Ordinal))) is not null);
+        return found!;
+    }
+
+    private sealed class Shop
+    {
+        public int Limit { get; set; }
+    }
+
+    private sealed class Worker(IOptions<Shop> shop) : BackgroundService
+    {
+        public int Limit { get; } = shop.Value.Limit;
+
+        protected override Task ExecuteAsync(CancellationToken stoppingToken) => Task.CompletedTask;
+    }
+
+    private sealed class NoServer : IServer
+    {
+        public IFeatureCollection Features { get; } = new FeatureCollection();
+
+        public Task StartAsync<TContext>(IHttpApplication<TContext> application, CancellationToken cancellationToken)
+            where TContext : notnull => Task.CompletedTask;
+
+        public Task StopAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+
+        public void Dispose()
+        {
+        }
+    }
+
+    private sealed class EventLog(ConcurrentQueue<string> lines) : ILoggerProvider, ILogger
+    {
+        public ILogger CreateLogger(string categoryName) => this;
+
+        public IDisposable? BeginScope<TState>(TState state)
+            where TState : notnull => null;
+
+        public bool IsEnabled(LogLevel logLevel) => logLevel >= LogLevel.Warning;
+
+        public void Log<TState>(
+            LogLevel logLevel, EventId eventId, TState state, Exception? exception, Func<TState, Exception?, string> formatter) =>
+            lines.Enqueue($"{eventId.Id}: {formatter(state, exception)} {exception}");
+
+        public void Dispose()
+        {
+        }
+    }
+}
