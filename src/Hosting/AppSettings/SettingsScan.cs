@@ -32,11 +32,14 @@ internal static class SettingsScan
                     return null;
             }
 
-            if (scans == MaxScans || (earlier?.Count == keys.Count && earlier.Zip(keys, IsSame).All(static isSame => isSame)))
+            if (scans == MaxScans || AreSame(earlier, keys))
                 return keys;
             earlier = keys;
         }
     }
+
+    /// <summary>True if two scans have found the same keys at the same revisions.</summary>
+    public static bool AreSame(List<KeyEntry>? a, List<KeyEntry> b) => a?.Count == b.Count && a.Zip(b, IsSame).All(static isSame => isSame);
 
     /// <summary>Returns the settings among the keys.</summary>
     /// <param name="keys">Keys in byte order.</param>

@@ -14,9 +14,6 @@ namespace RaftKv.Hosting.AppSettings;
 /// </remarks>
 internal sealed class SettingsService : IHostedService, IDisposable
 {
-    /// <summary>Allows for both first reads, and for callbacks of the application.</summary>
-    private static readonly TimeSpan MaxWait = 3 * SettingsWatcher.FirstReadTime;
-
     private static readonly ServiceDescriptor Descriptor = ServiceDescriptor.Singleton<IHostedService, SettingsService>(Create);
 
     private Task _watchers = Task.CompletedTask;
@@ -50,13 +47,14 @@ internal sealed class SettingsService : IHostedService, IDisposable
         {
             var (node, loggers) = (services.GetRequiredService<RaftKvNode>(), services.GetRequiredService<ILoggerFactory>());
             var stopping = services.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping;
-            Task.Run(() => service.LoadAsync(sources, node, loggers, stopping)).GetAwaiter().GetResult();
+            var times = services.GetService<FirstReadTimes>() ?? FirstReadTimes.Default;
+            Task.Run(() => service.LoadAsync(sources, node, times, loggers, stopping)).GetAwaiter().GetResult();
         }
 
         return service;
     }
 
-    private async Task LoadAsync(List<SettingsSource> sources, RaftKvNode node, ILoggerFactory loggers, CancellationToken stopping)
+    private async Task LoadAsync(List<SettingsSource> sources, RaftKvNode node, FirstReadTimes times, ILoggerFactory loggers, CancellationToken stopping)
     {
         // If the node cannot start, its own hosted service throws the reason. The watchers log it, because a validator can fail first.
         await node.OpenAsync(loggers, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
@@ -64,10 +62,10 @@ internal sealed class SettingsService : IHostedService, IDisposable
         var stop = _stop.Token;
         using var forgiving = new ForgivingLoggerFactory(loggers);
         var saver = new SettingsSaver(node);
-        var watchers = sources.ConvertAll(source => new SettingsWatcher(source, node, saver, forgiving.CreateLogger<RaftKvNode>()));
+        var watchers = sources.ConvertAll(source => new SettingsWatcher(source, node, saver, times, forgiving.CreateLogger<RaftKvNode>()));
         var watching = watchers.Select(watcher => Task.Run(() => watcher.RunAsync(stop), CancellationToken.None));
         _watchers = Task.WhenAll(watching.Append(saver.RunAsync(stop)));
-        await Task.WhenAll(watchers.Select(watcher => watcher.FirstRead)).WaitAsync(MaxWait, stopping)
+        await Task.WhenAll(watchers.Select(watcher => watcher.FirstRead)).WaitAsync(times.Total, stopping)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 }

@@ -12,14 +12,11 @@ namespace RaftKv.Hosting.AppSettings;
 /// </summary>
 /// <remarks>
 /// The watch only wakes the reader. Its changes can be older than the keys that were read, and a delete has no revision that would show it.
-/// Invariant: settings never go back in time, because only the first read can be stale: <c>AppSettingsTests</c>.
+/// Settings never go back in time, because only the first read can be stale.
 /// Invariant: only the stop ends the rounds, and no log line has a value: <c>AppSettingsTests</c>.
 /// </remarks>
-internal sealed partial class SettingsWatcher(SettingsSource source, RaftKvNode node, SettingsSaver saver, ILogger logger)
+internal sealed partial class SettingsWatcher(SettingsSource source, RaftKvNode node, SettingsSaver saver, FirstReadTimes times, ILogger logger)
 {
-    /// <summary>Maximum time of the first read from the cluster, and of a read from the node's own replica.</summary>
-    public static readonly TimeSpan FirstReadTime = TimeSpan.FromSeconds(5);
-
     /// <summary>Pauses between two rounds. The shortest gathers changes for one reload. It doubles while rounds fail.</summary>
     private static readonly TimeSpan ShortestPause = TimeSpan.FromMilliseconds(200), LongestPause = TimeSpan.FromSeconds(3);
 
@@ -90,9 +87,9 @@ internal sealed partial class SettingsWatcher(SettingsSource source, RaftKvNode 
     {
         using var round = CancellationTokenSource.CreateLinkedTokenSource(stop);
         if (!FirstRead.IsCompleted)
-            round.CancelAfter(FirstReadTime);
-        // The name can belong to a new tenant since the last round.
-        var tenant = node.Tenants.Open(source.Tenant);
+            round.CancelAfter(times.Cluster);
+        // The name can belong to a new tenant since the last round. A quota that is smaller than a round would refuse every round.
+        var tenant = node.Tenants.OpenWithoutQuota(source.Tenant, times.Cluster);
         var batches = tenant.WatchAsync(source.Prefix, default, round.Token).GetAsyncEnumerator(round.Token);
         await using (batches.ConfigureAwait(false))
         {
@@ -101,10 +98,18 @@ internal sealed partial class SettingsWatcher(SettingsSource source, RaftKvNode 
                 .ConfigureAwait(false);
             round.CancelAfter(Timeout.InfiniteTimeSpan);
             _loggedFailure = null;
-            if (keys is not null)
-                saver.Request();
             Publish(keys);
             _firstRead.TrySetResult();
+            if (keys is not null)
+            {
+                // A replica that lags has forwarded the read, and its checkpoint would have older settings.
+                var local = await SettingsScan.ReadAsync(o => tenant.ScanAsync(source.Prefix, o, round.Token), ReadConsistency.Stale)
+                    .ConfigureAwait(false);
+                saver.Request();
+                if (!SettingsScan.AreSame(local, keys))
+                    return;
+            }
+
             while (await batches.MoveNextAsync().ConfigureAwait(false))
             {
                 if (batches.Current.Changes.Count > 0)
@@ -116,14 +121,14 @@ internal sealed partial class SettingsWatcher(SettingsSource source, RaftKvNode 
     private async Task ReadOwnReplicaAsync(CancellationToken stop)
     {
         using var read = CancellationTokenSource.CreateLinkedTokenSource(stop);
-        read.CancelAfter(FirstReadTime);
-        var tenant = node.DefaultTenant;
+        read.CancelAfter(times.Replica);
+        var tenant = node.Tenants.OpenWithoutQuota(source.Tenant, times.Replica);
         if (source.Tenant != TenantRecord.Default)
         {
             // An opened tenant would ask a leader for its routes.
             if (await node.Tenants.ReadLocalRecordAsync(source.Tenant, read.Token).ConfigureAwait(false) is not { } record)
                 return;
-            tenant = new Tenant(node.Executor, node.RoutesOf(source.Tenant, record), CommandLimits.Default, FirstReadTime);
+            tenant = new Tenant(node.Executor, node.RoutesOf(source.Tenant, record), CommandLimits.Default, times.Replica);
         }
 
         Publish(await SettingsScan.ReadAsync(o => tenant.ScanAsync(source.Prefix, o, read.Token), ReadConsistency.Stale).ConfigureAwait(false));

@@ -97,8 +97,7 @@ public sealed partial class TenantDirectory
     /// <exception cref="ArgumentException">The name is not allowed.</exception>
     public Tenant Open(string name)
     {
-        IKeyRouter keys = CheckName(name) == TenantRecord.Default ? new FixedRoute(PartitionRoute.Default)
-            : new TenantRoutes(_executor, name, onMissing: () => DescribeMissingAsync(name));
+        var keys = RoutesOf(name);
         TenantLimiter? limiter = null;
         // Callers can open any number of names, so an unused limiter must be collected.
         var user = _limiters?.AcquireUntilCollected(name, out limiter);
@@ -107,6 +106,12 @@ public sealed partial class TenantDirectory
             LimiterUser = user, Metrics = _metrics, Commands = Commands, Level = Level, Time = Time, Queues = Queues,
         };
     }
+
+    /// <summary>Returns a tenant for the node's own reads, which its quota neither counts nor refuses.</summary>
+    internal Tenant OpenWithoutQuota(string name, TimeSpan timeout) => new(_executor, RoutesOf(name), _limits, timeout) { Level = Level };
+
+    private IKeyRouter RoutesOf(string name) => CheckName(name) == TenantRecord.Default ? new FixedRoute(PartitionRoute.Default)
+        : new TenantRoutes(_executor, name, onMissing: () => DescribeMissingAsync(name));
 
     /// <summary>Returns a tenant and creates it if it does not exist. Operations wait until it exists.</summary>
     /// <exception cref="ArgumentException">The name is not allowed, or is that of the default tenant.</exception>

@@ -21,6 +21,8 @@ namespace RaftKv.Tests.Unit.Hosting;
 /// <summary>Keys of the cluster as the configuration of an application.</summary>
 public sealed class AppSettingsTests
 {
+    private static readonly FirstReadTimes Patient = new(TimeSpan.FromMinutes(1), TimeSpan.FromMinutes(1));
+
     private readonly ConcurrentQueue<string> _log = new();
 
     [Theory]
@@ -59,8 +61,50 @@ public sealed class AppSettingsTests
         void Register(IServiceCollection services)
         {
             services.AddHostedService<Worker>().AddOptions<Shop>().BindConfiguration("Shop").Validate(s => s.Limit > 0).ValidateOnStart();
-            services.AddRaftKv().AddRaftKv(cluster.Nodes[0]);
+            services.AddRaftKv().AddRaftKv(cluster.Nodes[0]).AddSingleton(Patient);
         }
+    }
+
+    [Fact]
+    public async Task The_application_s_own_node_starts_first_and_a_later_source_overrides_a_value_that_prevents_the_start()
+    {
+        var directory = Directory.CreateTempSubdirectory("raftkv-settings-").FullName;
+        try
+        {
+            Assert.Equal(0, await RunAsync([], write: "many"));
+            await Assert.ThrowsAsync<InvalidOperationException>(() => RunAsync([], write: "never"));
+            Assert.Equal(1, await RunAsync(["--Shop:Limit=1"], write: "7"));
+            Assert.Equal(7, await RunAsync([], write: "8"));
+        }
+        finally
+        {
+            Directory.Delete(directory, recursive: true);
+        }
+
+        async Task<int> RunAsync(string[] arguments, string write)
+        {
+            var builder = Host.CreateEmptyApplicationBuilder(null);
+            builder.Configuration.AddRaftKv("settings:").AddCommandLine(arguments);
+            builder.Services.AddSingleton(Patient).AddHostedService<Worker>().AddOptions<Shop>().BindConfiguration("Shop");
+            builder.Services.AddRaftKv(o => (o.DataDirectory, o.Groups, o.RequestTimeout) = (directory, 1, TimeSpan.FromMinutes(1)));
+            var host = builder.Build();
+            await using var disposal = (IAsyncDisposable)host;
+            await host.StartAsync();
+            await host.Services.GetRequiredService<Tenant>().PutAsync("settings:Shop:Limit", write);
+            await host.StopAsync();
+            return host.Services.GetServices<IHostedService>().OfType<Worker>().Single().Limit;
+        }
+    }
+
+    [Fact]
+    public async Task A_quota_that_is_smaller_than_one_read_of_all_partitions_does_not_refuse_the_settings()
+    {
+        await using var cluster = await StartClusterAsync();
+        var config = await cluster.Nodes[0].Node.Tenants.CreateAsync("config", new TenantSettings { Partitions = 8, MaxOperationsPerSecond = 2 });
+        await config.PutAsync("Color", "blue");
+        await UntilAsync(async () => await Record.ExceptionAsync(() => config.ScanAsync("").ToListAsync().AsTask()) is QuotaExceededException);
+        using var host = await StartHostAsync(cluster.Nodes[0], c => c.AddRaftKv("", "config"));
+        Assert.Equal("blue", ConfigurationOf(host)["Color"]);
     }
 
     [Fact]
@@ -179,7 +223,8 @@ public sealed class AppSettingsTests
         await Task.WhenAll(cluster.Nodes.Select(n => n.KillAsync()));
         await first.RestartAsync();
 
-        using var host = await StartHostAsync(first, c => c.AddRaftKv("settings:").AddRaftKv("", "config"));
+        using var host = await StartHostAsync(
+            first, c => c.AddRaftKv("settings:").AddRaftKv("", "config"), Patient with { Cluster = TimeSpan.FromMilliseconds(500) });
         var configuration = ConfigurationOf(host);
         Assert.Equal(("blue", "large"), (configuration["Color"], configuration["Size"]));
         await AwaitEventAsync(33);
@@ -224,12 +269,12 @@ public sealed class AppSettingsTests
             configure?.Invoke(o);
         });
 
-    private async Task<IHost> StartHostAsync(TestNode node, Action<IConfigurationBuilder> configure)
+    private async Task<IHost> StartHostAsync(TestNode node, Action<IConfigurationBuilder> configure, FirstReadTimes? times = null)
     {
         var builder = Host.CreateEmptyApplicationBuilder(null);
         configure(builder.Configuration);
         builder.Services.AddSingleton<ILoggerProvider>(_ => new EventLog(_log));
-        builder.Services.AddRaftKv(node).AddOptions<Shop>().BindConfiguration("Shop");
+        builder.Services.AddSingleton(times ?? Patient).AddRaftKv(node).AddOptions<Shop>().BindConfiguration("Shop");
         var host = builder.Build();
         await host.StartAsync();
         return host;
