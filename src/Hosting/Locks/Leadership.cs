@@ -17,11 +17,18 @@ public sealed class Leadership : IAsyncDisposable
     /// <summary>Fires when another process may lead.</summary>
     public CancellationToken Lost => Lock.Lost;
 
+    /// <summary>Called at each disposal, which <see cref="Lost"/> does not report.</summary>
+    internal Action? OnResigning { get; set; }
+
     /// <summary>Publishes another value to the observers of the election.</summary>
     /// <exception cref="StaleFencingTokenException">This process no longer leads. Nothing was changed.</exception>
     public async Task ProclaimAsync(string value, CancellationToken cancellationToken = default) =>
         await _tenant.PutAsync(_key, value, new WriteOptions { Lock = Lock, Lease = Lock }, cancellationToken).ConfigureAwait(false);
 
     /// <summary>Resigns and removes the published value. The next candidate becomes the leader at once.</summary>
-    public ValueTask DisposeAsync() => Lock.DisposeAsync();
+    public ValueTask DisposeAsync()
+    {
+        OnResigning?.Invoke();
+        return Lock.DisposeAsync();
+    }
 }

@@ -131,6 +131,7 @@ internal static partial class LayerRules
         ("src/Hosting/Transactions", [$"{Engine}*", $"{Consensus}*", $"{Hosting}.Requests", $"{Hosting}.Locks", $"{Hosting}.Cluster"]),
         ("src/Hosting/Collections", [$"{Engine}*", $"{Hosting}.Requests", $"{Hosting}.Transactions", $"{Hosting}.Watches",
             $"{Hosting}.Tenants.UnknownTenantException"]),
+        ("src/Hosting/Jobs", [$"{Engine}*", $"{Hosting}.Locks", $"{Hosting}.Transactions", $"{Hosting}.Collections"]),
         ("src/Hosting/Backup", [$"{Engine}*", $"{Consensus}*", $"{Hosting}.Settings", $"{Hosting}.Requests", $"{Hosting}.Node",
             $"{Hosting}.Tenants", $"{Hosting}.Cluster"]),
         ("src/Hosting/Metrics", [$"{Engine}*", $"{Consensus}*", $"{Hosting}.Requests", $"{Hosting}.Node",

@@ -1,0 +1,69 @@
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Logging;
+
+namespace RaftKv.Hosting.Jobs;
+
+/// <summary>A singleton in one host: its election, and the services that its parts share. Thread-safe.</summary>
+/// <param name="name">Name of the election.</param>
+/// <param name="tenant">Tenant of the election.</param>
+/// <param name="lockTime">See <see cref="SingletonOptions.LockTime"/>.</param>
+/// <param name="scopes">Scopes of the host.</param>
+/// <param name="logger">Logger of the host.</param>
+internal sealed partial class Singleton(string name, Tenant tenant, TimeSpan lockTime, IServiceScopeFactory scopes, ILogger logger)
+{
+    /// <summary>Pause after a request that has failed. Like timeouts, it does not follow the clock of a test.</summary>
+    private static readonly TimeSpan Backoff = TimeSpan.FromSeconds(1);
+
+    private readonly Lock _gate = new();
+    private long? _loggedAt;
+
+    public string Name => name;
+
+    public Tenant Tenant => tenant;
+
+    public TimeSpan LockTime => lockTime;
+
+    public IServiceScopeFactory Scopes => scopes;
+
+    public CancellationSignal CreateSignal() => new(logger, tenant.Time);
+
+    /// <summary>Waits before the next attempt of a request. Logs the failure, at most once a minute.</summary>
+    public async Task BackOffAsync(string action, Exception failure, CancellationToken stop)
+    {
+        lock (_gate)
+        {
+            if (!stop.IsCancellationRequested && (_loggedAt is not { } last || tenant.Time.GetElapsedTime(last) >= TimeSpan.FromMinutes(1)))
+            {
+                _loggedAt = tenant.Time.GetTimestamp();
+                LogCannot(logger, name, action, failure.Message);
+            }
+        }
+
+        await Task.Delay(Backoff, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+    }
+
+    public void LogStarts() => LogStarts(logger, name);
+
+    public void LogLost() => LogEnds(logger, null, name, "its lock is lost");
+
+    public void LogFailed(Exception exception) => LogEnds(logger, exception, name, "it has thrown");
+
+    public void LogSlow(string step) => LogSlow(logger, name, step, lockTime.TotalSeconds);
+
+    public void LogSetBack(DateTimeOffset planned, DateTimeOffset now) => LogSetBack(logger, name, planned, now);
+
+    [LoggerMessage(45, LogLevel.Warning, "singleton {name} ends on this instance: {reason}")]
+    private static partial void LogEnds(ILogger logger, Exception? exception, string name, string reason);
+
+    [LoggerMessage(46, LogLevel.Warning, "singleton {name} cannot {action}, and keeps trying: {reason}")]
+    private static partial void LogCannot(ILogger logger, string name, string action, string reason);
+
+    [LoggerMessage(47, LogLevel.Warning, "singleton {name} has not finished its {step} after {seconds} s; this instance keeps waiting for it")]
+    private static partial void LogSlow(ILogger logger, string name, string step, double seconds);
+
+    [LoggerMessage(48, LogLevel.Information, "singleton {name} starts on this instance")]
+    private static partial void LogStarts(ILogger logger, string name);
+
+    [LoggerMessage(49, LogLevel.Warning, "{name} has run until {planned:u}, but the clocks of the cluster show {now:u}; it follows the clocks")]
+    private static partial void LogSetBack(ILogger logger, string name, DateTimeOffset planned, DateTimeOffset now);
+}

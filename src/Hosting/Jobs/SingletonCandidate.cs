@@ -1,0 +1,65 @@
+using Microsoft.Extensions.Hosting;
+using RaftKv.Hosting.Locks;
+
+namespace RaftKv.Hosting.Jobs;
+
+/// <summary>Campaigns for a singleton until the host or the node stops, and runs a <see cref="SingletonTerm"/> for each leadership.</summary>
+/// <remarks>Invariant: an instance resigns, and campaigns again, only after its service has stopped (<c>SingletonTests</c>).</remarks>
+/// <param name="singleton">The singleton.</param>
+/// <param name="instance">Value that the leader publishes.</param>
+/// <param name="create">Creates the service in the scope of a leadership.</param>
+internal sealed class SingletonCandidate(Singleton singleton, string instance, Func<IServiceProvider, IHostedService> create) : BackgroundService
+{
+    private static readonly TimeSpan ShortestPause = TimeSpan.FromSeconds(1), LongestPause = TimeSpan.FromMinutes(1);
+
+    private readonly Election _election = new(singleton.Tenant, singleton.Name);
+    private readonly CancellationSignal _abort = singleton.CreateSignal();
+
+    public override async Task StopAsync(CancellationToken cancellationToken)
+    {
+        await base.StopAsync(cancellationToken).ConfigureAwait(false);
+        if (cancellationToken.IsCancellationRequested)
+            _ = _abort.CancelAsync();
+    }
+
+    protected override async Task ExecuteAsync(CancellationToken stoppingToken)
+    {
+        using var stop = CancellationTokenSource.CreateLinkedTokenSource(stoppingToken, singleton.Tenant.Queues!.Stopping);
+        var (time, pause, former) = (singleton.Tenant.Time, ShortestPause, default(HeldLock));
+        while (await CampaignAsync(former, stop.Token).ConfigureAwait(false) is { } leadership)
+        {
+            var began = time.GetTimestamp();
+            await using (leadership.ConfigureAwait(false))
+                await new SingletonTerm(singleton, leadership, stop.Token).RunAsync(create, _abort.Token).ConfigureAwait(false);
+            former = leadership.Lock;
+            if (time.GetElapsedTime(began) > LongestPause)
+                pause = ShortestPause;
+            if (leadership.Lost.IsCancellationRequested)
+                continue;
+            await Task.Delay(pause, time, stop.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            pause = pause * 2 < LongestPause ? pause * 2 : LongestPause;
+        }
+    }
+
+    /// <summary>Waits for the leadership, through any outage. Returns null at a stop.</summary>
+    private async Task<Leadership?> CampaignAsync(HeldLock? former, CancellationToken stop)
+    {
+        while (!stop.IsCancellationRequested)
+        {
+            try
+            {
+                // Locks do not age in an outage. A lock that was lost in one would keep all instances waiting for its time to live.
+                if (former is not null)
+                    await singleton.Tenant.ReleaseAsync(former).ConfigureAwait(false);
+                former = null;
+                return await _election.CampaignAsync(instance, singleton.LockTime, stop).ConfigureAwait(false);
+            }
+            catch (Exception e) when (e is RaftKvException || stop.IsCancellationRequested)
+            {
+                await singleton.BackOffAsync("take part in its election", e, stop).ConfigureAwait(false);
+            }
+        }
+
+        return null;
+    }
+}
