@@ -256,6 +256,18 @@ public enum CommandKind : byte
     [SinceLevel(3)]
     QueueDeadLetter = 194,
 
+    [SinceLevel(3)]
+    QueueList = 195,
+
+    [SinceLevel(3)]
+    QueueBrowse = 196,
+
+    [SinceLevel(3)]
+    QueueRemove = 197,
+
+    [SinceLevel(3)]
+    QueueMove = 198,
+
     // Rate limits: 200 and 201
     [SinceLevel(3)]
     TakePermits = 200,

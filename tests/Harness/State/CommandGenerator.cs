@@ -8,6 +8,7 @@ using RaftKv.Engine.State.Commands.Hashes;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Lists;
 using RaftKv.Engine.State.Commands.Previews;
+using RaftKv.Engine.State.Commands.Queues;
 using RaftKv.Engine.State.Commands.SortedSets;
 using RaftKv.Engine.State.Commands.Streams;
 using RaftKv.Engine.State.Commands.Strings;
@@ -61,6 +62,8 @@ public sealed class CommandGenerator(int seed)
             EncodePreview(into);
         else if (UsesCurrentLevel && _random.Next(24) == 0)
             TakePermitsCommand.Encode(into, Key(), _random.Next(4), 3, new RefillRate(_random.Next(1, 4), _random.Next(1, 2_000_000)));
+        else if (UsesCurrentLevel && _random.Next(48) == 0)
+            QueueListCommand.Encode(into, Time, Key(), _random.Next(2) == 0, _random.Next(2) == 0 ? Key() : []);
         else
             EncodeSimple(into);
     }
@@ -225,7 +228,7 @@ public sealed class CommandGenerator(int seed)
         {
             // The numbers of messages are revisions.
             case 6 when UsesRevisions:
-                QueueGenerator.Encode(into, _random, Key, FieldValue());
+                QueueGenerator.Encode(into, _random, Key, FieldValue(), Time);
                 break;
             case 0:
                 RandomSetCommands.Encode(into, _random, Key, Value);

@@ -7,9 +7,9 @@ namespace RaftKv.Tests.Harness.State;
 /// <summary>The commands of <see cref="CommandGenerator"/> for work queues: on one queue, or on keys that other commands use.</summary>
 internal static class QueueGenerator
 {
-    public static void Encode(PooledBuffer into, Random random, Func<byte[]> key, byte[] value)
+    public static void Encode(PooledBuffer into, Random random, Func<byte[]> key, byte[] value, long time)
     {
-        switch (random.Next(6))
+        switch (random.Next(8))
         {
             case 0:
                 QueuePeekCommand.Encode(into, random.Next(2) == 0 ? key() : QueueKeys.DueOf("q"u8));
@@ -21,6 +21,14 @@ internal static class QueueGenerator
                 var settlement = (Settlement)random.Next(5);
                 QueueSettleCommand.Encode(into, Keys(settlement == Settlement.DeadLetter), settlement, random.Next(9), "e"u8);
                 QueueSettleCommand.AddDelivery(into, key(), (ulong)random.Next(1, 99));
+                break;
+            case 4:
+                var count = random.Next(3);
+                QueueBrowseCommand.Encode(into, random.Next(2) == 0 ? "q"u8 : "d"u8, count, random.Next(9), count == 0 ? key() : []);
+                break;
+            case 5:
+                byte[] number = [.. System.Text.Encoding.ASCII.GetBytes(FormattableString.Invariant($"{random.Next(1, 99):x16}")), .. "00000"u8];
+                QueueRemoveCommand.Encode(into, "q"u8, random.Next(2) == 0 ? "d"u8 : [], number, time - random.Next(9));
                 break;
             default:
                 QueueAddCommand.Encode(into, Keys(hasTarget: false), value, random.Next(2), random.Next(2) == 0 ? [] : key());

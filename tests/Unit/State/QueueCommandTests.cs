@@ -198,6 +198,22 @@ public sealed class QueueCommandTests : IDisposable
     }
 
     [Fact]
+    public void Operators_see_log_times_after_a_move_and_remove_only_the_message_that_they_have_seen()
+    {
+        _group.Run(Add("ready"));
+        _group.Run(Add("late", delay: 500));
+        using var moved = MoveTo(_group, Hour);
+        var list = new CommandResult(moved.Query(into => QueueListCommand.Encode(into, moved.Time + 70, [], false, []))).Scan;
+        Assert.True(list.MoveNext());
+        Assert.Equal(new QueueCounts(1, 1, 0, 70), QueueCounts.Read(list.Value));
+        var page = QueueBrowseCommand.ReadResult(new CommandResult(moved.Query(into => QueueBrowseCommand.Encode(into, "q"u8, 9, 2, []))));
+        var late = page.Messages[1];
+        Assert.Equal((moved.Time, moved.Time + 500, "la", 4), (late.State.AddedAt, late.DueAt, Text(late.Value), late.Length));
+        Assert.Equal(0, moved.Run(into => QueueRemoveCommand.Encode(into, "q"u8, [], late.Number, late.State.Origin + 1)).Number);
+        Assert.Equal(1, moved.Run(into => QueueRemoveCommand.Encode(into, "q"u8, [], late.Number, late.State.Origin)).Number);
+    }
+
+    [Fact]
     public void A_queue_whose_expiry_a_client_has_changed_goes_on()
     {
         foreach (var expiry in new[] { Expiry.None, Expiry.After(Hour) })

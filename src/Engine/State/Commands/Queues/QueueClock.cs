@@ -22,6 +22,9 @@ internal static class QueueClock
     /// <summary>Returns the milliseconds by which log time is ahead of the queue's time, from the header of the sorted set.</summary>
     public static long ShiftOf(in RecordHeader due) => due.ExpireAt is > Anchor - MaxShift and < Anchor + MaxShift ? due.ExpireAt - Anchor : 0;
 
+    /// <summary>Returns milliseconds that fit a date and a duration. A client can store any score.</summary>
+    public static long Limit(double milliseconds) => (long)Math.Clamp(milliseconds, 0, Anchor);
+
     /// <summary>Returns the expiry for a write of the sorted set.</summary>
     public static Expiry ExpiryOf(in RecordHeader due) => due.ExpireAt == 0 ? Expiry.At(Anchor) : Expiry.Keep;
 }

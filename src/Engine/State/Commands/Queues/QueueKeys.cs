@@ -18,7 +18,22 @@ public static class QueueKeys
 
     private const int CountWithTarget = 2 * Target;
 
-    public static byte[] DueOf(ReadOnlySpan<byte> prefix) => [.. prefix, .. ":due"u8];
+    internal static ReadOnlySpan<byte> DueSuffix => ":due"u8;
+
+    internal static ReadOnlySpan<byte> DeadSuffix => ":dead"u8;
+
+    /// <summary>Returns the prefix of a queue's dead letters.</summary>
+    public static byte[] DeadOf(ReadOnlySpan<byte> prefix) => [.. prefix, .. DeadSuffix];
+
+    /// <summary>Returns the prefix of a queue, from the key of its sorted set or of that of its dead letters.</summary>
+    public static ReadOnlySpan<byte> PrefixOf(ReadOnlySpan<byte> due, out bool isDead)
+    {
+        var prefix = due[..^DueSuffix.Length];
+        isDead = prefix.EndsWith(DeadSuffix);
+        return isDead ? prefix[..^DeadSuffix.Length] : prefix;
+    }
+
+    public static byte[] DueOf(ReadOnlySpan<byte> prefix) => [.. prefix, .. DueSuffix];
 
     public static byte[] MessagesOf(ReadOnlySpan<byte> prefix) => [.. prefix, .. ":messages"u8];
 
