@@ -176,7 +176,12 @@ public sealed partial class Tenant
             {
                 if (Level is null || Level.IsBlocked(level) || _executor.Now >= operation.Deadline)
                     throw new UnavailableException(
-                        (CommandEnvelope.Kind(operation.Command.Span) == CommandKind.TakePermits ? "Rate limiters" : "Collections")
+                        CommandEnvelope.Kind(operation.Command.Span) switch
+                        {
+                            CommandKind.TakePermits => "Rate limiters",
+                            >= CommandKind.QueueAdd and <= CommandKind.QueueMove => "Queues",
+                            _ => "Collections",
+                        }
                         + $" need feature level {level}, which the cluster does not have: "
                         + $"{Level?.DescribeObstacle(level) ?? "upgrade all nodes"}. Nothing was changed.");
                 await Task.Delay(LevelInterval, cancellationToken).ConfigureAwait(false);

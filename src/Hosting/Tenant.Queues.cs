@@ -53,7 +53,7 @@ public sealed partial class Tenant
         var kind = CommandEnvelope.Kind(command);
         // The quota of operations has admitted the take. A refused renewal or completion would repeat the work.
         var operation = Rent<byte[]>(
-            kind == CommandKind.QueuePeek ? OperationKind.Read : OperationKind.Write, timeout,
+            kind is CommandKind.QueuePeek or CommandKind.QueueBrowse ? OperationKind.Read : OperationKind.Write, timeout,
             continues: kind is CommandKind.QueueSettle or CommandKind.QueueDeadLetter);
         operation.Address(_keys, _keys.HashOf(key));
         operation.Command.Write(command);

@@ -1,5 +1,6 @@
 using System.Runtime.CompilerServices;
 using RaftKv.Engine.State.Commands.Keys;
+using RaftKv.Engine.State.Commands.Queues;
 using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting;
@@ -55,7 +56,8 @@ public sealed partial class Tenant
     /// each key is listed once.
     /// </summary>
     private async IAsyncEnumerable<KeyEntry> MergeAsync(
-        byte[] prefix, byte[] from, byte[] end, ScanOptions options, [EnumeratorCancellation] CancellationToken cancellationToken, bool locks = false)
+        byte[] prefix, byte[] from, byte[] end, ScanOptions options, [EnumeratorCancellation] CancellationToken cancellationToken,
+        bool locks = false, bool queues = false)
     {
         ReadOnlyMemory<byte> last = from;
         for (var (isExclusive, isWhole) = (false, false); !isWhole;)
@@ -99,17 +101,13 @@ public sealed partial class Tenant
                 }
 
                 var count = (uint)(options.PageSize == 0 ? GrowPage(scan) : options.PageSize);
-                ScanCommand.Encode(
-                    operation.Command,
-                    prefix,
-                    scan.Page.Cursor.Span,
-                    scan.IsExclusive,
-                    end,
-                    count,
-                    (uint)Math.Max(PageBytes / _keys.Partitions, LeastPageBytes),
-                    options.KeysOnly,
-                    locks);
-                scan.Page = await operation.RunAsync(_executor, _readPage, cancellationToken).ConfigureAwait(false);
+                var bytes = (uint)Math.Max(PageBytes / _keys.Partitions, LeastPageBytes);
+                var cursor = scan.Page.Cursor;
+                if (queues)
+                    QueueListCommand.Encode(operation.Command, _executor.TimeOf(operation.Route.Group).Now, cursor.Span, scan.IsExclusive, end);
+                else
+                    ScanCommand.Encode(operation.Command, prefix, cursor.Span, scan.IsExclusive, end, count, bytes, options.KeysOnly, locks);
+                scan.Page = await RunAtLevelAsync(operation, _readPage, cancellationToken).ConfigureAwait(false);
                 if (scan.Page.Partition is null)
                     return false;
                 (scan.Number, scan.Position, scan.IsExclusive) = (scan.Page.Partition, 0, true);

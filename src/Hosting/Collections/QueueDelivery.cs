@@ -1,5 +1,3 @@
-using System.Security.Cryptography;
-using System.Text;
 using RaftKv.Engine.State.Commands.Queues;
 using RaftKv.Hosting.Transactions;
 using UnknownTenantException = RaftKv.Hosting.Tenants.UnknownTenantException;
@@ -36,11 +34,7 @@ internal sealed class QueueDelivery
 
     public byte[] Number { get; }
 
-    /// <summary>
-    /// The number, and a hash of the tenant, the queue and the time of adding. Numbers alone repeat in other queues and in a new cluster.
-    /// Applications store ids, so the format must not change.
-    /// </summary>
-    public string Id => field ??= $"{Encoding.UTF8.GetString(Number)}-{Convert.ToHexStringLower(HashOrigin(), 0, 7)}";
+    public string Id => field ??= Queue.IdOf(Number, State);
 
     public MessageState State { get; }
 
@@ -141,12 +135,6 @@ internal sealed class QueueDelivery
         var command = Queue.EncodeSettle(Settlement.Complete, TimeSpan.Zero, null, this);
         transaction.AddQueueCommand(Queue.DueKey, command, identity: this, onCompleted: () => End(isCompleted: true));
         _isSettling = true;
-    }
-
-    private byte[] HashOrigin()
-    {
-        var prefix = Queue.HasDeadLetters ? Queue.Prefix : Queue.Prefix[..^StoredQueue.DeadPrefixOf("").Length];
-        return SHA256.HashData(Encoding.UTF8.GetBytes(FormattableString.Invariant($"{Queue.Tenant.Name} {State.Origin} {prefix}")));
     }
 
     private void Extend(long askedAt)

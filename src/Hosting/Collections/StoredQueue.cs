@@ -1,3 +1,4 @@
+using System.Security.Cryptography;
 using System.Text;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Commands.Keys;
@@ -50,7 +51,18 @@ internal sealed class StoredQueue
 
     public StoredQueue DeadLetters => HasDeadLetters ? field ??= new(Tenant, DeadPrefixOf(Prefix), Options, hasDeadLetters: false) : this;
 
-    public static string DeadPrefixOf(string prefix) => prefix + ":dead";
+    public static string DeadPrefixOf(string prefix) => Encoding.UTF8.GetString(QueueKeys.DeadOf(Encoding.UTF8.GetBytes(prefix)));
+
+    /// <summary>
+    /// Returns the number of a message, and a hash of the tenant, the queue and the time of adding. Numbers alone repeat in other queues and in a
+    /// new cluster. Applications store ids, so the format must not change.
+    /// </summary>
+    public string IdOf(byte[] number, in MessageState state)
+    {
+        var prefix = HasDeadLetters ? Prefix : Prefix[..^DeadPrefixOf("").Length];
+        var hash = SHA256.HashData(Encoding.UTF8.GetBytes(FormattableString.Invariant($"{Tenant.Name} {state.Origin} {prefix}")));
+        return $"{Encoding.UTF8.GetString(number)}-{Convert.ToHexStringLower(hash, 0, 7)}";
+    }
 
     /// <summary>Returns the transaction if the queue can take part in it.</summary>
     public TenantTransaction Check(TenantTransaction transaction)
@@ -128,6 +140,32 @@ internal sealed class StoredQueue
             into => QueueTakeCommand.Encode(into, QueueKeys.Encode(DeadLetters._prefix, _prefix), count: 1, steps, maxAttempts: 0, lease: 1),
             cancellationToken).ConfigureAwait(false);
         return (moved, wait == 0);
+    }
+
+    /// <summary>Reads messages without taking them: see <see cref="QueueBrowseCommand"/>.</summary>
+    public async Task<(List<BrowsedMessage> Messages, byte[]? Next)> BrowseAsync(
+        byte[]? place, int count, int valueBytes, CancellationToken cancellationToken)
+    {
+        var query = CollectionCommands.Encode(into => QueueBrowseCommand.Encode(into, _prefix, count, valueBytes, place));
+        return QueueBrowseCommand.ReadResult(new CommandResult(await SendAsync(query, null, cancellationToken).ConfigureAwait(false)));
+    }
+
+    /// <summary>Reads a message with the beginning of its value. Returns null if the queue has none with this id.</summary>
+    public async Task<BrowsedMessage?> FindAsync(string id, int valueBytes, CancellationToken cancellationToken)
+    {
+        var number = Encoding.UTF8.GetBytes(id[..Math.Max(id.LastIndexOf('-'), 0)]);
+        var (messages, _) = await BrowseAsync(number, 0, valueBytes, cancellationToken).ConfigureAwait(false);
+        return messages is [var message] && IdOf(message.Number, message.State) == id ? message : null;
+    }
+
+    /// <summary>Removes a message, or moves it to a target. Returns false if the queue has none with this id.</summary>
+    public async Task<bool> RemoveAsync(string id, StoredQueue? target, CancellationToken cancellationToken)
+    {
+        if (await FindAsync(id, 0, cancellationToken).ConfigureAwait(false) is not { } message)
+            return false;
+        var command = CollectionCommands.Encode(
+            into => QueueRemoveCommand.Encode(into, _prefix, target?._prefix, message.Number, message.State.Origin));
+        return new CommandResult(await SendAsync(command, null, cancellationToken).ConfigureAwait(false)).Number != 0;
     }
 
     /// <summary>Sends a command. Returns its encoded result, which is Ok.</summary>

@@ -1,4 +1,5 @@
 using System.Diagnostics.CodeAnalysis;
+using System.Runtime.CompilerServices;
 using System.Text;
 using RaftKv.Engine.State.Commands.Queues;
 using RaftKv.Engine.State.Encoding;
@@ -20,7 +21,7 @@ namespace RaftKv.Hosting.Collections;
 [SuppressMessage("Naming", "CA1711", Justification = "It is a queue, although its messages are remote.")]
 public sealed class TenantQueue<T>
 {
-    private const int MaxConcurrency = 10_000;
+    private const int MaxConcurrency = 10_000, PeekedPage = 100;
 
     private readonly IValueSerializer<T> _serializer;
     private readonly StoredQueue _stored;
@@ -110,19 +111,36 @@ public sealed class TenantQueue<T>
 
     /// <summary>Puts the dead letters back into the queue with new attempts. Returns their number.</summary>
     /// <remarks>They move in steps, each of which is atomic. Dead letters that a worker has taken or delayed stay.</remarks>
-    public async Task<long> RetryDeadLettersAsync(CancellationToken cancellationToken = default)
+    public Task<long> RetryDeadLettersAsync(CancellationToken cancellationToken = default) => RetryDeadLettersAsync(null, cancellationToken);
+
+    /// <summary>Puts one dead letter back into the queue with new attempts. Returns false if no dead letter has this id.</summary>
+    /// <remarks>A worker of <see cref="DeadLetters"/> that has taken the message loses it.</remarks>
+    /// <param name="id">The <see cref="PeekedMessage{T}.Id"/> of the message.</param>
+    /// <param name="cancellationToken">Ends the wait.</param>
+    public Task<bool> RetryDeadLetterAsync(string id, CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(id);
+        ThrowInTransaction();
+        return _stored.HasDeadLetters ? _stored.DeadLetters.RemoveAsync(id, _stored, cancellationToken) : Task.FromResult(false);
+    }
+
+    /// <summary>Removes one message. Returns false if none has this id. For a dead letter, call it on <see cref="DeadLetters"/>.</summary>
+    /// <remarks>A worker that has taken the message loses it.</remarks>
+    /// <param name="id">The <see cref="PeekedMessage{T}.Id"/> of the message.</param>
+    /// <param name="cancellationToken">Ends the wait.</param>
+    public Task<bool> RemoveAsync(string id, CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(id);
+        ThrowInTransaction();
+        return _stored.RemoveAsync(id, null, cancellationToken);
+    }
+
+    /// <summary>Lists the messages in the order in which they are due, without taking them.</summary>
+    /// <remarks>Each page of up to 100 is one consistent read. A message that is taken, renewed or retried meanwhile can be repeated.</remarks>
+    public IAsyncEnumerable<PeekedMessage<T>> PeekAsync(CancellationToken cancellationToken = default)
     {
         ThrowInTransaction();
-        // Messages that fail again meanwhile must not prolong the call.
-        var (left, total) = (_stored.HasDeadLetters ? await DeadLetters.CountAsync(cancellationToken).ConfigureAwait(false) : 0, 0L);
-        for (var hasMore = true; hasMore && total < left;)
-        {
-            var steps = (int)Math.Min(left - total, QueueTakeCommand.MaxSteps);
-            (var moved, hasMore) = await _stored.ReviveAsync(steps, cancellationToken).ConfigureAwait(false);
-            total += moved;
-        }
-
-        return total;
+        return new GuardedEnumerable<PeekedMessage<T>>(PeekPagesAsync(cancellationToken));
     }
 
     /// <summary>Returns the number of messages, with those that are delayed or in work, and without dead letters.</summary>
@@ -143,11 +161,54 @@ public sealed class TenantQueue<T>
     /// <exception cref="ArgumentException">The transaction belongs to another tenant.</exception>
     public TenantQueue<T> In(TenantTransaction transaction) => new(Name, _serializer, _stored, _stored.Check(transaction));
 
+    /// <summary>Calls <paramref name="progress"/> with the number of moved messages after each step.</summary>
+    internal async Task<long> RetryDeadLettersAsync(Action<long>? progress, CancellationToken cancellationToken)
+    {
+        ThrowInTransaction();
+        // Messages that fail again meanwhile must not prolong the call.
+        var (left, total) = (_stored.HasDeadLetters ? await DeadLetters.CountAsync(cancellationToken).ConfigureAwait(false) : 0, 0L);
+        for (var hasMore = true; hasMore && total < left;)
+        {
+            var steps = (int)Math.Min(left - total, QueueTakeCommand.MaxSteps);
+            (var moved, hasMore) = await _stored.ReviveAsync(steps, cancellationToken).ConfigureAwait(false);
+            total += moved;
+            progress?.Invoke(total);
+        }
+
+        return total;
+    }
+
+    /// <summary>Reads a page with the beginnings of the values. <paramref name="after"/> is the Next of the previous page, or null.</summary>
+    internal async Task<(List<PeekedMessage<T>> Messages, byte[]? Next)> PeekPageAsync(
+        byte[]? after, int limit, int valueBytes, CancellationToken cancellationToken)
+    {
+        if (after is not null && !QueueBrowseCommand.IsPlace(after))
+            throw new ArgumentException(ListedElements.UnknownPlace);
+        var (messages, next) = await _stored.BrowseAsync(after, limit, valueBytes, cancellationToken).ConfigureAwait(false);
+        return (messages.ConvertAll(message => new PeekedMessage<T>(_stored, message, _serializer)), next);
+    }
+
+    /// <summary>Reads a message with the beginning of its value. Returns null if none has this id.</summary>
+    internal async Task<PeekedMessage<T>?> FindAsync(string id, int valueBytes, CancellationToken cancellationToken) =>
+        await _stored.FindAsync(id, valueBytes, cancellationToken).ConfigureAwait(false) is { } message ? new(_stored, message, _serializer) : null;
+
     private static async Task ReleaseAsync(Task<(long Wait, ulong Revision, List<QueueDelivery> Deliveries)> taking)
     {
         await ((Task)taking).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         if (taking.IsCompletedSuccessfully)
             await QueueDelivery.ReleaseAsync((await taking.ConfigureAwait(false)).Deliveries).ConfigureAwait(false);
+    }
+
+    private async IAsyncEnumerable<PeekedMessage<T>> PeekPagesAsync([EnumeratorCancellation] CancellationToken cancellationToken)
+    {
+        byte[]? next = null;
+        do
+        {
+            (var messages, next) = await PeekPageAsync(next, PeekedPage, int.MaxValue, cancellationToken).ConfigureAwait(false);
+            foreach (var message in messages)
+                yield return message;
+        }
+        while (next is not null);
     }
 
     private async ValueTask<bool> AddAsync(byte[] command, CancellationToken cancellationToken)

@@ -1,0 +1,79 @@
+using System.Runtime.CompilerServices;
+using System.Text;
+using System.Text.Unicode;
+using RaftKv.Consensus.Placement;
+using RaftKv.Engine.State.Commands.Queues;
+using RaftKv.Hosting.Collections;
+using RaftKv.Hosting.Requests;
+
+namespace RaftKv.Hosting;
+
+/// <content>The list of work queues.</content>
+public sealed partial class Tenant
+{
+    /// <summary>Pages of keys without a queue after which a page of queues ends, beside one for each partition.</summary>
+    private const int MaxEmptyPages = 32;
+
+    /// <summary>The keys of all queues whose names have no tag begin with a brace. The search begins there, and wraps around.</summary>
+    private static ReadOnlySpan<byte> FirstQueueKey => "{"u8;
+
+    /// <summary>Lists the queues that have messages or dead letters. The numbers of each queue are one consistent read.</summary>
+    /// <remarks>
+    /// The list looks through the names of all keys, up to 10,000 in a request. Queues whose names have a {tag} after other characters come last.
+    /// A queue that gets its first message or loses its last one meanwhile can be missing or repeated.
+    /// </remarks>
+    /// <exception cref="UnavailableException">The cluster does not answer, or its feature level is below 3.</exception>
+    public IAsyncEnumerable<QueueDescription> ListQueuesAsync(CancellationToken cancellationToken = default) =>
+        new GuardedEnumerable<QueueDescription>(
+            FindQueuesAsync(null, cancellationToken).Where(static found => found.Queue is not null).Select(static found => found.Queue!));
+
+    /// <summary>Returns a page of the list, and the key behind which the next one begins. An empty page need not be the last.</summary>
+    internal async Task<(List<QueueDescription> Queues, byte[]? Next)> ListQueuesAsync(byte[]? after, int limit, CancellationToken cancellationToken)
+    {
+        var (queues, emptyPages, bytes) = (new List<QueueDescription>(), 0, 0);
+        await foreach (var (key, queue) in FindQueuesAsync(after, cancellationToken).ConfigureAwait(false))
+        {
+            if (queue is not null)
+                queues.Add(queue);
+            if (queues.Count == limit || (bytes += key.Length) > PageBytes || (queue is null && ++emptyPages > MaxEmptyPages + _keys.Partitions))
+                return (queues, key.ToArray());
+        }
+
+        return (queues, null);
+    }
+
+    /// <summary>Returns null for a key that is no queue's, or whose prefix no name leads to.</summary>
+    private static QueueDescription? DescribeQueue(KeyEntry entry)
+    {
+        if (QueueCounts.Read(entry.Entry.Value.Span) is not { } counts)
+            return null;
+        var prefix = QueueKeys.PrefixOf(entry.Key.Span, out _);
+        if (!KeyPartitioner.HasTag(prefix) || !Utf8.IsValid(prefix))
+            return null;
+        return new QueueDescription
+        {
+            Name = Encoding.UTF8.GetString(prefix is [(byte)'{', .. var tag, (byte)'}'] && !tag.ContainsAny("{}"u8) ? tag : prefix),
+            Ready = counts.Ready,
+            NotDue = counts.NotDue,
+            Dead = counts.Dead,
+            OldestWait = TimeSpan.FromMilliseconds(counts.Wait),
+        };
+    }
+
+    /// <summary>Lists the queues behind a key, and between them the keys at which pages have ended.</summary>
+    private async IAsyncEnumerable<(ReadOnlyMemory<byte> Key, QueueDescription? Queue)> FindQueuesAsync(
+        byte[]? after, [EnumeratorCancellation] CancellationToken cancellationToken)
+    {
+        var first = FirstQueueKey.ToArray();
+        (byte[] From, byte[] End)[] ranges = after is not null && after.AsSpan().SequenceCompareTo(first) < 0
+            ? [(after, first)] : [(after ?? first, []), ([], first)];
+        foreach (var (from, end) in ranges)
+        {
+            await foreach (var entry in MergeAsync([], from, end, default, cancellationToken, queues: true).ConfigureAwait(false))
+            {
+                if (after is null || !entry.Key.Span.SequenceEqual(after))
+                    yield return (entry.Key, DescribeQueue(entry));
+            }
+        }
+    }
+}
