@@ -89,6 +89,7 @@ internal static partial class CommandLineRoot
             LeaseCommand.Create(),
             TransactionCommand.Create(),
             KeysCommand.Create(),
+            QueueCommand.Create(),
             SloCommand.Create(),
             CompletionCommand.Create(),
         };

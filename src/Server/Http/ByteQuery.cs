@@ -36,17 +36,11 @@ internal sealed class ByteQuery
     /// <summary>Returns the key in the path of a request. It may contain slashes, escaped or not.</summary>
     /// <param name="segment">The part of the route before the key.</param>
     /// <exception cref="ArgumentException">The path has no key.</exception>
-    public static byte[] KeyOf(HttpContext context, string segment = "keys")
-    {
-        // In route values, a slash and an escaped slash look the same.
-        var target = context.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget.Split('?')[0];
-        // The request line may contain the whole URL.
-        var start = target.StartsWith('/') ? 0 : target.IndexOf('/', target.IndexOf("://", StringComparison.Ordinal) + "://".Length);
-        for (var slashes = 1; slashes < SlashesBeforeKey && start >= 0; slashes++)
-            start = target.IndexOf('/', start + 1);
-        return start >= 0 && start + 1 < target.Length ? Unescape(target[(start + 1)..])
-            : throw new ArgumentException($"The path must end with a key: /v1/tenants/NAME/{segment}/KEY.");
-    }
+    public static byte[] KeyOf(HttpContext context, string segment = "keys") => RestOfPath(context) is { Length: > 0 } key ? Unescape(key)
+        : throw new ArgumentException($"The path must end with a key: /v1/tenants/NAME/{segment}/KEY.");
+
+    /// <summary>Returns a name that stands in the place of a key, up to the next slash that is not escaped.</summary>
+    public static byte[] NameOf(HttpContext context) => Unescape(RestOfPath(context).Split('/')[0]);
 
     /// <summary>Returns a parameter; null if the request does not have it.</summary>
     public byte[]? BytesOf(string name) => _values.GetValueOrDefault(name);
@@ -64,6 +58,18 @@ internal sealed class ByteQuery
         && (value.AsSpan().SequenceEqual("true"u8)
             || (value.AsSpan().SequenceEqual("false"u8) ? false
                 : throw new ArgumentException($"The parameter '{name}' is '{Encoding.UTF8.GetString(value)}'; it must be true or false.")));
+
+    /// <summary>Returns the path from the place of the key, as it was sent.</summary>
+    private static string RestOfPath(HttpContext context)
+    {
+        // In route values, a slash and an escaped slash look the same.
+        var target = context.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget.Split('?')[0];
+        // The request line may contain the whole URL.
+        var start = target.StartsWith('/') ? 0 : target.IndexOf('/', target.IndexOf("://", StringComparison.Ordinal) + "://".Length);
+        for (var slashes = 1; slashes < SlashesBeforeKey && start >= 0; slashes++)
+            start = target.IndexOf('/', start + 1);
+        return start >= 0 ? target[(start + 1)..] : "";
+    }
 
     /// <summary>Decodes percent-encoded text. A request line contains only ASCII characters.</summary>
     private static byte[] Unescape(string text)

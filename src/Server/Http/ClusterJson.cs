@@ -49,6 +49,9 @@ namespace RaftKv.Server.Http;
 [JsonSerializable(typeof(UpgradeResponse))]
 [JsonSerializable(typeof(KeyList))]
 [JsonSerializable(typeof(ElementResponse))]
+[JsonSerializable(typeof(QueueList))]
+[JsonSerializable(typeof(MessageList))]
+[JsonSerializable(typeof(RetryResponse))]
 [JsonSerializable(typeof(Problem))]
 [JsonSerializable(typeof(LiveStatus))]
 [JsonSerializable(typeof(NodeLoad))]
@@ -74,6 +77,8 @@ internal sealed partial class ClusterJson : JsonSerializerContext
             IList list => list.Contains(null),
             ClusterDescription cluster => cluster.Nodes.Contains(null!) || cluster.Groups.Contains(null!),
             KeyList keys => keys.Keys.Contains(null!),
+            QueueList queues => queues.Queues.Contains(null!),
+            MessageList messages => messages.Messages.Contains(null!),
             ElementResponse page => page.Elements.Any(e => e is null || e.Fields?.Contains(null!) == true),
             _ => false,
         };

@@ -60,6 +60,7 @@ internal static class HttpApi
             var keys = app.MapGroup("").WithMetadata(new RouteRights(RouteAccess.WriteTenant));
             KeyApi.Map(keys, tenants);
             ElementApi.Map(keys, tenants);
+            QueueApi.Map(keys, tenants);
             LockApi.Map(keys, tenants);
             GuardApi.Map(keys, tenants);
             LeaseApi.Map(keys, tenants);

@@ -145,8 +145,6 @@ internal static class KeyApi
         var headers = context.Response.Headers;
         SetRevision(context, entry.Revision);
         headers.CacheControl = "no-store";
-        // A value that another client has written must not run as a page of this node.
-        headers.XContentTypeOptions = "nosniff";
         if (entry.ExpiresAt is { } expiresAt)
             headers[ExpiryHeader] = expiresAt.ToString("yyyy-MM-dd'T'HH:mm:ss.fff'Z'", CultureInfo.InvariantCulture);
         if (!condition.Holds(entry.Revision))
@@ -155,12 +153,21 @@ internal static class KeyApi
             return;
         }
 
+        await WriteValueAsync(context, entry.Value);
+    }
+
+    /// <summary>Sends a stored value as the body.</summary>
+    public static async Task WriteValueAsync(HttpContext context, ReadOnlyMemory<byte> value)
+    {
+        context.Response.Headers.CacheControl = "no-store";
+        // A value that another client has written must not run as a page of this node.
+        context.Response.Headers.XContentTypeOptions = "nosniff";
         context.Response.ContentType = HttpApi.Bytes;
-        context.Response.ContentLength = entry.Value.Length;
+        context.Response.ContentLength = value.Length;
         if (context.Features.Get<IHttpMinResponseDataRateFeature>() is { } rate)
             rate.MinDataRate = JsonPieces.Slowest;
         ConnectionWait.SetWaitsForClient(context);
-        await context.Response.Body.WriteAsync(entry.Value, context.RequestAborted);
+        await context.Response.Body.WriteAsync(value, context.RequestAborted);
     }
 
     /// <summary>Reads a record. A request that waits for the memory of a long value does not hold the value meanwhile.</summary>

@@ -112,7 +112,8 @@ internal sealed record Problem(ProblemCode Code, string Detail)
         ProblemCode.TokenRequired => StatusCodes.Status401Unauthorized,
         ProblemCode.RoleNotSufficient or ProblemCode.PageRefused or ProblemCode.NotHolder => StatusCodes.Status403Forbidden,
         ProblemCode.UnknownPath or ProblemCode.UnknownTenant or ProblemCode.UnknownNode or ProblemCode.UnknownGroup or ProblemCode.UnknownKey
-            or ProblemCode.UnknownGuard or ProblemCode.UnknownToken or ProblemCode.LockFree => StatusCodes.Status404NotFound,
+            or ProblemCode.UnknownGuard or ProblemCode.UnknownToken or ProblemCode.UnknownMessage
+            or ProblemCode.LockFree => StatusCodes.Status404NotFound,
         ProblemCode.MethodNotAllowed => StatusCodes.Status405MethodNotAllowed,
         ProblemCode.AlreadyExists or ProblemCode.ChangeNotPossible or ProblemCode.LockHeld or ProblemCode.StaleToken or ProblemCode.WrongValue
             or ProblemCode.TransactionConflict => StatusCodes.Status409Conflict,

@@ -28,6 +28,7 @@ internal enum ProblemCode
     UnknownKey,
     UnknownGuard,
     UnknownToken,
+    UnknownMessage,
 
     /// <summary>The lock has neither a holder nor a waiting owner.</summary>
     LockFree,

@@ -156,6 +156,7 @@ internal static partial class LayerRules
             [$"{Engine}*", $"{Consensus}*", $"{Server}.Access", $"{Resp}.Protocol", $"{Resp}.Channels", $"{Resp}.Execution", $"{Resp}.Commands"]),
         ("src/Server/Http", [Engine, $"{Server}.Access", $"{Server}.Audit", $"{Consensus}*", Hosting, $"{Hosting}.Audit", $"{Hosting}.Settings",
             $"{Hosting}.Cluster", $"{Hosting}.Locks", $"{Hosting}.Tenants",
+            $"{Hosting}.Collections",
             $"{Hosting}.Transactions", $"{Hosting}.Watches", $"{Hosting}.Requests", $"{Hosting}.Metrics", $"{Hosting}.Backup"]),
         ("src/Server/Listeners", [Engine, $"{Engine}.Buffers", $"{Engine}.Io", $"{Engine}.Sockets", $"{Server}.Access", $"{Resp}.Connections",
             $"{Server}.Http"]),

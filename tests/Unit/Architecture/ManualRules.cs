@@ -153,7 +153,7 @@ internal static partial class ManualRules
         for (var i = 1; i < parts.Length; i++)
         {
             if (parts[i - 1] is "tenants" or "keys" or "locks" or "leases" or "groups" or "nodes" or "partitions" or "transactions"
-                or "restores" or "tokens" or "elements")
+                or "restores" or "tokens" or "elements" or "queues")
                 parts[i] = "*";
         }
 

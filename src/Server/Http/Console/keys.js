@@ -282,6 +282,7 @@ function restart() {
   say('')
   list()
   followLocks()
+  restartQueues()
   watch()
 }
 

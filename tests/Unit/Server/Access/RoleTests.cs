@@ -44,11 +44,15 @@ public sealed class RoleTests
         [RouteAccess.None] = ["getConsole", "getHealth", "getOpenApi", "getReadiness", "deleteCookie"],
         [RouteAccess.AnyToken] = ["getAccess"],
         [RouteAccess.Metrics] = ["getMetrics"],
-        [RouteAccess.ReadTenant] = ["getKey", "getLock", "listElements", "listGuards", "listKeys", "listLocks", "setCookie", "watch"],
+        [RouteAccess.ReadTenant] =
+        [
+            "getKey", "getLock", "getMessageValue", "listElements", "listGuards", "listKeys", "listLocks", "listQueues", "peekMessages", "setCookie",
+            "watch",
+        ],
         [RouteAccess.WriteTenant] =
         [
             "acquireLock", "createLease", "deleteKey", "guardKeys", "keepLease", "putKey", "releaseLock", "renewLock", "revokeLease", "transact",
-            "unguardKeys",
+            "unguardKeys", "discardDeadLetter", "retryDeadLetters",
         ],
         [RouteAccess.Administrator] =
         [

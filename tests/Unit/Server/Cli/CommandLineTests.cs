@@ -69,7 +69,7 @@ public sealed class CommandLineTests
     [InlineData("serve --id", "Required argument missing for option: '--id'.")]
     [InlineData("completion tcsh", "SHELL is 'tcsh'; allowed: bash, zsh, fish, pwsh")]
     [InlineData("bogus", "'bogus' is not a command; allowed are: serve, dev, config, status, top, cluster, node, backup, recover, restore, "
-        + "key, doctor, group, tenant, token, audit, lock, lease, txn, kv, slo, completion; see --help")]
+        + "key, doctor, group, tenant, token, audit, lock, lease, txn, kv, queue, slo, completion; see --help")]
     [InlineData("slo --target 100", "--target is '100'; allowed: a percentage above 0 and below 100, such as 99.99")]
     [InlineData("slo --target 99,9", "--target is '99,9'; allowed: a percentage above 0 and below 100, such as 99.99")]
     [InlineData("txn", "the transaction is empty; add --then with " + TransactionText.Operations)]
@@ -573,7 +573,7 @@ public sealed class CommandLineTests
                     "--undo" or "--only-survivor" or "--json" or "--if" or "--then" or "--else" or "--file"
                         or "--group" or "--index" or "--max-bytes" or "--dry-run" or "--weight" or "--ttl" or "--in-doubt" or "--ports"
                         or "--target" or "--once" or "--tenant" or "--as" or "--at" or "--rate" or "--key-file"
-                        or "--name" or "--role" or "--expires" or "--since" or "--action" => settings,
+                        or "--name" or "--role" or "--expires" or "--since" or "--action" or "--dead" => settings,
                     _ => throw new InvalidOperationException($"the example '{example}' has a flag that this test does not know"),
                 };
             }

@@ -1,4 +1,5 @@
 using Microsoft.Playwright;
+using RaftKv.Engine.State;
 using Xunit;
 using static Microsoft.Playwright.Assertions;
 
@@ -191,6 +192,28 @@ public sealed class ConsoleKeysTests(Browser browser) : IClassFixture<Browser>
         await page.RouteAsync("**/keys/k?*", route => route.AbortAsync());
         await page.GetByRole(AriaRole.Button, new() { Name = "Save" }).ClickAsync();
         await Expect(page.GetByText("It may or may not have made the change.")).ToBeVisibleAsync();
+    }
+
+    [BrowserFact]
+    public async Task Retry_puts_back_the_dead_letter_beside_the_button()
+    {
+        await using var node = await HttpNode.StartAsync();
+        node.Executor.FeatureLevel = FeatureLevel.Current;
+        var queue = node.Tenants.Open("orders").Queue("a/b");
+        foreach (var value in new[] { "<b>first</b>", "second", "third" })
+            await queue.DeadLetters.EnqueueAsync(value);
+        var page = await browser.OpenAsync(node.Address);
+        await page.GetByRole(AriaRole.Button, new() { Name = "orders", Exact = true }).ClickAsync();
+        await page.GetByRole(AriaRole.Button, new() { Name = "3 dead letters" }).ClickAsync();
+        foreach (var value in new[] { "<b>first</b>", "second" })
+        {
+            await page.GetByRole(AriaRole.Row, new() { Name = value }).GetByRole(AriaRole.Button, new() { Name = "Retry" }).ClickAsync();
+            await Expect(page.GetByText(value, new() { Exact = true })).ToHaveCountAsync(0);
+        }
+
+        Assert.Equal("third", (await queue.DeadLetters.PeekAsync().SingleAsync()).Value);
+        Assert.Equal(2, await queue.CountAsync());
+        Assert.Empty(browser.Errors);
     }
 
     private static async Task<HttpNode> StartAsync()

@@ -31,6 +31,7 @@ public sealed class OpenApiDocumentTests : IAsyncLifetime
         var node = await cluster.StartAsync(0);
         await node.FirstReady;
         await TestHashes.PutAsync(node.Executor, node.Tenants.Open("default"), "cart", ("tea", "2"), ("\xFF", "\xFF"));
+        await node.Tenants.Open("default").Queue("mail").DeadLetters.EnqueueAsync("hello");
         var server = new RespServer(new ServerContext(node.Executor, node.DefaultKeys, node.Describe, NullLogger.Instance)
         {
             Administration = new AdministrationLog(NullLogger.Instance, TimeProvider.System) { Trail = node.Audit },
@@ -91,6 +92,9 @@ public sealed class OpenApiDocumentTests : IAsyncLifetime
             ("PUT", "/v1/tenants/{name}/keys/{key}", "/v1/tenants/orders/keys/a?ttlMs=60000", "1"),
             ("GET", "/v1/tenants/{name}/keys", "/v1/tenants/orders/keys", null),
             ("GET", "/v1/tenants/{name}/elements/{key}", "/v1/tenants/default/elements/cart", null),
+            ("GET", "/v1/tenants/{name}/queues", "/v1/tenants/default/queues", null),
+            ("GET", "/v1/tenants/{name}/queues/{queue}", "/v1/tenants/default/queues/mail?dead=true", null),
+            ("POST", "/v1/tenants/{name}/queues/{queue}/retry", "/v1/tenants/default/queues/mail/retry", null),
             ("POST", "/v1/tenants/{name}/locks/{lock}", "/v1/tenants/orders/locks/a", """{"owner":"me"}"""),
             ("POST", "/v1/tenants/{name}/locks/{lock}", "/v1/tenants/orders/locks/a", """{"owner":"you"}"""),
             ("PUT", "/v1/tenants/{name}/locks/{lock}", "/v1/tenants/orders/locks/a", """{"owner":"me"}"""),

@@ -1,0 +1,145 @@
+/* Work queues of the chosen tenant, and the dead letters of one of them. */
+
+const [maxQueues, lettersPerPage] = [200, 10]
+
+let queues = []
+let queueReading = new AbortController()
+// The queue whose dead letters are shown, with the `next` of each page before the shown one; null for none.
+let letters = null
+
+/* A URL cannot contain the names . and .., but the same names in braces. */
+const queuePath = name => `${tenantPath()}/queues/${encodeURIComponent(/^\.\.?$/.test(name) ? `{${name}}` : name)}`
+
+const action = (text, className, onclick) => make('button', { type: 'button', className, onclick }, text)
+
+function sayOfQueues(text, isBad = false) {
+  $('queue-message').textContent = text
+  $('queue-message').className = isBad ? 'bad' : 'soft'
+}
+
+function restartQueues() {
+  queues = []
+  letters = null
+  $('queues').hidden = $('letters').hidden = true
+  sayOfQueues('')
+  followQueues()
+}
+
+/* Reads the queues again and again, until the next call. */
+async function followQueues() {
+  queueReading.abort()
+  queueReading = new AbortController()
+  const { signal } = queueReading
+  while (!signal.aborted) {
+    await whenVisible()
+    const start = performance.now()
+    try {
+      await readQueues(signal)
+    } catch (error) {
+      // For other failures, the list of keys shows the reason.
+      if (error.message.includes('feature level'))
+        showQueues(error.message)
+    }
+    // The node looks through all keys for queues. A tenant with many keys is read less often.
+    await pause(Math.max(2000, Math.min(20 * (performance.now() - start), 300_000)))
+  }
+}
+
+/* The first page has most queues, and the others can take long. So each page is shown, unless it lacks queues that are shown already. */
+async function readQueues(signal) {
+  const found = []
+  for (let after = ''; after !== null;) {
+    const page = await (await send(`${tenantPath()}/queues?limit=${maxQueues + 1 - found.length}${after}`, { signal })).json()
+    found.push(...page.queues)
+    after = page.next && found.length <= maxQueues ? `&after=${page.next}` : null
+    if (after === null || found.length >= queues.length) {
+      queues = [...found]
+      showQueues(found.length > maxQueues ? `the first ${maxQueues}` : '')
+    }
+  }
+}
+
+function showQueues(note) {
+  $('queues').hidden = queues.length === 0 && !note && !letters
+  $('queues-more').textContent = note
+  $('queue-list').hidden = queues.length === 0
+  const rows = queues.slice(0, maxQueues).map(({ name, ready, notDue, dead, oldestWaitMs }) => [
+    quote(name), number.format(ready), ready ? period(oldestWaitMs) : '', number.format(notDue),
+    // The title makes buttons of different queues unequal, so that `show` replaces their handlers.
+    dead ? make('button', { type: 'button', className: 'link danger', title: `Show the dead letters of ${name}`, onclick: () => openLetters(name) },
+      plural(dead, 'dead letter')) : '0'])
+  fill($('queue-list').querySelector('table'), ['Queue', '#Ready', '#Oldest has waited', '#Delayed or in work', '#Dead letters'], rows)
+}
+
+/* Shows a page of dead letters. It stays until the user acts, so that no other message moves under the pointer. */
+async function openLetters(name, afters = [], said = ['']) {
+  const opened = letters = { name, afters }
+  const query = `dead=true&limit=${lettersPerPage}${afters.length ? `&after=${afters.at(-1)}` : ''}`
+  try {
+    const page = await (await send(`${queuePath(name)}?${query}`)).json()
+    if (letters !== opened)
+      return
+    if (page.messages.length === 0 && afters.length && !page.next)
+      return openLetters(name, afters.slice(0, -1), said)
+    showLetters(opened, page)
+    sayOfQueues(...said)
+  } catch (error) {
+    if (letters === opened)
+      sayOfQueues(error.message, true)
+  }
+}
+
+function showLetters({ name, afters }, { messages, next }) {
+  $('letters').hidden = false
+  show($('letters-title'), 'Dead letters of ', quote(name))
+  $('letters-page').textContent = `Page ${number.format(afters.length + 1)}`
+  $('letters-previous').disabled = afters.length === 0
+  $('letters-previous').onclick = () => openLetters(name, afters.slice(0, -1))
+  $('letters-next').disabled = !next
+  $('letters-next').onclick = () => openLetters(name, [...afters, next])
+  $('retry-all').hidden = !canWrite() || messages.length === 0
+  $('retry-all').onclick = () => confirm(`Retry all dead letters of ${name}?`) && changeLetters(name, 'retry')
+  const rows = messages.map(message => make('tr', {},
+    make('td', {}, make('code', {}, message.id), make('div', { className: 'soft' }, 'enqueued ', stamp(message.enqueuedAt)),
+      make('div', { className: 'soft' }, 'dead since ', stamp(message.dueAt))),
+    make('td', {}, make('bdi', {}, message.error ?? '')),
+    make('td', { className: 'mono' }, make('bdi', { className: message.value === undefined ? 'soft' : '' }, shownValue(message))),
+    make('td', {}, make('span', { className: 'row' },
+      action(`Download ${size(message.bytes)}`, 'link soft', () => download(name, message.id)),
+      ...(canWrite() ? [action('Retry', '', () => changeLetters(name, 'retry', message.id)),
+        action('Discard', 'danger', () => confirm(`Delete ${message.id}?`) && changeLetters(name, 'discard', message.id))] : [])))))
+  // Equal buttons of other messages must not stay, so `show` does not fit.
+  $('letters').querySelector('tbody').replaceChildren(
+    ...(rows.length ? rows : [make('tr', {}, make('td', { className: 'soft', colSpan: 4 }, 'No dead letters.'))]))
+}
+
+function shownValue({ value, valueBase64, isCut }) {
+  const whole = value ?? `base64:${valueBase64}`
+  return isCut || whole.length > shownCharacters / 2 ? `${whole.slice(0, shownCharacters / 2)} …` : whole
+}
+
+async function changeLetters(name, change, id) {
+  const opened = letters
+  let said
+  try {
+    const answer = await send(`${queuePath(name)}/${change}${id ? `?id=${encodeURIComponent(id)}` : ''}`, { method: 'POST' })
+    said = [change === 'retry' ? `Put ${plural((await answer.json()).retried, 'dead letter')} back into the queue.` : 'Discarded.']
+  } catch (error) {
+    said = [error.message, true]
+  }
+  if (letters !== opened)
+    return
+  followQueues()
+  await openLetters(name, opened.afters, said)
+}
+
+async function download(name, id) {
+  try {
+    const value = await (await send(`${queuePath(name)}/value?dead=true&id=${encodeURIComponent(id)}`)).blob()
+    const href = URL.createObjectURL(value)
+    make('a', { href, download: id }).click()
+    setTimeout(() => URL.revokeObjectURL(href), requestTime)
+  } catch (error) {
+    sayOfQueues(error.message, true)
+  }
+}
