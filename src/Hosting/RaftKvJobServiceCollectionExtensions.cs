@@ -45,7 +45,8 @@ public static class RaftKvJobServiceCollectionExtensions
             return services;
         AddCandidate(services, key, options, (_, _) =>
         {
-            if (services.Any(s => !s.IsKeyedService && s.ServiceType == typeof(IHostedService) && s.ImplementationType == typeof(T)))
+            if (services.Any(s => !s.IsKeyedService && s.ServiceType == typeof(IHostedService)
+                && (s.ImplementationType == typeof(T) || s.ImplementationFactory is Func<IServiceProvider, T> || s.ImplementationInstance is T)))
                 throw new InvalidOperationException($"{typeof(T)} is a singleton, but AddHostedService would run it on every instance. Remove that.");
             return scope => scope.GetRequiredKeyedService<T>(key);
         });
@@ -58,9 +59,9 @@ public static class RaftKvJobServiceCollectionExtensions
     /// <para>The schedule is a singleton that puts each occurrence into the queue <c>schedule:name</c>, and handles it as
     /// <see cref="TenantQueue{T}.ProcessAsync"/> does. Runs do not overlap, unless a handler outlasts its lock. The retry of a run can follow a
     /// later run. Occurrences that are missed, in an outage or behind a long run, are made up by one run.</para>
-    /// <para>A new schedule counts from the start of its instance, and so does one whose keys were removed. A changed expression does too, unless
-    /// the former one has missed a run. While instances differ, the expression of the leader counts. After a restore, the runs since the backup
-    /// count as missed.</para>
+    /// <para>A new schedule counts from the start of its instance, and so does one whose keys were removed. While instances differ, the
+    /// expression of the leader counts, from at most five minutes before its leadership, unless the former one has missed a run. After a
+    /// restore, the runs since the backup count as missed.</para>
     /// <para>Times are those of the wall clocks of a majority of the nodes. If these go back by more than an hour, the schedule follows them
     /// after ten minutes, and can repeat occurrences.</para>
     /// </remarks>

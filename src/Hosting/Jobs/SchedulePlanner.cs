@@ -32,6 +32,9 @@ internal sealed class SchedulePlanner(Singleton singleton, CronSchedule cron, Te
     /// <summary>Time before a longer setback counts. While one node restarts, a single slow clock can be the time of the majority.</summary>
     private static readonly TimeSpan SetbackPatience = TimeSpan.FromMinutes(10);
 
+    /// <summary>Time before a leadership for which its changed expression counts, so that no occurrence falls into the hand-over.</summary>
+    private static readonly TimeSpan HandOver = TimeSpan.FromMinutes(5);
+
     /// <summary>No event reports a step of the wall clocks, so a wait reads them again after this time. That needs no request.</summary>
     private static readonly TimeSpan ClockInterval = TimeSpan.FromSeconds(1);
 
@@ -56,8 +59,10 @@ internal sealed class SchedulePlanner(Singleton singleton, CronSchedule cron, Te
         {
             try
             {
-                var (planned, setBackFrom) = await singleton.Tenant.TransactAsync(PlanAsync, new RequestOptions { Lock = leadership.Lock }, stop)
-                    .ConfigureAwait(false);
+                var (planned, setBackFrom, isSkipped) = await singleton.Tenant
+                    .TransactAsync(PlanAsync, new RequestOptions { Lock = leadership.Lock }, stop).ConfigureAwait(false);
+                if (isSkipped)
+                    singleton.LogSkipped(planned);
                 if (setBackFrom is { } former)
                     singleton.LogSetBack(former, Now);
                 var next = cron.NextAfter(planned);
@@ -93,26 +98,27 @@ internal sealed class SchedulePlanner(Singleton singleton, CronSchedule cron, Te
 
     private string Format(DateTimeOffset time) => TimeZoneInfo.ConvertTime(time, cron.Zone).ToString(TimeFormat, CultureInfo.InvariantCulture);
 
-    /// <summary>Plans the last occurrence that has come. Returns the time up to which all are planned, and the former one after a setback.</summary>
-    private async Task<(DateTimeOffset Planned, DateTimeOffset? SetBackFrom)> PlanAsync(TenantTransaction transaction)
+    /// <summary>Plans the last occurrence that has come.</summary>
+    /// <returns>The time up to which all are planned; the former one after a setback; whether an earlier occurrence still waits.</returns>
+    private async Task<(DateTimeOffset Planned, DateTimeOffset? SetBackFrom, bool IsSkipped)> PlanAsync(TenantTransaction transaction)
     {
         var stored = (await transaction.GetAsync(_key).ConfigureAwait(false))?.Text;
         var now = Now;
-        var (planned, setBackFrom) = (ReadPlanned(stored, now), default(DateTimeOffset?));
+        var (planned, setBackFrom, isSkipped) = (ReadPlanned(stored, now), default(DateTimeOffset?), false);
         if (IsSetBack(planned, now))
             (planned, setBackFrom) = (now - Time.GetElapsedTime(_setBackAt!.Value), planned);
         if (cron.LastBetween(planned, now) is { } due)
         {
-            await queue.In(transaction).EnqueueAsync(Format(due), new EnqueueOptions { Id = MessageId }).ConfigureAwait(false);
+            isSkipped = !await queue.In(transaction).EnqueueAsync(Format(due), new EnqueueOptions { Id = MessageId }).ConfigureAwait(false);
             planned = due;
         }
 
         if ($"{Format(planned)}\n{cron.Expression}\n{cron.Zone.Id}" is var state && state != stored)
             transaction.Put(_key, Encoding.UTF8.GetBytes(state));
-        return (planned, setBackFrom);
+        return (planned, setBackFrom, isSkipped);
     }
 
-    /// <summary>A new or changed expression counts from the start of this instance, unless the former expression has missed a run.</summary>
+    /// <summary>A new expression counts from the start of this instance, a changed one from its leadership unless a run was missed.</summary>
     private DateTimeOffset ReadPlanned(string? stored, DateTimeOffset now)
     {
         // The elapsed time limits a wrong date. It is not enough alone, because a test's clock advances before the cluster does.
@@ -120,7 +126,8 @@ internal sealed class SchedulePlanner(Singleton singleton, CronSchedule cron, Te
         if (stored?.Split('\n') is not [var time, var expression, var zone, ..] || ParseTime(time) is not { } planned)
             return start;
         var isSame = expression == cron.Expression && zone == cron.Zone.Id;
-        return isSame || planned > start || HasOccurred(expression, zone, planned, now) ? planned : start;
+        var from = start > now - HandOver ? start : now - HandOver;
+        return isSame || planned > from || HasOccurred(expression, zone, planned, now) ? planned : from;
     }
 
     /// <summary>True if the clocks have been far behind the plan for a while. They were wrong when it was made, or they are wrong now.</summary>

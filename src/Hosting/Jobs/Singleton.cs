@@ -52,6 +52,8 @@ internal sealed partial class Singleton(string name, Tenant tenant, TimeSpan loc
 
     public void LogSetBack(DateTimeOffset planned, DateTimeOffset now) => LogSetBack(logger, name, planned, now);
 
+    public void LogSkipped(DateTimeOffset planned) => LogSkipped(logger, name, planned);
+
     [LoggerMessage(45, LogLevel.Warning, "singleton {name} ends on this instance: {reason}")]
     private static partial void LogEnds(ILogger logger, Exception? exception, string name, string reason);
 
@@ -66,4 +68,7 @@ internal sealed partial class Singleton(string name, Tenant tenant, TimeSpan loc
 
     [LoggerMessage(49, LogLevel.Warning, "{name} has run until {planned:u}, but the clocks of the cluster show {now:u}; it follows the clocks")]
     private static partial void LogSetBack(ILogger logger, string name, DateTimeOffset planned, DateTimeOffset now);
+
+    [LoggerMessage(50, LogLevel.Warning, "{name} skips its run of {planned:u}, because an earlier one has not begun yet")]
+    private static partial void LogSkipped(ILogger logger, string name, DateTimeOffset planned);
 }

@@ -8,12 +8,22 @@ namespace RaftKv.Hosting.Jobs;
 /// <param name="singleton">The singleton.</param>
 /// <param name="instance">Value that the leader publishes.</param>
 /// <param name="create">Creates the service in the scope of a leadership.</param>
-internal sealed class SingletonCandidate(Singleton singleton, string instance, Func<IServiceProvider, IHostedService> create) : BackgroundService
+internal sealed class SingletonCandidate(Singleton singleton, string instance, Func<IServiceProvider, IHostedService> create)
+    : BackgroundService, IHostedLifecycleService
 {
     private static readonly TimeSpan ShortestPause = TimeSpan.FromSeconds(1), LongestPause = TimeSpan.FromMinutes(1);
 
     private readonly Election _election = new(singleton.Tenant, singleton.Name);
-    private readonly CancellationSignal _abort = singleton.CreateSignal();
+    private readonly CancellationSignal _stopping = singleton.CreateSignal(), _abort = singleton.CreateSignal();
+
+    public Task StartingAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+
+    public Task StartedAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+
+    /// <summary>Begins the stop of all singletons at once. Without a majority, each waits for the answer to its release until the timeout.</summary>
+    public Task StoppingAsync(CancellationToken cancellationToken) => _stopping.CancelAsync();
+
+    public Task StoppedAsync(CancellationToken cancellationToken) => Task.CompletedTask;
 
     public override async Task StopAsync(CancellationToken cancellationToken)
     {
@@ -24,7 +34,7 @@ internal sealed class SingletonCandidate(Singleton singleton, string instance, F
 
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
-        using var stop = CancellationTokenSource.CreateLinkedTokenSource(stoppingToken, singleton.Tenant.Queues!.Stopping);
+        using var stop = CancellationTokenSource.CreateLinkedTokenSource(stoppingToken, _stopping.Token, singleton.Tenant.Queues!.Stopping);
         var (time, pause, former) = (singleton.Tenant.Time, ShortestPause, default(HeldLock));
         while (await CampaignAsync(former, stop.Token).ConfigureAwait(false) is { } leadership)
         {
@@ -50,7 +60,7 @@ internal sealed class SingletonCandidate(Singleton singleton, string instance, F
             {
                 // Locks do not age in an outage. A lock that was lost in one would keep all instances waiting for its time to live.
                 if (former is not null)
-                    await singleton.Tenant.ReleaseAsync(former).ConfigureAwait(false);
+                    await singleton.Tenant.ReleaseAsync(former).AsTask().WaitAsync(stop).ConfigureAwait(false);
                 former = null;
                 return await _election.CampaignAsync(instance, singleton.LockTime, stop).ConfigureAwait(false);
             }

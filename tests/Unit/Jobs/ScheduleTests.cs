@@ -69,6 +69,7 @@ public sealed class ScheduleTests
         }
 
         Assert.Equal((0, 2), (begun.Reader.Count, await hosts.Cluster.Tenant.Queue("schedule:job").CountAsync()));
+        await hosts.WarningAsync(50);
         end.SetResult();
         await AssertRunAsync(hosts, "01T13:00");
         await AssertRunAsync(hosts, "01T14:00");
@@ -102,15 +103,20 @@ public sealed class ScheduleTests
         await AdvanceToAsync(hosts, "02T03:00");
         await AssertRunAsync(hosts, "02T02:30");
         await AdvanceToAsync(hosts, "02T12:00");
-        await StartAsync(hosts, "0 4 * * *");
+        var changed = await StartAsync(hosts, "0 4 * * *");
         await old.StopAsync(hosts.Patience);
         await AssertPlannedAsync(hosts, "02T12:");
 
-        await StartAsync(hosts);
+        await StartAsync(hosts, "30 2,8 * * *");
         await AdvanceToAsync(hosts, "03T03:00");
         await AssertPlannedAsync(hosts, "02T12:");
         await AdvanceToAsync(hosts, "03T05:00");
         await AssertRunAsync(hosts, "03T04:00");
+
+        // The instance that has waited since the day before does not make up its 08:30.
+        await AdvanceToAsync(hosts, "03T12:10");
+        await changed.StopAsync(hosts.Patience);
+        await AssertPlannedAsync(hosts, "03T12:");
     }
 
     [Theory]

@@ -186,6 +186,7 @@ public sealed class SingletonTests
         await RefusedAsync("call AddRaftKv", s => s.AddRaftKvSingleton<Idle>(), node: null);
         await RefusedAsync("call AddTenant(\"shop\")", s => s.AddRaftKvSingleton<Idle>(options: new() { Tenant = "shop" }), 0);
         await RefusedAsync("AddHostedService", s => s.AddRaftKvSingleton<Idle>().AddHostedService<Idle>(), 0);
+        await RefusedAsync("AddHostedService", s => s.AddRaftKvSingleton<Idle>().AddHostedService(_ => new Idle()), 0);
         Assert.Throws<ArgumentException>(() => new ServiceCollection().AddRaftKvSingleton<Idle>("a}"));
         Assert.Throws<ArgumentException>(
             () => new ServiceCollection().AddRaftKvSingleton<Idle>("a").AddRaftKvSingleton<Probe>("a", new() { Tenant = "default" }));
