@@ -64,6 +64,7 @@ public sealed partial class Tenant
     private async IAsyncEnumerable<(ReadOnlyMemory<byte> Key, QueueDescription? Queue)> FindQueuesAsync(
         byte[]? after, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
+        await AwaitLogTimesAsync(cancellationToken).ConfigureAwait(false);
         var first = FirstQueueKey.ToArray();
         (byte[] From, byte[] End)[] ranges = after is not null && after.AsSpan().SequenceCompareTo(first) < 0
             ? [(after, first)] : [(after ?? first, []), ([], first)];

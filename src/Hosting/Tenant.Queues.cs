@@ -60,6 +60,9 @@ public sealed partial class Tenant
         return RunAtLevelAsync(operation, CopyResult, cancellationToken);
     }
 
+    /// <summary>Waits until a tenant that was just opened knows its groups, and so their log times.</summary>
+    internal Task AwaitLogTimesAsync(CancellationToken cancellationToken) => WaitForRoutesAsync(null, cancellationToken);
+
     /// <summary>Returns the log time of a key's group, as this node knows it.</summary>
     internal long LogTimeOf(byte[] key) => _executor.TimeOf(RouteOf(key).Group).Now;
 

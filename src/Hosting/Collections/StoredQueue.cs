@@ -147,7 +147,9 @@ internal sealed class StoredQueue
         byte[]? place, int count, int valueBytes, CancellationToken cancellationToken)
     {
         var query = CollectionCommands.Encode(into => QueueBrowseCommand.Encode(into, _prefix, count, valueBytes, place));
-        return QueueBrowseCommand.ReadResult(new CommandResult(await SendAsync(query, null, cancellationToken).ConfigureAwait(false)));
+        var result = await SendAsync(query, null, cancellationToken).ConfigureAwait(false);
+        await Tenant.AwaitLogTimesAsync(cancellationToken).ConfigureAwait(false);
+        return QueueBrowseCommand.ReadResult(new CommandResult(result));
     }
 
     /// <summary>Reads a message with the beginning of its value. Returns null if the queue has none with this id.</summary>

@@ -36,8 +36,8 @@ async function followQueues() {
     try {
       await readQueues(signal)
     } catch (error) {
-      // For other failures, the list of keys shows the reason.
-      if (error.message.includes('feature level'))
+      // The list of keys shows why a tenant cannot be read at all.
+      if (!signal.aborted && (queues.length > 0 || error.status === 429 || error.message.includes('feature level')))
         showQueues(error.message)
     }
     // The node looks through all keys for queues. A tenant with many keys is read less often.
@@ -122,7 +122,8 @@ async function changeLetters(name, change, id) {
   const opened = letters
   let said
   try {
-    const answer = await send(`${queuePath(name)}/${change}${id ? `?id=${encodeURIComponent(id)}` : ''}`, { method: 'POST' })
+    // The node works on a long list for 20 s before it asks for a repetition.
+    const answer = await send(`${queuePath(name)}/${change}${id ? `?id=${encodeURIComponent(id)}` : ''}`, { method: 'POST', time: 2 * requestTime })
     said = [change === 'retry' ? `Put ${plural((await answer.json()).retried, 'dead letter')} back into the queue.` : 'Discarded.']
   } catch (error) {
     said = [error.message, true]

@@ -57,7 +57,7 @@ async function send(path, options = {}) {
   // The first header keeps the page's own requests out of the load that it shows.
   const headers = { 'RaftKv-Console': '1', ...options.headers, ...(token && { Authorization: `Bearer ${token}` }) }
   const late = new AbortController()
-  const timer = setTimeout(() => late.abort(), requestTime)
+  const timer = setTimeout(() => late.abort(), options.time ?? requestTime)
   const counting = setInterval(() => countRequests(true), 1000)
   let answer
   unanswered++

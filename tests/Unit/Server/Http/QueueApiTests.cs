@@ -48,6 +48,16 @@ public sealed class QueueApiTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task The_wait_grows_in_a_group_without_writes()
+    {
+        // Each partition gets a queue, also the one that is asked before the routes are known.
+        for (var i = 0; i < 12; i++)
+            await Orders.Queue($"q{i}").EnqueueAsync("m");
+        _node.Executor.Time += 3_600_000;
+        Assert.All((await ListAsync(100)).SelectMany(page => page.Queues), queue => Assert.InRange(queue.OldestWaitMs, 3_600_000, 3_700_000));
+    }
+
+    [Fact]
     public async Task A_page_ends_among_other_keys_and_the_first_one_has_the_queues_without_a_tag()
     {
         // Such keys end a query after 32, and others after 10,000.
