@@ -28,7 +28,7 @@ internal sealed class RaftKvCache(Tenant tenant, string keyPrefix, TimeProvider 
     /// <summary>
     /// Prefix of the keys in which <c>HybridCache</c> stores when a tag was invalidated. Without its key, a tag counts as never invalidated.
     /// </summary>
-    private const string TagPrefix = "__MSFT_HCT__";
+    public const string TagPrefix = "__MSFT_HCT__";
 
     /// <summary>A byte that is greater than every byte of UTF-8.</summary>
     private const byte AfterText = 0xFF;
@@ -40,6 +40,13 @@ internal sealed class RaftKvCache(Tenant tenant, string keyPrefix, TimeProvider 
 
     // Number of turns that have failed because the cluster did not answer.
     private int _unansweredTurns;
+
+    /// <summary>Returns the tag whose invalidation a key stores; null for the key of an entry.</summary>
+    public static string? TagOf(string key)
+    {
+        ArgumentNullException.ThrowIfNull(key);
+        return key.StartsWith(TagPrefix, StringComparison.Ordinal) ? key[TagPrefix.Length..] : null;
+    }
 
     public async Task<byte[]?> GetAsync(string key, CancellationToken token = default)
     {
@@ -67,6 +74,27 @@ internal sealed class RaftKvCache(Tenant tenant, string keyPrefix, TimeProvider 
 
     public async Task RemoveAsync(string key, CancellationToken token = default) =>
         await tenant.DeleteAsync(Encode(key), cancellationToken: token).ConfigureAwait(false);
+
+    /// <summary>
+    /// Removes an entry so that watches report it, even if it is missing: another instance may have a copy, or run its factory. Returns false
+    /// if a quota prevents the report.
+    /// </summary>
+    public async Task<bool> RemoveAndReportAsync(string key, CancellationToken token)
+    {
+        var encodedKey = Encode(key);
+        if (await tenant.DeleteAsync(encodedKey, cancellationToken: token).ConfigureAwait(false))
+            return true;
+        try
+        {
+            using var batch = tenant.CreateBatch().Put(encodedKey, ReadOnlyMemory<byte>.Empty).Delete(encodedKey);
+            await tenant.BatchAsync(batch, cancellationToken: token).ConfigureAwait(false);
+            return true;
+        }
+        catch (QuotaExceededException)
+        {
+            return false;
+        }
+    }
 
     public byte[]? Get(string key) => SynchronousCall.Run(() => GetAsync(key));
 
@@ -109,7 +137,7 @@ internal sealed class RaftKvCache(Tenant tenant, string keyPrefix, TimeProvider 
         catch (QuotaExceededException e) when (e.Quota != TenantQuota.Operations)
         {
             // The former value is out of date, and a repeated call cannot replace it. An earlier invalidation of a tag stays true.
-            if (!key.StartsWith(TagPrefix, StringComparison.Ordinal))
+            if (TagOf(key) is null)
                 await tenant.DeleteAsync(encodedKey, cancellationToken: token).ConfigureAwait(false);
             throw;
         }

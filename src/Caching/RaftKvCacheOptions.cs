@@ -22,4 +22,16 @@ public sealed class RaftKvCacheOptions
             field = value;
         }
     } = "cache:";
+
+    /// <summary>
+    /// True to drop the local copy of <c>HybridCache</c> when another instance sets or removes the entry or invalidates one of its tags.
+    /// Defaults to true. An instance with a <c>HybridCache</c> then receives each write to the cache, with its value.
+    /// </summary>
+    /// <remarks>
+    /// <para>The copy is dropped shortly after the change, not before the change returns. If the change arrives while a factory runs, the
+    /// callers get the factory's value, but it is not cached.</para>
+    /// <para>A tag counts as invalidated when the change arrives, so an entry that was made just before can be made again.</para>
+    /// <para><c>HybridCache</c> must use the registered <c>IDistributedCache</c> directly, not through a wrapper.</para>
+    /// </remarks>
+    public bool InvalidateLocalCopies { get; set; } = true;
 }

@@ -1,5 +1,6 @@
 using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Options;
 using RaftKv.Hosting;
 
@@ -15,6 +16,7 @@ public static class RaftKvCacheServiceCollectionExtensions
     /// <remarks>
     /// <para>Each read of an entry with a sliding expiration restarts its window, which costs a write. Other reads cost none.</para>
     /// <para>When the tenant has reached its quota, entries that expire soon make room for new ones.</para>
+    /// <para>A change drops the copies of <c>HybridCache</c> in other instances: <see cref="RaftKvCacheOptions.InvalidateLocalCopies"/>.</para>
     /// </remarks>
     /// <param name="services">Services of the application, with <c>AddRaftKv</c>.</param>
     /// <param name="configure">Sets the options. Null for the defaults.</param>
@@ -24,16 +26,20 @@ public static class RaftKvCacheServiceCollectionExtensions
         services.AddOptions();
         if (configure is not null)
             services.Configure(configure);
+        services.TryAddSingleton<CacheWatchService>();
+        services.AddHostedService(provider => provider.GetRequiredService<CacheWatchService>());
         return services.AddSingleton<IDistributedCache>(Create);
     }
 
-    private static RaftKvCache Create(IServiceProvider provider)
+    private static IDistributedCache Create(IServiceProvider provider)
     {
         var options = provider.GetRequiredService<IOptions<RaftKvCacheOptions>>().Value;
         var tenant = options.Tenant is not { } name
             ? provider.GetRequiredService<Tenant>()
             : provider.GetKeyedService<Tenant>(name)
                 ?? throw new InvalidOperationException($"The tenant '{name}' of the cache is not registered: call AddTenant(\"{name}\").");
-        return new RaftKvCache(tenant, options.KeyPrefix, provider.GetService<TimeProvider>() ?? TimeProvider.System);
+        var cache = new RaftKvCache(tenant, options.KeyPrefix, provider.GetService<TimeProvider>() ?? TimeProvider.System);
+        var watches = provider.GetRequiredService<CacheWatchService>();
+        return options.InvalidateLocalCopies ? new WatchedCache(cache, () => watches.StartWatch(tenant, options.KeyPrefix)) : cache;
     }
 }

@@ -141,7 +141,7 @@ internal static partial class LayerRules
         ("src/Testing/Machines", [$"{Engine}*", $"{Consensus}*"]),
         ("src/Testing", [$"{Engine}*", $"{Consensus}*", $"{Hosting}*", "RaftKv.Testing.Store", "RaftKv.Testing.Machines"]),
         // Only the public API: it compiles against the package like any application.
-        ("src/Caching", [Hosting]),
+        ("src/Caching", [Hosting, $"{Hosting}.Watches"]),
         ("src/Server/Audit", [$"{Hosting}.Audit"]),
         ("src/Server/Access", [$"{Consensus}.Tenants"]),
         ("src/Server/Resp/Protocol", [Engine, $"{Engine}.Buffers"]),

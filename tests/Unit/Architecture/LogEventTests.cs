@@ -1,6 +1,7 @@
 using System.Reflection;
 using System.Text.RegularExpressions;
 using Microsoft.Extensions.Logging;
+using RaftKv.Caching;
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine;
 using RaftKv.Hosting;
@@ -22,6 +23,7 @@ public sealed partial class LogEventTests
     [
         ("RaftKv.Consensus.Transport", "Connections between nodes"), ("RaftKv.Consensus", "Groups"),
         ("RaftKv.Hosting.Backup", "Archive"), ("RaftKv.Hosting", "Node"),
+        ("RaftKv.Caching", "Cache"),
         ("RaftKv.Server.Audit", "Administration"), ("RaftKv.Server", "Clients"),
     ];
 
@@ -30,6 +32,7 @@ public sealed partial class LogEventTests
     [
         ("Node", "info", [1, 2, 3, 5, 6, 7, 8, 9, 10, 11, 16, 17, 18, 21]), ("Node", "debug", [19]),
         ("Node", "info", [48]),
+        ("Cache", "info", [91]),
         ("Groups", "info", [10, 31, 42, 58, 72]),
         ("Connections between nodes", "info", [1, 2, 9, 11, 12, 15, 17, 21]), ("Connections between nodes", "debug", [7, 14]),
         ("Clients", "info", [64, 81]), ("Clients", "debug", [22, 24, 63]),
@@ -38,7 +41,8 @@ public sealed partial class LogEventTests
 
     private static readonly List<(string Section, LoggerMessageAttribute Event)> Events =
     [
-        .. from assembly in new[] { typeof(Invariant), typeof(Operation), typeof(RaftKvNode), typeof(ServerHost) }.Select(t => t.Assembly)
+        .. from assembly in new[] { typeof(Invariant), typeof(Operation), typeof(RaftKvNode), typeof(ServerHost), typeof(CacheWatch) }
+               .Select(t => t.Assembly)
            from type in assembly.GetTypes()
            from method in type.GetMethods(
                BindingFlags.Instance | BindingFlags.Static | BindingFlags.Public | BindingFlags.NonPublic | BindingFlags.DeclaredOnly)
