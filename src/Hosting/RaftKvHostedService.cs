@@ -7,7 +7,7 @@ namespace RaftKv.Hosting;
 /// <summary>
 /// Starts the node before all hosted services of the application, and stops it after them, so that all of them can use
 /// it. If the node fails, the service stops the application with an exit code other than 0, because the application's
-/// state is no longer replicated.
+/// state is no longer replicated. The application does not wait while a new node searches its cluster, so that it answers liveness probes.
 /// </summary>
 internal sealed partial class RaftKvHostedService(
     RaftKvNode node, ILoggerFactory loggers, IHostApplicationLifetime lifetime, ILogger<RaftKvHostedService> logger) : IHostedLifecycleService
@@ -35,13 +35,19 @@ internal sealed partial class RaftKvHostedService(
 
     private async Task BeginAsync(CancellationToken cancellationToken)
     {
-        await node.OpenAsync(loggers, cancellationToken);
-        _ = StopApplicationOnFailureAsync();
+        var opening = node.OpenAsync(loggers, cancellationToken);
+        await await Task.WhenAny(opening, node.Searching);
+        _ = StopApplicationOnFailureAsync(opening);
     }
 
-    private async Task StopApplicationOnFailureAsync()
+    private async Task StopApplicationOnFailureAsync(Task opening)
     {
-        var reason = await node.Failure;
+        await opening.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (opening.IsCanceled)
+            return;
+        var reason = opening.Exception?.InnerException?.Message ?? await node.Failure;
+        if (node.AwaitsStop)
+            return;
         LogNodeFailed(reason);
         FailureExit.Set();
         lifetime.StopApplication();

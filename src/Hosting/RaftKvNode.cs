@@ -38,10 +38,12 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
     private readonly NodeLink _link = new();
     private readonly TaskCompletionSource<string> _failure = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly TaskCompletionSource _firstReady = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly TaskCompletionSource _searching = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly CancellationTokenSource _stopping = new();
     private readonly Lock _gate = new();
     private readonly Lazy<Task> _stopped;
     private Task? _opening;
+    private volatile string _notStarted = "this node has not started yet";
 
     // Null before the start and after a failed one. It stays after a stop, for descriptions of the node.
     private volatile RunningNode? _running;
@@ -205,10 +207,23 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
     internal bool RecoversByRestart => _running is { RecoversByRestart: true };
 
     /// <summary>
+    /// True if the node has failed because it was removed while it ran, and would join again at its next start. Its process must not exit:
+    /// Kubernetes would restart it before the operator has lowered the number of replicas.
+    /// </summary>
+    internal bool AwaitsStop => _running is { AwaitsStop: true };
+
+    /// <summary>Completes when the start begins to wait for other nodes, which can take any time; never if it does not.</summary>
+    internal Task Searching => _searching.Task;
+
+    /// <summary>
     /// Starts a node: opens and recovers its data directory, listens for its peers and connects to them. Returns when the
     /// node accepts requests. Groups can still be without a leader: await <see cref="FirstReady"/>, so that the first requests
     /// do not spend their timeout on the election.
     /// </summary>
+    /// <remarks>
+    /// With a DNS name or a list in <see cref="RaftKvOptions.Join"/>, the start of a new node returns when the node has a cluster. So start
+    /// all nodes of a new cluster before you await one of them.
+    /// </remarks>
     /// <exception cref="ArgumentException">An option is not allowed.</exception>
     /// <exception cref="RaftKvStartException">The data directory is damaged, in use or of another node, or the port is in
     /// use.</exception>
@@ -349,7 +364,7 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
 
     /// <summary>Returns whether this node is ready, and the reasons if it is not.</summary>
     public ReadinessDescription DescribeReadiness() => _running?.DescribeReadiness()
-        ?? new(Name, false, _stopping.IsCancellationRequested ? "this node has stopped" : "this node has not started yet", []);
+        ?? new(Name, false, _stopping.IsCancellationRequested ? "this node has stopped" : _notStarted, []);
 
     /// <summary>
     /// Transfers this node's leaderships to other nodes, within two seconds. The node still serves requests, through the
@@ -472,9 +487,10 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
             Options.Members = [new RaftKvMember(Name, NodeStarter.LastAddress(Files, Options.DataDirectory, Name))];
         NodeLog.Starting(logger, Options);
         var began = Stopwatch.GetTimestamp();
-        var open = await (Starter is null
-            ? NodeStarter.StartAsync(Options, Files, loggers, isAlone: false, canMove: choosesAddress, Metrics.Instruments, cancellationToken)
-            : Starter(loggers)).ConfigureAwait(false);
+        var discovery = Starter is null && Options.SearchesCluster ? new NodeDiscovery(Options, loggers, OnSearch) : null;
+        Task<OpenNode> Start() => Starter?.Invoke(loggers) ?? NodeStarter.StartAsync(
+            Options, Files, loggers, isAlone: false, canMove: choosesAddress, Metrics.Instruments, discovery, cancellationToken);
+        var open = await (discovery?.StartAsync(Start, cancellationToken) ?? Start()).ConfigureAwait(false);
         NodeLog.Started(logger, Name, (long)Stopwatch.GetElapsedTime(began).TotalMilliseconds, open.Recovered);
         if (choosesAddress && open.Directory.Members.Current.Members is [var single])
             NodeLog.SingleNode(logger, Name, open.Directory.FullPath, single.Address);
@@ -482,6 +498,12 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
         if (Starter is null)
             NodeLog.WarnOfOpenAccess(logger, open.Directory, Options.KeyFile);
         return open;
+    }
+
+    private void OnSearch(string state)
+    {
+        _notStarted = $"this node looks for its cluster: {state}";
+        _searching.TrySetResult();
     }
 
     private async Task StopOnceAsync()

@@ -38,6 +38,8 @@ public sealed class RaftKvOptions
     /// <summary>Provides the defaults of the Raft times.</summary>
     private static readonly RaftOptions Raft = new() { Self = 1 };
 
+    private JoinAddresses? _join;
+
     /// <summary>
     /// Name of this node, one of the members. Defaults to n1 for a single node. Allowed: 1 to 64 characters of A-Z a-z 0-9 _ . -,
     /// but not . or .. alone.
@@ -93,17 +95,47 @@ public sealed class RaftKvOptions
     public string? ClusterName { get; set => field = Allowed.If(value is null || IsName(value), value, NameRule); }
 
     /// <summary>
-    /// Address of a running cluster's member, as its peers use it: the node joins that cluster. Defaults to none.
+    /// Where a new node finds its cluster: the address of a member, or all nodes as dns:NAME:PORT or as a list. Defaults to none.
     /// </summary>
     /// <remarks>
     /// The option has an effect only while <see cref="DataDirectory"/> is new, so it can stay for later starts.
     /// <see cref="Members"/> needs this node only. The node replaces a member of the same name that the cluster cannot
     /// reach: this is how a node that has lost its disk returns.
+    /// <para>
+    /// With <c>dns:NAME:PORT</c>, or with two or more addresses and commas, the node asks all addresses until it has a cluster. It joins the
+    /// cluster of any of them. If all of them answer and none has a cluster, <see cref="ExpectedNodes"/> or more empty nodes create one.
+    /// That many empty nodes which see no other node create a cluster of their own.
+    /// </para>
+    /// <para>
+    /// Without <see cref="Members"/>, the address of such a node is its <see cref="ListenAddress"/>. If that is missing or a wildcard, the
+    /// address is NODENAME.NAME:PORT, as for a pod of a StatefulSet, and the node listens on all addresses.
+    /// </para>
+    /// <para>
+    /// If such a node is removed, it deletes its data at its next start and joins as a new member. An application whose node is removed
+    /// runs on until it is stopped, and is not ready.
+    /// </para>
     /// </remarks>
     [Setting(
-        "Address of a running cluster's member, as its peers use it: the node joins that cluster",
+        "Where a new node finds its cluster: the address of a member, or all nodes as dns:NAME:PORT or as a list",
         Placeholder = AddressRule, HasVariable = false)]
-    public string? Join { get; set => field = AddressOrNull(value, AddressUse.Advertise); }
+    public string? Join
+    {
+        get;
+        set => (_join, field) = (value is null ? null : JoinAddresses.Parse(value), value);
+    }
+
+    /// <summary>
+    /// Number of empty nodes that must find each other to create a cluster. Defaults to 3. Allowed: 1 to 31.
+    /// </summary>
+    /// <remarks>
+    /// It counts only with a DNS name or a list in <see cref="Join"/>. Use 1 for development. In a StatefulSet, exactly the pods with the
+    /// ordinals from 0 to this number minus 1 create the cluster, and the others join it. A node counts as such a pod if its name ends with
+    /// a hyphen and a number, and its address is that name under the DNS name.
+    /// </remarks>
+    [Setting(
+        "Number of empty nodes that must find each other to create a cluster",
+        Minimum = 1, Maximum = MemberDirectory.MaxMembers, HasVariable = false)]
+    public int ExpectedNodes { get; set => field = InRange(value); } = 3;
 
     /// <summary>
     /// Address at which this node accepts its peers' connections. Defaults to its address in the list of members.
@@ -408,6 +440,25 @@ public sealed class RaftKvOptions
     private bool HasNoAddress => Members is { Count: 0 } && ListenAddress is null
         && (Join is null ? NodeName is "" : HostPort.TryParse(Join, AddressUse.Advertise, out var member, out _) && member.IsLoopback);
 
+    /// <summary>True if <see cref="Join"/> is a DNS name or a list.</summary>
+    internal bool SearchesCluster => _join is { IsSearched: true };
+
+    /// <summary>Address of a node that searches its cluster and has no members; null for other nodes, and if it has no default.</summary>
+    private string? DefaultAddress => Members is not { Count: 0 } || !SearchesCluster ? null
+        : HostPort.TryParse(ListenAddress, AddressUse.Advertise, out _, out _) ? ListenAddress
+        : _join!.Name is { } name ? $"{NodeName}.{name}" : null;
+
+    /// <summary>Makes a node that searches its cluster and has no members its only member. Returns false if it has no default address.</summary>
+    internal bool TryUseDefaultAddress()
+    {
+        if (DefaultAddress is not { } address)
+            return false;
+        Members = [new(NodeName, address)];
+        // DNS can have the name of a new pod late, or with the IP address of the previous one.
+        ListenAddress ??= $"*:{_join!.Name!.Value.Port}";
+        return true;
+    }
+
     /// <summary>Returns the key that encrypts the node's data; null for a plain data directory.</summary>
     /// <exception cref="MasterKeyException">The key file cannot be read, or the text is no key.</exception>
     internal MasterKey? ReadMasterKey() =>
@@ -423,6 +474,7 @@ public sealed class RaftKvOptions
         copy.Commands = Commands.Copy();
         if (HasNoAddress && Join is null)
             copy.NodeName = NameAlone;
+        copy.TryUseDefaultAddress();
         return copy;
     }
 
@@ -440,7 +492,9 @@ public sealed class RaftKvOptions
             nameof(DataDirectory),
             DataDirectory.Replace('\0', '?'),
             "the path of a directory, in valid UTF-16 and without a NUL");
-        if (!HasNoAddress)
+        if (DefaultAddress is { } address)
+            ParseAddress(address, AddressUse.Advertise, nameof(NodeName));
+        else if (!HasNoAddress)
             CheckMembers();
         CheckPeerSecurity();
         Check(

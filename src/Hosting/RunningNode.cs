@@ -36,6 +36,7 @@ internal sealed class RunningNode : IAsyncDisposable
     private readonly ILogger _logger;
     private readonly CancellationToken _stopping;
     private readonly RoundTimer _timer;
+    private readonly MembershipKeeper _membership;
     private readonly KeeperLoop _keepers;
     private readonly Scrubber _scrubber;
     private Task _archiving = Task.CompletedTask;
@@ -56,6 +57,7 @@ internal sealed class RunningNode : IAsyncDisposable
         Failovers = new FailoverDirectory(Runtime, node.Tenants, number => Runtime.Members.PastNameOf(number), node.Options.RequestTimeout);
         _scrubber = new Scrubber(open, IsInMemory ? 0 : node.Options.ScrubRate, _logger);
         _timer = new RoundTimer(RunKeepers);
+        _membership = new MembershipKeeper(node.Members, open, node.Options, _logger) { CanAskAddresses = !IsInMemory };
         _keepers = new KeeperLoop(CreateKeepers(firstReady), CreateLeaderKeepers, Task.Run, LogDefect, stopping);
         node.Renewer.OnDefect = LogDefect;
     }
@@ -85,6 +87,9 @@ internal sealed class RunningNode : IAsyncDisposable
 
     /// <inheritdoc cref="RaftKvNode.RecoversByRestart"/>
     public bool RecoversByRestart => Runtime.HasDamagedStore && Open.Directory.FindGroupWithoutOtherReplica() is null;
+
+    /// <inheritdoc cref="RaftKvNode.AwaitsStop"/>
+    public bool AwaitsStop => _membership.AwaitsStop;
 
     /// <summary>True for a node of a test cluster, which has neither a real disk nor real addresses.</summary>
     private bool IsInMemory => _node.Starter is not null;
@@ -212,15 +217,14 @@ internal sealed class RunningNode : IAsyncDisposable
     private IKeeper[] CreateKeepers(TaskCompletionSource firstReady)
     {
         var options = _node.Options;
-        var membership = new MembershipKeeper(_node.Members, Open, options, _logger) { CanAskAddresses = !IsInMemory };
         var absences = new AbsenceKeeper(Runtime);
         return
         [
             new LimitsKeeper(_node.Tenants, _node.Limiters, Runtime),
             new GroupKeeper(_node.Groups, Open, _logger),
-            membership,
+            _membership,
             absences,
-            new PlacementKeeper(_node.Groups, membership, absences, Open, options.ReplaceLostNodesAfter, _logger),
+            new PlacementKeeper(_node.Groups, _membership, absences, Open, options.ReplaceLostNodesAfter, _logger),
             new LoadKeeper(_node.Groups, Runtime, Number),
             new UpgradeKeeper(_node.Members.Upgrade, Open, _logger),
             new FailoverKeeper(Failovers, Runtime),

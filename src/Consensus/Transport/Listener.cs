@@ -33,7 +33,7 @@ internal sealed class Listener : IAsyncDisposable
     private const int MaxPendingWhenShort = 4;
 
     private readonly TransportOptions _options;
-    private readonly Handshake _handshake;
+    private readonly Handshake? _handshake;
     private readonly Func<ulong, Peer?> _findPeer;
     private readonly ITransportHandler _handler;
     private readonly ILogger _logger;
@@ -46,9 +46,9 @@ internal sealed class Listener : IAsyncDisposable
     private long _nextLogAt;
     private readonly Dictionary<(IPAddress Address, string Reason), long> _loggedRefusals = [];
 
-    /// <summary>Binds the listening port.</summary>
+    /// <summary>Binds the listening port. Without a handshake, it answers join requests only: the node has no identity yet.</summary>
     /// <exception cref="SocketException">The address is in use, or does not belong to this machine.</exception>
-    public Listener(TransportOptions options, Handshake handshake, Func<ulong, Peer?> findPeer, ITransportHandler handler, ILogger logger)
+    public Listener(TransportOptions options, Handshake? handshake, Func<ulong, Peer?> findPeer, ITransportHandler handler, ILogger logger)
     {
         (_options, _handshake, _findPeer, _handler, _logger) = (options, handshake, findPeer, handler, logger);
         _socket = options.Bound ?? Bind(options.Listen);
@@ -222,6 +222,13 @@ internal sealed class Listener : IAsyncDisposable
             {
                 timeout.CancelAfter(_options.JoinTimeout);
                 await AnswerJoinAsync(connection, payload, timeout.Token);
+                return;
+            }
+
+            if (_handshake is null)
+            {
+                payload?.Dispose();
+                connection.Dispose();
                 return;
             }
 

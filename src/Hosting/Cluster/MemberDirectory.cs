@@ -179,7 +179,7 @@ public sealed class MemberDirectory
             ? entry.Read(MembersRecord.Read)
             : null;
 
-    /// <summary>Answers a node that joins, or a member that asks for the current members.</summary>
+    /// <summary>Answers a node that joins or searches its cluster, or a member that asks for the current members.</summary>
     /// <param name="request">A <see cref="JoinRequest"/>.</param>
     /// <param name="names">Names that the node can have; null for any name.</param>
     /// <param name="cancellationToken">Cancels the answer.</param>
@@ -191,7 +191,9 @@ public sealed class MemberDirectory
         try
         {
             var ask = JsonSerializer.Deserialize(request.Span, ClusterMessages.Default.JoinRequest) ?? throw new JsonException();
-            var identity = Node.Directory.Identity;
+            var identity = Node.Own.Current;
+            if (ask.Candidate is { } candidate)
+                return ClusterMessages.Serialize(AnswerSearch(identity, candidate, ask.Incarnation));
             MembersRecord record;
             if (ask.MemberOf != 0)
             {
@@ -224,6 +226,21 @@ public sealed class MemberDirectory
         {
             return ClusterMessages.Serialize(new JoinAnswer(e is JsonException ? "the request cannot be read" : e.Message.TrimEnd('.')));
         }
+    }
+
+    /// <summary>Describes the cluster without a request to its leader: the candidate may be a founder that the cluster needs for one.</summary>
+    private JoinAnswer AnswerSearch(NodeIdentity identity, Candidate candidate, ulong incarnation)
+    {
+        var (runtime, members) = (Node.Runtime, Node.Runtime.Members);
+        return new(null, identity.Cluster, identity.ClusterName, identity.Founders, identity.Groups, MembersRecord.Of(members))
+        {
+            Level = runtime.Versions.ClusterLevel,
+            IsFounder = incarnation != 0
+                && members.Find(candidate.Name) is { } member
+                && member.Number <= (ulong)identity.FounderCount
+                && Node.Peers?.IncarnationOf(member.Number) == incarnation,
+            HasNoLeader = !runtime.Meta.IsLeaderReachable || runtime.Failure.IsCompleted,
+        };
     }
 
     private static void Check(JoinRequest ask, NodeIdentity cluster)

@@ -2,6 +2,7 @@ using Microsoft.Extensions.Logging;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Node;
 using RaftKv.Hosting.Node;
+using RaftKv.Hosting.Settings;
 
 namespace RaftKv.Hosting.Cluster;
 
@@ -18,6 +19,8 @@ internal sealed class MembershipKeeper(MemberDirectory directory, OpenNode node,
     private readonly List<Member> _configuredMembers = [.. node.Runtime.Members.Members.Where(m => options.Members.Any(o => o.Name == m.Name))];
     private volatile IReadOnlySet<ulong>? _drained;
     private long _askAt = node.Runtime.Now + LostAfter;
+    private bool _hasSeenLeader;
+    private volatile bool _awaitsStop;
 
     /// <summary>
     /// True if the node asks known addresses for the current members while it finds no leader. The addresses of a test cluster do not exist.
@@ -27,10 +30,13 @@ internal sealed class MembershipKeeper(MemberDirectory directory, OpenNode node,
     /// <summary>Numbers of the members that should hold no replica; null until the members were read. Thread-safe.</summary>
     public IReadOnlySet<ulong>? Drained => _drained;
 
+    /// <inheritdoc cref="RaftKvNode.AwaitsStop"/>
+    public bool AwaitsStop => _awaitsStop;
+
     public bool IsDue(KeeperRound round)
     {
         if (_runtime.Meta.Leader != 0)
-            _askAt = round.Now + LostAfter;
+            (_askAt, _hasSeenLeader) = (round.Now + LostAfter, true);
         return round.HasCatalogueChanged || ShouldAsk(round);
     }
 
@@ -57,9 +63,11 @@ internal sealed class MembershipKeeper(MemberDirectory directory, OpenNode node,
         {
             var (identity, self) = (node.Directory.Identity, _runtime.Members.Find(_self)!);
             var others = _runtime.Members.Members.Where(m => m.Number != _self).Select(m => m.Address);
+            if (options.Join is { } join)
+                others = others.Concat(await JoinAddresses.Parse(join).ResolveAsync(cancellationToken).ConfigureAwait(false));
             await ApplyMembersAsync(
                 await ClusterJoin.FindMembersAsync(
-                    options.Join is null ? others : others.Append(options.Join),
+                    others,
                     _runtime.Members.Version,
                     new JoinRequest(self.Name, self.Address, MemberOf: identity.Cluster, Number: _self),
                     options.ElectionTimeout,
@@ -78,7 +86,7 @@ internal sealed class MembershipKeeper(MemberDirectory directory, OpenNode node,
             return;
         if (!record.Members.Any(m => m.Number == _self))
         {
-            _runtime.Leave();
+            Leave(record);
             return;
         }
 
@@ -89,5 +97,25 @@ internal sealed class MembershipKeeper(MemberDirectory directory, OpenNode node,
                 members.Version, members.Members.Select(m =>
                     _configuredMembers.Find(t => t.Number == m.Number) ?? m), members.FormerMembers)).ConfigureAwait(false);
         NodeLog.MembersChanged(logger, string.Join(", ", record.Members.Select(m => m.Name)));
+    }
+
+    /// <summary>
+    /// Stops the node, which is no longer a member. A node that searches its cluster gives up its directory if it was drained, so that its
+    /// next start joins again. A node that was replaced by another one of its name keeps the directory, which can hold the last copy of a group.
+    /// </summary>
+    private void Leave(MembersRecord record)
+    {
+        if (_runtime.Failure.IsCompleted)
+            return;
+        if (!options.SearchesCluster || !record.Left.Any(m => m.Number == _self && m.Drains))
+        {
+            _runtime.Leave();
+            return;
+        }
+
+        node.Directory.Retire(NodeStarter.RandomNumber());
+        _awaitsStop = _hasSeenLeader;
+        _runtime.Fail($"this node was removed from the cluster{(_awaitsStop ? ", and waits to be stopped" : "")}; "
+            + "its next start joins as a new member");
     }
 }

@@ -138,7 +138,7 @@ internal sealed class SurvivorRecovery
         try
         {
             var node = await NodeStarter.StartAsync(
-                options, _files, NullLoggerFactory.Instance, isAlone: true, canMove: false, instruments: null, cancellationToken)
+                options, _files, NullLoggerFactory.Instance, isAlone: true, canMove: false, instruments: null, discovery: null, cancellationToken)
                 .ConfigureAwait(false);
             CatalogueChange catalogue;
             try

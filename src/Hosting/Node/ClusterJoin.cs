@@ -16,11 +16,11 @@ internal static class ClusterJoin
     /// <summary>Asks a member for a place in its cluster. <paramref name="listen"/> is null if the node listens already.</summary>
     /// <exception cref="RaftKvStartException">The cluster refuses the node, or does not answer.</exception>
     public static async Task<Admission> JoinAsync(
-        RaftKvOptions options, RaftKvMember self, IPEndPoint? listen, PeerSecurity? security, ILoggerFactory loggers,
+        RaftKvOptions options, string member, RaftKvMember self, IPEndPoint? listen, PeerSecurity? security, ILoggerFactory loggers,
         CancellationToken cancellationToken)
     {
         RaftKvStartException Failed(string why, Exception? inner = null) =>
-            new($"node {self.Name} cannot join the cluster of {options.Join}: {why}", inner);
+            new($"node {self.Name} cannot join the cluster of {member}: {why}", inner);
         try
         {
             // Check the port first: a place in the cluster stays taken if the node cannot start.
@@ -39,7 +39,7 @@ internal static class ClusterJoin
         try
         {
             answer = await SendRequestAsync(
-                options.Join!,
+                member,
                 new JoinRequest(
                     self.Name,
                     self.Address,
@@ -63,7 +63,7 @@ internal static class ClusterJoin
         var members = answer.Members.ToMembership();
         NodeLog.Joined(
             loggers.CreateLogger<RaftKvNode>(),
-            options.Join!,
+            member,
             members.Find(self.Name)!.Number,
             string.Join(", ", members.Members.Select(m => m.Name)));
         return new Admission(answer.Cluster, answer.ClusterName, answer.Founders, answer.Groups, members, answer.Level);
@@ -92,11 +92,14 @@ internal static class ClusterJoin
     }
 
     /// <summary>Sends a request. Returns null if the node cannot answer now.</summary>
-    private static async Task<JoinAnswer?> SendRequestAsync(
+    public static async Task<JoinAnswer?> SendRequestAsync(
         string address, JoinRequest request, TimeSpan electionTimeout, PeerSecurity? security, CancellationToken cancellationToken)
     {
         _ = HostPort.TryParse(address, AddressUse.Advertise, out var member, out _);
         var options = new TransportOptions { Listen = new IPEndPoint(IPAddress.Any, 0), Security = security }.For(electionTimeout);
+        // The answer to a search needs no write, and the other addresses of its round wait for it.
+        if (request.Candidate is not null)
+            options = options with { JoinTimeout = options.ConnectTimeout + options.HandshakeTimeout };
         // The line end makes a RESP server answer with an error instead of waiting for more. JSON ignores it.
         byte[] line = [.. ClusterMessages.Serialize(request), .. "\r\n"u8];
         var bytes = await TcpTransport.RequestJoinAsync(member.ToEndPoint(), line, options, cancellationToken);

@@ -3,7 +3,7 @@ using System.Text.Json.Serialization;
 
 namespace RaftKv.Hosting.Node;
 
-/// <summary>Request of a node that joins, or of a member that asks for the current members.</summary>
+/// <summary>Request of a node that joins or searches its cluster, or of a member that asks for the current members.</summary>
 /// <param name="Name">Name of the node.</param>
 /// <param name="Address">Address at which its peers will reach it.</param>
 /// <param name="ClusterName">Name of the expected cluster; null for any.</param>
@@ -13,6 +13,8 @@ namespace RaftKv.Hosting.Node;
 /// <param name="Level">Highest feature level that the program knows; 0 from the first released version.</param>
 /// <param name="Program">Version of the program; empty from the first released version.</param>
 /// <param name="CommandsHash">Identifies the custom commands of the program: <see cref="CommandsRecord.HashOf"/>.</param>
+/// <param name="Candidate">The node, if it only asks whether the receiver belongs to a cluster.</param>
+/// <param name="Incarnation">Incarnation of the candidate's provisional identity; 0 without one.</param>
 internal sealed record JoinRequest(
     string Name,
     string Address,
@@ -22,12 +24,25 @@ internal sealed record JoinRequest(
     ulong Number = 0,
     int Level = 0,
     string? Program = null,
-    uint CommandsHash = 0);
+    uint CommandsHash = 0,
+    Candidate? Candidate = null,
+    ulong Incarnation = 0)
+{
+    /// <summary>Returns the request of a <see cref="ClusterSearch"/>. Earlier versions refuse its empty name, and change nothing.</summary>
+    public static JoinRequest ForSearch(Candidate self, ulong incarnation) => new("", "", Candidate: self, Incarnation: incarnation);
+}
+
+/// <summary>A node without a cluster. All founders need the same name of the cluster and the same number of groups.</summary>
+internal sealed record Candidate(string Name, string Address, bool CanFound = false, string? ClusterName = null, int Groups = 0);
 
 /// <summary>
 /// Answer to a <see cref="JoinRequest"/>: a place in the cluster, or the reason of the refusal. Both sides ignore unknown
 /// fields.
 /// </summary>
+/// <remarks>
+/// The last three fields answer a search. <c>Candidate</c> is the answering node if it has no cluster. <c>IsFounder</c> is true if the
+/// cluster was created with the data directory of the asking node. <c>HasNoLeader</c> is true if the cluster can admit no node now.
+/// </remarks>
 internal sealed record JoinAnswer(
     string? Refusal = null,
     ulong Cluster = 0,
@@ -35,7 +50,10 @@ internal sealed record JoinAnswer(
     string Founders = "",
     int Groups = 0,
     MembersRecord? Members = null,
-    int Level = 0);
+    int Level = 0,
+    Candidate? Candidate = null,
+    bool IsFounder = false,
+    bool HasNoLeader = false);
 
 /// <summary>JSON serializers for records of the catalogue and for messages of joining nodes. The compiler generates them.</summary>
 [JsonSourceGenerationOptions(

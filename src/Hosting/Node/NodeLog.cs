@@ -159,6 +159,12 @@ internal static partial class NodeLog
     [LoggerMessage(9, LogLevel.Information, "joined the cluster of {member} as node {number}; its members are {members}")]
     public static partial void Joined(ILogger logger, string member, ulong number, string members);
 
+    [LoggerMessage(37, LogLevel.Information, "node {node} looks for its cluster at {join}: {state}")]
+    public static partial void Searching(ILogger logger, string node, string join, string state);
+
+    [LoggerMessage(38, LogLevel.Warning, "node {node} still has no cluster at {join}: {state}")]
+    public static partial void StillSearching(ILogger logger, string node, string join, string state);
+
     [LoggerMessage(10, LogLevel.Information, "the cluster's data groups are {groups}")]
     public static partial void GroupsChanged(ILogger logger, string groups);
 

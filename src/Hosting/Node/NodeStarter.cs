@@ -52,7 +52,8 @@ internal static class NodeStarter
 
     /// <summary>
     /// Opens and starts a node with real files, sockets and threads. With <paramref name="isAlone"/>, it runs without a network, as the
-    /// only voter of all groups. With <paramref name="canMove"/>, it takes another port if its own one is in use.
+    /// only voter of all groups. With <paramref name="canMove"/>, it takes another port if its own one is in use. With a
+    /// <paramref name="discovery"/>, a new node searches its cluster.
     /// </summary>
     public static async Task<OpenNode> StartAsync(
         RaftKvOptions options,
@@ -61,6 +62,7 @@ internal static class NodeStarter
         bool isAlone,
         bool canMove,
         NodeInstruments? instruments,
+        NodeDiscovery? discovery,
         CancellationToken cancellationToken)
     {
         // An existing node may continue, as it could in earlier versions. The log has a warning of low memory then.
@@ -117,9 +119,15 @@ internal static class NodeStarter
             IsAlone = isAlone,
             Adjust = configuration => configuration with { IsOnlyVoter = isAlone },
             MakeDriver = shards => driver = new ThreadedDriver(clock, shards),
-            Join = options.Join is null ? null : () =>
-                ClusterJoin.JoinAsync(options, self, bound is null ? listen : null, security, loggers, cancellationToken).GetAwaiter().GetResult(),
+            Join = options.Join is null ? null : () => JoinAsync().GetAwaiter().GetResult(),
         };
+        Task<Admission> JoinAsync() => discovery is null
+            ? ClusterJoin.JoinAsync(options, options.Join!, self, bound is null ? listen : null, security, loggers, cancellationToken)
+            : discovery.FindPlaceAsync(
+                DataDirectory.IdentifyProvisional(files, options.DataDirectory),
+                Listen(self, options.ListenAddress ?? self.Address, listen),
+                security,
+                cancellationToken);
         OpenNode? node = null;
         try
         {
@@ -236,7 +244,7 @@ internal static class NodeStarter
             own.FinalizeAlone();
             if (log.Recovery.LeftOutDamage is { } leftOut)
                 NodeLog.LogDamageLeftOut(loggers.CreateLogger<RaftKvNode>(), leftOut);
-            return new OpenNode(runtime, directory, own);
+            return new OpenNode(runtime, directory, own) { Peers = registry };
         }
         catch
         {
@@ -286,7 +294,7 @@ internal static class NodeStarter
     /// Returns the id that tells a new cluster from others with the same node names. It derives from the cluster's name,
     /// or from the members' addresses without one. The data directories keep it.
     /// </summary>
-    private static ulong ClusterId(string? name, IEnumerable<Member> members)
+    internal static ulong ClusterId(string? name, IEnumerable<Member> members)
     {
         var founding = name is not null ? $"named {name}" : string.Join(',', members.Select(m => $"{m.Name}={m.Address}"));
         var hash = SHA256.HashData(Encoding.UTF8.GetBytes($"raftkv cluster {founding}"));
@@ -386,7 +394,7 @@ internal static class NodeStarter
 
         if (options.InsecurePeers || IPAddress.IsLoopback(listen.Address))
             return null;
-        if (options.Join is null && !DataDirectory.IsFounded(files, options.DataDirectory))
+        if ((options.Join is null || options.SearchesCluster) && !DataDirectory.IsFounded(files, options.DataDirectory))
             throw new RaftKvStartException(
                 $"every program that reaches {listen} could read and change all data of the new cluster: give its nodes the same secret "
                     + "(--cluster-secret FILE, ClusterSecretFile) or certificates (--peer-cert, PeerCertificateFile), or accept the risk with "
@@ -466,7 +474,7 @@ internal static class NodeStarter
         }
     }
 
-    private static ulong RandomNumber()
+    internal static ulong RandomNumber()
     {
         Span<byte> bytes = stackalloc byte[8];
         RandomNumberGenerator.Fill(bytes);

@@ -93,6 +93,8 @@ internal sealed partial class HostRun(ClientEndpoints endpoints, IReadOnlyList<R
 
             held?.Release();
             var failed = await WaitAsync(started, signals.Token);
+            if (started[0].AwaitsStop)
+                failed = await WaitAsync([], signals.Token);
             // Before clients are disconnected, so that they notice nothing. Nodes that stop together have no other node
             // to transfer to.
             if (failed is null && started.Count == 1)

@@ -26,6 +26,7 @@ internal static class ServeCommand
               raftkv serve --config n1.json --listen 0.0.0.0:7001
               raftkv serve --config n1.json --resp-tls 0.0.0.0:6380 --http-tls 0.0.0.0:8443 --tls-cert n1.crt --tls-key n1.key
               raftkv serve --id n4 --data data/n4 --listen 127.0.0.1:7004 --join 127.0.0.1:7001
+              raftkv serve --id raftkv-0 --data data --join dns:raftkv-nodes:7001 --cluster-secret cluster.secret
             """)
         {
             config,

@@ -88,7 +88,7 @@ internal sealed class ServeSettings
             throw new ArgumentException("--id is missing: the name of this node");
         if (Get("data") is null)
             throw new ArgumentException("--data is missing: the directory for this node's data");
-        if (Get("cluster") is null)
+        if (Get("cluster") is null && !options.TryUseDefaultAddress())
             options.Members = [new RaftKvMember(options.NodeName, OwnAddress(options))];
         options.DataDirectory = ToPath("data", options.DataDirectory);
         if (options.KeyFile is { } key)

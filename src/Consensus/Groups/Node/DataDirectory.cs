@@ -16,8 +16,8 @@ namespace RaftKv.Consensus.Groups.Node;
 /// Tests of all invariants: <c>DataDirectoryTests</c>.
 /// Invariant: the identity file is durable before other files are created. So a directory with other files and without
 /// an identity is not the result of a crash.
-/// Invariant: a final identity never changes. A provisional one belongs to a start that has made no promise to a peer.
-/// The next start removes its files and replaces it.
+/// Invariant: a final identity never changes while its node is a member. A provisional one belongs to a start that has made no promise to
+/// a peer. The next start removes its files and replaces it.
 /// Invariant: a directory with a file of a later format is refused before any file is changed.
 /// Invariant: only the process that holds the lock changes a file.
 /// Invariant: the incarnation stays the same from the first start, also while the identity is provisional. The first
@@ -222,6 +222,26 @@ public sealed class DataDirectory : IDisposable
     internal void ChangeCluster(ulong cluster) =>
         AtomicFile.Replace(_files, Path.Combine(FullPath, IdentityFile.Name),
             IdentityFile.Encode(Identity with { Cluster = cluster }, Stores, Level));
+
+    /// <summary>
+    /// Gives up the directory of a node that the cluster has drained and removed; durable on return. The next start finds a provisional
+    /// identity, and so begins without data.
+    /// </summary>
+    /// <param name="incarnation">A random number, not 0. A peer that has missed the removal must not take the empty node for the old one.</param>
+    /// <exception cref="IOException">The disk failed: the directory may be given up or not.</exception>
+    internal void Retire(ulong incarnation)
+    {
+        var retired = new NodeIdentity(Identity.Cluster, Identity.Number, Identity.Name, incarnation)
+        {
+            ClusterName = Identity.ClusterName, Founders = Identity.Founders, Groups = Identity.Groups, IsFinal = false,
+        };
+        AtomicFile.Replace(_files, Path.Combine(FullPath, IdentityFile.Name), IdentityFile.Encode(retired, Stores, Level));
+    }
+
+    /// <summary>Returns the provisional identity in a directory; null if there is none.</summary>
+    /// <inheritdoc cref="Identify" path="/exception"/>
+    internal static NodeIdentity? IdentifyProvisional(IFileSystem files, string path) =>
+        ReadIdentity(files, path, AtomicFile.Peek) is ({ IsFinal: false } identity, _, _) ? identity : null;
 
     /// <summary>Returns the final identity in a directory; null if there is none. Changes nothing: the node may be running.</summary>
     /// <exception cref="DataDirectoryException">The identity is damaged.</exception>

@@ -1,0 +1,146 @@
+using System.Net;
+using System.Text.Json;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging.Abstractions;
+using RaftKv.Engine.Io;
+using RaftKv.Hosting;
+using RaftKv.Hosting.Node;
+using RaftKv.Tests.Harness;
+using Xunit;
+
+namespace RaftKv.Tests.Unit.Hosting;
+
+/// <summary>Nodes with real files and sockets whose option Join is a list or a DNS name.</summary>
+public sealed class NodeDiscoveryTests : IDisposable
+{
+    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(120);
+
+    private readonly string _home = Directory.CreateTempSubdirectory("raftkv-discovery-").FullName;
+    private readonly string[] _addresses = [.. Enumerable.Range(0, 4).Select(_ => $"127.0.0.1:{FreePorts.Take()}")];
+
+    public void Dispose() => Directory.Delete(_home, recursive: true);
+
+    [Fact]
+    public async Task Three_nodes_create_a_cluster_and_a_lost_or_removed_node_returns_as_a_new_member()
+    {
+        var nodes = await Task.WhenAll(Enumerable.Range(0, 4).Select(i => RaftKvNode.StartAsync(Options(i)))).WaitAsync(Patience);
+        try
+        {
+            await Task.WhenAll(nodes.Select(n => n.FirstReady)).WaitAsync(Patience);
+            Assert.All(nodes, node => Assert.Equal("n0,n1,n2", node.Running.Open.Own.Current.Founders));
+            var founder = nodes[1].Running.Open.Own.Current.Incarnation;
+            Assert.Equal((true, false), (await IsFounderAsync(nodes[0], "n1", founder), await IsFounderAsync(nodes[0], "n1", founder + 2)));
+            await TestCluster.PutAsync(nodes[0], "k", "v");
+
+            await nodes[0].StopAsync();
+            Directory.Delete(Options(0).DataDirectory, recursive: true);
+            nodes[0] = await RaftKvNode.StartAsync(Options(0)).WaitAsync(Patience);
+            Assert.True(nodes[0].Running.Number > 4);
+            Assert.Equal("v", await TestCluster.GetAsync(nodes[0], "k"));
+
+            await RemoveAsync(nodes[1], "n3").WaitAsync(Patience);
+            Assert.Contains("was removed", await nodes[3].Failure.WaitAsync(Patience), StringComparison.Ordinal);
+            Assert.True(nodes[3].AwaitsStop);
+            await nodes[3].StopAsync();
+            nodes[3] = await RaftKvNode.StartAsync(Options(3)).WaitAsync(Patience);
+            Assert.True(nodes[3].Running.Number > nodes[0].Running.Number);
+            Assert.Equal("v", await TestCluster.GetAsync(nodes[3], "k"));
+        }
+        finally
+        {
+            await Task.WhenAll(nodes.Select(n => n.DisposeAsync().AsTask()));
+        }
+    }
+
+    [Fact]
+    public async Task One_expected_node_creates_a_cluster_alone_which_refuses_another_cluster_name()
+    {
+        var options = Options(0);
+        (options.Join, options.ExpectedNodes) = ($"dns:{_addresses[0]}", 1);
+        await using var node = await RaftKvNode.StartAsync(options).WaitAsync(Patience);
+        var other = Options(1);
+        other.ClusterName = "other";
+        var refusal = await Assert.ThrowsAsync<RaftKvStartException>(() => RaftKvNode.StartAsync(other).WaitAsync(Patience));
+        Assert.EndsWith("this cluster has no name, not 'other' as expected", refusal.Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task An_application_starts_and_stops_while_its_node_waits_for_others()
+    {
+        var builder = Host.CreateEmptyApplicationBuilder(null);
+        var wanted = Options(0);
+        builder.Services.AddRaftKv(o =>
+            (o.NodeName, o.DataDirectory, o.Members, o.Join) = (wanted.NodeName, wanted.DataDirectory, wanted.Members, wanted.Join));
+        using var host = builder.Build();
+        await host.StartAsync().WaitAsync(Patience);
+        var node = host.Services.GetRequiredService<RaftKvNode>();
+        Assert.True(SpinWait.SpinUntil(() => node.DescribeReadiness().Reason!.Contains(_addresses[2], StringComparison.Ordinal), Patience));
+        await host.StopAsync().WaitAsync(Patience);
+        Assert.Equal("this node has stopped", node.DescribeReadiness().Reason);
+    }
+
+    [Fact]
+    public void A_node_under_a_DNS_name_has_a_default_address()
+    {
+        var pod = new RaftKvOptions { NodeName = "kv-0", Join = "dns:nodes:7001" };
+        pod.Validate();
+        Assert.Equal(("kv-0.nodes:7001", "*:7001"), (Assert.Single(pod.Copy().Members).Address, pod.Copy().ListenAddress));
+        pod.ListenAddress = "10.0.0.1:7002";
+        Assert.Equal("10.0.0.1:7002", Assert.Single(pod.Copy().Members).Address);
+        Assert.Throws<ArgumentException>(new RaftKvOptions { NodeName = "n1", Join = "a:1,b:1" }.Validate);
+        Assert.Throws<ArgumentException>(new RaftKvOptions { Join = "dns:nodes:7001" }.Validate);
+    }
+
+    [Theory]
+    [InlineData("dns:7001", false)]
+    [InlineData("dns:dns:7001", true)]
+    [InlineData("dns:7001, [::1]:7001", true)]
+    [InlineData("dns:nodes", null)]
+    [InlineData("dns::7001", null)]
+    [InlineData("a:1,", null)]
+    [InlineData("a:1,dns:nodes:7001", null)]
+    public void Join_is_an_address_a_DNS_name_or_a_list(string join, bool? searches)
+    {
+        if (searches is null)
+            Assert.StartsWith("Join: ", Assert.Throws<ArgumentException>(() => new RaftKvOptions { Join = join }).Message, StringComparison.Ordinal);
+        else
+            Assert.Equal(searches, new RaftKvOptions { Join = join }.SearchesCluster);
+    }
+
+    [Fact]
+    public void A_node_that_can_create_a_cluster_beyond_this_machine_needs_a_secret()
+    {
+        var refusal = Assert.Throws<RaftKvStartException>(() =>
+            NodeStarter.OpenSecurity(Options(0), new(IPAddress.Any, 7001), new PhysicalFileSystem(), NullLogger.Instance));
+        Assert.Contains("--cluster-secret", refusal.Message, StringComparison.Ordinal);
+    }
+
+    /// <summary>Asks as a founder does that was stopped before its identity became final.</summary>
+    private static async Task<bool> IsFounderAsync(RaftKvNode member, string name, ulong incarnation)
+    {
+        var request = ClusterMessages.Serialize(JoinRequest.ForSearch(new(name, "127.0.0.1:1"), incarnation));
+        var answer = await member.Members.AnswerJoinRequestAsync(request, null, CancellationToken.None);
+        return JsonSerializer.Deserialize(answer, ClusterMessages.Default.JoinAnswer)!.IsFounder;
+    }
+
+    /// <summary>The cluster refuses until it reaches enough other nodes, and any request can meet an election.</summary>
+    private static async Task RemoveAsync(RaftKvNode node, string name)
+    {
+        while (node.Describe().Nodes.Any(n => n.Name == name) && !node.Executor.IsDisposed)
+            await Task.WhenAny(Task.Run(() => node.Members.RemoveAsync(name)));
+    }
+
+    /// <summary>The list has the first three nodes.</summary>
+    private RaftKvOptions Options(int i) => new()
+    {
+        NodeName = $"n{i}",
+        DataDirectory = Path.Combine(_home, $"n{i}"),
+        Members = [new($"n{i}", _addresses[i])],
+        Join = string.Join(',', _addresses[..3]),
+        Groups = 1,
+        Shards = 1,
+        StoreMemoryBytes = 128 << 20,
+        LogSegmentBytes = 4 << 20,
+    };
+}
