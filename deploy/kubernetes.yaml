@@ -12,7 +12,7 @@ spec:
     - { name: resp, port: 6379, targetPort: resp }
     - { name: http, port: 8080, targetPort: http }
 ---
-# Gives each node a name of its own. Nodes must find each other before they are ready.
+# Its name has the addresses of all pods, and each pod is POD.raftkv-nodes. Nodes must find each other before they are ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -51,32 +51,16 @@ spec:
         - { port: resp }
         - { port: http }
 ---
-# The settings of each pod. They say what a pod with an empty volume does: the first three create the cluster, and the others join it.
-# A change here restarts no pod. docs/guide/install.md has the steps for a lost volume.
-apiVersion: v1
-kind: ConfigMap
-metadata:
-  name: raftkv
-data:
-  raftkv-0.json: |
-    { "cluster": "raftkv-0=raftkv-0.raftkv-nodes:7001,raftkv-1=raftkv-1.raftkv-nodes:7001,raftkv-2=raftkv-2.raftkv-nodes:7001" }
-  raftkv-1.json: |
-    { "cluster": "raftkv-0=raftkv-0.raftkv-nodes:7001,raftkv-1=raftkv-1.raftkv-nodes:7001,raftkv-2=raftkv-2.raftkv-nodes:7001" }
-  raftkv-2.json: |
-    { "cluster": "raftkv-0=raftkv-0.raftkv-nodes:7001,raftkv-1=raftkv-1.raftkv-nodes:7001,raftkv-2=raftkv-2.raftkv-nodes:7001" }
-  raftkv-3.json: |
-    { "cluster": "raftkv-3=raftkv-3.raftkv-nodes:7001", "join": "raftkv-nodes:7001" }
-  raftkv-4.json: |
-    { "cluster": "raftkv-4=raftkv-4.raftkv-nodes:7001", "join": "raftkv-nodes:7001" }
----
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: raftkv
 spec:
   serviceName: raftkv-nodes
+  # Before you apply this file to a running cluster, put its number of pods here. docs/guide/install.md has the steps to lower it.
+  # Keep the default persistentVolumeClaimRetentionPolicy: the volumes bring back the data if pods were taken away too early.
   replicas: 3
-  # The nodes create the cluster once all of them are connected, so they must start together.
+  # The first three pods create the cluster once all of them are connected, so they must start together.
   podManagementPolicy: Parallel
   selector:
     matchLabels: { app: raftkv }
@@ -108,8 +92,7 @@ spec:
             - serve
             - --id=$(POD_NAME)
             - --data=/data
-            - --config=/etc/raftkv-pods/$(POD_NAME).json
-            - --listen=*:7001
+            - --join=dns:raftkv-nodes:7001
             - --cluster-secret=/etc/raftkv/cluster
             - --resp=*:6379
             - --http=*:8080
@@ -119,11 +102,11 @@ spec:
             - { name: peers, containerPort: 7001 }
             - { name: resp, containerPort: 6379 }
             - { name: http, containerPort: 8080 }
-          # The HTTP port opens when the node has read its log.
+          # The HTTP port opens when the node has found its cluster and read its log. Until then, this probe holds off the others.
           startupProbe:
             httpGet: { path: /healthz, port: http }
             periodSeconds: 2
-            failureThreshold: 300
+            failureThreshold: 43200
           # Only says that the process runs: a node without a quorum must not be restarted.
           livenessProbe:
             httpGet: { path: /healthz, port: http }
@@ -141,12 +124,9 @@ spec:
           volumeMounts:
             - { name: data, mountPath: /data }
             - { name: secret, mountPath: /etc/raftkv, readOnly: true }
-            - { name: settings, mountPath: /etc/raftkv-pods, readOnly: true }
       volumes:
         - name: secret
           secret: { secretName: raftkv, defaultMode: 0440 }
-        - name: settings
-          configMap: { name: raftkv }
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -67,27 +67,13 @@ public class DeployTests
         Assert.Equal(["build", "restart", "stop_grace_period", "depends_on"], ((YamlMappingNode)file["x-node"]).Children.Keys.Select(k => $"{k}"));
     }
 
+    /// <summary>The data directories of a cluster from an earlier version of the file have these addresses.</summary>
     [Theory]
+    [InlineData("raftkv-0")]
     [InlineData("raftkv-3")]
-    [InlineData("raftkv-4")]
-    public void A_further_Kubernetes_pod_joins_the_cluster(string pod)
-    {
-        var (options, _) = ReadPod(pod);
-        Assert.Equal(new RaftKvMember(pod, $"{pod}.raftkv-nodes:7001"), Assert.Single(options.Members));
-        Assert.Equal("raftkv-nodes:7001", options.Join);
-    }
-
-    /// <summary>A change of the pods' template would restart a second node while the first one is down.</summary>
-    [Fact]
-    public void A_Kubernetes_pod_with_a_lost_volume_joins_by_the_settings_of_the_guide()
-    {
-        var command = SourceTree.Read("docs/guide/install.md").Split('\n').Single(l => l.Contains("kubectl patch", StringComparison.Ordinal));
-        var file = Assert.Single(JsonElement.Parse(command.Split('\'')[1]).GetProperty("data").EnumerateObject());
-        var pod = Path.GetFileNameWithoutExtension(file.Name);
-        var (options, _) = ReadPod(pod, file.Value.GetString());
-        Assert.Equal(ReadPod(pod).Options.Members.Single(m => m.Name == pod), Assert.Single(options.Members));
-        Assert.Equal("raftkv-nodes:7001", options.Join);
-    }
+    [InlineData("raftkv-30")]
+    public void Each_Kubernetes_pod_has_its_name_under_the_service_as_its_address(string pod) =>
+        Assert.Equal(new RaftKvMember(pod, $"{pod}.raftkv-nodes:7001"), Assert.Single(ReadPod(pod).Options.Members));
 
     [Fact]
     public void The_Kubernetes_nodes_find_each_other_and_have_probes_and_time_to_drain()
@@ -98,15 +84,8 @@ public class DeployTests
         var container = pod["containers"][0];
         var ports = ((YamlSequenceNode)container["ports"]).ToDictionary(p => $"{p["name"]}", p => $"{p["containerPort"]}");
 
-        var replicas = Enumerable.Range(0, int.Parse($"{set["spec"]["replicas"]}", System.Globalization.CultureInfo.InvariantCulture))
-            .Select(i => $"{name}-{i}").ToList();
-        foreach (var (founder, _) in replicas.Select(r => ReadPod(r)))
-        {
-            Assert.Equal(replicas.Select(r => $"{r}={r}.{peers}:{ports["peers"]}"), founder.Members.Select(m => $"{m.Name}={m.Address}"));
-            Assert.Null(founder.Join);
-        }
-
-        var (options, host) = ReadPod(replicas[^1]);
+        var (options, host) = ReadPod($"{name}-0");
+        Assert.Equal(($"dns:{peers}:{ports["peers"]}", $"{set["spec"]["replicas"]}"), (options.Join, $"{options.ExpectedNodes}"));
         Assert.Equal(($"*:{ports["peers"]}", $"*:{ports["resp"]}", $"*:{ports["http"]}"), (options.ListenAddress, host.Resp, host.Http));
         Assert.Equal(options.DataDirectory, $"{container["volumeMounts"][0]["mountPath"]}");
         Assert.Equal(Path.GetDirectoryName(options.ClusterSecretFile), $"{container["volumeMounts"][1]["mountPath"]}");
@@ -129,34 +108,19 @@ public class DeployTests
     private static void AssertTimeToStop(RaftKvOptions options, int seconds) =>
         Assert.True(options.DrainTime + TimeSpan.FromSeconds(15) <= TimeSpan.FromSeconds(seconds), $"a stop can take longer than {seconds} s");
 
-    /// <summary>Returns the options of a pod: its arguments, and its file in the ConfigMap unless <paramref name="settings"/> replaces it.</summary>
-    private static (RaftKvOptions Options, HostSettings Host) ReadPod(string name, string? settings = null)
+    /// <summary>Returns the options of a pod.</summary>
+    private static (RaftKvOptions Options, HostSettings Host) ReadPod(string name)
     {
-        var objects = Documents("deploy/kubernetes.yaml").ToLookup(o => $"{o["kind"]}");
-        var (map, pod) = (Assert.Single(objects["ConfigMap"]), Assert.Single(objects["StatefulSet"])["spec"]["template"]["spec"]);
-        var (container, volume) = (pod["containers"][0], pod["volumes"][1]);
-        var mount = ((YamlSequenceNode)container["volumeMounts"]).Single(m => $"{m["name"]}" == $"{volume["name"]}");
-        Assert.Equal($"{map["metadata"]["name"]}", $"{volume["configMap"]["name"]}");
-        var arguments = ((YamlSequenceNode)container["args"]).Select(a => $"{a}".Replace("$(POD_NAME)", name, StringComparison.Ordinal)).ToList();
-        Assert.True(arguments.Remove($"--config={mount["mountPath"]}/{name}.json"));
-        var file = Path.GetTempFileName();
-        try
-        {
-            File.WriteAllText(file, settings ?? $"{map["data"][$"{name}.json"]}");
-            return Read([.. arguments], ServeSettings.FromFile(file));
-        }
-        finally
-        {
-            File.Delete(file);
-        }
+        var pod = Documents("deploy/kubernetes.yaml").Single(o => $"{o["kind"]}" == "StatefulSet")["spec"]["template"]["spec"];
+        return Read([.. ((YamlSequenceNode)pod["containers"][0]["args"]).Select(a => $"{a}".Replace("$(POD_NAME)", name, StringComparison.Ordinal))]);
     }
 
-    /// <summary>Returns the options of a node in the arguments of the program, which override those of a file.</summary>
-    private static (RaftKvOptions Options, HostSettings Host) Read(string[] arguments, ServeSettings? file = null)
+    /// <summary>Returns the options of a node in the arguments of the program.</summary>
+    private static (RaftKvOptions Options, HostSettings Host) Read(string[] arguments)
     {
         Assert.Empty(CommandLineRoot.Create().Parse(arguments).Errors);
         Assert.Equal("serve", arguments[0]);
-        var settings = file ?? ServeSettings.None;
+        var settings = ServeSettings.None;
         for (var i = 1; i < arguments.Length; i++)
         {
             var equals = arguments[i].IndexOf('=', StringComparison.Ordinal);
