@@ -5,15 +5,16 @@ using RaftKv.Engine.Io;
 using RaftKv.Engine.Sockets;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Settings;
-using RaftKv.Server.Access;
-using RaftKv.Server.Audit;
+using RaftKv.Redis.Access;
+using RaftKv.Redis.Audit;
+using RaftKv.Redis.Channels;
+using RaftKv.Redis.Connections;
+using RaftKv.Redis.Execution;
+using RaftKv.Redis.Listeners;
+using RaftKv.Redis.Protocol;
 using RaftKv.Server.Cli.Processes;
 using RaftKv.Server.Http;
 using RaftKv.Server.Listeners;
-using RaftKv.Server.Resp.Channels;
-using RaftKv.Server.Resp.Connections;
-using RaftKv.Server.Resp.Execution;
-using RaftKv.Server.Resp.Protocol;
 using RaftKv.Server.Telemetry;
 
 namespace RaftKv.Server.Cli;
@@ -75,11 +76,11 @@ internal sealed partial class HostRun(ClientEndpoints endpoints, IReadOnlyList<R
             using var export = settings.Otlp == OtlpExport.None
                 ? null
                 : new OtlpExport(settings.Otlp, started[0].Name, started.Select(n => n.Metrics), loggers.CreateLogger<OtlpExport>());
-            using var administration = new AdministrationLog(loggers.CreateLogger<AdministrationLog>(), TimeProvider.System)
+            using var administration = new AdministrationLog(loggers.CreateLogger(LogCategories.Administration), TimeProvider.System)
             {
                 Trail = started[0].Audit,
             };
-            await using var app = Build(started[0], certificate, loggers.CreateLogger<RespServer>(), administration);
+            await using var app = Build(started[0], certificate, loggers.CreateLogger(LogCategories.Clients), administration);
             await StartAsync(app, signals.Token);
             try
             {

@@ -1,5 +1,5 @@
 using RaftKv.Engine.Io;
-using RaftKv.Server.Listeners;
+using RaftKv.Redis.Listeners;
 
 namespace RaftKv.Server.Cli;
 

@@ -3,8 +3,8 @@ using RaftKv.Consensus.Tenants;
 using RaftKv.Engine;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Tenants;
-using RaftKv.Server.Access;
-using RaftKv.Server.Audit;
+using RaftKv.Redis.Access;
+using RaftKv.Redis.Audit;
 
 namespace RaftKv.Server.Http;
 

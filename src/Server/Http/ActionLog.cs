@@ -1,6 +1,6 @@
 using System.Text;
 using RaftKv.Hosting.Audit;
-using RaftKv.Server.Audit;
+using RaftKv.Redis.Audit;
 
 namespace RaftKv.Server.Http;
 

@@ -1,8 +1,8 @@
 using System.Text;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Cluster;
-using RaftKv.Server.Access;
-using RaftKv.Server.Audit;
+using RaftKv.Redis.Access;
+using RaftKv.Redis.Audit;
 
 namespace RaftKv.Server.Http;
 

@@ -1,7 +1,7 @@
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Connections.Features;
+using RaftKv.Redis.Connections;
 using RaftKv.Server.Http;
-using RaftKv.Server.Resp.Connections;
 
 namespace RaftKv.Server.Listeners;
 

@@ -7,8 +7,9 @@ using Microsoft.AspNetCore.Server.Kestrel.Https;
 using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
 using Microsoft.Extensions.Options;
 using RaftKv.Engine.Sockets;
+using RaftKv.Redis.Connections;
+using RaftKv.Redis.Listeners;
 using RaftKv.Server.Http;
-using RaftKv.Server.Resp.Connections;
 
 namespace RaftKv.Server.Listeners;
 

@@ -51,7 +51,7 @@ public sealed partial class OutsideProjectTests : IDisposable
     {
         await RunAsync(Repository, "pack", "RaftKv.sln", "-c", Configuration, "--no-build", "-o", Feed);
         var packages = Directory.GetFiles(Feed).ToDictionary(f => Version().Replace(Path.GetFileName(f), ""), StringComparer.Ordinal);
-        Assert.Empty(packages.Keys.Except(["RaftKv", "RaftKv.Caching", "RaftKv.Testing", "RaftKv.Tool"]));
+        Assert.Empty(packages.Keys.Except(["RaftKv", "RaftKv.Caching", "RaftKv.Redis", "RaftKv.Testing", "RaftKv.Tool"]));
         foreach (var (name, file) in packages)
             CheckContent(name, file);
 

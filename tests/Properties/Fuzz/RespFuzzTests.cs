@@ -5,11 +5,11 @@ using Microsoft.Extensions.Logging;
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine;
 using RaftKv.Hosting.Cluster;
-using RaftKv.Server.Resp.Connections;
-using RaftKv.Server.Resp.Execution;
-using RaftKv.Server.Resp.Protocol;
-using RaftKv.Tests.Harness.Fuzz;
+using RaftKv.Redis.Connections;
+using RaftKv.Redis.Execution;
+using RaftKv.Redis.Protocol;
 using RaftKv.Tests.Harness;
+using RaftKv.Tests.Harness.Fuzz;
 using Xunit;
 
 namespace RaftKv.Tests.Properties.Fuzz;

@@ -2,13 +2,13 @@ using System.Buffers;
 using System.IO.Pipelines;
 using System.Text;
 using Microsoft.Extensions.Logging.Abstractions;
+using RaftKv.Consensus.Groups;
 using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
-using RaftKv.Consensus.Groups;
 using RaftKv.Hosting.Cluster;
-using RaftKv.Server.Resp.Connections;
-using RaftKv.Server.Resp.Execution;
-using RaftKv.Server.Resp.Protocol;
+using RaftKv.Redis.Connections;
+using RaftKv.Redis.Execution;
+using RaftKv.Redis.Protocol;
 using RaftKv.Tests.Harness;
 using Xunit;
 

@@ -12,7 +12,7 @@ internal static partial class LayerRules
     private const string Engine = "RaftKv.Engine", Consensus = "RaftKv.Consensus", Hosting = "RaftKv.Hosting", Server = "RaftKv.Server";
     private const string Buffers = $"{Engine}.Buffers", Io = $"{Engine}.Io", Wal = $"{Engine}.Wal", Store = $"{Engine}.Store";
     private const string Encryption = $"{Engine}.Encryption";
-    private const string State = $"{Engine}.State", Commands = $"{State}.Commands", Groups = $"{Consensus}.Groups", Resp = $"{Server}.Resp";
+    private const string State = $"{Engine}.State", Commands = $"{State}.Commands", Groups = $"{Consensus}.Groups", Redis = "RaftKv.Redis";
 
     // A name that ends in * stands for all namespaces below it. A type name allows this single type, from any layer.
     private static readonly (string Folder, string[] MayUse)[] Table =
@@ -142,29 +142,29 @@ internal static partial class LayerRules
         ("src/Testing", [$"{Engine}*", $"{Consensus}*", $"{Hosting}*", "RaftKv.Testing.Store", "RaftKv.Testing.Machines"]),
         // Only the public API: it compiles against the package like any application.
         ("src/Caching", [Hosting, $"{Hosting}.Watches"]),
-        ("src/Server/Audit", [$"{Hosting}.Audit"]),
-        ("src/Server/Access", [$"{Consensus}.Tenants"]),
-        ("src/Server/Resp/Protocol", [Engine, $"{Engine}.Buffers"]),
-        ("src/Server/Resp/Channels", [Engine, $"{Engine}.Buffers", State, $"{State}.Encoding", Hosting, $"{Hosting}.Watches", $"{Resp}.Protocol"]),
-        ("src/Server/Resp/Execution",
-            [$"{Engine}*", $"{Consensus}*", Hosting, $"{Hosting}.Cluster", $"{Hosting}.Requests", $"{Resp}.Protocol", $"{Resp}.Channels",
-            $"{Hosting}.Audit", $"{Hosting}.Node", $"{Server}.Access", $"{Server}.Audit"]),
-        ("src/Server/Resp/Commands",
-            [$"{Engine}*", $"{Consensus}*", Hosting, $"{Hosting}.Tenants", $"{Hosting}.Watches", $"{Resp}.Protocol", $"{Resp}.Channels",
-            $"{Resp}.Execution"]),
-        ("src/Server/Resp/Connections",
-            [$"{Engine}*", $"{Consensus}*", $"{Server}.Access", $"{Resp}.Protocol", $"{Resp}.Channels", $"{Resp}.Execution", $"{Resp}.Commands"]),
-        ("src/Server/Http", [Engine, $"{Server}.Access", $"{Server}.Audit", $"{Consensus}*", Hosting, $"{Hosting}.Audit", $"{Hosting}.Settings",
+        ("src/Redis/Audit", [$"{Hosting}.Audit"]),
+        ("src/Redis/Access", [$"{Consensus}.Tenants"]),
+        ("src/Redis/Protocol", [Engine, $"{Engine}.Buffers"]),
+        ("src/Redis/Channels", [Engine, $"{Engine}.Buffers", State, $"{State}.Encoding", Hosting, $"{Hosting}.Watches", $"{Redis}.Protocol"]),
+        ("src/Redis/Execution",
+            [$"{Engine}*", $"{Consensus}*", Hosting, $"{Hosting}.Cluster", $"{Hosting}.Requests", $"{Redis}.Protocol", $"{Redis}.Channels",
+            $"{Hosting}.Audit", $"{Hosting}.Node", $"{Redis}.Access", $"{Redis}.Audit"]),
+        ("src/Redis/Commands",
+            [$"{Engine}*", $"{Consensus}*", Hosting, $"{Hosting}.Tenants", $"{Hosting}.Watches", $"{Redis}.Protocol", $"{Redis}.Channels",
+            $"{Redis}.Execution"]),
+        ("src/Redis/Connections",
+            [$"{Engine}*", $"{Consensus}*", $"{Redis}.Access", $"{Redis}.Protocol", $"{Redis}.Channels", $"{Redis}.Execution", $"{Redis}.Commands"]),
+        ("src/Redis/Listeners", [Engine, Buffers, Io, $"{Engine}.Sockets", $"{Redis}.Access", $"{Redis}.Connections"]),
+        ("src/Server/Http", [Engine, $"{Redis}.Access", $"{Redis}.Audit", $"{Consensus}*", Hosting, $"{Hosting}.Audit", $"{Hosting}.Settings",
             $"{Hosting}.Cluster", $"{Hosting}.Locks", $"{Hosting}.Tenants",
             $"{Hosting}.Collections",
             $"{Hosting}.Transactions", $"{Hosting}.Watches", $"{Hosting}.Requests", $"{Hosting}.Metrics", $"{Hosting}.Backup"]),
-        ("src/Server/Listeners", [Engine, $"{Engine}.Buffers", $"{Engine}.Io", $"{Engine}.Sockets", $"{Server}.Access", $"{Resp}.Connections",
-            $"{Server}.Http"]),
+        ("src/Server/Listeners", [Engine, $"{Engine}.Sockets", $"{Redis}.Connections", $"{Redis}.Listeners", $"{Server}.Http"]),
         ("src/Server/Telemetry", [Engine, $"{Hosting}.Metrics"]),
         ("src/Server/Cli/Processes", []),
         ("src/Server/Cli/Tables", [Engine]),
         ("src/Server/Cli/Texts", []),
-        ("src/Server/Cli", [$"{Server}.Access", $"{Server}.Audit", $"{Engine}*", $"{Consensus}*", $"{Hosting}*", $"{Resp}*", $"{Server}.Http",
+        ("src/Server/Cli", [$"{Engine}*", $"{Consensus}*", $"{Hosting}*", $"{Redis}*", $"{Server}.Http",
             $"{Server}.Listeners", $"{Server}.Telemetry", $"{Server}.Cli.Processes", $"{Server}.Cli.Tables", $"{Server}.Cli.Texts"]),
         ("src/Server", [$"{Server}.Cli"]),
     ];

@@ -21,7 +21,8 @@ public class LayerTests
     [InlineData("src/Hosting/RaftKv.Hosting.csproj", "../Consensus/RaftKv.Consensus.csproj")]
     [InlineData("src/Testing/RaftKv.Testing.csproj", "../Hosting/RaftKv.Hosting.csproj")]
     [InlineData("src/Caching/RaftKv.Caching.csproj", "../Hosting/RaftKv.Hosting.csproj")]
-    [InlineData("src/Server/RaftKv.Server.csproj", "../Hosting/RaftKv.Hosting.csproj")]
+    [InlineData("src/Redis/RaftKv.Redis.csproj", "../Hosting/RaftKv.Hosting.csproj")]
+    [InlineData("src/Server/RaftKv.Server.csproj", "../Redis/RaftKv.Redis.csproj")]
     public void A_project_refers_to_the_one_below(string project, params string[] below) =>
         Assert.Equal(below, Regex.Matches(SourceTree.Read(project), "<ProjectReference Include=\"([^\"]+)\"").Select(m => m.Groups[1].Value));
 
@@ -37,11 +38,11 @@ public class LayerTests
     [InlineData("src/Consensus/Groups/Bad.cs", "class Bad { Shards.Shard _shard; }")]
     [InlineData("src/Consensus/Groups/Requests/Bad.cs", "using RaftKv.Consensus.Groups.Replicas;")]
     [InlineData("src/Consensus/Groups/Elsewhere/Bad.cs", "class Bad;")]
-    [InlineData("src/Hosting/Bad.cs", "using RaftKv.Server.Resp;")]
-    [InlineData("src/Server/Resp/Protocol/Bad.cs", "using RaftKv.Server.Resp.Execution;")]
-    [InlineData("src/Server/Resp/Execution/Bad.cs", "using RaftKv.Server.Resp.Commands;")]
-    [InlineData("src/Server/Resp/Execution/Bad.cs", "class Bad { Commands.CommandTable _table; }")]
-    [InlineData("src/Server/Resp/Commands/Bad.cs", "using RaftKv.Server.Resp.Connections;")]
+    [InlineData("src/Hosting/Bad.cs", "using RaftKv.Redis;")]
+    [InlineData("src/Redis/Protocol/Bad.cs", "using RaftKv.Redis.Execution;")]
+    [InlineData("src/Redis/Execution/Bad.cs", "using RaftKv.Redis.Commands;")]
+    [InlineData("src/Redis/Execution/Bad.cs", "class Bad { Commands.CommandTable _table; }")]
+    [InlineData("src/Redis/Commands/Bad.cs", "using RaftKv.Redis.Connections;")]
     [InlineData("src/Server/Http/Bad.cs", "using RaftKv.Server.Listeners;")]
     [InlineData("src/Server/Listeners/Bad.cs", "using RaftKv.Server.Cli;")]
     [InlineData("src/Server/Elsewhere/Bad.cs", "class Bad;")]
@@ -59,7 +60,7 @@ public class LayerTests
     [Theory]
     [InlineData("src/Engine/State/Sessions/Good.cs", "using RaftKv.Engine.Store;")]
     [InlineData("src/Consensus/Groups/Good.cs", "using RaftKv.Engine.Wal;\nusing RaftKv.Consensus.Raft.Messages;")]
-    [InlineData("src/Server/Resp/Commands/Good.cs", "using RaftKv.Server.Resp.Execution;\nclass Good { Execution.RespSession _session; }")]
+    [InlineData("src/Redis/Commands/Good.cs", "using RaftKv.Redis.Execution;\nclass Good { Execution.RespSession _session; }")]
     [InlineData("src/Engine/Io/Good.cs", "/// <see cref=\"RaftKv.Engine.Wal.WalEntry\"/>\n// Engine.Wal.WalEntry\nclass Good;")]
     public void A_reference_down_is_allowed(string path, string text) =>
         Assert.Empty(LayerRules.Violations(new SourceTree.SourceFile(path, text)));

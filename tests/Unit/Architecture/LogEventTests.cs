@@ -5,6 +5,7 @@ using RaftKv.Caching;
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine;
 using RaftKv.Hosting;
+using RaftKv.Redis.Connections;
 using RaftKv.Server.Listeners;
 using Xunit;
 
@@ -22,9 +23,8 @@ public sealed partial class LogEventTests
     private static readonly (string Namespace, string Section)[] Sections =
     [
         ("RaftKv.Consensus.Transport", "Connections between nodes"), ("RaftKv.Consensus", "Groups"),
-        ("RaftKv.Hosting.Backup", "Archive"), ("RaftKv.Hosting", "Node"),
-        ("RaftKv.Caching", "Cache"),
-        ("RaftKv.Server.Audit", "Administration"), ("RaftKv.Server", "Clients"),
+        ("RaftKv.Hosting.Backup", "Archive"), ("RaftKv.Hosting", "Node"), ("RaftKv.Caching", "Cache"),
+        ("RaftKv.Redis.Audit", "Administration"), ("RaftKv.Redis", "Clients"), ("RaftKv.Server", "Clients"),
     ];
 
     /// <summary>Numbers of the events below a warning, which the manual does not list.</summary>
@@ -40,7 +40,8 @@ public sealed partial class LogEventTests
 
     private static readonly List<(string Section, LoggerMessageAttribute Event)> Events =
     [
-        .. from assembly in new[] { typeof(Invariant), typeof(Operation), typeof(RaftKvNode), typeof(ServerHost), typeof(CacheWatch) }
+        .. from assembly in new[]
+            { typeof(Invariant), typeof(Operation), typeof(RaftKvNode), typeof(RespServer), typeof(ServerHost), typeof(CacheWatch) }
                .Select(t => t.Assembly)
            from type in assembly.GetTypes()
            from method in type.GetMethods(

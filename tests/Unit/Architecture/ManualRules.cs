@@ -2,8 +2,8 @@ using System.CommandLine;
 using System.Text.RegularExpressions;
 using Microsoft.CodeAnalysis.CSharp;
 using Microsoft.CodeAnalysis.CSharp.Syntax;
+using RaftKv.Redis.Commands;
 using RaftKv.Server.Cli;
-using RaftKv.Server.Resp.Commands;
 
 namespace RaftKv.Tests.Unit.Architecture;
 

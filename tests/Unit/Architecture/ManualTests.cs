@@ -1,7 +1,7 @@
 using System.Globalization;
 using System.Reflection;
+using RaftKv.Redis.Commands;
 using RaftKv.Server.Cli;
-using RaftKv.Server.Resp.Commands;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Architecture;

@@ -1,5 +1,5 @@
 using RaftKv.Hosting.Settings;
-using RaftKv.Server.Resp.Connections;
+using RaftKv.Redis.Connections;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Hosting;

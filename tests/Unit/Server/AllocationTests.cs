@@ -3,10 +3,10 @@ using System.Net;
 using System.Net.Sockets;
 using Microsoft.Extensions.Logging.Abstractions;
 using RaftKv.Hosting;
+using RaftKv.Redis.Connections;
+using RaftKv.Redis.Execution;
 using RaftKv.Server.Http;
 using RaftKv.Server.Listeners;
-using RaftKv.Server.Resp.Connections;
-using RaftKv.Server.Resp.Execution;
 using RaftKv.Tests.Unit.Hosting;
 using Xunit;
 

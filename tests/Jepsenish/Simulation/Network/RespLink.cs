@@ -1,6 +1,6 @@
 using System.IO.Pipelines;
 using RaftKv.Engine;
-using RaftKv.Server.Resp.Connections;
+using RaftKv.Redis.Connections;
 using RaftKv.Tests.Harness.Io;
 using RaftKv.Tests.Jepsenish.Simulation.Clients;
 using RaftKv.Tests.Jepsenish.Simulation.Machines;

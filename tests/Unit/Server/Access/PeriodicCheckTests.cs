@@ -1,4 +1,4 @@
-using RaftKv.Server.Access;
+using RaftKv.Redis.Access;
 using RaftKv.Tests.Unit.Server.Http;
 using RaftKv.Tests.Unit.Transport;
 using Xunit;

@@ -1,6 +1,6 @@
 using Microsoft.Extensions.Logging;
 using RaftKv.Consensus.Groups;
-using RaftKv.Server.Audit;
+using RaftKv.Redis.Audit;
 using RaftKv.Tests.Unit.Server.Http;
 using RaftKv.Tests.Unit.Server.Resp;
 using RaftKv.Tests.Unit.Transport;

@@ -3,7 +3,7 @@ using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Hosting.Audit;
 using RaftKv.Hosting.Cluster;
-using RaftKv.Server.Audit;
+using RaftKv.Redis.Audit;
 using RaftKv.Server.Http;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Unit.Hosting;

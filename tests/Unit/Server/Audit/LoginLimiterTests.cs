@@ -1,6 +1,6 @@
 using System.Net;
 using System.Text;
-using RaftKv.Server.Audit;
+using RaftKv.Redis.Audit;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Server.Audit;

@@ -1,8 +1,8 @@
 using System.Net;
 using System.Net.Sockets;
 using System.Text.Json;
+using RaftKv.Redis.Listeners;
 using RaftKv.Server.Cli;
-using RaftKv.Server.Listeners;
 using RaftKv.Tests.Harness;
 using Xunit;
 

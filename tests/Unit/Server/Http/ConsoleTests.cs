@@ -10,7 +10,7 @@ using RaftKv.Hosting.Locks;
 using RaftKv.Hosting.Metrics;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Hosting.Transactions;
-using RaftKv.Server.Audit;
+using RaftKv.Redis.Audit;
 using RaftKv.Server.Http;
 using RaftKv.Tests.Harness;
 using Xunit;

@@ -2,7 +2,7 @@ using System.Net;
 using System.Net.Sockets;
 using System.Text;
 using Microsoft.Extensions.Logging.Abstractions;
-using RaftKv.Server.Audit;
+using RaftKv.Redis.Audit;
 using RaftKv.Server.Http;
 using RaftKv.Tests.Harness;
 using Xunit;

@@ -1,7 +1,7 @@
 using RaftKv.Hosting.Tenants;
-using RaftKv.Server.Resp.Commands;
-using RaftKv.Server.Resp.Execution;
-using RaftKv.Server.Resp.Protocol;
+using RaftKv.Redis.Commands;
+using RaftKv.Redis.Execution;
+using RaftKv.Redis.Protocol;
 using RaftKv.Tests.Harness;
 using Xunit;
 using static RaftKv.Tests.Unit.Server.Resp.RespFixture.Client;

@@ -1,6 +1,6 @@
 using System.Text;
 using RaftKv.Hosting.Tenants;
-using RaftKv.Server.Resp.Commands;
+using RaftKv.Redis.Commands;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Server.Resp;

@@ -1,7 +1,7 @@
 using Microsoft.Extensions.Logging.Abstractions;
 using RaftKv.Consensus.Groups;
-using RaftKv.Server.Resp.Connections;
-using RaftKv.Server.Resp.Execution;
+using RaftKv.Redis.Connections;
+using RaftKv.Redis.Execution;
 using RaftKv.Tests.Unit.Hosting;
 using Xunit;
 

@@ -2,8 +2,8 @@ using System.Globalization;
 using System.Text;
 using RaftKv.Engine.State;
 using RaftKv.Hosting.Tenants;
-using RaftKv.Server.Resp.Commands;
-using RaftKv.Server.Resp.Execution;
+using RaftKv.Redis.Commands;
+using RaftKv.Redis.Execution;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Server.Resp;

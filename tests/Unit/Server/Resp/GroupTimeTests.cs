@@ -3,8 +3,8 @@ using Microsoft.Extensions.Logging.Abstractions;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Hosting.Tenants;
-using RaftKv.Server.Resp.Connections;
-using RaftKv.Server.Resp.Execution;
+using RaftKv.Redis.Connections;
+using RaftKv.Redis.Execution;
 using RaftKv.Tests.Harness;
 using Xunit;
 

@@ -5,10 +5,10 @@ using RaftKv.Engine.State;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Watches;
+using RaftKv.Redis.Channels;
+using RaftKv.Redis.Connections;
+using RaftKv.Redis.Execution;
 using RaftKv.Server.Cli;
-using RaftKv.Server.Resp.Channels;
-using RaftKv.Server.Resp.Connections;
-using RaftKv.Server.Resp.Execution;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Server.Resp;

@@ -1,5 +1,5 @@
-using RaftKv.Server.Audit;
-using RaftKv.Server.Resp.Connections;
+using RaftKv.Redis.Audit;
+using RaftKv.Redis.Connections;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Server.Resp;

@@ -2,11 +2,11 @@ using RaftKv.Consensus.Groups;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.Store;
-using RaftKv.Server.Resp.Execution;
-using RaftKv.Server.Resp.Protocol;
+using RaftKv.Redis.Execution;
+using RaftKv.Redis.Protocol;
 using RaftKv.Tests.Unit.Hosting;
 using Xunit;
-using static RaftKv.Server.Resp.Execution.OperationStage;
+using static RaftKv.Redis.Execution.OperationStage;
 
 namespace RaftKv.Tests.Unit.Server.Resp;
 

@@ -1,6 +1,6 @@
 using System.Buffers;
 using System.Text;
-using RaftKv.Server.Resp.Protocol;
+using RaftKv.Redis.Protocol;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Server.Resp;

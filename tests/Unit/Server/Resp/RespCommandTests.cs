@@ -1,5 +1,5 @@
-using RaftKv.Server.Resp.Commands;
-using RaftKv.Server.Resp.Protocol;
+using RaftKv.Redis.Commands;
+using RaftKv.Redis.Protocol;
 using RaftKv.Tests.Harness;
 using Xunit;
 

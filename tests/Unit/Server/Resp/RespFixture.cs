@@ -8,12 +8,12 @@ using RaftKv.Consensus.Placement;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Hosting.Cluster;
 using RaftKv.Hosting.Tenants;
-using RaftKv.Server.Access;
-using RaftKv.Server.Audit;
-using RaftKv.Server.Resp.Channels;
-using RaftKv.Server.Resp.Connections;
-using RaftKv.Server.Resp.Execution;
-using RaftKv.Server.Resp.Protocol;
+using RaftKv.Redis.Access;
+using RaftKv.Redis.Audit;
+using RaftKv.Redis.Channels;
+using RaftKv.Redis.Connections;
+using RaftKv.Redis.Execution;
+using RaftKv.Redis.Protocol;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Unit.Hosting;
 

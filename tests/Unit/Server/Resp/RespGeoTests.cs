@@ -1,6 +1,6 @@
 using System.Globalization;
 using RaftKv.Engine.State;
-using RaftKv.Server.Resp.Commands;
+using RaftKv.Redis.Commands;
 using RaftKv.Tests.Harness;
 using Xunit;
 

@@ -2,8 +2,8 @@ using System.Globalization;
 using System.Text;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Encoding;
-using RaftKv.Server.Resp.Connections;
-using RaftKv.Server.Resp.Protocol;
+using RaftKv.Redis.Connections;
+using RaftKv.Redis.Protocol;
 using RaftKv.Tests.Harness;
 using Xunit;
 

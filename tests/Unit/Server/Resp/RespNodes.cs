@@ -1,4 +1,4 @@
-using RaftKv.Server.Resp.Channels;
+using RaftKv.Redis.Channels;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Unit.Server.Http;
 

@@ -1,5 +1,5 @@
 using System.Text;
-using RaftKv.Server.Resp.Protocol;
+using RaftKv.Redis.Protocol;
 using RaftKv.Tests.Harness;
 using Xunit;
 

@@ -1,7 +1,7 @@
 using System.Text;
 using RaftKv.Engine.Buffers;
-using RaftKv.Server.Resp.Channels;
-using RaftKv.Server.Resp.Protocol;
+using RaftKv.Redis.Channels;
+using RaftKv.Redis.Protocol;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Server.Resp;

@@ -1,8 +1,8 @@
 using System.Buffers;
 using System.IO.Pipelines;
 using System.Text;
-using RaftKv.Server.Resp.Connections;
-using RaftKv.Server.Resp.Protocol;
+using RaftKv.Redis.Connections;
+using RaftKv.Redis.Protocol;
 using Xunit;
 using static RaftKv.Tests.Unit.Server.Resp.RespFixture.Client;
 

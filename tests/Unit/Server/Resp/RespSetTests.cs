@@ -2,7 +2,7 @@ using RaftKv.Consensus.Groups;
 using RaftKv.Engine.State;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Tenants;
-using RaftKv.Server.Resp.Protocol;
+using RaftKv.Redis.Protocol;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Server.Resp;

@@ -1,5 +1,5 @@
 using System.IO.Pipelines;
-using RaftKv.Server.Resp.Connections;
+using RaftKv.Redis.Connections;
 
 namespace RaftKv.Tests.Unit.Server.Resp;
 

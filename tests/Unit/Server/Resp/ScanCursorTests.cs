@@ -2,7 +2,7 @@ using System.Globalization;
 using System.Text;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Hosting.Tenants;
-using RaftKv.Server.Resp.Execution;
+using RaftKv.Redis.Execution;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Server.Resp;

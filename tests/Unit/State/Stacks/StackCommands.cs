@@ -1,5 +1,5 @@
-using RaftKv.Server.Resp.Execution;
-using RaftKv.Server.Resp.Protocol;
+using RaftKv.Redis.Execution;
+using RaftKv.Redis.Protocol;
 
 namespace RaftKv.Tests.Unit.State.Stacks;
 

@@ -3,9 +3,9 @@ using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
-using RaftKv.Server.Resp.Execution;
+using RaftKv.Redis.Execution;
 using EngineCommands = RaftKv.Engine.State.Machine.CommandTable;
-using RedisCommands = RaftKv.Server.Resp.Commands.CommandTable;
+using RedisCommands = RaftKv.Redis.Commands.CommandTable;
 
 namespace RaftKv.Tests.Unit.State.Stacks;
 

@@ -1,0 +1,47 @@
+namespace RaftKv.Redis.Access;
+
+/// <summary>
+/// Repeats a check of all clients while the host runs. A check that throws is logged, and the next one follows: by default the
+/// host would stop, and with it all connections (PeriodicCheckTests).
+/// </summary>
+/// <param name="interval">Time between two checks. The first one begins at once.</param>
+internal abstract partial class PeriodicCheck(TimeSpan interval, ILogger logger, TimeProvider? clock = null) : BackgroundService
+{
+    protected ILogger Logger => logger;
+
+    protected TimeProvider Clock { get; } = clock ?? TimeProvider.System;
+
+    protected abstract Task CheckAllAsync(CancellationToken stopping);
+
+    protected sealed override async Task ExecuteAsync(CancellationToken stoppingToken)
+    {
+        using var timer = new PeriodicTimer(interval, Clock);
+        try
+        {
+            do
+                await TryCheckAsync(stoppingToken);
+            while (await timer.WaitForNextTickAsync(stoppingToken));
+        }
+        catch (OperationCanceledException)
+        {
+            // The host stops.
+        }
+    }
+
+    private async Task TryCheckAsync(CancellationToken stopping)
+    {
+        try
+        {
+            await CheckAllAsync(stopping);
+        }
+#pragma warning disable CA1031 // see the summary
+        catch (Exception e) when (e is not OperationCanceledException || !stopping.IsCancellationRequested)
+#pragma warning restore CA1031
+        {
+            LogDefect(logger, e, GetType().Name, interval.TotalSeconds);
+        }
+    }
+
+    [LoggerMessage(25, LogLevel.Error, "{check} had an internal error; its next check begins in {seconds} s")]
+    private static partial void LogDefect(ILogger logger, Exception defect, string check, double seconds);
+}

@@ -1,0 +1,303 @@
+using System.Buffers.Binary;
+using System.Text;
+using Microsoft.Extensions.Logging.Abstractions;
+using RaftKv.Engine.Buffers;
+
+namespace RaftKv.Redis.Channels;
+
+/// <summary>
+/// Pub/sub channels of all tenants: the subscribers on this node, and the broadcast to other nodes. As in Redis, a
+/// message reaches only clients that are connected and subscribed; it is neither stored nor repeated. Thread-safe.
+/// </summary>
+/// <remarks>
+/// Invariant: channels are compared with patterns outside the lock, because a tenant may have thousands of long
+/// patterns. Slow comparisons run on the thread pool (RespPubSubTests).
+/// Invariant: messages of one node for a tenant's channels are delivered in their order (RespPubSubTests).
+/// </remarks>
+/// <param name="broadcast">Sends a message to the nodes that <see cref="Nodes"/> does not reach: those of earlier versions.</param>
+/// <param name="isBehind">True while large messages to other nodes are still queued. Defaults to never.</param>
+internal sealed partial class ChannelHub(
+    Action<ReadOnlyMemory<byte>> broadcast, Action<IThreadPoolWorkItem>? schedule = null, Func<bool>? isBehind = null, ILogger? logger = null)
+{
+    /// <summary>
+    /// Bytes of messages from other nodes that may wait here, for all tenants together. Further messages are dropped.
+    /// </summary>
+    private const long MaxQueuedBytes = 32 << 20;
+
+    /// <summary>After a longer message the publisher waits until it is sent.</summary>
+    private const int LongMessage = 64 << 10;
+
+    /// <summary>
+    /// Bytes per second. Limits the wait after a message, because a node on a slow link can be behind for minutes.
+    /// </summary>
+    private const double MinRate = 10 << 20;
+
+    private readonly Action<IThreadPoolWorkItem> _schedule = schedule
+        ?? (static item => ThreadPool.UnsafeQueueUserWorkItem(item, preferLocal: false));
+    private readonly Lock _gate = new();
+    private readonly Dictionary<string, TenantChannels> _tenants = [];
+    private readonly Dictionary<string, KeyEventSetting> _settings = [];
+    private long _waitingBytes;
+
+    /// <summary>The other nodes that answer a message with the number of their subscribers.</summary>
+    public NodeQuestions Nodes { get; init; } = NodeQuestions.None;
+
+    /// <summary>Each tenant's first value of <c>notify-keyspace-events</c>; null if the node was started without one.</summary>
+    public KeyEventSetting? InitialSetting { get; init; }
+
+    public void Subscribe(string tenant, Subscriber subscriber, byte[] name, bool isPattern)
+    {
+        lock (_gate)
+        {
+            if (!_tenants.TryGetValue(tenant, out var channels))
+                _tenants.Add(tenant, channels = new TenantChannels(GetsEvents));
+            channels.Add(subscriber, name, isPattern);
+        }
+    }
+
+    /// <summary>Ends a subscription. No message is delivered to it after the return.</summary>
+    public void Unsubscribe(string tenant, Subscriber subscriber, byte[] name, bool isPattern)
+    {
+        IReadOnlyCollection<KeyEvents> unneeded;
+        lock (_gate)
+        {
+            if (!_tenants.TryGetValue(tenant, out var channels))
+                return;
+            unneeded = channels.Remove(subscriber, name, isPattern);
+            if (channels.IsEmpty)
+                _tenants.Remove(tenant);
+        }
+
+        foreach (var events in unneeded)
+            events.Dispose();
+    }
+
+    /// <summary>True if a subscription may get keyspace notifications. It then needs the change feeds, whatever flags the tenant has set.</summary>
+    public bool GetsEvents(ReadOnlySpan<byte> name, bool isPattern) =>
+        KeyEvents.IsKeyEventChannel(name) || (isPattern && InitialSetting is not null && KeyEvents.IsWidePattern(name));
+
+    /// <summary>Returns the tenant's <c>notify-keyspace-events</c> on this node; null without <see cref="InitialSetting"/>.</summary>
+    public KeyEventSetting? FindSetting(string tenant)
+    {
+        if (InitialSetting is null)
+            return null;
+        lock (_gate)
+            return _settings.GetValueOrDefault(tenant, InitialSetting);
+    }
+
+    public void ChangeSetting(string tenant, KeyEventSetting setting)
+    {
+        lock (_gate)
+            _settings[tenant] = setting;
+    }
+
+    /// <summary>
+    /// Begins the keyspace notifications of a database if the tenant has subscribers for them and they do not run yet.
+    /// Call it after the subscription.
+    /// </summary>
+    public void StartKeyEvents(string tenant, int database, Func<KeyEvents> begin)
+    {
+        KeyEvents begun;
+        lock (_gate)
+        {
+            if (!_tenants.TryGetValue(tenant, out var channels) || !channels.HasKeyEventSubscribers || channels.Feeds.ContainsKey(database))
+                return;
+            channels.Feeds.Add(database, begun = begin());
+        }
+
+        _schedule(begun);
+    }
+
+    /// <summary>Sends a message to all subscribers of a tenant's channel, on all nodes.</summary>
+    public Publication Publish(string tenant, ReadOnlySpan<byte> channel, ReadOnlySpan<byte> payload)
+    {
+        var name = Encoding.ASCII.GetBytes(tenant);
+        var message = PooledArrays.Allocate(5 + name.Length + channel.Length + payload.Length);
+        message[0] = (byte)name.Length;
+        name.CopyTo(message, 1);
+        BinaryPrimitives.WriteInt32LittleEndian(message.AsSpan(1 + name.Length), channel.Length);
+        channel.CopyTo(message.AsSpan(5 + name.Length));
+        // The subscribers of this node and the broadcast share one copy. A message may have megabytes.
+        var kept = message.AsMemory(5 + name.Length + channel.Length);
+        payload.CopyTo(kept.Span);
+        broadcast(message);
+        var question = Nodes.AskAll(message, TimeSpan.FromSeconds(message.Length / MinRate));
+        return new Publication(Deliver(null, tenant, channel, payload, kept, skipsWidePatterns: false), question);
+    }
+
+    /// <summary>
+    /// Returns a task that ends when a published message of this length has left for the other nodes, or null if there
+    /// is no need to wait. Without the wait, a client could publish long messages faster than other nodes receive them,
+    /// and the queue would starve Raft.
+    /// </summary>
+    public Task? WaitUntilSent(int length, TimeProvider clock) =>
+        length > LongMessage && isBehind?.Invoke() is true ? WaitUntilSentAsync(length, isBehind, clock) : null;
+
+    private static async Task WaitUntilSentAsync(int length, Func<bool> isBehind, TimeProvider clock)
+    {
+        var longest = TimeSpan.FromSeconds(length / MinRate);
+        var began = clock.GetTimestamp();
+        do
+            await Task.Delay(TimeSpan.FromMilliseconds(1), clock).ConfigureAwait(false);
+        while (isBehind() && clock.GetElapsedTime(began) < longest);
+    }
+
+    /// <summary>
+    /// Delivers a message of another node. Format: length of the tenant (1 byte), tenant, length of the channel (4),
+    /// channel, payload. Malformed messages are ignored, and an exception costs only the message: this is the thread of a shard.
+    /// </summary>
+    /// <returns>The number of subscribers. Those of patterns are missing if the comparison is left to the thread pool.</returns>
+    public int Receive(ReadOnlySpan<byte> message)
+    {
+        try
+        {
+            return DeliverReceived(message);
+        }
+#pragma warning disable CA1031 // see the summary
+        catch (Exception e)
+#pragma warning restore CA1031
+        {
+            LogDefect(e);
+            return 0;
+        }
+    }
+
+    private int DeliverReceived(ReadOnlySpan<byte> message)
+    {
+        if (message.Length < 5 || message.Length < 5 + message[0])
+            return 0;
+        var tenant = Encoding.ASCII.GetString(message.Slice(1, message[0]));
+        var rest = message[(5 + message[0])..];
+        var length = BinaryPrimitives.ReadInt32LittleEndian(message[(1 + message[0])..]);
+        if (length < 0 || length > rest.Length)
+            return 0;
+        var channel = rest[..length];
+        return TryQueue(tenant, channel, rest[length..]) ? CountSubscribers(tenant, channel) : Deliver(tenant, channel, rest[length..]);
+    }
+
+    /// <summary>True if comparing a channel name of this length with all patterns may take long.</summary>
+    public bool IsSlow(string tenant, int length)
+    {
+        lock (_gate)
+            return _tenants.TryGetValue(tenant, out var channels) && channels.IsSlow(length);
+    }
+
+    /// <summary>Delivers a message to this node's subscribers of a channel. Returns their number.</summary>
+    /// <param name="tenant">Scope of the channel, see <see cref="Execution.RespSession.ChannelScope"/>.</param>
+    /// <param name="skipsWidePatterns">True to reach only patterns that begin with <c>__key</c>.</param>
+    public int Deliver(string tenant, ReadOnlySpan<byte> channel, ReadOnlySpan<byte> payload, bool skipsWidePatterns = false) =>
+        Deliver(null, tenant, channel, payload, default, skipsWidePatterns);
+
+    private int Deliver(TenantChannels? channels, string tenant, ReadOnlySpan<byte> channel, ReadOnlySpan<byte> payload, ReadOnlyMemory<byte> kept,
+        bool skipsWidePatterns)
+    {
+        PatternSubscribers[] patterns;
+        lock (_gate)
+        {
+            if (channels is null && !_tenants.TryGetValue(tenant, out channels))
+                return 0;
+            patterns = channels.Patterns;
+            if (patterns.Length == 0)
+                return channels.Deliver(channel, payload, kept, null);
+        }
+
+        List<PatternSubscribers>? matching = null;
+        foreach (var pattern in patterns)
+        {
+            if ((!skipsWidePatterns || KeyEvents.IsKeyEventChannel(pattern.Name)) && pattern.Pattern.Matches(channel))
+                (matching ??= []).Add(pattern);
+        }
+
+        lock (_gate)
+            return channels.Deliver(channel, payload, kept, matching);
+    }
+
+    /// <summary>Channels of a tenant that have subscribers on this node, without patterns.</summary>
+    public IReadOnlyList<byte[]> ChannelsOf(string tenant)
+    {
+        lock (_gate)
+            return _tenants.TryGetValue(tenant, out var channels) ? channels.Names : [];
+    }
+
+    public int CountChannels(string tenant)
+    {
+        lock (_gate)
+            return _tenants.TryGetValue(tenant, out var channels) ? channels.ChannelCount : 0;
+    }
+
+    public int CountSubscribers(string tenant, ReadOnlySpan<byte> channel)
+    {
+        lock (_gate)
+            return _tenants.TryGetValue(tenant, out var channels) ? channels.Count(channel) : 0;
+    }
+
+    public int CountPatterns(string tenant)
+    {
+        lock (_gate)
+            return _tenants.TryGetValue(tenant, out var channels) ? channels.PatternCount : 0;
+    }
+
+    /// <summary>
+    /// Queues a message for a background thread if its delivery is slow, or if earlier messages of the tenant are
+    /// queued there.
+    /// </summary>
+    private bool TryQueue(string tenant, ReadOnlySpan<byte> channel, ReadOnlySpan<byte> payload)
+    {
+        ChannelMessageQueue? begun = null;
+        lock (_gate)
+        {
+            if (!_tenants.TryGetValue(tenant, out var channels) || (channels.Queued is null && !channels.IsSlow(channel.Length)))
+                return false;
+            var message = new ChannelMessage(null, channel.ToArray(), payload.ToArray());
+            if (Interlocked.Add(ref _waitingBytes, message.Cost) > MaxQueuedBytes)
+            {
+                Interlocked.Add(ref _waitingBytes, -message.Cost);
+                return true;
+            }
+
+            channels.Queued ??= begun = CreateQueue(tenant, channels);
+            channels.Queued.Add(message);
+        }
+
+        if (begun is not null)
+            _schedule(begun);
+        return true;
+    }
+
+    private ChannelMessageQueue CreateQueue(string tenant, TenantChannels channels)
+    {
+        return new ChannelMessageQueue(DeliverNext, () => TryEndQueue(channels), _schedule);
+
+        void DeliverNext(ChannelMessage message)
+        {
+            Interlocked.Add(ref _waitingBytes, -message.Cost);
+            try
+            {
+                Deliver(channels, tenant, message.Channel, message.Payload.Span, message.Payload, skipsWidePatterns: false);
+            }
+#pragma warning disable CA1031 // on the thread pool it would end the process
+            catch (Exception e)
+#pragma warning restore CA1031
+            {
+                LogDefect(e);
+            }
+        }
+    }
+
+    /// <summary>Ends a queue that is empty. Returns false if another message has arrived.</summary>
+    private bool TryEndQueue(TenantChannels channels)
+    {
+        lock (_gate)
+        {
+            if (!channels.Queued!.IsEmpty)
+                return false;
+            channels.Queued = null;
+            return true;
+        }
+    }
+
+    private void LogDefect(Exception defect) => LogDefect(logger ?? NullLogger.Instance, defect);
+
+    [LoggerMessage(11, LogLevel.Error, "a published message was dropped after an internal error")]
+    private static partial void LogDefect(ILogger logger, Exception defect);
+}

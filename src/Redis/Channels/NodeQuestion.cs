@@ -1,0 +1,31 @@
+namespace RaftKv.Redis.Channels;
+
+/// <summary>A question to other nodes. Until it has ended, the lock of <see cref="NodeQuestions"/> guards its lists.</summary>
+internal sealed class NodeQuestion(List<ulong> missing, TimeSpan timeout, bool needsAll)
+{
+    private static readonly Action Ended = static () => { };
+
+    private Action? _onEnded;
+
+    /// <summary>Nodes whose answers the question waits for.</summary>
+    public List<ulong> Missing => missing;
+
+    public TimeSpan Timeout => timeout;
+
+    /// <summary>False if one answer is enough.</summary>
+    public bool NeedsAll => needsAll;
+
+    /// <summary>The answers that are not empty.</summary>
+    public List<byte[]> Answers { get; } = [];
+
+    public bool HasEnded => ReferenceEquals(Volatile.Read(ref _onEnded), Ended);
+
+    /// <summary>Sets the only action that runs at the end, on any thread. It must be quick. After the end it runs at once.</summary>
+    public void WhenEnded(Action action)
+    {
+        if (Interlocked.CompareExchange(ref _onEnded, action, null) is not null)
+            action();
+    }
+
+    public void End() => Interlocked.Exchange(ref _onEnded, Ended)?.Invoke();
+}

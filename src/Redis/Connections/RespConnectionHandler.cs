@@ -1,0 +1,35 @@
+using Microsoft.AspNetCore.Connections;
+using Microsoft.AspNetCore.Connections.Features;
+using RaftKv.Engine.Sockets;
+
+namespace RaftKv.Redis.Connections;
+
+/// <summary>
+/// Connection handler for Kestrel: one call for each accepted connection, which returns when the connection ends.
+/// </summary>
+internal sealed class RespConnectionHandler(RespServer server) : ConnectionHandler
+{
+    public override async Task OnConnectedAsync(ConnectionContext connection)
+    {
+        var socket = connection.Features.Get<ReactorSocket>();
+        var client = server.Open($"{connection.RemoteEndPoint}", $"{connection.LocalEndPoint}", socket?.Descriptor ?? -1);
+        using var resp = new RespConnection(server, connection.Transport, server.PumpOf(client, socket?.Reactor), client) { Socket = socket };
+        if (connection.Features.Get<PendingLogins.Login>() is { } login)
+            login.LacksToken = () => client.Session.NeedsAuthentication;
+        try
+        {
+            // Signalled when the host stops. A broken connection is detected by its reads and writes.
+            var stop = connection.Features.Get<IConnectionLifetimeNotificationFeature>()?.ConnectionClosedRequested ?? CancellationToken.None;
+            await using var registration = stop.UnsafeRegister(static state => ((RespConnection)state!).Stop(), resp);
+            resp.Start();
+            await resp.Closed;
+            // Otherwise the transport would keep trying to send to a client that does not read.
+            if (resp.IsBroken)
+                connection.Abort();
+        }
+        finally
+        {
+            server.Close(client);
+        }
+    }
+}

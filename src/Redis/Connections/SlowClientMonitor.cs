@@ -1,0 +1,79 @@
+using RaftKv.Redis.Access;
+
+namespace RaftKv.Redis.Connections;
+
+/// <summary>
+/// Checks all connections once a second, and disconnects clients that send a command too slowly. Also disconnects
+/// clients that do not read their replies while other clients of the tenant wait for room, or while the server stops,
+/// and clients that show no valid token to a server that requires one.
+/// </summary>
+internal sealed partial class SlowClientMonitor(RespServer server) : PeriodicCheck(TimeSpan.FromSeconds(1), server.Context.Logger)
+{
+    /// <summary>Time for a TLS handshake, and for a client to show a valid token where one is required.</summary>
+    public static readonly TimeSpan LoginTime = TimeSpan.FromSeconds(30);
+
+    /// <summary>Time for a client to receive its replies when the server stops.</summary>
+    private static readonly TimeSpan StopTime = TimeSpan.FromSeconds(1);
+
+    public void CheckClients()
+    {
+        var now = server.Context.Clock.GetTimestamp();
+        server.MeasureCommands(now);
+        foreach (var client in server.Clients)
+        {
+            if (client.IsEvicted)
+                continue;
+            if (client.Session.IsServerStopping && client.ReplyStartedAt is { } last && server.Context.Clock.GetElapsedTime(last, now) >= StopTime)
+            {
+                client.Disconnect();
+                continue;
+            }
+
+            // A client that was refused may wait: its tenant's tokens do not concern clients of the default tenant.
+            client.LoginStartedAt = server.Context.RequiresToken && client.Session.NeedsAuthentication ? client.LoginStartedAt ?? now : null;
+            if (client.LoginStartedAt is { } asked && server.Context.Clock.GetElapsedTime(asked, now) >= LoginTime)
+            {
+                LogNoToken(server.Context.Logger, client.Session.Id, client.Session.RemoteAddress, (int)LoginTime.TotalSeconds);
+                client.Disconnect();
+                continue;
+            }
+
+            if (client.ReplyStartedAt is { } sent && client.Session.ReplyBudget.IsFull
+                && server.Context.Clock.GetElapsedTime(sent, now) > server.Context.Limits.CommandTimeout)
+            {
+                LogClientNotReading(server.Context.Logger, client.Session.Id, client.Session.RemoteAddress,
+                    (long)server.Context.Limits.CommandTimeout.TotalSeconds);
+                client.Disconnect();
+                continue;
+            }
+
+            if (client.CommandStartedAt is not { } began)
+                continue;
+            var allowed = server.Context.Limits.CommandTimeout
+                + TimeSpan.FromSeconds(client.HeldBytes / (double)server.Context.Limits.MinBytesPerSecond);
+            if (server.Context.Clock.GetElapsedTime(began, now) <= allowed)
+                continue;
+            LogIncompleteCommand(server.Context.Logger, client.Session.Id, client.Session.RemoteAddress,
+                (long)server.Context.Clock.GetElapsedTime(began, now).TotalSeconds, server.Context.Limits.MinBytesPerSecond);
+            client.Disconnect();
+        }
+    }
+
+    protected override Task CheckAllAsync(CancellationToken stopping)
+    {
+        CheckClients();
+        return Task.CompletedTask;
+    }
+
+    [LoggerMessage(20, LogLevel.Warning,
+        "disconnected client {id} at {address}: it has not read its replies for {seconds} s, and other clients of its tenant "
+        + "wait for the memory")]
+    private static partial void LogClientNotReading(ILogger logger, long id, string address, long seconds);
+
+    [LoggerMessage(24, LogLevel.Debug, "disconnected client {id} at {address}: it has shown no valid token for {seconds} s")]
+    private static partial void LogNoToken(ILogger logger, long id, string address, int seconds);
+
+    [LoggerMessage(21, LogLevel.Warning,
+        "disconnected client {id} at {address}: its command is incomplete after {seconds} s, at less than {slowest} bytes a second")]
+    private static partial void LogIncompleteCommand(ILogger logger, long id, string address, long seconds, int slowest);
+}

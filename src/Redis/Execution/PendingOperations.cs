@@ -1,0 +1,304 @@
+using RaftKv.Consensus.Groups;
+using RaftKv.Redis.Channels;
+using RaftKv.Redis.Protocol;
+
+namespace RaftKv.Redis.Execution;
+
+/// <summary>
+/// Unanswered operations of a connection, in the order of their replies, and their memory: commands, and results of unknown length.
+/// An operation passes <see cref="Rent"/>, <see cref="Add"/>, <see cref="Submit"/>, <see cref="OnCompleted"/> and
+/// <see cref="RemoveFirst"/>. Used by its connection only, except for the members that are called on a shard's thread.
+/// </summary>
+/// <remarks>
+/// Invariant: the connection is woken when the last operation of a submission completes, and when none is in flight. So no reply is
+/// lost, in whatever order operations complete (RespConnectionTests, PendingOperationsTests).
+/// Invariant: unwritten results above <see cref="RespOperation.UncountedResultBytes"/> are counted. Over the limit no
+/// operation begins, and submitted reads return without a result (RespMemoryTests).
+/// Invariant: deferred reads are submitted again in their order and before any later read, so replies never go back in
+/// time (RespMemoryTests, simulation with slow readers).
+/// </remarks>
+internal sealed class PendingOperations(IOperationExecutor executor, long timeoutNanoseconds, RespLimits limits, Action wake) : IDisposable
+{
+    private const int KeptOperations = 64;
+
+    /// <summary>
+    /// Free operations that keep the buffers of long commands and results. More of them would cost an idle connection
+    /// megabytes.
+    /// </summary>
+    private const int KeptLarge = 2;
+
+    /// <summary>Writing such a result takes some hundred microseconds.</summary>
+    public const long LargeResultBytes = 256 << 10;
+
+    /// <summary>Nanoseconds. An operation that takes longer shows that the node is overloaded.</summary>
+    private const long SlowAfter = 100_000_000;
+
+    private readonly Stack<RespOperation> _free = new();
+
+    // End of the list, which begins at First and is linked by RespOperation.Following.
+    private RespOperation? _last;
+
+    // Number of prepared operations, and the first of them, so that Submit does not search the list.
+    private int _prepared;
+    private RespOperation? _firstPrepared;
+
+    private long _commandBytes;
+    private int _arguments;
+    private int _valueWrites;
+    private long _expectedValueBytes = MaxResultBytes(limits);
+    private bool _hasDeferred;
+    private int _answeredSinceDeferral;
+
+    // Shards change these fields too: operations in flight, bytes of results, and whether a read was deferred, so that later reads
+    // must be deferred as well.
+    private int _inFlight;
+    private long _resultBytes;
+    private volatile bool _defers;
+
+    /// <summary>True if the last read had a large result.</summary>
+    public bool ExpectsLargeResult { get; set; }
+
+    public bool HasLargeResults => Interlocked.Read(ref _resultBytes) > LargeResultBytes;
+
+    public int Count { get; private set; }
+
+    /// <summary>The operation whose reply is next; null if there is none.</summary>
+    public RespOperation? First { get; private set; }
+
+    public bool AreAllDone => _prepared == 0 && Volatile.Read(ref _inFlight) == 0;
+
+    /// <summary>Kind of all operations: reads or writes.</summary>
+    public OperationKind Kind { get; private set; }
+
+    /// <summary>True if no group executes the operations: see <see cref="ReplyPlan.IsLocal"/>. They have no kind and no route.</summary>
+    public bool AreLocal { get; private set; }
+
+    /// <summary><see cref="IKeyRouter.Version"/> of the routes of all operations.</summary>
+    public int RouteVersion { get; private set; }
+
+    public long CommandBytes => _commandBytes;
+
+    /// <summary>True if the first operation waits for a lock (LOCK.ACQUIRE with WAIT).</summary>
+    public bool IsBlocked => First?.Plan.ExtraTimeout > 0;
+
+    /// <summary>Memory of commands and results, bytes.</summary>
+    public long HeldBytes => _commandBytes + Interlocked.Read(ref _resultBytes)
+        + (First?.Plan.State is IPartialReply collected ? collected.Bytes : 0);
+
+    /// <summary>
+    /// True if another operation may begin. False while an operation takes unusually long: the client is not read,
+    /// which slows it down before requests have to be refused.
+    /// </summary>
+    public bool CanBeginOperation =>
+        First is null
+        || (Count < limits.MaxPendingOperations && _arguments < limits.MaxPendingArguments && (_prepared == Count || !IsSlow(First))
+            && _commandBytes < limits.MaxPendingBytes && !_hasDeferred && !_defers && Interlocked.Read(ref _resultBytes) <= limits.MaxReplyBytes
+            && (_valueWrites == 0 || (_valueWrites + 1) * _expectedValueBytes <= limits.MaxWriteReplyBytes));
+
+    /// <summary>Returns an operation to fill, which is then passed to <see cref="Add"/> or <see cref="Return"/>.</summary>
+    public RespOperation Rent() => _free.TryPop(out var operation) ? operation : new RespOperation(this);
+
+    /// <summary>Appends a filled operation. A local one is done at once.</summary>
+    public void Add(RespOperation operation)
+    {
+        operation.ReturnsValue = operation.Kind == OperationKind.Write
+            && (operation.Plan.ReturnsValue || operation.Plan.Write == Replies.Value || operation.Plan.Write == Replies.OldValue);
+        if (operation.ReturnsValue)
+            _valueWrites++;
+        _commandBytes += operation.Command.Length;
+        _arguments += operation.Arguments;
+        (Kind, RouteVersion, AreLocal) = (operation.Kind, operation.RouteVersion, operation.Plan.IsLocal);
+        if (_last is null)
+            First = operation;
+        else
+            _last.Following = operation;
+        _last = operation;
+        Count++;
+        if (!AreLocal)
+        {
+            Prepare(operation);
+            return;
+        }
+
+        operation.Stage = OperationStage.Done;
+        operation.Deadline = executor.Now + timeoutNanoseconds;
+        wake();
+    }
+
+    /// <summary>Submits the prepared operations in their order.</summary>
+    public void Submit()
+    {
+        if (_prepared == 0)
+            return;
+        var deadline = executor.Now + timeoutNanoseconds;
+        // Counted first, because the first operation may complete before the last one is submitted.
+        Interlocked.Add(ref _inFlight, _prepared);
+        var operation = _firstPrepared!;
+        try
+        {
+            for (; _prepared > 0; operation = operation.Following!)
+            {
+                if (operation.Stage != OperationStage.Prepared)
+                    continue;
+                operation.Deadline = deadline + operation.Plan.ExtraTimeout;
+                operation.WakesConnection = _prepared == 1;
+                operation.Stage = OperationStage.InFlight;
+                executor.Submit(operation);
+                _prepared--;
+            }
+        }
+        catch
+        {
+            // Out of memory. The earlier operations belong to shards, including their buffers.
+            operation.Stage = OperationStage.Prepared;
+            Interlocked.Add(ref _inFlight, -_prepared);
+            throw;
+        }
+    }
+
+    /// <summary>Called on a shard's thread: true if there is room for the result. See <see cref="Operation.HasRoom"/>.</summary>
+    public bool HasRoom(RespOperation operation, int resultBytes)
+    {
+        if (operation.Kind == OperationKind.Write)
+            return operation.IsNext || resultBytes <= RespOperation.UncountedResultBytes
+                || Interlocked.Read(ref _resultBytes) + resultBytes <= limits.MaxWriteReplyBytes;
+        var isOthersTurn = operation.ReplyBudget.IsFull && resultBytes > RespOperation.UncountedResultBytes;
+        if (!isOthersTurn && (operation.IsNext || (!_defers && Interlocked.Read(ref _resultBytes) <= limits.MaxReplyBytes)))
+            return true;
+        _defers = true;
+        return false;
+    }
+
+    /// <summary>Called on a shard's thread: the result waits to be written.</summary>
+    public void OnCompleted(RespOperation operation)
+    {
+        CountResult(operation, operation.CountedBytes);
+        EndFlight(operation, operation.WakesConnection);
+    }
+
+    /// <summary>Keeps a completed operation in flight until other nodes have answered a question.</summary>
+    public void WaitFor(RespOperation operation, NodeQuestion question)
+    {
+        // Allocated first: without memory, the operation stays done.
+        Action end = () => EndFlight(operation, wakes: true);
+        operation.Stage = OperationStage.InFlight;
+        Interlocked.Increment(ref _inFlight);
+        question.WhenEnded(end);
+    }
+
+    /// <summary>
+    /// Submits the first operation again with its next step, unless it waits for other nodes. The argument is the length of its last
+    /// command.
+    /// </summary>
+    public void Resubmit(RespOperation operation, int commandBytes)
+    {
+        _commandBytes += operation.Command.Length - commandBytes;
+        if (operation.HasWaited)
+            return;
+        CountResult(operation, -operation.CountedBytes);
+        Prepare(operation);
+    }
+
+    /// <summary>Removes the first operation, which is answered.</summary>
+    public void RemoveFirst(int commandBytes)
+    {
+        var operation = First!;
+        (First, operation.Following) = (operation.Following, null);
+        if (--Count == 0)
+            _last = null;
+        _answeredSinceDeferral++;
+        _commandBytes -= commandBytes;
+        _arguments -= operation.Arguments;
+        if (operation.Kind == OperationKind.Read)
+            ExpectsLargeResult = operation.CountedBytes > LargeResultBytes;
+        CountResult(operation, -operation.CountedBytes);
+        if (operation.ReturnsValue)
+        {
+            _valueWrites--;
+            _expectedValueBytes = Math.Max(operation.Status == OperationStatus.Completed ? operation.Result.Length : MaxResultBytes(limits),
+                _expectedValueBytes / 2);
+        }
+        Return(operation);
+    }
+
+    /// <summary>
+    /// Submits deferred reads again when none is in flight: about twice as many as were answered since the last time.
+    /// The first one is always allowed, because later results cannot be written before it.
+    /// </summary>
+    public void ResubmitDeferred()
+    {
+        _defers = false;
+        _hasDeferred = false;
+        var most = (2 * _answeredSinceDeferral) + 4;
+        _answeredSinceDeferral = 0;
+        for (var operation = First; operation is not null; operation = operation.Following)
+        {
+            if (operation.Status != OperationStatus.Deferred)
+                continue;
+            if (_prepared == most)
+            {
+                _hasDeferred = true;
+                return;
+            }
+            operation.IsNext = _prepared == 0;
+            Prepare(operation);
+        }
+    }
+
+    /// <summary>Marks the prepared operations as done without submitting them, after a defect.</summary>
+    public void DropPrepared()
+    {
+        for (var operation = First; operation is not null; operation = operation.Following)
+        {
+            if (operation.Stage == OperationStage.Prepared)
+                operation.Stage = OperationStage.Done;
+        }
+
+        _prepared = 0;
+    }
+
+    /// <summary>Resets an operation for another command.</summary>
+    public void Return(RespOperation operation)
+    {
+        operation.Reset(keepsLarge: _free.Count < KeptLarge);
+        if (_free.Count < KeptOperations)
+            _free.Push(operation);
+        else
+            operation.Release();
+    }
+
+    public void Dispose()
+    {
+        while (_free.TryPop(out var operation))
+            operation.Release();
+    }
+
+    private static long MaxResultBytes(RespLimits limits) => limits.MaxValueBytes + 1024L;
+
+    private bool IsSlow(RespOperation operation) => executor.Now > operation.Deadline - operation.Plan.ExtraTimeout - timeoutNanoseconds + SlowAfter;
+
+    /// <summary>Marks an operation for the next <see cref="Submit"/>. Must be called in the order of the list.</summary>
+    private void Prepare(RespOperation operation)
+    {
+        operation.Result.Clear();
+        operation.Stage = OperationStage.Prepared;
+        if (_prepared++ == 0)
+            _firstPrepared = operation;
+    }
+
+    private void EndFlight(RespOperation operation, bool wakes)
+    {
+        // After this write the connection may reuse the operation.
+        operation.Stage = OperationStage.Done;
+        if (Interlocked.Decrement(ref _inFlight) == 0 || wakes)
+            wake();
+    }
+
+    private void CountResult(RespOperation operation, int bytes)
+    {
+        if (bytes == 0)
+            return;
+        Interlocked.Add(ref _resultBytes, bytes);
+        operation.ReplyBudget.Add(bytes);
+    }
+}

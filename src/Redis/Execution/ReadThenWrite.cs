@@ -1,0 +1,147 @@
+using RaftKv.Consensus.Groups;
+using RaftKv.Engine.State;
+using RaftKv.Redis.Protocol;
+
+namespace RaftKv.Redis.Execution;
+
+/// <summary>
+/// Base class of commands that compute a new value from the old ones on this node, such as BITOP. The command reads the
+/// values, writes on the condition that their keys are unchanged, and begins again if they have changed. So it takes
+/// effect atomically and once.
+/// Invariant: the write has a condition for each key that was read (BitCommandTests, TenantCommandTests).
+/// </summary>
+internal abstract class ReadThenWrite
+{
+    /// <summary>Attempts before the command fails because other clients keep changing the keys.</summary>
+    private const int MaxAttempts = 1_000;
+
+    /// <summary>Bytes that failed attempts may read and write. Beyond them, no attempt begins after the request timeout.</summary>
+    private const long MaxWastedBytes = 16 << 20;
+
+    private static readonly ReplyFormat OnRead = static (RespSession s, RespOperation operation, in ReplyPlan plan, ref ResultCursor results) =>
+        ((ReadThenWrite)plan.State!).AfterRead(s, operation, ref results);
+
+    private static readonly ReplyFormat OnWritten = static (RespSession s, RespOperation operation, in ReplyPlan plan, ref ResultCursor results) =>
+        ((ReadThenWrite)plan.State!).AfterWrite(s, operation, ref results);
+
+    private bool _isOnePartition;
+    private int _attempts;
+    private long _spentBytes;
+
+    // Deadline of the first read. Each step has its own.
+    private long? _deadline;
+
+    /// <summary>Encodes the first step.</summary>
+    public ReplyPlan Begin(CommandSink sink)
+    {
+        _isOnePartition = sink.IsOnePartition;
+        EncodeReads(sink);
+        return new ReplyPlan { Write = OnRead, ResultCount = sink.Count, IsExclusive = true, IsSlow = IsSlow, State = this };
+    }
+
+    /// <summary>
+    /// For writes to several databases: a router for each condition, then one for each command. Null if all keys are in
+    /// the selected database. Reads always use that database.
+    /// </summary>
+    protected virtual IReadOnlyList<IKeyRouter>? RoutersOfWrites => null;
+
+    /// <summary>For a command whose values name further keys: all keys of the next step. Null if the arguments have all keys.</summary>
+    protected virtual IEnumerable<byte[]>? KeysOfNextStep => null;
+
+    /// <summary>True if the computation may take too long for a thread that serves sockets.</summary>
+    protected virtual bool IsSlow => false;
+
+    /// <summary>True if the command ends without effect when the condition with this index fails, instead of retrying.</summary>
+    protected virtual bool EndsOnFailedCondition(uint condition) => false;
+
+    protected abstract void EncodeReads(CommandSink sink);
+
+    /// <summary>True if the values show that other reads are needed. <see cref="EncodeReads"/> is then called again.</summary>
+    protected virtual bool TryWidenReads(ResultCursor values) => false;
+
+    /// <summary>
+    /// Encodes the writes and their conditions; nothing if no key has to change. Returns an error text, or null.
+    /// </summary>
+    protected abstract string? EncodeWrites(RespSession session, ref ResultCursor values, CommandSink sink);
+
+    protected abstract void Reply(RespWriter writer);
+
+    private bool AfterRead(RespSession session, RespOperation operation, ref ResultCursor results)
+    {
+        _deadline ??= operation.Deadline;
+        _spentBytes += operation.Result.Length;
+        if (TryWidenReads(results))
+            return !TryReadAgain(session, operation);
+
+        using var sink = new CommandSink();
+        sink.Begin(operation.Command, _isOnePartition);
+        sink.IsAllOrNothing = true;
+        if (EncodeWrites(session, ref results, sink) is { } error)
+            session.Writer.Error(error);
+        else if (sink.Count == 0)
+            Reply(session.Writer);
+        else
+        {
+            Submit(session, operation, sink, OperationKind.Write, OnWritten);
+            // The write belongs to the operation that was counted for its read.
+            session.CountBytes(operation.Command.Length);
+            _spentBytes += operation.Command.Length;
+            return false;
+        }
+
+        return true;
+    }
+
+    private bool AfterWrite(RespSession session, RespOperation operation, ref ResultCursor results)
+    {
+        if (results.Overall.Status == ResultStatus.Ok
+            || (results.Overall.Status == ResultStatus.ConditionFailed && EndsOnFailedCondition(results.Overall.FailedNumber)))
+            Reply(session.Writer);
+        else if (results.Overall.Status != ResultStatus.ConditionFailed)
+            Replies.TryWriteError(session, results.Failure);
+        else
+            return !TryReadAgain(session, operation);
+
+        return true;
+    }
+
+    /// <summary>Begins the next attempt. Returns false if there were too many; the error is written then.</summary>
+    private bool TryReadAgain(RespSession session, RespOperation operation)
+    {
+        if (++_attempts == MaxAttempts || (_spentBytes > MaxWastedBytes && session.Server.Executor.Now >= _deadline))
+        {
+            session.Writer.Error($"TRYAGAIN other clients changed the keys during each of {_attempts} attempts; nothing was changed");
+            return false;
+        }
+
+        using var sink = new CommandSink();
+        sink.Begin(operation.Command, _isOnePartition);
+        EncodeReads(sink);
+        Submit(session, operation, sink, OperationKind.Read, OnRead);
+        session.CountOperation(operation.Command.Length);
+        return true;
+    }
+
+    private void Submit(RespSession session, RespOperation operation, CommandSink sink, OperationKind kind, ReplyFormat next)
+    {
+        var (several, keys) = (RoutersOfWrites, session.Keys);
+        var isOnePartition = _isOnePartition && several is null;
+        if (KeysOfNextStep is { } named)
+        {
+            var found = new RequestKeys(keys);
+            isOnePartition = named.All(key => found.TryAdd(key));
+            if (isOnePartition)
+                operation.Address(found);
+        }
+
+        var isBatch = sink.Complete(mustBeBatch: !isOnePartition);
+        if (several is not null && kind == OperationKind.Write)
+            operation.AddressTransaction(several);
+        else if (!isOnePartition)
+            operation.AddressTransaction(keys);
+        // A read in several partitions is a transaction.
+        operation.Kind = isOnePartition ? kind : OperationKind.Write;
+        operation.HasDates = sink.HasDates;
+        operation.Plan = new ReplyPlan { Write = next, IsBatch = isBatch, IsSlow = IsSlow, State = this };
+    }
+}

@@ -1,0 +1,79 @@
+using RaftKv.Engine.State.Encoding;
+
+namespace RaftKv.Redis.Execution;
+
+/// <summary>
+/// Writes the reply of a command from the results of its operation. False if <paramref name="operation"/> now holds
+/// another step, or waits for other nodes (<see cref="RespOperation.WaitsFor"/>).
+/// </summary>
+internal delegate bool ReplyFormat(RespSession session, RespOperation operation, in ReplyPlan plan, ref ResultCursor results);
+
+/// <summary>Writes the reply of a command that reads one record.</summary>
+internal delegate void RecordFormat(RespSession session, in ReplyPlan plan, RecordView record);
+
+/// <summary>Writes the reply of a command that reads a collection.</summary>
+internal delegate void CollectionFormat(RespSession session, in ReplyPlan plan, CollectionResult collection);
+
+/// <summary>Describes how an encoded command will be answered, or the error if it was refused.</summary>
+internal readonly struct ReplyPlan
+{
+    /// <summary>The error reply if nothing was encoded; else null.</summary>
+    public string? Error { get; init; }
+
+    public ReplyFormat? Write { get; init; }
+
+    /// <summary>For commands that read one record: writes the reply from the record.</summary>
+    public RecordFormat? Record { get; init; }
+
+    public bool IsBatch { get; init; }
+
+    /// <summary>
+    /// True if <see cref="Write"/> also handles an EXEC that was undone because one of its commands was refused.
+    /// </summary>
+    public bool HandlesRefusals { get; init; }
+
+    /// <summary>True if <see cref="Write"/> also handles operations without a result.</summary>
+    public bool HandlesFailures { get; init; }
+
+    /// <summary>Number of results that belong to the command.</summary>
+    public int ResultCount { get; init; }
+
+    /// <summary>For commands without a key: index of the tenant's partition to visit first.</summary>
+    public int PartitionIndex { get; init; }
+
+    /// <summary>True if the command reads the cluster's catalogue, not the tenant's keys.</summary>
+    public bool IsForCatalogue { get; init; }
+
+    /// <summary>True if no group executes the command. Its operation has no result, and only keeps the place of the reply.</summary>
+    public bool IsLocal { get; init; }
+
+    /// <summary>True if no later command may begin before the reply.</summary>
+    public bool IsExclusive { get; init; }
+
+    /// <summary>True if writing the reply may take long, see <see cref="RespCommand.IsSlow"/>.</summary>
+    public bool IsSlow { get; init; }
+
+    /// <summary>True for a write whose result may be long, such as a pop. Only as many begin as their results are expected to fit.</summary>
+    public bool ReturnsValue { get; init; }
+
+    /// <summary>Nanoseconds that are added to the request timeout.</summary>
+    public long ExtraTimeout { get; init; }
+
+    /// <summary>Effect that earlier steps may still have if the next step is not answered; null if there is none.</summary>
+    public string? PossibleEffect { get; init; }
+
+    /// <summary>A number for <see cref="Write"/>.</summary>
+    public long FirstNumber { get; init; }
+
+    /// <summary>A second number for <see cref="Write"/>.</summary>
+    public long SecondNumber { get; init; }
+
+    /// <summary>Other state for <see cref="Write"/>; null on the hot path.</summary>
+    public object? State { get; init; }
+
+    public static ReplyPlan Fail(string error) => new() { Error = error };
+
+    public static ReplyPlan Of(ReplyFormat write, int count = 1) => new() { Write = write, ResultCount = count };
+
+    public ReplyPlan AsBatch(bool isBatch) => isBatch ? this with { IsBatch = true } : this;
+}

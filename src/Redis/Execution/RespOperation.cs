@@ -1,0 +1,122 @@
+using System.Diagnostics;
+using RaftKv.Consensus.Groups;
+using RaftKv.Hosting.Audit;
+using RaftKv.Redis.Channels;
+
+namespace RaftKv.Redis.Execution;
+
+/// <summary>
+/// A submitted command of a connection, with the plan for its reply. The connection reuses these objects.
+/// Invariant: while the operation is <see cref="OperationStage.InFlight"/>, the connection touches neither its command nor its result
+/// (RespConnectionTests, PendingOperationsTests).
+/// </summary>
+internal sealed class RespOperation(PendingOperations pending) : Operation
+{
+    private const int MaxKeptBuffer = 64 << 10, UsualBuffer = 4 << 10;
+
+    /// <summary>Results up to this length are not counted against limits, because the number of operations limits them.</summary>
+    public const int UncountedResultBytes = 4096;
+
+    private volatile OperationStage _stage;
+
+    /// <summary>Set by <see cref="PendingOperations"/> only.</summary>
+    public OperationStage Stage { get => _stage; set => _stage = value; }
+
+    /// <summary>The operation whose reply follows this one's; null for the last.</summary>
+    public RespOperation? Following { get; set; }
+
+    public ReplyPlan Plan { get; set; }
+
+    /// <inheritdoc cref="CommandSink.AuditAction"/>
+    public string? AuditAction { get; set; }
+
+    /// <summary>The command in the cluster's audit log; null if it is not there.</summary>
+    public AuditAction? Audit { get; set; }
+
+    /// <summary>Name of the client's command.</summary>
+    public string Name { get; set; } = "";
+
+    /// <summary>Number of the arguments of the client's command; 0 for a transaction or a local command.</summary>
+    public int Arguments { get; set; }
+
+    /// <summary>Timestamp of <see cref="Stopwatch"/> at which the command began; 0 if it is not measured.</summary>
+    public long StartedAt { get; set; }
+
+    /// <summary>The span of the command; null if it is not traced.</summary>
+    public Activity? Span
+    {
+        get;
+        set
+        {
+            field = value;
+            Trace = value is { Recorded: true } ? value.Context : default;
+        }
+    }
+
+    /// <summary>True if the client requested no reply.</summary>
+    public bool IsSilent { get; set; }
+
+    /// <summary>True if the completion wakes the connection. Set on the last operation of a submission.</summary>
+    public bool WakesConnection { get; set; }
+
+    /// <summary>True for the operation whose reply is next. Its result is always accepted.</summary>
+    public bool IsNext { get; set; }
+
+    public ReplyBudget ReplyBudget { get; set; } = ReplyBudget.Unlimited;
+
+    /// <summary>Bytes of the result that count against limits.</summary>
+    public int CountedBytes => Result.Length > UncountedResultBytes ? Result.Length : 0;
+
+    /// <summary>True for a write whose reply may contain a value.</summary>
+    public bool ReturnsValue { get; set; }
+
+    /// <summary>True if the reply has waited for other nodes. The command has no further step then.</summary>
+    public bool HasWaited { get; private set; }
+
+    public void Reset(bool keepsLarge)
+    {
+        var kept = keepsLarge ? MaxKeptBuffer : UsualBuffer;
+        WakesConnection = false;
+        IsSilent = false;
+        IsNext = false;
+        HasWaited = false;
+        ReturnsValue = false;
+        HasDates = false;
+        Arguments = 0;
+        Plan = default;
+        AuditAction = null;
+        Audit = null;
+        // An idle connection does not keep the buffers of a large value. Decided by capacity, because a result that was
+        // too long has been cleared.
+        if (Command.Capacity > kept)
+            Command.Dispose();
+        else
+            Command.Clear();
+        if (Result.Capacity > kept)
+            Result.Dispose();
+        else
+            Result.Clear();
+    }
+
+    /// <summary>Delays the reply until a question has ended; it is then written again. False without a question.</summary>
+    public bool WaitsFor(NodeQuestion? question)
+    {
+        if (question is null)
+            return false;
+        pending.WaitFor(this, question);
+        HasWaited = true;
+        return true;
+    }
+
+    public void Release()
+    {
+        Command.Dispose();
+        Result.Dispose();
+    }
+
+    protected override bool NeedsResultLength => ReplyBudget.IsFull;
+
+    protected override bool HasRoom(int resultBytes) => pending.HasRoom(this, resultBytes);
+
+    protected override void OnCompleted() => pending.OnCompleted(this);
+}

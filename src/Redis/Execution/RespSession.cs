@@ -1,0 +1,409 @@
+using System.Net;
+using RaftKv.Consensus.Groups;
+using RaftKv.Consensus.Tenants;
+using RaftKv.Hosting.Audit;
+using RaftKv.Redis.Channels;
+using RaftKv.Redis.Protocol;
+
+namespace RaftKv.Redis.Execution;
+
+/// <summary>
+/// State of one client: its settings, tenant, database, subscriptions and MULTI. Used by its connection. CLIENT LIST
+/// reads it from other threads.
+/// Invariant: before authentication only AUTH, HELLO, RESET and QUIT are executed where a token is required
+/// (TenantCommandTests).
+/// Invariant: a client whose token can only read changes nothing: no value, lock, expiry or message (RoleTests).
+/// Invariant: a client that authenticates again for the same tenant keeps its watched keys and subscriptions; for
+/// another tenant it loses them (RenewedTokenTests, FormerTenantTests).
+/// </summary>
+internal sealed class RespSession(ServerContext server, IClients clients, long id, string remoteAddress, string localAddress) : IDisposable
+{
+    private const string DefaultChannels = TenantRecord.Default + ":0";
+
+    private static readonly TimeSpan LevelInterval = TimeSpan.FromMilliseconds(20);
+
+    private TenantLimiter? _limiter;
+    private WriteTurns.Turn? _turn;
+    private IDisposable? _tokenUse;
+
+    // True if the other nodes were asked for the cursor of the next command.
+    private bool _hasAskedForCursor;
+
+    // True if the routes were looked up for the next command.
+    private bool _hasRefreshedRoutes;
+
+    // End of the latest wait for a feature level.
+    private long _levelDeadline = long.MinValue;
+
+    // Routers of the tenant's databases that the client has used.
+    private IKeyRouter?[] _databases = [server.Keys];
+
+    public ServerContext Server => server;
+
+    public IClients Clients => clients;
+
+    /// <summary>Number of the connection, unique on this node since its start.</summary>
+    public long Id => id;
+
+    public string RemoteAddress => remoteAddress;
+
+    /// <summary>IP address of the client; null if its socket has none.</summary>
+    public IPAddress? ClientAddress => IPEndPoint.TryParse(remoteAddress, out var client) ? client.Address : null;
+
+    public string LocalAddress => localAddress;
+
+    /// <summary>Descriptor of the socket; -1 if unknown.</summary>
+    public int Descriptor { get; init; } = -1;
+
+    public DateTimeOffset ConnectedAt { get; } = server.Clock.GetUtcNow();
+
+    /// <summary>Time of the last received bytes, by the monotonic clock.</summary>
+    public long LastActiveAt { get; set; } = server.Clock.GetTimestamp();
+
+    /// <summary>The last command; null if there was none or it was unknown.</summary>
+    public RespCommand? LastCommand { get; set; }
+
+    /// <summary>Buffer sizes of the connection; null until it begins.</summary>
+    public IConnectionBuffers? Buffers { get; set; }
+
+    /// <summary>Rights of the client's token; null if the client has not shown one.</summary>
+    public TokenGrant? Grant { get; private set; }
+
+    /// <summary>Disconnects the client. Callable from any thread.</summary>
+    public Action Disconnect { get; set; } = static () => { };
+
+    /// <summary>Makes the connection run. Callable from any thread.</summary>
+    public Action Wake { get; set; } = static () => { };
+
+    /// <summary>The command that waits for data; null if there is none. Any thread may read it.</summary>
+    public BlockingCommand? Blocked { get; set; }
+
+    public ReplyChannel Channel { get; } = new();
+
+    public RespWriter Writer => Channel.Writer;
+
+    /// <summary>Name from CLIENT SETNAME; printable and without spaces.</summary>
+    public string Name { get; set; } = "";
+
+    public string LibraryName { get; set; } = "";
+
+    public string LibraryVersion { get; set; } = "";
+
+    public MultiExec MultiExec { get; } = new();
+
+    public Subscriber Subscriber { get; } = new(server.Limits.MaxMessageBytes);
+
+    /// <summary>
+    /// No further command is executed until this task ends: a long published message is still being sent, other
+    /// clients write the same key first, a SCAN waits for its cursor or for routes, or a command waits for a feature level.
+    /// Null if there was no reason yet.
+    /// </summary>
+    public Task? PauseTask { get; private set; }
+
+    /// <summary>True after QUIT and after bytes that are not RESP: the connection ends after the reply.</summary>
+    public bool ClosesAfterReply { get; set; }
+
+    /// <summary>
+    /// True if the client has closed its side of the connection or is being disconnected, so that no command may wait
+    /// for long.
+    /// </summary>
+    public bool IsDisconnecting { get; set; }
+
+    /// <summary>True while the server stops. The connection is closed when the client has its replies.</summary>
+    public bool IsServerStopping { get; set; }
+
+    public long Commands { get; private set; }
+
+    public string Tenant { get; private set; } = TenantRecord.Default;
+
+    public uint TenantId { get; private set; }
+
+    /// <summary>
+    /// Scope of the client's channels: the tenant's name and id, so that a new tenant with the same name has its own
+    /// channels.
+    /// </summary>
+    public string ChannelScope { get; private set; } = DefaultChannels;
+
+    public int Database { get; private set; }
+
+    public IKeyRouter Keys { get; private set; } = server.Keys;
+
+    /// <summary>Selects a database of the tenant, 0 to <see cref="TenantDatabase.Count"/> - 1.</summary>
+    public void Select(int database) => (Database, Keys) = (database, KeysOf(database));
+
+    /// <summary>SELECT: selects the database that an argument names. Returns an error text, or null.</summary>
+    public string? TrySelect(ReadOnlySpan<byte> argument)
+    {
+        if (Replies.ReadDatabase(argument, out var database) is { } problem)
+            return problem;
+        Select(database);
+        return null;
+    }
+
+    public IKeyRouter KeysOf(int database)
+    {
+        if (database >= _databases.Length)
+            Array.Resize(ref _databases, TenantDatabase.Count);
+        return _databases[database] ??= server.RoutesOfDatabase(Tenant, TenantId, database);
+    }
+
+    /// <summary>Returns the log time of a key's group, by which the key expires.</summary>
+    public GroupTime TimeOf(ReadOnlySpan<byte> key) => TimeOf(Keys, key);
+
+    /// <summary>Returns the log time of the group of a key in any database.</summary>
+    public GroupTime TimeOf(IKeyRouter keys, ReadOnlySpan<byte> key) => server.Executor.TimeOf(keys.RouteOf(keys.HashOf(key)).Group);
+
+    /// <summary>
+    /// True if the client must authenticate first: the server requires a token, or the client named a tenant and was
+    /// refused. Otherwise the client would use keys of the default tenant by mistake.
+    /// </summary>
+    public bool NeedsAuthentication { get; private set; } = server.RequiresToken;
+
+    /// <summary>
+    /// Begins the authentication for a tenant. The client leaves another tenant at once. Renewing the token of the same
+    /// tenant changes nothing, even if it fails.
+    /// </summary>
+    public void BeginAuthentication(string tenant)
+    {
+        if (tenant != Tenant)
+            LeaveTenant();
+    }
+
+    /// <summary>
+    /// Enters a tenant after a valid token. A client that is already in the tenant keeps its state. Returns a sentence
+    /// that names an exceeded quota, or null.
+    /// </summary>
+    public string? TryEnterTenant(string tenant, TenantRecord record, TokenGrant grant)
+    {
+        var channels = $"{tenant}:{record.Id}";
+        var isAnother = channels != ChannelScope;
+        // Also true for a new tenant with the name of a dropped one.
+        if (isAnother)
+            LeaveTenant();
+        if (_limiter is not null)
+            _limiter.ApplyLimits(record);
+        else if (TryUseLimiter(tenant, record) is { } refusal)
+            return refusal;
+        if (isAnother)
+        {
+            (Tenant, ChannelScope) = (tenant, channels);
+            (TenantId, _databases) = (record.Id, [tenant == TenantRecord.Default ? server.Keys : server.RoutesOf(tenant, record)]);
+            Select(Database);
+        }
+
+        NeedsAuthentication = false;
+        Use(grant);
+        return null;
+    }
+
+    private void Use(TokenGrant grant)
+    {
+        _tokenUse?.Dispose();
+        Grant = grant;
+        _tokenUse = server.TokenUses.Begin(grant, Disconnect);
+    }
+
+    /// <summary>Leaves the tenant: subscriptions end, and an EXEC that depends on watched keys will fail.</summary>
+    private void LeaveTenant()
+    {
+        NeedsAuthentication = true;
+        MultiExec.InvalidateWatched();
+        var output = Writer.Output;
+        Channel.Begin(silent: false);
+        foreach (var name in Subscriber.Channels.ToList())
+            Unsubscribe(name, isPattern: false);
+        foreach (var pattern in Subscriber.Patterns.ToList())
+            Unsubscribe(pattern, isPattern: true);
+        Writer.Output = output;
+        ReleaseTenant();
+    }
+
+    private string? TryUseLimiter(string tenant, TenantRecord? record)
+    {
+        var limiter = server.Limiters.Acquire(tenant);
+        if (record is not null)
+            limiter.ApplyLimits(record);
+        if (limiter.TryAddConnection() is { } refusal)
+        {
+            server.Limiters.Release(limiter);
+            return refusal;
+        }
+
+        (_limiter, ReplyBudget) = (limiter, server.ReplyBudgetOf(limiter));
+        return null;
+    }
+
+    /// <summary>
+    /// Returns why a command is refused whatever its arguments are, or null. Reasons: missing authentication,
+    /// subscriptions in RESP2, an exceeded quota.
+    /// </summary>
+    public string? DescribeRefusal(RespCommand command)
+    {
+        if (NeedsAuthentication)
+            return command.IsAllowedWithoutToken ? null : Replies.NotAuthenticated;
+        if (Grant is { Role: TokenRole.ReadOnly } grant && command.NeedsWriteAccess)
+            return $"NOPERM The token '{grant.Name}' can only read, and '{command.Name}' needs a token with the role read-write";
+        if (IsInSubscribeMode && !command.IsAllowedWhileSubscribed)
+            return $"ERR Can't execute '{command.Name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context";
+        if (command.Encode is null || command.IsLocalInMulti || command.IsAllowedWithoutToken)
+            return null;
+        // A connection counts for the default tenant only when it uses keys there, not on its way to another tenant.
+        var refusal = _limiter is null ? TryUseLimiter(Tenant, null) : command.IgnoresQuota ? null : _limiter.OperationRefusal;
+        return refusal is null ? null : $"{Replies.QuotaCode} {refusal}";
+    }
+
+    public ReplyBudget ReplyBudget { get; private set; } = ReplyBudget.Unlimited;
+
+    /// <summary>
+    /// Counts an operation that begins or is queued for EXEC. If the quota is used up, an allowed operation such as the
+    /// renewal of a lock costs only its bytes. Otherwise a client with many locks would never be served again.
+    /// </summary>
+    public void CountOperation(long bytes = 0)
+    {
+        if (_limiter is { OperationRefusal: null } limiter)
+            limiter.CountOperations();
+        // Counted in any case: EXEC is not refused, although its queued commands may have used up the quota.
+        CountBytes(bytes);
+    }
+
+    /// <summary>Counts further bytes of an operation, such as its result.</summary>
+    public void CountBytes(long bytes) => _limiter?.CountBytes(bytes);
+
+    /// <summary>True if the client treats every reply as a message: it is subscribed and uses RESP2.</summary>
+    public bool IsInSubscribeMode => Subscriber.Count > 0 && Writer.Protocol < 3;
+
+    public void Subscribe(byte[] name, bool isPattern)
+    {
+        if (Subscriber.TryAdd(name, isPattern))
+            server.Channels.Subscribe(ChannelScope, Subscriber, name, isPattern);
+        Subscriber.WriteSubscription(Writer, isPattern ? "psubscribe"u8 : "subscribe"u8, name);
+    }
+
+    /// <summary>
+    /// Ends a subscription and writes the reply. Earlier messages are written before it.
+    /// Invariant: no message of a subscription follows the reply that ends it (RespPubSubTests).
+    /// </summary>
+    public void Unsubscribe(byte[] name, bool isPattern)
+    {
+        if (Subscriber.TryRemove(name, isPattern))
+            server.Channels.Unsubscribe(ChannelScope, Subscriber, name, isPattern);
+        while (Subscriber.TryWrite(Writer))
+        {
+        }
+
+        Subscriber.WriteSubscription(Writer, isPattern ? "punsubscribe"u8 : "unsubscribe"u8, name);
+    }
+
+    /// <summary>Writes a command to the cluster's audit log if the client is an administrator; else returns null.</summary>
+    public AuditAction? BeginAudit(string command) => Grant is { IsAdministrator: true } grant
+        ? server.Administration.Trail?.Begin(grant.Name, RemoteAddress, command.Split(' ')[0], $"{command} of tenant {Tenant}") : null;
+
+    public Publication Publish(ReadOnlySpan<byte> channel, ReadOnlySpan<byte> payload)
+    {
+        var publication = server.Channels.Publish(ChannelScope, channel, payload);
+        PauseTask = server.Channels.WaitUntilSent(payload.Length, server.Clock) ?? PauseTask;
+        return publication;
+    }
+
+    /// <summary>
+    /// Asks the other nodes, once for each command, for a cursor that this node does not have. False if their answers are missing;
+    /// <see cref="PauseTask"/> then ends with them.
+    /// </summary>
+    public bool TryFetchCursor(ulong cursor)
+    {
+        if (_hasAskedForCursor || server.Cursors.Contains(cursor))
+            return true;
+        _hasAskedForCursor = true;
+        PauseTask = CursorExchange.FetchAsync(server, ChannelScope, MultiExec.QueuedDatabase ?? Database, cursor);
+        return PauseTask.IsCompleted;
+    }
+
+    /// <summary>
+    /// Looks up routes again, once for each command. False until the look-up has succeeded or failed; <see cref="PauseTask"/> ends with it.
+    /// </summary>
+    public bool TryRefreshRoutes(IKeyRouter keys)
+    {
+        if (_hasRefreshedRoutes)
+            return true;
+        _hasRefreshedRoutes = true;
+        var refreshed = new TaskCompletionSource();
+        PauseTask = refreshed.Task;
+        keys.Refresh(server.Executor.Now + server.RequestTimeoutNanoseconds, _ => refreshed.SetResult());
+        return refreshed.Task.IsCompleted;
+    }
+
+    /// <summary>
+    /// Pauses for a moment, because the next command lacks a feature level. False after the request timeout, and then for as long again, so
+    /// that the commands of a pipeline do not wait one after the other.
+    /// </summary>
+    public bool TryPauseForLevel()
+    {
+        var now = server.Executor.Now;
+        if (now >= _levelDeadline + server.RequestTimeoutNanoseconds)
+            _levelDeadline = now + server.RequestTimeoutNanoseconds;
+        if (now >= _levelDeadline || IsServerStopping)
+            return false;
+        PauseTask = Task.Delay(LevelInterval, server.Clock);
+        return true;
+    }
+
+    /// <summary>
+    /// Joins the queue of clients that read and then write a key. False if it is not the client's turn; <see
+    /// cref="PauseTask"/> then ends when it is.
+    /// </summary>
+    public bool TryBeginWriteTurn(ReadOnlySpan<byte> key)
+    {
+        _turn ??= server.WriteTurns.Join(Keys.HashOf(key));
+        PauseTask = _turn.Wait;
+        return PauseTask.IsCompleted;
+    }
+
+    public void EndWriteTurn()
+    {
+        _turn?.End();
+        _turn = null;
+    }
+
+    public void OnCommandExecuted()
+    {
+        Commands++;
+        _hasAskedForCursor = _hasRefreshedRoutes = false;
+        Channel.OnCommandExecuted();
+    }
+
+    /// <summary>RESET: restores the state of a new connection.</summary>
+    public void Reset()
+    {
+        Channel.Reset();
+        Name = "";
+        ReleaseTenant();
+        (Tenant, NeedsAuthentication, ChannelScope) = (TenantRecord.Default, server.RequiresToken, DefaultChannels);
+        (TenantId, _databases) = (0, [server.Keys]);
+        Select(0);
+        MultiExec.Discard();
+    }
+
+    public void Dispose()
+    {
+        Blocked?.Leave();
+        EndWriteTurn();
+        ReleaseTenant();
+        MultiExec.Dispose();
+    }
+
+    private void ReleaseTenant()
+    {
+        _tokenUse?.Dispose();
+        (_tokenUse, Grant) = (null, null);
+        foreach (var name in Subscriber.Channels)
+            server.Channels.Unsubscribe(ChannelScope, Subscriber, name, isPattern: false);
+        foreach (var pattern in Subscriber.Patterns)
+            server.Channels.Unsubscribe(ChannelScope, Subscriber, pattern, isPattern: true);
+        Subscriber.Clear();
+        if (_limiter is not { } limiter)
+            return;
+        (_limiter, ReplyBudget) = (null, ReplyBudget.Unlimited);
+        limiter.RemoveConnection();
+        server.Limiters.Release(limiter);
+    }
+}

@@ -1,0 +1,108 @@
+using System.Runtime.CompilerServices;
+using RaftKv.Consensus.Groups;
+using RaftKv.Consensus.Groups.Clock;
+using RaftKv.Consensus.Tenants;
+using RaftKv.Consensus.Transport;
+using RaftKv.Hosting;
+using RaftKv.Hosting.Cluster;
+using RaftKv.Hosting.Node;
+using RaftKv.Hosting.Requests;
+using RaftKv.Redis.Access;
+using RaftKv.Redis.Audit;
+using RaftKv.Redis.Channels;
+using RaftKv.Redis.Protocol;
+
+namespace RaftKv.Redis.Execution;
+
+/// <summary>
+/// State that all connections of a server share, and that commands may use. Immutable; the referenced objects are
+/// thread-safe.
+/// </summary>
+internal sealed class ServerContext(IOperationExecutor executor, IKeyRouter keys, Func<ClusterDescription> describe, ILogger logger)
+{
+    // An entry lives as long as its tenant is used on this node.
+    private readonly ConditionalWeakTable<TenantLimiter, ReplyBudget> _replyBudgets = [];
+
+    public IOperationExecutor Executor => executor;
+
+    /// <summary>Tells whether a feature level that <see cref="Executor"/> lacks is worth waiting for; null if commands never wait.</summary>
+    public ClusterLevel? Level { get; init; }
+
+    /// <summary>Router of the default tenant's keys.</summary>
+    public IKeyRouter Keys => keys;
+
+    public Func<string, TenantRecord, IKeyRouter> RoutesOf { get; init; } =
+        static (name, _) => throw new InvalidOperationException($"this server has no tenant '{name}'");
+
+    /// <summary>Returns the router of a tenant's database by name, id and number of the database (1 or more).</summary>
+    public Func<string, uint, int, IKeyRouter> RoutesOfDatabase { get; init; } =
+        static (_, _, database) => throw new InvalidOperationException($"this server has no database {database}");
+
+    /// <summary>True if a tenant (by id) has databases beside database 0, as far as this node knows.</summary>
+    public Func<uint, bool> HasDatabases { get; init; } = static _ => false;
+
+    public ChannelHub Channels { get; init; } = new(static _ => { });
+
+    /// <summary>Order of clients that read and then write the same key.</summary>
+    public WriteTurns WriteTurns { get; } = new();
+
+    /// <summary>Clients that wait for data.</summary>
+    public WaitQueues WaitQueues { get; } = new();
+
+    /// <summary>Reads changes for keyspace notifications; null to read them with <see cref="Tenant"/>.</summary>
+    public Func<IKeyRouter, WatchChanges>? WatchKeys { get; init; }
+
+    public TenantLimiters Limiters { get; init; } = new(MonotonicClock.Instance);
+
+    /// <summary>Limit for large replies that the clients of one tenant have requested and not read, bytes.</summary>
+    public long MaxTenantReplyBytes { get; init; } = 128 << 20;
+
+    public ReplyBudget ReplyBudgetOf(TenantLimiter limiter) => _replyBudgets.GetValue(limiter, _ => new ReplyBudget(MaxTenantReplyBytes));
+
+    /// <summary>True if every client needs a token, also for the default tenant.</summary>
+    public bool RequiresToken { get; init; }
+
+    /// <summary>Returns the rights of the administrator's token in the data directory; null for any other token.</summary>
+    public Func<byte[], TokenGrant?> FindAdministrator { get; init; } = static _ => null;
+
+    /// <summary>Connections and requests that have shown a token.</summary>
+    public TokenUses TokenUses { get; init; } = new(static (_, _) => Task.FromResult(true));
+
+    public Func<ClusterDescription> Describe => describe;
+
+    public ILogger Logger => logger;
+
+    public RespLimits Limits { get; init; } = new();
+
+    /// <summary>Wall clock for TIME, and monotonic clock for timeouts of clients.</summary>
+    public TimeProvider Clock { get; init; } = TimeProvider.System;
+
+    /// <summary>Date by which tokens expire, milliseconds since the Unix epoch.</summary>
+    public long WallTime => Hosting.Requests.WallTime.Of(executor);
+
+    public string NodeName { get; init; } = "";
+
+    public TimeSpan RequestTimeout { get; init; } = TimeSpan.FromSeconds(5);
+
+    /// <inheritdoc cref="RequestTimeout"/>
+    public long RequestTimeoutNanoseconds => RequestTimeout.Ticks * 100;
+
+    public string Version { get; } = PeerVersions.Program;
+
+    public DateTimeOffset StartedAt { get; } = DateTimeOffset.UtcNow;
+
+    public ScanCursors Cursors { get; } = new(ScanCursors.CreateFirst());
+
+    /// <summary>Returns the answer to a question of another node: a published message, or the search for a cursor.</summary>
+    public byte[] AnswerNode(ReadOnlySpan<byte> question) =>
+        question is [CursorExchange.Mark, ..] ? CursorExchange.Answer(Cursors, question) : Publication.EncodeAnswer(Channels.Receive(question));
+
+    public AdministrationLog Administration { get; init; } = new(logger, TimeProvider.System);
+
+    public LoginLimiter Logins { get; init; } = new(TimeProvider.System);
+
+    /// <summary>Measures requests; null if they are not measured.</summary>
+    public RequestMetrics? Metrics { get; init; }
+
+    public HttpWarning HttpWarning { get; } = new(logger);
+}

@@ -1,0 +1,72 @@
+using System.Net;
+using System.Net.Sockets;
+using Microsoft.AspNetCore.Connections;
+using RaftKv.Engine.Io;
+using RaftKv.Redis.Connections;
+
+namespace RaftKv.Redis.Listeners;
+
+/// <summary>An address for clients, with its limit of connections and the reply to refused ones.</summary>
+internal sealed record CappedEndpoint(EndPoint EndPoint, ConnectionSlots Slots, byte[] Refusal)
+{
+    /// <summary>Accepts the connections; null for Kestrel's sockets.</summary>
+    public IConnectionListenerFactory? Transport { get; init; }
+}
+
+/// <summary>
+/// Limits the open connections of each endpoint. Excess connections are refused one by one, because refusing them in
+/// parallel would use as many descriptors as a client opens. The code that serves a connection releases its slot.
+/// </summary>
+internal sealed class CappedTransport(IConnectionListenerFactory sockets, IReadOnlyList<CappedEndpoint> cappedEndpoints) : IConnectionListenerFactory
+{
+    public async ValueTask<IConnectionListener> BindAsync(EndPoint endpoint, CancellationToken cancellationToken = default)
+    {
+        var capped = cappedEndpoints.FirstOrDefault(d => ReferenceEquals(d.EndPoint, endpoint));
+        try
+        {
+            var listener = await (capped?.Transport ?? sockets).BindAsync(endpoint, cancellationToken);
+            return capped is null ? listener : new Listener(listener, capped);
+        }
+        catch (SocketException e)
+        {
+            // The message of the system names no address.
+            throw new IOException($"{endpoint}: {e.Message}", e);
+        }
+    }
+
+    private sealed class Listener(IConnectionListener listener, CappedEndpoint capped) : IConnectionListener
+    {
+        public EndPoint EndPoint => listener.EndPoint;
+
+        public async ValueTask<ConnectionContext?> AcceptAsync(CancellationToken cancellationToken = default)
+        {
+            while (true)
+            {
+                var connection = await listener.AcceptAsync(cancellationToken);
+                if (connection is null || (!DescriptorReserve.IsShort && capped.Slots.TryAcquire()))
+                    return connection;
+                await RefuseAsync(connection);
+            }
+        }
+
+        public ValueTask UnbindAsync(CancellationToken cancellationToken = default) => listener.UnbindAsync(cancellationToken);
+
+        public ValueTask DisposeAsync() => listener.DisposeAsync();
+
+        private async Task RefuseAsync(ConnectionContext connection)
+        {
+            await using (connection)
+            {
+                try
+                {
+                    // The kernel accepts these few bytes at once, even if the client does not read.
+                    await connection.Transport.Output.WriteAsync(capped.Refusal);
+                }
+                catch (Exception e) when (e is IOException or ConnectionAbortedException or InvalidOperationException)
+                {
+                    // The client is gone.
+                }
+            }
+        }
+    }
+}

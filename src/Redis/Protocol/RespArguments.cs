@@ -1,0 +1,32 @@
+namespace RaftKv.Redis.Protocol;
+
+/// <summary>Position of an argument, relative to the start of its command.</summary>
+internal readonly record struct ArgumentRange(int Start, int Length);
+
+/// <summary>
+/// A view of a parsed command. Argument 0 is the command's name. Valid until the parser or its buffer is used again.
+/// </summary>
+internal readonly ref struct RespArguments
+{
+    private readonly ReadOnlySpan<byte> _bytes;
+    private readonly ReadOnlySpan<ArgumentRange> _ranges;
+
+    public RespArguments(ReadOnlySpan<byte> bytes, ReadOnlySpan<ArgumentRange> ranges)
+    {
+        _bytes = bytes;
+        _ranges = ranges;
+    }
+
+    public int Count => _ranges.Length;
+
+    /// <summary>Returns the command that begins at an argument.</summary>
+    public RespArguments From(int index) => new(_bytes, _ranges[index..]);
+
+    public ReadOnlySpan<byte> this[int index] => _bytes.Slice(_ranges[index].Start, _ranges[index].Length);
+
+    /// <summary>True for a line of an HTTP request that cannot be a Redis command.</summary>
+    public bool IsHttp => Is(0, "POST"u8) || Is(0, "HOST:"u8);
+
+    /// <summary>Compares an argument with a word, ignoring case.</summary>
+    public bool Is(int index, ReadOnlySpan<byte> upperCaseWord) => System.Text.Ascii.EqualsIgnoreCase(this[index], upperCaseWord);
+}
