@@ -155,6 +155,9 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
     /// <summary>Replicated log of administrative actions.</summary>
     internal AuditTrail Audit { get; }
 
+    /// <summary>The Redis port that an application has opened.</summary>
+    internal PortSlot Port { get; } = new();
+
     /// <summary>Returns the routes to the keys of a tenant.</summary>
     internal IKeyRouter RoutesOf(string name, TenantRecord record) => new TenantRoutes(Executor, name, record);
 
@@ -508,6 +511,7 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
 
     private async Task StopOnceAsync()
     {
+        await Port.CloseAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         await _stopping.CancelAsync().ConfigureAwait(false);
         Task? opening;
         lock (_gate)

@@ -39,4 +39,7 @@ internal sealed record DescriptorBudget(long Limit, int Nodes)
     public int MaxHttpConnections => (int)Math.Clamp((Limit - Reserve) / 8, 4, DefaultMaxHttpConnections);
 
     public int MaxClients => (int)Math.Clamp(Limit - Reserve - MaxHttpConnections, 8, RespServer.DefaultMaxClients);
+
+    /// <summary>Limit of Redis clients in an application, which needs most descriptors itself.</summary>
+    public int MaxEmbeddedClients => (int)Math.Clamp((Limit - Reserve) / 4, 8, int.MaxValue);
 }

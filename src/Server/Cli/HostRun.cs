@@ -5,13 +5,8 @@ using RaftKv.Engine.Io;
 using RaftKv.Engine.Sockets;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Settings;
-using RaftKv.Redis.Access;
 using RaftKv.Redis.Audit;
-using RaftKv.Redis.Channels;
-using RaftKv.Redis.Connections;
-using RaftKv.Redis.Execution;
 using RaftKv.Redis.Listeners;
-using RaftKv.Redis.Protocol;
 using RaftKv.Server.Cli.Processes;
 using RaftKv.Server.Http;
 using RaftKv.Server.Listeners;
@@ -26,9 +21,6 @@ namespace RaftKv.Server.Cli;
 /// </summary>
 internal sealed partial class HostRun(ClientEndpoints endpoints, IReadOnlyList<RaftKvOptions> nodes, HostSettings settings)
 {
-    /// <summary>Time in which a failed node still answers its clients, with errors.</summary>
-    private static readonly TimeSpan FailedDrainTime = TimeSpan.FromSeconds(1);
-
     /// <summary>
     /// Minimum time between a start and the next one because of a damaged store. A disk that damages a new store at once must be replaced.
     /// </summary>
@@ -100,7 +92,7 @@ internal sealed partial class HostRun(ClientEndpoints endpoints, IReadOnlyList<R
             // to transfer to.
             if (failed is null && started.Count == 1)
                 await started[0].DrainAsync();
-            using var drain = new CancellationTokenSource(failed is null ? ServerHost.DrainTime : FailedDrainTime);
+            using var drain = new CancellationTokenSource(failed is null ? RespListeners.DrainTime : RespListeners.FailedDrainTime);
             await app.StopAsync(drain.Token);
             return failed is null ? ExitCode.Ok
                 : started.Exists(n => n.RecoversByRestart) && Stopwatch.GetElapsedTime(began) > MinRunTime ? null
@@ -184,51 +176,21 @@ internal sealed partial class HostRun(ClientEndpoints endpoints, IReadOnlyList<R
     {
         var options = node.Options;
         var administrators = settings.RequireToken ? new AdministratorToken(options.DataDirectory, logger) : null;
-        var channels = new ChannelHub(node.Runtime.BroadcastToOlder, isBehind: () => node.Runtime.IsBroadcastBehind, logger: logger)
-        {
-            Nodes = new NodeQuestions(node.Runtime.FindAnsweringPeers, node.Runtime.TryAsk, options.ElectionTimeout, TimeProvider.System),
-            InitialSetting = settings.InitialEvents,
-        };
-        var context = new ServerContext(node.Executor, node.DefaultKeys, node.Describe, logger)
-        {
-            NodeName = node.Name,
-            Level = node.Tenants.Level,
-            RoutesOf = node.RoutesOf,
-            RoutesOfDatabase = node.Tenants.RoutesOfDatabase,
-            HasDatabases = node.Tenants.HasDatabases,
-            Channels = channels,
-            Limiters = node.Limiters,
-            Administration = administration,
-            Metrics = node.Metrics.Requests,
-            RequiresToken = settings.RequireToken,
-            FindAdministrator = token => administrators?.FindKnown(token),
-            TokenUses = new TokenUses(
-                (grant, cancellation) => grant is { Key: null, Tenant: null }
-                    ? Task.FromResult(administrators?.IsValid(grant) is true) : node.Tenants.IsStillValidAsync(grant, cancellation),
-                () => administrators?.Refresh(), () => node.Runtime.Meta.AppliedIndex, logger),
-            RequestTimeout = options.RequestTimeout,
-            Limits = new RespLimits
-            {
-                MaxKeyBytes = options.MaxKeyBytes,
-                MaxValueBytes = options.MaxValueBytes,
-                MaxCommandBytes = options.MaxValueBytes + (1 << 20),
-                MaxQueuedBytes = options.MaxValueBytes,
-            },
-        };
-        var server = new RespServer(context, reactors: node.Runtime.Reactors, reactorOf: node.Runtime.ReactorOf)
+        var server = new RespServerBuilder(node, logger, administration)
         {
             MaxClients = DescriptorBudget.OfProcess(nodes.Count).MaxClients,
-        };
+            RequiresToken = settings.RequireToken,
+            Administrators = administrators,
+            InitialEvents = settings.InitialEvents,
+        }.Build();
         var load = new LoadExchange(
             () => new NodeLoad(node.Name, server.Count, server.RecentRequestsPerSecond, []), node.Metrics.Requests, node.Runtime.Broadcast,
             TimeProvider.System);
         node.Runtime.BroadcastReceived = message =>
         {
             if (!load.TryReceive(message))
-                channels.Receive(message);
+                server.Context.Channels.Receive(message);
         };
-        node.Runtime.QuestionReceived = context.AnswerNode;
-        node.Runtime.AnswerReceived = channels.Nodes.OnAnswer;
         var view = new NodeView(node.Describe, node.DescribeReadiness, node.SkipEntryAsync, node.Tenants, node.Members, node.Groups, administrators,
             node.Transactions)
         {

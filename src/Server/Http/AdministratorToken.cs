@@ -3,6 +3,7 @@ using System.Security.Cryptography;
 using System.Text;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Engine;
+using RaftKv.Redis.Access;
 
 namespace RaftKv.Server.Http;
 
@@ -11,7 +12,7 @@ namespace RaftKv.Server.Http;
 /// of the node anyway. The file is read for each request, so a new token is valid at once, and without the file no
 /// token is valid. Thread-safe.
 /// </summary>
-internal sealed partial class AdministratorToken
+internal sealed partial class AdministratorToken : IAdministratorToken
 {
     public const string FileName = "admin-token";
 

@@ -19,17 +19,6 @@ namespace RaftKv.Server.Listeners;
 /// </summary>
 internal static partial class ServerHost
 {
-    /// <summary>
-    /// Time for the requests in progress when the host stops. The node completes its own work within the request
-    /// timeout.
-    /// </summary>
-    public static readonly TimeSpan DrainTime = TimeSpan.FromSeconds(5);
-
-    private const int Backlog = 1024;
-
-    /// <summary>Error text of Redis.</summary>
-    private static readonly byte[] TooManyClients = "-ERR max number of clients reached\r\n"u8.ToArray();
-
     /// <summary>Closes without a status, so that an EventSource reconnects and a proxy tries another node.</summary>
     private static readonly byte[] NoAnswer = [];
 
@@ -43,12 +32,11 @@ internal static partial class ServerHost
         var builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions { ContentRootPath = AppContext.BaseDirectory });
         builder.Services.AddRoutingCore();
         ConsoleLogging.Add(builder.Logging, logLevel, logsJson);
-        builder.Services.AddSingleton(server);
         builder.Services.AddSingleton<IHostLifetime, NoLifetime>();
-        builder.Services.Configure<HostOptions>(o => o.ShutdownTimeout = DrainTime);
-        builder.Services.Configure<SocketTransportOptions>(Configure);
-        builder.Services.AddHostedService<SlowClientMonitor>();
-        builder.Services.AddSingleton<IHostedService>(server.Context.TokenUses);
+        builder.Services.Configure<HostOptions>(o => o.ShutdownTimeout = RespListeners.DrainTime);
+        builder.Services.Configure<SocketTransportOptions>(RespListeners.Configure);
+        foreach (var check in RespListeners.CreateChecks(server, certificate))
+            builder.Services.AddSingleton<IHostedService>(_ => check);
         var budget = DescriptorBudget.OfProcess();
         if (budget.IsTight)
             LogFewDescriptors(server.Context.Logger, budget.Limit, server.MaxClients, budget.MaxHttpConnections);
@@ -56,21 +44,12 @@ internal static partial class ServerHost
         {
             Logins = node.Administrators is null ? null : new PendingLogins(),
         };
-        node.Metrics?.Observe(
-            "raftkv.connections", "{connection}", "Open connections of clients.",
-            () => [new(server.Slots.Used, ProtocolTag("resp")), new(httpSlots.Used, ProtocolTag("http"))]);
-        if (certificate is not null)
-        {
-            builder.Services.AddHostedService(_ => new CertificateWatch(certificate, TimeProvider.System, server.Context.Logger));
-            if (node.Metrics is { } metrics)
-                metrics.Certificates["clients"] = () => certificate.ExpiresAt.LocalDateTime;
-        }
-
-        var reactors = server.Reactors.Count > 0 ? new ReactorTransport(server.Reactors, Backlog) : null;
+        if (node.Metrics is { } metrics)
+            RespListeners.Observe(metrics, certificate, ("resp", server.Slots), ("http", httpSlots));
         CappedEndpoint[] capped =
         [
-            .. Cap(endpoints.Resp, server.Slots, TooManyClients, reactors), .. Cap(endpoints.Http, httpSlots, NoAnswer),
-            .. Cap(endpoints.RespTls, server.Slots, NoAnswer, reactors), .. Cap(endpoints.HttpTls, httpSlots, NoAnswer),
+            .. RespListeners.Cap(server, endpoints.Resp, endpoints.RespTls),
+            .. new[] { endpoints.Http, endpoints.HttpTls }.OfType<IPEndPoint>().Select(address => new CappedEndpoint(address, httpSlots, NoAnswer)),
         ];
         // The last registration is used first.
         builder.Services.AddSingleton<IConnectionListenerFactory>(services => new CappedTransport(
@@ -86,14 +65,13 @@ internal static partial class ServerHost
             // An incomplete request occupies one of few connections.
             kestrel.Limits.RequestHeadersTimeout = TimeSpan.FromSeconds(5);
             var http = new HttpConnections(httpSlots, server.Context.Clock);
-            var tls = certificate is null ? null : new TlsAcceptor(certificate, server.Context.Clock, server.Context.Logger);
             // The order is that of ClientEndpoints.
             if (endpoints.Resp is { } resp)
-                kestrel.Listen(resp, listen => ServeResp(listen, server));
+                kestrel.Listen(resp, listen => RespListeners.Serve(listen, server));
             if (endpoints.Http is { } plain)
                 kestrel.Listen(plain, listen => listen.Use(next => connection => http.ServeAsync(connection, next)));
             if (endpoints.RespTls is { } respTls)
-                kestrel.Listen(respTls, listen => ServeResp(listen, server, tls));
+                kestrel.Listen(respTls, listen => RespListeners.Serve(listen, server, certificate));
             if (endpoints.HttpTls is { } httpTls)
                 kestrel.Listen(httpTls, listen =>
                 {
@@ -112,28 +90,6 @@ internal static partial class ServerHost
     public static WebApplication Build(RespServer server, NodeView node, IPEndPoint? resp, IPEndPoint? http) =>
         Build(server, node, new ClientEndpoints(resp, http));
 
-    private static IEnumerable<CappedEndpoint> Cap(
-        IPEndPoint? address, ConnectionSlots slots, byte[] refusal, IConnectionListenerFactory? transport = null) =>
-        address is null ? [] : [new CappedEndpoint(address, slots, refusal) { Transport = transport }];
-
-    private static void ServeResp(ListenOptions listen, RespServer server, TlsAcceptor? tls = null)
-    {
-        listen.Use(next => async connection =>
-        {
-            using var login = server.Slots.Logins?.Begin(connection.Abort);
-            connection.Features.Set(login);
-            try
-            {
-                await (tls is null ? next(connection) : tls.ServeAsync(connection, next));
-            }
-            finally
-            {
-                server.Slots.Release();
-            }
-        });
-        listen.UseConnectionHandler<RespConnectionHandler>();
-    }
-
     private static void ServeHttps(ListenOptions listen, CertificateFiles certificate)
     {
         // The limits of a connection count on one request at a time.
@@ -143,18 +99,6 @@ internal static partial class ServerHost
             HandshakeTimeout = SlowClientMonitor.LoginTime,
             OnConnection = _ => new(TlsTransport.OptionsFor(certificate.Context)),
         });
-    }
-
-    private static KeyValuePair<string, object?> ProtocolTag(string protocol) => new("network.protocol.name", protocol);
-
-    private static void Configure(SocketTransportOptions sockets)
-    {
-        // Handlers never block, so a change of threads for each read and send would only cost time.
-        sockets.UnsafePreferInlineScheduling = true;
-        sockets.Backlog = Backlog;
-        // Bytes of a client that is not read are kept here, outside of all other limits. The size is small, because
-        // there may be thousands of clients.
-        sockets.MaxReadBufferSize = 128 << 10;
     }
 
     [LoggerMessage(60, LogLevel.Warning,

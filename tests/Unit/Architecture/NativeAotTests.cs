@@ -3,6 +3,7 @@ using System.Runtime.CompilerServices;
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine;
 using RaftKv.Hosting;
+using RaftKv.Redis;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Architecture;
@@ -14,7 +15,8 @@ public sealed class NativeAotTests
     [Fact]
     public void The_text_of_every_record_can_be_compiled()
     {
-        var invalid = new[] { typeof(Invariant), typeof(Operation), typeof(RaftKvNode) }.SelectMany(t => t.Assembly.GetTypes())
+        var invalid = new[] { typeof(Invariant), typeof(Operation), typeof(RaftKvNode), typeof(RaftKvRedisPort) }
+            .SelectMany(t => t.Assembly.GetTypes())
             .Where(type => !type.ContainsGenericParameters)
             .Select(type => type.GetMethod("PrintMembers", BindingFlags.Instance | BindingFlags.NonPublic | BindingFlags.DeclaredOnly))
             .OfType<MethodInfo>()

@@ -32,6 +32,12 @@ public sealed class DescriptorBudgetTests
         Assert.Equal((clients, http), (budget.MaxClients, budget.MaxHttpConnections));
     }
 
+    [Theory]
+    [InlineData(256, 8)]
+    [InlineData(1024, 176)]
+    public void An_embedded_port_leaves_most_descriptors_to_the_application(long limit, int clients) =>
+        Assert.Equal(clients, new DescriptorBudget(limit, 1).MaxEmbeddedClients);
+
     [Fact]
     public void The_limit_of_the_process_is_read_on_systems_that_have_one() =>
         Assert.Equal(OperatingSystem.IsWindows(), ProcessLimits.MaxOpenFiles is null);

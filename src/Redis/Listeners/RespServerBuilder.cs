@@ -1,0 +1,69 @@
+using RaftKv.Hosting;
+using RaftKv.Redis.Access;
+using RaftKv.Redis.Audit;
+using RaftKv.Redis.Channels;
+using RaftKv.Redis.Connections;
+using RaftKv.Redis.Execution;
+using RaftKv.Redis.Protocol;
+
+namespace RaftKv.Redis.Listeners;
+
+/// <summary>Creates the <see cref="RespServer"/> of a running node, for <c>raftkv serve</c> and for an embedded node.</summary>
+internal sealed class RespServerBuilder(RaftKvNode node, ILogger logger, AdministrationLog administration)
+{
+    public required int MaxClients { get; init; }
+
+    /// <summary>Memory limit of all connections, bytes; null for <see cref="ClientMemory.DefaultLimit"/>.</summary>
+    public long? MaxMemory { get; init; }
+
+    /// <inheritdoc cref="ServerContext.RequiresToken"/>
+    public bool RequiresToken { get; init; }
+
+    /// <summary>Null if only the catalogue's tokens are valid.</summary>
+    public IAdministratorToken? Administrators { get; init; }
+
+    /// <inheritdoc cref="ChannelHub.InitialSetting"/>
+    public KeyEventSetting? InitialEvents { get; init; }
+
+    /// <summary>Creates the server. From now on it gets the messages and questions of the other nodes, in place of an earlier server.</summary>
+    public RespServer Build()
+    {
+        var (options, runtime, administrators) = (node.Options, node.Runtime, Administrators);
+        var channels = new ChannelHub(runtime.BroadcastToOlder, isBehind: () => runtime.IsBroadcastBehind, logger: logger)
+        {
+            Nodes = new NodeQuestions(runtime.FindAnsweringPeers, runtime.TryAsk, options.ElectionTimeout, TimeProvider.System),
+            InitialSetting = InitialEvents,
+        };
+        var context = new ServerContext(node.Executor, node.DefaultKeys, node.Describe, logger)
+        {
+            NodeName = node.Name,
+            Clock = node.DefaultTenant.Time,
+            Level = node.Tenants.Level,
+            RoutesOf = node.RoutesOf,
+            RoutesOfDatabase = node.Tenants.RoutesOfDatabase,
+            HasDatabases = node.Tenants.HasDatabases,
+            Channels = channels,
+            Limiters = node.Limiters,
+            Administration = administration,
+            Metrics = node.Metrics.Requests,
+            RequiresToken = RequiresToken,
+            FindAdministrator = token => administrators?.FindKnown(token),
+            TokenUses = new TokenUses(
+                (grant, cancellation) => grant is { Key: null, Tenant: null }
+                    ? Task.FromResult(administrators?.IsValid(grant) is true) : node.Tenants.IsStillValidAsync(grant, cancellation),
+                () => administrators?.Refresh(), () => runtime.Meta.AppliedIndex, logger),
+            RequestTimeout = options.RequestTimeout,
+            Limits = new RespLimits
+            {
+                MaxKeyBytes = options.MaxKeyBytes,
+                MaxValueBytes = options.MaxValueBytes,
+                MaxCommandBytes = options.MaxValueBytes + (1 << 20),
+                MaxQueuedBytes = options.MaxValueBytes,
+            },
+        };
+        runtime.BroadcastReceived = message => channels.Receive(message);
+        runtime.QuestionReceived = context.AnswerNode;
+        runtime.AnswerReceived = channels.Nodes.OnAnswer;
+        return new RespServer(context, maxMemory: MaxMemory, reactors: runtime.Reactors, reactorOf: runtime.ReactorOf) { MaxClients = MaxClients };
+    }
+}

@@ -1,0 +1,155 @@
+using System.Net;
+using System.Net.Sockets;
+using Microsoft.Extensions.Options;
+using RaftKv.Engine.Sockets;
+using RaftKv.Hosting;
+using RaftKv.Hosting.Node;
+using RaftKv.Hosting.Settings;
+using RaftKv.Redis.Audit;
+using RaftKv.Redis.Channels;
+using RaftKv.Redis.Listeners;
+
+namespace RaftKv.Redis;
+
+/// <summary>Opens the Redis port before all hosted services of the application start, and closes it after they have stopped.</summary>
+/// <remarks>
+/// Invariant: the port is open only while the node runs, whose threads serve the sockets. A node that stops closes it first (RedisPortTests).
+/// </remarks>
+internal sealed partial class RedisPortService(IOptions<RaftKvRedisOptions> options, ILoggerFactory loggers, RaftKvNode? node = null)
+    : IHostedLifecycleService, IAsyncDisposable, IDisposable
+{
+    private readonly Lock _gate = new();
+    private Task? _opening, _closing;
+    private bool _knowsLifecycle;
+    private AdministrationLog? _administration;
+    private RespHost? _host;
+
+    public IPEndPoint? EndPoint { get; private set; }
+
+    public IPEndPoint? TlsEndPoint { get; private set; }
+
+    private RaftKvNode Node => node ?? throw new InvalidOperationException("The Redis port needs a node: call AddRaftKv too.");
+
+    public Task StartingAsync(CancellationToken cancellationToken)
+    {
+        _knowsLifecycle = true;
+        return StartAsync(cancellationToken);
+    }
+
+    /// <summary>Opens the port once. Hosts that do not support <see cref="IHostedLifecycleService"/> call only this method.</summary>
+    public Task StartAsync(CancellationToken cancellationToken)
+    {
+        // On the thread pool, so that no connection depends on the caller's synchronization context.
+        lock (_gate)
+            return _opening ??= Task.Run(() => OpenOnceAsync(cancellationToken), CancellationToken.None);
+    }
+
+    public Task StartedAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+
+    public Task StoppingAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+
+    public Task StopAsync(CancellationToken cancellationToken) => _knowsLifecycle ? Task.CompletedTask : StoppedAsync(cancellationToken);
+
+    public Task StoppedAsync(CancellationToken cancellationToken) => CloseAsync().WaitAsync(cancellationToken);
+
+    public ValueTask DisposeAsync() => new(CloseAsync());
+
+    public void Dispose() => CloseAsync().GetAwaiter().GetResult();
+
+    private async Task OpenOnceAsync(CancellationToken cancellationToken)
+    {
+        var (plain, tls) = options.Value.Validate();
+        // The node's own service comes later if AddRaftKv was called later.
+        await Node.OpenAsync(loggers, cancellationToken);
+        if (!Node.Port.TryTake(CloseAsync))
+            throw new RaftKvStartException($"cannot open the Redis port: node {Node.Name} has stopped, or another host has opened its port");
+        try
+        {
+            await ListenAsync(options.Value, await ResolveAsync(plain, cancellationToken), await ResolveAsync(tls, cancellationToken),
+                cancellationToken);
+        }
+        catch (Exception e) when (e is IOException or InvalidDataException)
+        {
+            Release();
+            // Kestrel takes each address for one of HTTP.
+            throw new RaftKvStartException($"cannot open the Redis port: {e.Message.Replace("http://", "", StringComparison.Ordinal)}", e);
+        }
+    }
+
+    private async Task ListenAsync(RaftKvRedisOptions settings, IPEndPoint? plain, IPEndPoint? tls, CancellationToken cancellationToken)
+    {
+        var certificate = tls is null ? null : new CertificateFiles(settings.TlsCert!, settings.TlsKey!);
+        var forgiving = new ForgivingLoggerFactory(loggers);
+        var logger = forgiving.CreateLogger(LogCategories.Clients);
+        _administration = new AdministrationLog(forgiving.CreateLogger(LogCategories.Administration), TimeProvider.System) { Trail = Node.Audit };
+        var server = new RespServerBuilder(Node, logger, _administration)
+        {
+            MaxClients = Math.Min(settings.MaxClients, DescriptorBudget.OfProcess().MaxEmbeddedClients),
+            MaxMemory = settings.MaxClientBytes,
+            RequiresToken = settings.RequireToken,
+            InitialEvents = settings.NotifyKeyspaceEvents is { } flags ? KeyEventSetting.Parse(flags) : null,
+        }.Build();
+        _host = new RespHost(server, plain, tls, certificate, forgiving);
+        await _host.StartAsync(cancellationToken);
+        RespListeners.Observe(Node.Metrics, certificate, ("resp", server.Slots));
+        (EndPoint, TlsEndPoint) = _host.EndPoints;
+        foreach (var address in new[] { EndPoint, TlsEndPoint }.OfType<IPEndPoint>())
+        {
+            LogOpen(logger, address, server.MaxClients);
+            if (!settings.RequireToken && !IPAddress.IsLoopback(address.Address))
+                LogOpenToAll(logger, address);
+        }
+    }
+
+    private static async Task<IPEndPoint?> ResolveAsync(HostPort? address, CancellationToken cancellationToken)
+    {
+        try
+        {
+            return address is { } known ? await known.ResolveAsync(cancellationToken) : null;
+        }
+        catch (SocketException e)
+        {
+            throw new IOException($"the host of '{address}' cannot be resolved: {e.Message}", e);
+        }
+    }
+
+    private Task CloseAsync()
+    {
+        lock (_gate)
+        {
+            // A later start then opens nothing.
+            var opening = _opening ??= Task.CompletedTask;
+            return _closing ??= Task.Run(() => CloseOnceAsync(opening));
+        }
+    }
+
+    private async Task CloseOnceAsync(Task opening)
+    {
+        await opening.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        try
+        {
+            if (_host is { } host)
+                await host.StopAsync(Node.Failure.IsCompleted ? RespListeners.FailedDrainTime : RespListeners.DrainTime);
+        }
+        finally
+        {
+            Release();
+        }
+    }
+
+    /// <summary>Leaves the node to the next host: that of a test cluster outlives this one.</summary>
+    private void Release()
+    {
+        _host?.Dispose();
+        _administration?.Dispose();
+        (_host, _administration) = (null, null);
+        node?.Port.Release(CloseAsync);
+    }
+
+    [LoggerMessage(61, LogLevel.Information, "the Redis port accepts up to {clients} clients at {address}")]
+    private static partial void LogOpen(ILogger logger, IPEndPoint address, int clients);
+
+    [LoggerMessage(62, LogLevel.Warning,
+        "every machine that reaches {address} can read and change the keys of the default tenant; set RequireToken, or use 127.0.0.1")]
+    private static partial void LogOpenToAll(ILogger logger, IPEndPoint address);
+}
