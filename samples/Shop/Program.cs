@@ -1,0 +1,70 @@
+using System.Threading.RateLimiting;
+using Microsoft.Extensions.Options;
+using RaftKv.Caching;
+using RaftKv.Hosting;
+using RaftKv.Hosting.Jobs;
+using RaftKv.Redis;
+using RaftKv.Samples.Counter;
+using RaftKv.Samples.Shop;
+
+// A shop with three instances and no other software. run.sh gives each its name and addresses; README.md is the tour.
+var builder = WebApplication.CreateBuilder(args);
+builder.Logging.AddSimpleConsole(o => o.SingleLine = true).AddFilter("Microsoft", LogLevel.Warning);
+
+// The node, which finds the others by the setting Join, and its port for Redis clients.
+builder.Services.AddRaftKv(builder.Configuration.GetSection("RaftKv"));
+builder.Services.AddRaftKvRedisPort(builder.Configuration["Redis"] ?? "127.0.0.1:6379");
+
+// The key settings:Shop:IsOpen is the setting Shop:IsOpen of all instances.
+builder.Configuration.AddRaftKv("settings:");
+builder.Services.Configure<ShopSettings>(builder.Configuration.GetSection("Shop"));
+
+// Each instance keeps prices in its memory, and drops one when any instance changes it.
+builder.Services.AddRaftKvCache();
+builder.Services.AddHybridCache();
+builder.Services.AddSingleton<Prices>();
+
+// All instances book orders, one of them adds up the sales, and one writes the report of each minute.
+var quickHandOver = new SingletonOptions { LockTime = TimeSpan.FromSeconds(3) };
+builder.Services.AddSingleton<Books>();
+builder.Services.AddHostedService<Cashier>();
+builder.Services.AddRaftKvSingleton<Accountant>("accountant", quickHandOver);
+builder.Services.AddRaftKvSchedule("report", "* * * * *", "Europe/Berlin",
+    (run, services, stop) => services.GetRequiredService<Books>().ReportAsync(run, stop), quickHandOver);
+
+// A customer can order five times at once, and then once in two seconds, at all instances together.
+builder.Services.AddRateLimiter(o =>
+{
+    o.RejectionStatusCode = StatusCodes.Status429TooManyRequests;
+    o.AddPolicy("customer", http => RateLimitPartition.Get($"rate:orders:{http.GetRouteValue("customer")}",
+        key => http.RequestServices.GetRequiredService<Tenant>().RateLimiter(
+            key, new() { TokenLimit = 5, TokensPerPeriod = 1, ReplenishmentPeriod = TimeSpan.FromSeconds(2) }, allowWhenUnavailable: false)));
+});
+
+builder.Services.AddHealthChecks().AddRaftKv();
+builder.Services.AddExceptionHandler<FailureResponses>();
+builder.Services.AddProblemDetails();
+
+var app = builder.Build();
+app.UseExceptionHandler();
+app.UseRateLimiter();
+app.MapHealthChecks("/health");
+
+app.MapPut("/prices/{product}", (string product, uint cents, Prices prices) => prices.SetAsync(product, cents));
+app.MapGet("/prices/{product}", async (string product, Prices prices) =>
+    await prices.FindAsync(product) is { } cents ? Results.Ok(cents) : Results.NotFound());
+
+// The client numbers its orders, so it can repeat one after any failure.
+app.MapPut("/orders/{customer}/{number:long}", async (string customer, long number, string product, Books books, IOptionsMonitor<ShopSettings> now) =>
+{
+    if (!now.CurrentValue.IsOpen)
+        return Results.Conflict("the shop is closed");
+    return Results.Ok(await books.PlaceAsync(new Order($"{customer}/{number}", product)) ? "placed" : "placed before");
+}).RequireRateLimiting("customer");
+
+app.MapGet("/ledger", (Books books) => books.Ledger.ScanAsync().Select(entry => entry.Value));
+app.MapGet("/sales", (Books books) => books.Sales.ScanAsync().ToDictionaryAsync());
+app.MapGet("/reports", (Books books) => books.Reports.ScanAsync());
+app.MapGet("/failed", (Books books) => books.Orders.DeadLetters.PeekAsync().Select(dead => new { dead.Value, dead.Error }));
+app.MapPost("/failed/retry", (Books books) => books.Orders.RetryDeadLettersAsync());
+app.Run();
