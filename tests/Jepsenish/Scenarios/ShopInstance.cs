@@ -1,0 +1,79 @@
+using System.Net;
+using System.Net.Http.Json;
+using RaftKv.Tests.Harness;
+using RaftKv.Tests.Jepsenish.Nemesis;
+
+namespace RaftKv.Tests.Jepsenish.Scenarios;
+
+/// <summary>An instance of <c>samples/Shop</c> as a real process, and a client of it.</summary>
+internal sealed class ShopInstance(string name, string directory) : IDisposable
+{
+    private readonly HttpClient _http = new() { BaseAddress = new($"http://127.0.0.1:{FreePorts.Take()}"), Timeout = TimeSpan.FromSeconds(8) };
+    private ServerProcess? _process;
+
+    public string Name => name;
+
+    public string PeerAddress { get; } = $"127.0.0.1:{FreePorts.Take()}";
+
+    public int RedisPort { get; } = FreePorts.Take();
+
+    public ServerProcess Process => _process ?? throw new InvalidOperationException($"{name} was not started");
+
+    /// <summary>The end of the log, for the message of a failed test.</summary>
+    public string LastLines => $"{name}:\n{string.Join('\n', Process.Errors.TakeLast(25))}";
+
+    /// <summary>Copies the program, with the server's libraries. The gate has compiled those ahead, which shortens each start.</summary>
+    public static void Install(string directory)
+    {
+        var own = new DirectoryInfo(AppContext.BaseDirectory);
+        var server = Path.GetDirectoryName(RealCluster.BuiltServer())!;
+        foreach (var file in Directory.GetFiles(Path.Combine(own.Parent!.Parent!.FullName, "RaftKv.Samples.Shop", own.Name)))
+        {
+            var name = Path.GetFileName(file);
+            File.Copy(File.Exists(Path.Combine(server, name)) ? Path.Combine(server, name) : file, Path.Combine(directory, name));
+        }
+    }
+
+    public void Start(IEnumerable<ShopInstance> all)
+    {
+        _process?.Dispose();
+        _process = ServerProcess.Start(
+            Path.Combine(directory, "shop"),
+            ["--contentRoot", directory, "--urls", $"{_http.BaseAddress}", "--Redis", $"127.0.0.1:{RedisPort}",
+                "--Logging:Console:LogToStandardErrorThreshold", "Trace",
+                "--RaftKv:NodeName", name, "--RaftKv:DataDirectory", Path.Combine(directory, name), $"--RaftKv:Members:{name}", PeerAddress,
+                "--RaftKv:Join", string.Join(',', all.Select(instance => instance.PeerAddress)), "--RaftKv:StoreMemoryBytes", "128MiB"],
+            Path.Combine(directory, $"{name}.log"),
+            // The machine may have few watches of files left.
+            new Dictionary<string, string> { ["DOTNET_hostBuilder__reloadConfigOnChange"] = "false" });
+    }
+
+    public async Task<bool> IsReadyAsync() => await AskAsync(HttpMethod.Get, "health", answer => answer.Content.ReadAsStringAsync()) == "Healthy";
+
+    /// <summary>Returns the status of a request; 0 without an answer.</summary>
+    public Task<HttpStatusCode> SendAsync(HttpMethod method, string path) => AskAsync(method, path, answer => Task.FromResult(answer.StatusCode));
+
+    /// <summary>Returns the answer to a GET; the default after a failure.</summary>
+    public Task<T?> ReadAsync<T>(string path) =>
+        AskAsync(HttpMethod.Get, path, async answer => answer.IsSuccessStatusCode ? await answer.Content.ReadFromJsonAsync<T>() : default);
+
+    public void Dispose()
+    {
+        _process?.Dispose();
+        _http.Dispose();
+    }
+
+    private async Task<T?> AskAsync<T>(HttpMethod method, string path, Func<HttpResponseMessage, Task<T>> read)
+    {
+        try
+        {
+            using var request = new HttpRequestMessage(method, path);
+            using var answer = await _http.SendAsync(request);
+            return await read(answer);
+        }
+        catch (Exception e) when (e is HttpRequestException or TaskCanceledException or IOException or System.Net.Sockets.SocketException)
+        {
+            return default;
+        }
+    }
+}
