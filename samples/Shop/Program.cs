@@ -1,5 +1,4 @@
 using System.Threading.RateLimiting;
-using Microsoft.Extensions.Options;
 using RaftKv.Caching;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Jobs;
@@ -17,7 +16,7 @@ builder.Services.AddRaftKvRedisPort(builder.Configuration["Redis"] ?? "127.0.0.1
 
 // The key settings:Shop:IsOpen is the setting Shop:IsOpen of all instances.
 builder.Configuration.AddRaftKv("settings:");
-builder.Services.Configure<ShopSettings>(builder.Configuration.GetSection("Shop"));
+builder.Services.Configure<ShopSettings>(builder.Configuration.GetSection("Shop")).AddSingleton<ValidSettings>();
 
 // Each instance keeps prices in its memory, and drops one when any instance changes it.
 builder.Services.AddRaftKvCache();
@@ -52,12 +51,12 @@ app.MapHealthChecks("/health");
 
 app.MapPut("/prices/{product}", (string product, uint cents, Prices prices) => prices.SetAsync(product, cents));
 app.MapGet("/prices/{product}", async (string product, Prices prices) =>
-    await prices.FindAsync(product) is { } cents ? Results.Ok(cents) : Results.NotFound());
+    await prices.FindCachedAsync(product) is { } cents ? Results.Ok(cents) : Results.NotFound());
 
 // The client numbers its orders, so it can repeat one after any failure.
-app.MapPut("/orders/{customer}/{number:long}", async (string customer, long number, string product, Books books, IOptionsMonitor<ShopSettings> now) =>
+app.MapPut("/orders/{customer}/{number:long}", async (string customer, long number, string product, Books books, ValidSettings settings) =>
 {
-    if (!now.CurrentValue.IsOpen)
+    if (!settings.Current.IsOpen)
         return Results.Conflict("the shop is closed");
     return Results.Ok(await books.PlaceAsync(new Order($"{customer}/{number}", product)) ? "placed" : "placed before");
 }).RequireRateLimiting("customer");

@@ -48,6 +48,8 @@ internal sealed class ShopInstance(string name, string directory) : IDisposable
             new Dictionary<string, string> { ["DOTNET_hostBuilder__reloadConfigOnChange"] = "false" });
     }
 
+    public Task KillAsync() => Process.IsAlive ? Process.KillAsync() : throw new InvalidOperationException($"it has ended by itself: {LastLines}");
+
     public async Task<bool> IsReadyAsync() => await AskAsync(HttpMethod.Get, "health", answer => answer.Content.ReadAsStringAsync()) == "Healthy";
 
     /// <summary>Returns the status of a request; 0 without an answer.</summary>

@@ -40,8 +40,11 @@ public sealed class ShopTests : IDisposable
         await BadOrderWaitsForItsPriceAsync();
 
         foreach (var victim in _all)
-            await InterruptCashierAsync(() => victim.Process.KillAsync(), () => StartAsync(victim));
-        await InterruptCashierAsync(() => Task.Run(_all[0].Process.Pause), () => Task.Run(_all[0].Process.Resume));
+            await InterruptCashierAsync(victim.KillAsync, () => StartAsync(victim));
+        string? name = null;
+        await UntilAsync("there is an accountant", async () => (name = await RedisAsync(_all[0], "GET", "{accountant}/leader")) is ['n', _]);
+        var accountant = _all.Single(instance => instance.Name == name).Process;
+        await InterruptCashierAsync(() => Task.Run(accountant.Pause), () => Task.Run(accountant.Resume));
         await InterruptCashierAsync(KillAndStartAllAsync, () => Task.CompletedTask);
 
         // Only an empty queue shows that no second booking is on its way.
@@ -49,9 +52,11 @@ public sealed class ShopTests : IDisposable
         var ledger = await AwaitBookingsAsync();
         Assert.Equal(_placed.Order(), ledger.Select(b => b.Order).Order());
         Assert.All(ledger, b => Assert.Equal(b.Product == "tea" ? Tea : Cake, b.Cents));
-        await UntilAsync("the sales are those of the ledger", async () =>
-            await _all[2].ReadAsync<Dictionary<string, long>>("sales") is { Count: 2 } sales
-            && sales["cake"] == Cake && sales["tea"] == (ledger.Length - 1) * Tea);
+        await UntilAsync("the accountant has counted all bookings", async () => await RedisAsync(_all[2], "GET", "sales:last-counted") is { } last
+            && (await AskRedisAsync(_all[2], "XRANGE", "ledger", $"({last}", "+"))?.Items is []);
+        Dictionary<string, long>? sales = null;
+        await UntilAsync("the sales are read", async () => (sales = await _all[2].ReadAsync<Dictionary<string, long>>("sales")) is not null);
+        Assert.Equal(new() { ["cake"] = Cake, ["tea"] = (ledger.Length - 1) * Tea }, sales);
 
         Report[]? reports = null;
         await UntilAsync("there is a report", async () => (reports = await _all[0].ReadAsync<Report[]>("reports")) is [_, ..]);
@@ -97,8 +102,8 @@ public sealed class ShopTests : IDisposable
         foreach (var instance in _all)
             await UntilAsync("cake is unknown", async () => await instance.SendAsync(HttpMethod.Get, "prices/cake") == HttpStatusCode.NotFound);
         await PlaceAsync("cake");
-        await UntilAsync("the order has failed", async () =>
-            (await _all[1].ReadAsync<Failure[]>("failed"))?.Any(f => f.Error?.Contains("cake has no price", StringComparison.Ordinal) == true) == true);
+        await UntilAsync("the order has failed", async () => (await _all[1].ReadAsync<Failure[]>("failed") ?? [])
+            .Any(failure => failure.Error?.Contains("cake has no price", StringComparison.Ordinal) == true));
 
         await PutAsync($"prices/cake?cents={Cake}");
         foreach (var instance in _all)
@@ -131,7 +136,7 @@ public sealed class ShopTests : IDisposable
 
     private async Task KillAndStartAllAsync()
     {
-        await Task.WhenAll(_all.Select(i => i.Process.KillAsync()));
+        await Task.WhenAll(_all.Select(i => i.KillAsync()));
         await StartAsync(_all);
     }
 
@@ -170,10 +175,12 @@ public sealed class ShopTests : IDisposable
         return ledger!;
     }
 
-    private static async Task<string?> RedisAsync(ShopInstance instance, params string[] command)
+    private static async Task<string?> RedisAsync(ShopInstance instance, params string[] command) => (await AskRedisAsync(instance, command))?.Text;
+
+    private static async Task<RespReply?> AskRedisAsync(ShopInstance instance, params string[] command)
     {
         using var client = await RespClient.TryConnectAsync(instance.RedisPort, Patience);
-        return client is null ? null : (await client.AskAsync(command)).Text;
+        return client is null ? null : await client.AskAsync(command);
     }
 
     private async Task UntilAsync(string what, Func<Task<bool>> condition)

@@ -174,7 +174,7 @@ public sealed class SingletonTests
         var host = await hosts.StartAsync(services => services.AddSingleton(new Script("a", _started.Writer, null))
             .AddRaftKvSingleton<Probe>(options: options).AddRaftKvSingleton<Probe>(options: options).AddTenant("shop"));
         await NextAsync(hosts, "a");
-        Assert.Single(host.Services.GetServices<IHostedService>());
+        Assert.Single(host.Services.GetServices<IHostedService>().OfType<SingletonCandidate>());
         var election = new Election(host.Services.GetRequiredKeyedService<Tenant>("shop"), "RaftKv.Tests.Unit.Jobs.SingletonTests+Probe");
         Assert.Equal("n1", (await election.GetLeaderAsync())?.Value);
     }
