@@ -50,6 +50,9 @@ internal sealed partial class CacheWatch(Tenant tenant, string keyPrefix, LocalC
         _firstAttempt.TrySetResult();
     }
 
+    [LoggerMessage(92, LogLevel.Warning, "a HybridCache may miss the invalidation of a tag: {reason}")]
+    public static partial void LogPassOnFailed(ILogger logger, string reason);
+
     [LoggerMessage(90, LogLevel.Warning, "HybridCache may return outdated values until the cache can watch its keys again: {reason}")]
     private static partial void LogWatchFailed(ILogger logger, string reason);
 
@@ -103,5 +106,5 @@ internal sealed partial class CacheWatch(Tenant tenant, string keyPrefix, LocalC
     }
 
     // The tag is the last resort: it also makes this instance ignore the entries in the cluster.
-    private Task DropAllAsync() => copies.TryDropAll() ? Task.CompletedTask : tags.PassOnAsync(LocalTags.Everything);
+    private Task DropAllAsync() => copies.TryDropAll() ? Task.CompletedTask : tags.Caches.PassOnAsync(LocalTags.Everything);
 }

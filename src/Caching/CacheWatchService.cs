@@ -17,12 +17,13 @@ internal sealed class CacheWatchService(IServiceProvider services) : IHostedServ
 
     public CacheWatch StartWatch(Tenant tenant, string keyPrefix)
     {
+        var logger = services.GetService<ILogger<CacheWatch>>() ?? NullLogger<CacheWatch>.Instance;
         var watch = new CacheWatch(
             tenant,
             keyPrefix,
             new LocalCopies(services.GetRequiredService<IMemoryCache>()),
-            new LocalTags(FindCaches),
-            services.GetService<ILogger<CacheWatch>>() ?? NullLogger<CacheWatch>.Instance);
+            new LocalTags(new HybridCaches(FindCaches, logger)),
+            logger);
         // The watch must not keep the execution context of the request that starts it.
         ThreadPool.UnsafeQueueUserWorkItem(stop => _ = watch.RunAsync(stop), _stop.Token, preferLocal: false);
         return watch;

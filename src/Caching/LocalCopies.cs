@@ -48,7 +48,7 @@ internal sealed class LocalCopies
     /// </remarks>
     /// <param name="key">The key.</param>
     /// <param name="invalidations">The present <see cref="LocalTags.Invalidations"/>.</param>
-    public void BeginLoad(string key, long invalidations)
+    public Load BeginLoad(string key, long invalidations)
     {
         Load load;
         lock (_gate)
@@ -60,7 +60,7 @@ internal sealed class LocalCopies
             load = new Load(key, state, state.Changes, invalidations);
         }
 
-        _load.Value = load;
+        return _load.Value = load;
     }
 
     /// <summary>Ends and returns the load whose factory has made the value that the caller writes. Returns null if there is none.</summary>
@@ -217,6 +217,9 @@ internal sealed class LocalCopies
 
         /// <summary>True if the key has changed since the start.</summary>
         public bool IsOutdated => state.Changes != changes;
+
+        /// <summary>Revision that the read has found; 0 for a missing key. Null if the read has failed.</summary>
+        public ulong? Revision { get; set; }
 
         public bool HasEnded { get; set; }
     }

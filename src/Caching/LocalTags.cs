@@ -1,7 +1,4 @@
-using System.Buffers;
 using System.Buffers.Binary;
-using System.Text;
-using Microsoft.Extensions.Caching.Hybrid;
 
 namespace RaftKv.Caching;
 
@@ -10,8 +7,7 @@ namespace RaftKv.Caching;
 /// Invariant: an invalidation that is passed on is not written again: <c>LocalCopyTests</c>.
 /// Invariant: only tags that <c>HybridCache</c> has used are passed on, because it never forgets a tag: <c>LocalCopyTests</c>.
 /// </remarks>
-/// <param name="findCaches">Returns all <c>HybridCache</c> services. Not called before the first invalidation.</param>
-internal sealed class LocalTags(Func<HybridCache[]> findCaches)
+internal sealed class LocalTags(HybridCaches caches)
 {
     /// <summary>The tag that all entries have.</summary>
     public const string Everything = "*";
@@ -19,10 +15,6 @@ internal sealed class LocalTags(Func<HybridCache[]> findCaches)
     /// <summary>Number of the latest invalidations with which the value of a factory is compared.</summary>
     private const int MaxLatest = 1024;
 
-    /// <summary>Number of bytes at the start of a value in which its tags are searched.</summary>
-    private const int MaxHeaderBytes = 16 << 10;
-
-    private readonly AsyncLocal<bool> _isPassingOn = new();
     private readonly Lock _gate = new();
 
     // The stored time of each used tag, as far as this instance knows it. Null until it was read.
@@ -30,15 +22,11 @@ internal sealed class LocalTags(Func<HybridCache[]> findCaches)
     private readonly HashSet<(string Tag, long Time)> _echoes = [];
     private readonly Queue<string> _latest = new();
     private long _invalidations;
-    private HybridCache[]? _caches;
 
-    /// <summary>True if the caller is a <c>HybridCache</c> that writes an invalidation which it got from this class.</summary>
-    public bool IsPassingOn => _isPassingOn.Value;
+    public HybridCaches Caches => caches;
 
     /// <summary>Number of invalidations of used tags so far.</summary>
     public long Invalidations => Volatile.Read(ref _invalidations);
-
-    private HybridCache[] Caches => _caches ??= findCaches();
 
     /// <summary>Returns the time in the stored value of a tag; 0 if it has none.</summary>
     public static long TimeOf(ReadOnlySpan<byte> value) => BinaryPrimitives.TryReadInt64LittleEndian(value, out var time) ? time : 0;
@@ -61,9 +49,7 @@ internal sealed class LocalTags(Func<HybridCache[]> findCaches)
 
         try
         {
-            if (Caches.Length > 1)
-                await PassOnAsync(tag).ConfigureAwait(false);
-            await write().ConfigureAwait(false);
+            await Task.WhenAll(write(), caches.PassOnAsync(tag, isOwn: true)).ConfigureAwait(false);
         }
         catch
         {
@@ -83,7 +69,7 @@ internal sealed class LocalTags(Func<HybridCache[]> findCaches)
             AddInvalidation(tag, time);
         }
 
-        return PassOnAsync(tag);
+        return caches.PassOnAsync(tag);
     }
 
     /// <summary>Passes on a stored invalidation if this instance has missed it.</summary>
@@ -105,33 +91,27 @@ internal sealed class LocalTags(Func<HybridCache[]> findCaches)
             _echoes.Clear();
     }
 
-    /// <summary>Invalidates a tag in this instance only.</summary>
-    public async Task PassOnAsync(string tag)
+    /// <summary>True if a value is not newer than the stored time of one of its tags.</summary>
+    /// <remarks><c>HybridCache</c> dates an invalidation that is passed on by the clock of this instance, which may be behind.</remarks>
+    public bool IsOlderThanItsTags(ReadOnlySpan<byte> value)
     {
-        _isPassingOn.Value = true;
-        foreach (var cache in Caches)
-            await cache.RemoveByTagAsync(tag).ConfigureAwait(false);
+        if (HybridPayload.Read(value) is not { } payload)
+            return false;
+        lock (_gate)
+            return payload.Tags.Exists(tag => payload.Created <= _times.GetValueOrDefault(tag));
     }
 
-    /// <summary>True if a tag of a value was invalidated while its factory ran. <c>HybridCache</c> would store the value as a new one.</summary>
+    /// <summary>True if a tag of a value may have been invalidated while its factory ran. <c>HybridCache</c> would store it as new.</summary>
     /// <param name="value">The value as <c>HybridCache</c> stores it.</param>
     /// <param name="since"><see cref="Invalidations"/> before the factory.</param>
-    public bool IsInvalidated(ReadOnlySequence<byte> value, long since)
+    public bool IsInvalidated(ReadOnlySpan<byte> value, long since)
     {
         if (since == Invalidations)
             return false;
-        string[] tags;
+        if (HybridPayload.Read(value) is not { } payload)
+            return true;
         lock (_gate)
-            tags = [.. _latest.TakeLast((int)Math.Min(_invalidations - since, MaxLatest))];
-        var header = value.First[..Math.Min(value.First.Length, MaxHeaderBytes)];
-        return Array.Exists(tags, tag => tag == Everything || header.Span.IndexOf(Encode(tag)) >= 0);
-    }
-
-    /// <summary>Returns a tag as it stands in a value: its length, which has one byte up to 127, and its text.</summary>
-    private static byte[] Encode(string tag)
-    {
-        var text = Encoding.UTF8.GetBytes(tag);
-        return text.Length <= sbyte.MaxValue ? [(byte)text.Length, .. text] : text;
+            return _invalidations - since > MaxLatest || _latest.TakeLast((int)(_invalidations - since)).Any(payload.Tags.Contains);
     }
 
     private void AddInvalidation(string tag, long time)

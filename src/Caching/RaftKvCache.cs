@@ -33,6 +33,9 @@ internal sealed class RaftKvCache(Tenant tenant, string keyPrefix, TimeProvider 
     /// <summary>A byte that is greater than every byte of UTF-8.</summary>
     private const byte AfterText = 0xFF;
 
+    /// <summary>Options of the mark of a removal. It stays until each watch has reported it, or has failed.</summary>
+    private static readonly WriteOptions MarkOptions = new() { ExpiresAfter = TimeSpan.FromMinutes(1) };
+
     private static readonly UTF8Encoding StrictUtf8 = new(encoderShouldEmitUTF8Identifier: false, throwOnInvalidBytes: true);
 
     private readonly SemaphoreSlim _asynchronousTurn = new(1);
@@ -67,7 +70,18 @@ internal sealed class RaftKvCache(Tenant tenant, string keyPrefix, TimeProvider 
     }
 
     public ValueTask SetAsync(string key, ReadOnlySequence<byte> value, DistributedCacheEntryOptions options, CancellationToken token = default) =>
-        WriteAsync(key, value, options, mayBlock: false, token);
+        new(WriteAsync(key, null, value, options, mayBlock: false, token));
+
+    /// <summary>Returns the value of an entry, empty if there is none, and the revision of its key. Restarts no sliding window.</summary>
+    public async Task<(ReadOnlyMemory<byte> Value, ulong Revision)> GetWithRevisionAsync(string key, CancellationToken token) =>
+        await tenant.GetAsync(Encode(key), cancellationToken: token).ConfigureAwait(false) is { } record
+            ? (CacheEntryHeader.TryRead(record.Value.Span, out _) ? record.Value[CacheEntryHeader.Size..] : default, record.Revision)
+            : default;
+
+    /// <summary>Sets an entry and returns true if its key still has a revision of <see cref="GetWithRevisionAsync"/>.</summary>
+    public Task<bool> ReplaceAsync(
+        string key, ulong revision, ReadOnlySequence<byte> value, DistributedCacheEntryOptions options, CancellationToken token) =>
+        WriteAsync(key, revision, value, options, mayBlock: false, token);
 
     public async Task RefreshAsync(string key, CancellationToken token = default) =>
         await ReadAsync(key, null, token).ConfigureAwait(false);
@@ -76,23 +90,20 @@ internal sealed class RaftKvCache(Tenant tenant, string keyPrefix, TimeProvider 
         await tenant.DeleteAsync(Encode(key), cancellationToken: token).ConfigureAwait(false);
 
     /// <summary>
-    /// Removes an entry so that watches report it, even if it is missing: another instance may have a copy, or run its factory. Returns false
-    /// if a quota prevents the report.
+    /// Replaces an entry with a mark: an empty record, which is no entry. Watches report it even if the entry was missing, and
+    /// <see cref="ReplaceAsync"/> fails for an earlier read. Returns false if the entry was missing and there is no room for the mark.
     /// </summary>
     public async Task<bool> RemoveAndReportAsync(string key, CancellationToken token)
     {
         var encodedKey = Encode(key);
-        if (await tenant.DeleteAsync(encodedKey, cancellationToken: token).ConfigureAwait(false))
-            return true;
         try
         {
-            using var batch = tenant.CreateBatch().Put(encodedKey, ReadOnlyMemory<byte>.Empty).Delete(encodedKey);
-            await tenant.BatchAsync(batch, cancellationToken: token).ConfigureAwait(false);
-            return true;
+            return await PutAsync(new(encodedKey, null, ReadOnlyMemory<byte>.Empty, MarkOptions), mayBlock: false, token).ConfigureAwait(false);
         }
-        catch (QuotaExceededException)
+        catch (RaftKvException e) when (e is QuotaExceededException { Quota: not TenantQuota.Operations } or UnavailableException)
         {
-            return false;
+            // A full tenant and a nearly full disk still accept a deletion.
+            return await tenant.DeleteAsync(encodedKey, cancellationToken: token).ConfigureAwait(false);
         }
     }
 
@@ -107,7 +118,7 @@ internal sealed class RaftKvCache(Tenant tenant, string keyPrefix, TimeProvider 
     }
 
     public void Set(string key, ReadOnlySequence<byte> value, DistributedCacheEntryOptions options) =>
-        SynchronousCall.Run(() => WriteAsync(key, value, options, mayBlock: true, CancellationToken.None).AsTask());
+        SynchronousCall.Run(() => WriteAsync(key, null, value, options, mayBlock: true, CancellationToken.None));
 
     public void Refresh(string key) => SynchronousCall.Run(() => RefreshAsync(key));
 
@@ -119,8 +130,8 @@ internal sealed class RaftKvCache(Tenant tenant, string keyPrefix, TimeProvider 
 
     private static bool IsBefore(byte[] one, byte[] other) => one.AsSpan().SequenceCompareTo(other) < 0;
 
-    private async ValueTask WriteAsync(
-        string key, ReadOnlySequence<byte> value, DistributedCacheEntryOptions options, bool mayBlock, CancellationToken token)
+    private async Task<bool> WriteAsync(
+        string key, ulong? revision, ReadOnlySequence<byte> value, DistributedCacheEntryOptions options, bool mayBlock, CancellationToken token)
     {
         var now = clock.GetUtcNow();
         var header = CacheEntryHeader.Of(options, now);
@@ -131,8 +142,8 @@ internal sealed class RaftKvCache(Tenant tenant, string keyPrefix, TimeProvider 
         {
             header.Write(record);
             value.CopyTo(record.AsSpan(CacheEntryHeader.Size));
-            await PutAsync(encodedKey, record.AsMemory(0, length), new WriteOptions { ExpiresAfter = header.TimeToLive(now) }, mayBlock, token)
-                .ConfigureAwait(false);
+            var put = new Put(encodedKey, revision, record.AsMemory(0, length), new WriteOptions { ExpiresAfter = header.TimeToLive(now) });
+            return await PutAsync(put, mayBlock, token).ConfigureAwait(false);
         }
         catch (QuotaExceededException e) when (e.Quota != TenantQuota.Operations)
         {
@@ -147,8 +158,17 @@ internal sealed class RaftKvCache(Tenant tenant, string keyPrefix, TimeProvider 
         }
     }
 
-    /// <summary>Writes a record. If the tenant is full, other entries make room.</summary>
-    private async Task PutAsync(byte[] key, ReadOnlyMemory<byte> record, WriteOptions options, bool mayBlock, CancellationToken token)
+    /// <summary>Writes a record, or returns false if its key has another revision than the required one.</summary>
+    private async ValueTask<bool> SendAsync(Put put, CancellationToken token)
+    {
+        if (put.Revision is not { } revision)
+            return (await tenant.PutAsync(put.Key, put.Record, put.Options, token).ConfigureAwait(false)).Written;
+        using var batch = tenant.CreateBatch().Require(put.Key, revision).Put(put.Key, put.Record, put.Options);
+        return (await tenant.BatchAsync(batch, cancellationToken: token).ConfigureAwait(false)).Succeeded;
+    }
+
+    /// <summary>Like <see cref="SendAsync"/>. If the tenant is full, other entries make room.</summary>
+    private async Task<bool> PutAsync(Put put, bool mayBlock, CancellationToken token)
     {
         var turn = mayBlock ? _synchronousTurn : _asynchronousTurn;
         while (true)
@@ -156,10 +176,9 @@ internal sealed class RaftKvCache(Tenant tenant, string keyPrefix, TimeProvider 
             var unansweredBefore = Volatile.Read(ref _unansweredTurns);
             try
             {
-                await tenant.PutAsync(key, record, options, token).ConfigureAwait(false);
-                return;
+                return await SendAsync(put, token).ConfigureAwait(false);
             }
-            catch (QuotaExceededException e) when (CanMakeRoom(e, key.Length + record.Length))
+            catch (QuotaExceededException e) when (CanMakeRoom(e, put.Key.Length + put.Record.Length))
             {
                 // The calls that find the tenant full take turns. The first one makes room for the others.
                 var waiting = turn.WaitAsync(token);
@@ -176,8 +195,7 @@ internal sealed class RaftKvCache(Tenant tenant, string keyPrefix, TimeProvider 
                 // During an outage each turn lasts a whole timeout. The waiting calls start again, so their timeouts pass side by side.
                 if (Volatile.Read(ref _unansweredTurns) != unansweredBefore)
                     continue;
-                await MakeRoomAndPutAsync(key, record, options, token).ConfigureAwait(false);
-                return;
+                return await MakeRoomAndPutAsync(put, token).ConfigureAwait(false);
             }
             catch (RaftKvException e) when (e is UnavailableException or OutcomeUnknownException)
             {
@@ -192,18 +210,17 @@ internal sealed class RaftKvCache(Tenant tenant, string keyPrefix, TimeProvider 
     }
 
     /// <summary>Removes entries until the tenant accepts a record. The caller has the turn.</summary>
-    private async Task MakeRoomAndPutAsync(byte[] key, ReadOnlyMemory<byte> record, WriteOptions options, CancellationToken token)
+    private async Task<bool> MakeRoomAndPutAsync(Put put, CancellationToken token)
     {
         for (var samples = 0; ; samples++)
         {
             try
             {
-                await tenant.PutAsync(key, record, options, token).ConfigureAwait(false);
-                return;
+                return await SendAsync(put, token).ConfigureAwait(false);
             }
-            catch (QuotaExceededException e) when (samples < MaxSamples && CanMakeRoom(e, key.Length + record.Length))
+            catch (QuotaExceededException e) when (samples < MaxSamples && CanMakeRoom(e, put.Key.Length + put.Record.Length))
             {
-                if (!await RemoveEntriesAsync(key, token).ConfigureAwait(false))
+                if (!await RemoveEntriesAsync(put.Key, token).ConfigureAwait(false))
                 {
                     throw new QuotaExceededException(
                         $"{e.Message} The cache cannot make room: the partition holds only tags of HybridCache and keys of other "
@@ -291,4 +308,7 @@ internal sealed class RaftKvCache(Tenant tenant, string keyPrefix, TimeProvider 
         ArgumentNullException.ThrowIfNull(key);
         return StrictUtf8.GetBytes(keyPrefix + key);
     }
+
+    /// <summary>A write of a record. If it has a revision, the key must still have that one.</summary>
+    private readonly record struct Put(byte[] Key, ulong? Revision, ReadOnlyMemory<byte> Record, WriteOptions Options);
 }

@@ -7,7 +7,10 @@ namespace RaftKv.Caching;
 /// The cache, with a <see cref="CacheWatch"/> that learns of the reads and writes of <c>HybridCache</c>. The first read of <c>HybridCache</c>
 /// starts the watch. Until then each call only goes to the cache. Thread-safe.
 /// </summary>
-/// <remarks><c>HybridCache</c> calls only the asynchronous methods for buffers, and <see cref="RemoveAsync"/>.</remarks>
+/// <remarks>
+/// <c>HybridCache</c> calls only the asynchronous methods for buffers, and <see cref="RemoveAsync"/>.
+/// Invariant: the value of a factory replaces only the record that its load has read, however late the watch is: <c>LocalCopyTests</c>.
+/// </remarks>
 internal sealed class WatchedCache(RaftKvCache cache, Func<CacheWatch> startWatch) : IBufferDistributedCache
 {
     private readonly Lazy<CacheWatch> _watch = new(startWatch);
@@ -25,11 +28,10 @@ internal sealed class WatchedCache(RaftKvCache cache, Func<CacheWatch> startWatc
         if (!LocalCopies.IsOfHybridCache(destination))
             return cache.TryGetAsync(key, destination, token);
         var watch = _watch.Value;
+        if (watch.Tags.Caches.TryAnswerProbe(key))
+            return new(false);
         if (RaftKvCache.TagOf(key) is not { } tag)
-        {
-            watch.Copies.BeginLoad(key, watch.Tags.Invalidations);
-            return ReadEntryAsync(watch, key, destination, token);
-        }
+            return ReadEntryAsync(watch, watch.Copies.BeginLoad(key, watch.Tags.Invalidations), destination, token);
 
         // HybridCache continues inside the call that completes this source, so it has the time when the outer task ends.
         var result = new TaskCompletionSource<bool>();
@@ -65,14 +67,17 @@ internal sealed class WatchedCache(RaftKvCache cache, Func<CacheWatch> startWatc
 
     public void Remove(string key) => cache.Remove(key);
 
-    private async ValueTask<bool> ReadEntryAsync(CacheWatch watch, string key, IBufferWriter<byte> destination, CancellationToken token)
+    private async ValueTask<bool> ReadEntryAsync(CacheWatch watch, LocalCopies.Load load, IBufferWriter<byte> destination, CancellationToken token)
     {
         var tagReads = _tagReads;
         await watch.FirstAttempt.WaitAsync(token).ConfigureAwait(false);
-        if (!await cache.TryGetAsync(key, destination, token).ConfigureAwait(false))
-            return false;
+        var (value, revision) = await cache.GetWithRevisionAsync(load.Key, token).ConfigureAwait(false);
+        load.Revision = revision;
         // HybridCache accepts an invalidated entry that arrives before the time of its tag.
         await tagReads.WaitAsync(token).ConfigureAwait(false);
+        if (value.IsEmpty || watch.Tags.IsOlderThanItsTags(value.Span))
+            return false;
+        destination.Write(value.Span);
         return true;
     }
 
@@ -89,22 +94,35 @@ internal sealed class WatchedCache(RaftKvCache cache, Func<CacheWatch> startWatc
     private async ValueTask WriteAsync(
         CacheWatch watch, string key, ReadOnlySequence<byte> value, DistributedCacheEntryOptions options, CancellationToken token)
     {
-        if (watch.Tags.IsPassingOn)
+        if (watch.Tags.Caches.IsPassingOn)
             return;
         var tag = RaftKvCache.TagOf(key);
         var load = watch.Copies.EndLoad(key);
         await watch.FirstAttempt.WaitAsync(token).ConfigureAwait(false);
         if (tag is not null)
             await watch.Tags.WriteAsync(tag, LocalTags.TimeOf(value.FirstSpan), PutAsync).ConfigureAwait(false);
-        else if (load is not null && (load.IsOutdated || watch.Tags.IsInvalidated(value, load.Invalidations)))
+        else if (load is null)
+            await watch.Copies.WriteAsync(key, PutAsync).ConfigureAwait(false);
+        else if (load.IsOutdated || watch.Tags.IsInvalidated(value.FirstSpan, load.Invalidations))
             watch.Copies.Drop(key); // The factory may have read its data before the change.
         else
-            await watch.Copies.WriteAsync(key, PutAsync).ConfigureAwait(false);
+            await watch.Copies.WriteAsync(key, () => ReplaceAsync(load.Revision)).ConfigureAwait(false);
 
         async Task<bool> PutAsync()
         {
             await cache.SetAsync(key, value, options, token).ConfigureAwait(false);
             return true;
+        }
+
+        async Task<bool> ReplaceAsync(ulong? read)
+        {
+            // After a failed read only the copy stays. It spares the factory during an outage.
+            if (read is not { } revision)
+                return false;
+            if (await cache.ReplaceAsync(key, revision, value, options, token).ConfigureAwait(false))
+                return true;
+            watch.Copies.Drop(key);
+            return false;
         }
     }
 

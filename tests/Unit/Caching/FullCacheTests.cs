@@ -132,6 +132,20 @@ public sealed class FullCacheTests : IAsyncLifetime
         Assert.EndsWith("Raise the quota.", refusal.Message, StringComparison.Ordinal);
     }
 
+    [Fact]
+    public async Task A_removal_works_if_the_disk_has_no_room_for_its_mark()
+    {
+        using var group = new FakeExecutor();
+        var executor = new HeldUpExecutor(group);
+        var tenant = new Tenant(executor, new FixedRoute(new PartitionRoute(1, 0)), CommandLimits.Default, TimeSpan.FromMinutes(1));
+        var cache = new RaftKvCache(tenant, "cache:", TimeProvider.System);
+        await cache.SetStringAsync("k", "v");
+        var writes = 0;
+        executor.Before = _ => ++writes == 1 ? throw new UnavailableException("the disk is nearly full") : null;
+        Assert.True(await cache.RemoveAndReportAsync("k", default));
+        Assert.Null(await tenant.GetAsync("cache:k"));
+    }
+
     /// <summary>The rate allows requests again just after two refusals.</summary>
     [Fact]
     public async Task A_refusal_for_the_rate_removes_no_entry()

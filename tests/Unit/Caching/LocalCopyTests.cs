@@ -5,6 +5,7 @@ using Microsoft.Extensions.Caching.Hybrid;
 using Microsoft.Extensions.Caching.Memory;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Options;
 using RaftKv.Caching;
 using RaftKv.Hosting;
 using RaftKv.Testing;
@@ -38,7 +39,7 @@ public sealed class LocalCopyTests : IAsyncLifetime
     [InlineData("*", "made")]
     public async Task A_change_reaches_the_other_instances(string change, string expected)
     {
-        var (a, b) = (Start(), Start(services => services.AddHybridCache()));
+        var (a, b) = (Start(), await StartAsync(services => services.AddHybridCache()));
         await a.Cache.SetAsync("k", "old", tags: ["tag"]);
         await b.SyncAsync();
         Assert.Equal("old", await b.GetAsync("k"));
@@ -52,7 +53,7 @@ public sealed class LocalCopyTests : IAsyncLifetime
     public async Task A_copy_that_is_stored_after_the_change_has_arrived_does_not_stay()
     {
         var serializer = new HeldSerializer();
-        var (a, b) = (Start(), Start(services => services.AddSingleton<IHybridCacheSerializer<string>>(serializer)));
+        var (a, b) = (Start(), await StartAsync(services => services.AddSingleton<IHybridCacheSerializer<string>>(serializer)));
         await a.Cache.SetAsync("k", "old");
         await b.SyncAsync();
         var reading = Task.Run(() => b.GetAsync("k"));
@@ -75,9 +76,9 @@ public sealed class LocalCopyTests : IAsyncLifetime
     [InlineData("other", "old", false)]
     public async Task The_value_of_a_factory_is_not_cached_if_its_entry_changed_meanwhile(string change, string expected, bool isOwnChange)
     {
-        var (a, b, gate) = (Start(), Start(), new Gate());
+        var (a, b, gate) = (Start(), await StartAsync(), new Gate());
         await b.Cache.RemoveByTagAsync("other");
-        var making = b.Cache.GetOrCreateAsync("k", MakeAsync, tags: ["tag"]);
+        var making = b.MakeAsync(gate);
         await gate.Reached.Task;
         await (isOwnChange ? b : a).ChangeAsync(change);
         await b.SyncAsync();
@@ -85,18 +86,118 @@ public sealed class LocalCopyTests : IAsyncLifetime
         Assert.Equal("old", await making);
         await NodeWaits.UntilAsync(async () => expected == "old" ? await _cluster.Tenant.GetAsync("cache:k") is not null : !b.HasCopy("k"));
         Assert.Equal(expected, await b.GetAsync("k"));
+    }
 
-        async ValueTask<string> MakeAsync(CancellationToken token)
-        {
-            await gate.PassAsync();
-            return "old";
-        }
+    [Theory]
+    [InlineData("set", "new", false)]
+    [InlineData("remove", "made", false)]
+    [InlineData("set", "new", true)]
+    [InlineData("remove", "made", true)]
+    public async Task A_factory_does_not_undo_a_change_that_the_watch_has_not_reported_yet(string change, string expected, bool wasRemoved)
+    {
+        var (held, gate) = (new Gate(), new Gate());
+        var (a, b) = (Start(), await StartAsync(services => HeldCache.Add(services, held)));
+        if (wasRemoved)
+            await a.Cache.RemoveAsync("k");
+        await a.Cache.RemoveByTagAsync("valid");
+        await held.Reached.Task;
+        var making = b.MakeAsync(gate);
+        await gate.Reached.Task;
+        await a.ChangeAsync(change);
+        await EndFactoryAsync(b, gate, making);
+        Assert.Equal(expected, await b.GetAsync("k"));
+        held.Open.SetResult();
+    }
+
+    [Fact]
+    public async Task A_removed_entry_is_made_and_shared_again_and_its_mark_expires()
+    {
+        var a = await StartAsync();
+        await a.Cache.RemoveAsync("k");
+        await a.Cache.RemoveAsync("other");
+        await a.SyncAsync();
+        Assert.Null(await a.Distributed.GetAsync("k"));
+        Assert.Equal("made", await a.GetAsync("k"));
+        await NodeWaits.UntilAsync(async () => await a.Distributed.GetAsync("k") is not null);
+        await _cluster.Clock.AdvanceAsync(TimeSpan.FromMinutes(1));
+        Assert.Null(await _cluster.Tenant.GetAsync("cache:other"));
+    }
+
+    [Fact]
+    public async Task Many_later_invalidations_do_not_hide_that_of_a_running_factory()
+    {
+        var (b, gate) = (await StartAsync(), new Gate());
+        var making = b.MakeAsync(gate);
+        await gate.Reached.Task;
+        await b.Cache.RemoveByTagAsync("tag");
+        for (var time = 0; time < 1024; time++)
+            await ((WatchedCache)b.Distributed).Watch!.Tags.OnInvalidatedAsync("valid", time);
+        await EndFactoryAsync(b, gate, making);
+        Assert.Equal("made", await b.GetAsync("k"));
+    }
+
+    [Theory]
+    [InlineData("tag")]
+    [InlineData("*")]
+    public async Task An_invalidation_reaches_an_instance_whose_clock_is_behind(string tag)
+    {
+        var (a, b) = (Start(clock: new ClockAhead(_cluster.Clock)), await StartAsync());
+        await a.Cache.SetAsync("k", "old", tags: [new string('é', 100), "tag"]);
+        await a.Cache.RemoveByTagAsync(tag);
+        await b.SyncAsync();
+        Assert.Equal("made", await b.GetAsync("k"));
+    }
+
+    [Fact]
+    public async Task A_HybridCache_with_another_backend_is_not_invalidated()
+    {
+        var backend = new OtherBackend();
+        var (a, b) = (Start(), await StartAsync(services => services
+            .AddKeyedSingleton<IDistributedCache>("backend", backend).AddKeyedHybridCache("other", o => o.DistributedCacheServiceKey = "backend")));
+        await b.Cache.RemoveByTagAsync("valid");
+        await a.Cache.RemoveByTagAsync("tag");
+        await b.SyncAsync();
+        Assert.Null(await backend.GetAsync("__MSFT_HCT__valid"));
+        Assert.Null(await backend.GetAsync("__MSFT_HCT__tag"));
+    }
+
+    [Fact]
+    public async Task A_HybridCache_that_fails_stops_neither_an_invalidation_nor_the_watch()
+    {
+        var failing = new Gate();
+        failing.Open.SetException(new IOException("it is down"));
+        var (a, b) = (Start(), await StartAsync(services => HeldCache.Add(services, failing)));
+        await b.Cache.RemoveByTagAsync("own");
+        Assert.NotNull(await _cluster.Tenant.GetAsync("cache:__MSFT_HCT__own"));
+        await b.Cache.SetAsync("kept", "v");
+        await b.Cache.SetAsync("k", "old", tags: ["tag"]);
+        await a.Cache.RemoveByTagAsync("tag");
+        await b.SyncAsync();
+        Assert.True(b.HasCopy("kept"));
+        Assert.Equal("made", await b.GetAsync("k"));
+    }
+
+    [Fact]
+    public async Task A_full_cache_reports_the_removal_of_a_missing_entry_and_a_removal_needs_no_room()
+    {
+        var (a, b) = (Start(Register), await StartAsync(Register));
+        await b.Cache.SetAsync("k", "old", new() { Flags = HybridCacheEntryFlags.DisableDistributedCacheWrite });
+        await a.Distributed.SetAsync("filler", [1]);
+        await a.Cache.RemoveAsync("k");
+        await b.SyncAsync();
+        Assert.False(b.HasCopy("k"));
+
+        await a.Services.GetRequiredKeyedService<Tenant>("pages").PutAsync("of another program", "v");
+        await a.Cache.RemoveAsync("k");
+
+        static void Register(IServiceCollection services) =>
+            services.AddTenant("pages", new() { Partitions = 1, MaxKeys = 1 }).AddRaftKvCache(o => o.Tenant = "pages");
     }
 
     [Fact]
     public async Task Own_writes_keep_their_copy_and_no_instance_repeats_an_invalidation()
     {
-        var (a, b) = (Start(), Start());
+        var (a, b) = (await StartAsync(), Start());
         await b.Cache.SetAsync("other", "v", tags: ["tag"]);
         await a.Cache.RemoveByTagAsync("tag");
         var invalidation = await _cluster.Tenant.GetAsync("cache:__MSFT_HCT__tag");
@@ -122,7 +223,7 @@ public sealed class LocalCopyTests : IAsyncLifetime
     [Fact]
     public async Task Writers_that_race_leave_no_copy_that_differs_from_the_cluster()
     {
-        Instance[] instances = [Start(), Start()];
+        Instance[] instances = [await StartAsync(), await StartAsync()];
         for (var round = 0; round < 20; round++)
         {
             await Task.WhenAll(Enumerable.Range(0, 4).Select(i => Task.Run(() => instances[i % 2].Cache.SetAsync("k", $"{i}").AsTask())));
@@ -187,20 +288,20 @@ public sealed class LocalCopyTests : IAsyncLifetime
     [Fact]
     public async Task A_watch_that_has_lost_its_place_drops_all_copies_and_keeps_the_entries_that_are_valid()
     {
-        var held = new HeldCache();
-        var (a, b) = (Start(), Start(services => services.AddKeyedSingleton<HybridCache>("held", held)));
+        var held = new Gate();
+        var (a, b) = (Start(), await StartAsync(services => HeldCache.Add(services, held)));
         b.Memory.Set("own", "of the application");
         await b.Cache.SetAsync("k", "old");
         await b.Cache.SetAsync("tagged", "old", tags: ["tag"]);
         await b.Cache.SetAsync("valid", "old", tags: ["valid"]);
         await b.Cache.SetAsync("other", "old", tags: ["hold"]);
         await a.Cache.RemoveByTagAsync("hold");
-        await held.Gate.Reached.Task;
+        await held.Reached.Task;
         await a.Cache.SetAsync("k", "new");
         await a.Cache.RemoveByTagAsync("tag");
         for (var i = 0; i < 24; i++)
             await _cluster.Tenant.PutAsync("filler"u8.ToArray(), new byte[HistoryBytes / 8]);
-        held.Gate.Open.SetResult();
+        held.Open.SetResult();
 
         await NodeWaits.UntilAsync(() => !b.HasCopy("valid"));
         await b.SyncAsync();
@@ -232,24 +333,43 @@ public sealed class LocalCopyTests : IAsyncLifetime
     [Fact]
     public async Task The_cache_works_after_the_stop_of_the_watch()
     {
-        var a = Start();
+        var (a, b) = (Start(), await StartAsync());
         foreach (var service in a.Services.GetServices<IHostedService>())
             await service.StopAsync(default);
         await a.Cache.SetAsync("k", "v");
-        Assert.Equal("v", await Start().GetAsync("k"));
+        Assert.Equal("v", await b.GetAsync("k"));
     }
 
-    private Instance Start(Action<IServiceCollection>? register = null)
+    /// <summary>Lets a factory end, and waits until its value is dropped or in the cluster.</summary>
+    private static async Task EndFactoryAsync(Instance instance, Gate gate, Task<string> making)
+    {
+        gate.Open.SetResult();
+        Assert.Equal("old", await making);
+        await NodeWaits.UntilAsync(
+            async () => !instance.HasCopy("k") || (await instance.Distributed.GetAsync("k")).AsSpan().IndexOf("old"u8) >= 0);
+    }
+
+    /// <summary>Starts an instance and lets it read the tags. If such a read takes 4 s, <c>HybridCache</c> ignores all earlier entries.</summary>
+    private async Task<Instance> StartAsync(Action<IServiceCollection>? register = null)
+    {
+        var instance = Start(register);
+        await instance.Cache.GetOrCreateAsync(
+            "missing", _ => ValueTask.FromResult(""), new() { Flags = HybridCacheEntryFlags.DisableUnderlyingData }, ["tag", "valid"]);
+        return instance;
+    }
+
+    private Instance Start(Action<IServiceCollection>? register = null, TimeProvider? clock = null)
     {
         var services = new ServiceCollection();
         register?.Invoke(services);
         services.AddRaftKvCache().AddHybridCache();
-        return new Instance(Build(services), _cluster.Tenant);
+        var provider = Build(services, clock);
+        return new Instance(provider, provider.GetKeyedService<Tenant>("pages") ?? _cluster.Tenant);
     }
 
-    private ServiceProvider Build(IServiceCollection services)
+    private ServiceProvider Build(IServiceCollection services, TimeProvider? clock = null)
     {
-        _providers.Add(services.AddRaftKv(_cluster.Nodes[0]).AddSingleton<TimeProvider>(_cluster.Clock).BuildServiceProvider());
+        _providers.Add(services.AddRaftKv(_cluster.Nodes[0]).AddSingleton(clock ?? _cluster.Clock).BuildServiceProvider());
         return _providers[^1];
     }
 
@@ -267,6 +387,16 @@ public sealed class LocalCopyTests : IAsyncLifetime
 
         public async Task<string> GetAsync(string key, string tag = "tag") =>
             await Cache.GetOrCreateAsync(key, _ => ValueTask.FromResult("made"), tags: [tag]);
+
+        /// <summary>Reads the key with a factory that waits at a gate.</summary>
+        public async Task<string> MakeAsync(Gate gate) => await Cache.GetOrCreateAsync(
+            "k",
+            async _ =>
+            {
+                await gate.PassAsync();
+                return "old";
+            },
+            tags: ["tag"]);
 
         public ValueTask ChangeAsync(string change) => change switch
         {
@@ -312,12 +442,21 @@ public sealed class LocalCopyTests : IAsyncLifetime
         public void Serialize(string value, IBufferWriter<byte> target) => Encoding.UTF8.GetBytes(value, target);
     }
 
-    /// <summary>Holds the watch when it passes an invalidation on.</summary>
-    private sealed class HeldCache : HybridCache
+    private sealed class ClockAhead(TimeProvider clock) : TimeProvider
     {
-        public Gate Gate { get; } = new();
+        public override DateTimeOffset GetUtcNow() => clock.GetUtcNow().AddHours(1);
+    }
 
-        public override ValueTask RemoveByTagAsync(string tag, CancellationToken cancellationToken = default) => new(Gate.PassAsync());
+    /// <summary><c>HybridCache</c> ignores a backend that has exactly the base type.</summary>
+    private sealed class OtherBackend() : MemoryDistributedCache(Options.Create(new MemoryDistributedCacheOptions()));
+
+    /// <summary>Holds the watch when it passes an invalidation on.</summary>
+    private sealed class HeldCache(HybridCache inner, Gate gate) : HybridCache
+    {
+        public static void Add(IServiceCollection services, Gate gate) =>
+            services.AddKeyedSingleton<HybridCache>("held", (provider, _) => new HeldCache(provider.GetRequiredService<HybridCache>(), gate));
+
+        public override ValueTask RemoveByTagAsync(string tag, CancellationToken cancellationToken = default) => new(gate.PassAsync());
 
         public override ValueTask RemoveAsync(string key, CancellationToken cancellationToken = default) => throw new NotSupportedException();
 
@@ -327,6 +466,7 @@ public sealed class LocalCopyTests : IAsyncLifetime
 
         public override ValueTask<T> GetOrCreateAsync<TState, T>(
             string key, TState state, Func<TState, CancellationToken, ValueTask<T>> factory, HybridCacheEntryOptions? options = null,
-            IEnumerable<string>? tags = null, CancellationToken cancellationToken = default) => throw new NotSupportedException();
+            IEnumerable<string>? tags = null, CancellationToken cancellationToken = default) =>
+            inner.GetOrCreateAsync(key, state, factory, options, tags, cancellationToken);
     }
 }

@@ -1,4 +1,5 @@
 using Microsoft.AspNetCore.DataProtection;
+using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.Caching.Hybrid;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
@@ -34,10 +35,12 @@ public sealed class SharedCacheTests : IAsyncLifetime
     public async Task HybridCache_shares_values_and_goes_on_without_the_cluster()
     {
         var (first, second) = (CacheOf(0), CacheOf(1));
+        // If the first read of the tags takes 4 s, HybridCache ignores all earlier entries.
+        await second.GetOrCreateAsync("first", _ => ValueTask.FromResult(""));
         await first.SetAsync("page", "made by n1");
         Assert.Equal("made by n1", await second.GetOrCreateAsync<string>("page", _ => throw new InvalidOperationException("it is not shared")));
         await second.RemoveAsync("page");
-        Assert.Null(await _instances[0].Services.GetRequiredService<Tenant>().GetAsync("cache:page"));
+        Assert.Null(await _instances[0].Services.GetRequiredService<IDistributedCache>().GetAsync("page"));
 
         await _instances[1].StopAsync();
         Assert.Equal("made alone", await second.GetOrCreateAsync("other", _ => ValueTask.FromResult("made alone")));
