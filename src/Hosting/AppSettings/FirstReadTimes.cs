@@ -7,6 +7,9 @@ internal sealed record FirstReadTimes(TimeSpan Cluster, TimeSpan Replica)
 {
     public static FirstReadTimes Default { get; } = new(TimeSpan.FromSeconds(5), TimeSpan.FromSeconds(5));
 
+    /// <summary>For a new node to find its cluster, before the reads.</summary>
+    public TimeSpan Search { get; init; } = Cluster;
+
     /// <summary>Allows for both reads, and for callbacks of the application.</summary>
     public TimeSpan Total => Cluster + (2 * Replica);
 }

@@ -54,18 +54,34 @@ internal sealed class SettingsService : IHostedService, IDisposable
         return service;
     }
 
-    private async Task LoadAsync(List<SettingsSource> sources, RaftKvNode node, FirstReadTimes times, ILoggerFactory loggers, CancellationToken stopping)
+    private async Task LoadAsync(
+        List<SettingsSource> sources, RaftKvNode node, FirstReadTimes times, ILoggerFactory loggers, CancellationToken stopping)
     {
         // If the node cannot start, its own hosted service throws the reason. The watchers log it, because a validator can fail first.
-        await node.OpenAsync(loggers, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        var opening = node.OpenAsync(loggers, stopping);
+        await Task.WhenAny(opening, node.Searching).ConfigureAwait(false);
+        await opening.WaitAsync(times.Search, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         _stop = CancellationTokenSource.CreateLinkedTokenSource(node.Tenants.Stopping);
         var stop = _stop.Token;
         using var forgiving = new ForgivingLoggerFactory(loggers);
         var saver = new SettingsSaver(node);
         var watchers = sources.ConvertAll(source => new SettingsWatcher(source, node, saver, times, forgiving.CreateLogger<RaftKvNode>()));
-        var watching = watchers.Select(watcher => Task.Run(() => watcher.RunAsync(stop), CancellationToken.None));
-        _watchers = Task.WhenAll(watching.Append(saver.RunAsync(stop)));
-        await Task.WhenAll(watchers.Select(watcher => watcher.FirstRead)).WaitAsync(times.Total, stopping)
-            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        _watchers = Task.WhenAll(watchers.Select(WatchAsync).Append(saver.RunAsync(stop)));
+        if (opening.IsCompleted)
+        {
+            await Task.WhenAll(watchers.Select(watcher => watcher.FirstRead)).WaitAsync(times.Total, stopping)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+        else if (!stopping.IsCancellationRequested)
+        {
+            watchers.ForEach(watcher => watcher.LogSearch());
+        }
+
+        async Task WatchAsync(SettingsWatcher watcher)
+        {
+            await opening.WaitAsync(stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ForceYielding);
+            if (!stopping.IsCancellationRequested)
+                await watcher.RunAsync(stop).ConfigureAwait(false);
+        }
     }
 }

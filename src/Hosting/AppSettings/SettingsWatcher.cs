@@ -57,6 +57,9 @@ internal sealed partial class SettingsWatcher(SettingsSource source, RaftKvNode 
         _firstRead.TrySetResult();
     }
 
+    /// <summary>Logs that the application starts without the settings, because its node has no cluster yet.</summary>
+    public void LogSearch() => LogUnreadable(source, "this node looks for its cluster");
+
     /// <summary>Names an exception of the application without its message: binders and validators put values there.</summary>
     private static string Describe(Exception error) => error.GetBaseException() is var cause && cause is OptionsValidationException invalid
         ? $"{nameof(OptionsValidationException)} for {invalid.OptionsType.Name}"
