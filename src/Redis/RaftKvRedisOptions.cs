@@ -1,5 +1,6 @@
 using RaftKv.Hosting.Settings;
 using RaftKv.Redis.Channels;
+using RaftKv.Redis.Listeners;
 
 namespace RaftKv.Redis;
 
@@ -49,6 +50,9 @@ public sealed class RaftKvRedisOptions
     /// Enables Redis' keyspace events with these flags, such as <c>KEA</c>, like <c>raftkv serve --notify-keyspace-events</c>. Defaults to null.
     /// </summary>
     public string? NotifyKeyspaceEvents { get; set; }
+
+    /// <summary>Time for the clients when the port of a working node closes. Tests raise it.</summary>
+    internal TimeSpan DrainTime { get; set; } = RespListeners.DrainTime;
 
     /// <summary>Returns both addresses, after a check of all options.</summary>
     /// <exception cref="ArgumentException">An option is not allowed.</exception>

@@ -21,11 +21,14 @@ public sealed class RaftKvRedisPort
 
     /// <summary>
     /// Starts the node and opens the port before the application starts. Call it right after <c>builder.Build()</c> if a client connects in a
-    /// constructor, as Hangfire's storage does. Later calls, and the start of the application, wait for the first call.
+    /// constructor, as Hangfire's storage does. Later calls wait for the first one.
     /// </summary>
-    /// <remarks>It does not wait for the other nodes: commands for keys do, for <see cref="RaftKvOptions.RequestTimeout"/>.</remarks>
-    /// <param name="cancellationToken">Cancels the start. The application cannot start afterwards.</param>
+    /// <remarks>
+    /// It waits while a new node searches its cluster (<see cref="RaftKvOptions.Join"/>), which can take any time: probes of the application
+    /// must allow for that. It does not wait for a majority: commands for keys do, for <see cref="RaftKvOptions.RequestTimeout"/>.
+    /// </remarks>
+    /// <param name="cancellationToken">Cancels the start; the application cannot start afterwards. In a later call it ends only the wait.</param>
     /// <exception cref="ArgumentException">An option is not allowed.</exception>
     /// <exception cref="RaftKvStartException">The node cannot start, or an address or the certificate cannot be used.</exception>
-    public Task OpenAsync(CancellationToken cancellationToken = default) => _service.StartAsync(cancellationToken);
+    public Task OpenAsync(CancellationToken cancellationToken = default) => _service.OpenAsync(cancellationToken);
 }

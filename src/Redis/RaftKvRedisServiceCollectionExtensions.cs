@@ -26,6 +26,10 @@ public static class RaftKvRedisServiceCollectionExtensions
     /// unless they name another one with AUTH.
     /// <para>The host constructs all hosted services before it starts the first. A client that connects in a constructor, or earlier, needs
     /// <see cref="RaftKvRedisPort.OpenAsync"/>.</para>
+    /// <para>While a new node searches its cluster, the application starts without the port. The port opens when the node has a cluster. If it
+    /// cannot, the application logs the reason and stops with an exit code other than 0.</para>
+    /// <para>At a stop, the port waits until its clients have closed their connections: up to 5 s for subscribers, 1 s for others. SignalR may log
+    /// the end of its connection as an error.</para>
     /// <para>A test changes the address with <c>services.Configure&lt;RaftKvRedisOptions&gt;(o =&gt; o.Address = "127.0.0.1:0")</c>, and reads it
     /// from <see cref="RaftKvRedisPort"/>.</para>
     /// </remarks>

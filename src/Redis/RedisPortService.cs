@@ -13,12 +13,17 @@ namespace RaftKv.Redis;
 
 /// <summary>Opens the Redis port before all hosted services of the application start, and closes it after they have stopped.</summary>
 /// <remarks>
+/// The application does not wait while a new node searches its cluster. The port then opens later, or stops the application if it cannot.
 /// Invariant: the port is open only while the node runs, whose threads serve the sockets. A node that stops closes it first (RedisPortTests).
 /// </remarks>
-internal sealed partial class RedisPortService(IOptions<RaftKvRedisOptions> options, ILoggerFactory loggers, RaftKvNode? node = null)
+internal sealed partial class RedisPortService(
+    IOptions<RaftKvRedisOptions> options, ILoggerFactory loggers, RaftKvNode? node = null, IHostApplicationLifetime? lifetime = null)
     : IHostedLifecycleService, IAsyncDisposable, IDisposable
 {
     private readonly Lock _gate = new();
+#pragma warning disable CA2213 // it holds no timer
+    private readonly CancellationTokenSource _closed = new();
+#pragma warning restore CA2213
     private Task? _opening, _closing;
     private bool _knowsLifecycle;
     private AdministrationLog? _administration;
@@ -33,15 +38,17 @@ internal sealed partial class RedisPortService(IOptions<RaftKvRedisOptions> opti
     public Task StartingAsync(CancellationToken cancellationToken)
     {
         _knowsLifecycle = true;
-        return StartAsync(cancellationToken);
+        return BeginAsync(cancellationToken);
     }
 
-    /// <summary>Opens the port once. Hosts that do not support <see cref="IHostedLifecycleService"/> call only this method.</summary>
-    public Task StartAsync(CancellationToken cancellationToken)
+    /// <summary>Opens the port on hosts that do not support <see cref="IHostedLifecycleService"/>.</summary>
+    public Task StartAsync(CancellationToken cancellationToken) => _knowsLifecycle ? Task.CompletedTask : BeginAsync(cancellationToken);
+
+    /// <summary>Opens the port once. The token of a later call ends only the wait of that call.</summary>
+    public Task OpenAsync(CancellationToken cancellationToken)
     {
-        // On the thread pool, so that no connection depends on the caller's synchronization context.
         lock (_gate)
-            return _opening ??= Task.Run(() => OpenOnceAsync(cancellationToken), CancellationToken.None);
+            return _opening?.WaitAsync(cancellationToken) ?? (_opening = OpenOnceAsync(cancellationToken));
     }
 
     public Task StartedAsync(CancellationToken cancellationToken) => Task.CompletedTask;
@@ -56,17 +63,40 @@ internal sealed partial class RedisPortService(IOptions<RaftKvRedisOptions> opti
 
     public void Dispose() => CloseAsync().GetAwaiter().GetResult();
 
+    private async Task BeginAsync(CancellationToken cancellationToken)
+    {
+        var opening = OpenAsync(cancellationToken);
+        if (await Task.WhenAny(opening, Node.Searching) == opening || Node.OpenAsync(loggers, cancellationToken) is not { IsCompleted: false } search)
+            await opening;
+        else
+            _ = StopApplicationOnFailureAsync(search, opening);
+    }
+
+    private async Task StopApplicationOnFailureAsync(Task search, Task opening)
+    {
+        await opening.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        // The node's own service reports a failure of the node.
+        if (opening.Exception?.InnerException is not { } failure || !search.IsCompletedSuccessfully
+            || lifetime is not { ApplicationStopping.IsCancellationRequested: false })
+            return;
+        using var forgiving = new ForgivingLoggerFactory(loggers);
+        LogNotOpened(forgiving.CreateLogger(LogCategories.Clients), failure.Message);
+        FailureExit.Set();
+        lifetime.StopApplication();
+    }
+
     private async Task OpenOnceAsync(CancellationToken cancellationToken)
     {
         var (plain, tls) = options.Value.Validate();
+        using var either = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, _closed.Token);
         // The node's own service comes later if AddRaftKv was called later.
-        await Node.OpenAsync(loggers, cancellationToken);
+        // The rest runs on the thread pool, so that no connection depends on the caller's synchronization context.
+        await Node.OpenAsync(loggers, cancellationToken).WaitAsync(either.Token).ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
         if (!Node.Port.TryTake(CloseAsync))
             throw new RaftKvStartException($"cannot open the Redis port: node {Node.Name} has stopped, or another host has opened its port");
         try
         {
-            await ListenAsync(options.Value, await ResolveAsync(plain, cancellationToken), await ResolveAsync(tls, cancellationToken),
-                cancellationToken);
+            await ListenAsync(options.Value, await ResolveAsync(plain, either.Token), await ResolveAsync(tls, either.Token), either.Token);
         }
         catch (Exception e) when (e is IOException or InvalidDataException)
         {
@@ -125,11 +155,12 @@ internal sealed partial class RedisPortService(IOptions<RaftKvRedisOptions> opti
 
     private async Task CloseOnceAsync(Task opening)
     {
+        await _closed.CancelAsync();
         await opening.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         try
         {
             if (_host is { } host)
-                await host.StopAsync(Node.Failure.IsCompleted ? RespListeners.FailedDrainTime : RespListeners.DrainTime);
+                await host.StopAsync(Node.Failure.IsCompleted ? RespListeners.FailedDrainTime : options.Value.DrainTime);
         }
         finally
         {
@@ -152,4 +183,7 @@ internal sealed partial class RedisPortService(IOptions<RaftKvRedisOptions> opti
     [LoggerMessage(62, LogLevel.Warning,
         "every machine that reaches {address} can read and change the keys of the default tenant; set RequireToken, or use 127.0.0.1")]
     private static partial void LogOpenToAll(ILogger logger, IPEndPoint address);
+
+    [LoggerMessage(68, LogLevel.Critical, "the application stops: {reason}")]
+    private static partial void LogNotOpened(ILogger logger, string reason);
 }

@@ -9,6 +9,9 @@ namespace RaftKv.Redis.Connections;
 /// </summary>
 internal sealed class RespConnectionHandler(RespServer server) : ConnectionHandler
 {
+    /// <summary>Key in the items of a connection that had subscriptions at its end.</summary>
+    public static readonly object WasSubscriber = new();
+
     public override async Task OnConnectedAsync(ConnectionContext connection)
     {
         var socket = connection.Features.Get<ReactorSocket>();
@@ -23,6 +26,8 @@ internal sealed class RespConnectionHandler(RespServer server) : ConnectionHandl
             await using var registration = stop.UnsafeRegister(static state => ((RespConnection)state!).Stop(), resp);
             resp.Start();
             await resp.Closed;
+            if (client.Session.Subscriber.Count > 0)
+                connection.Items[WasSubscriber] = true;
             // Otherwise the transport would keep trying to send to a client that does not read.
             if (resp.IsBroken)
                 connection.Abort();

@@ -18,7 +18,7 @@ namespace RaftKv.Redis.Listeners;
 /// </summary>
 internal sealed class RespHost : IDisposable
 {
-    /// <summary>Time for a client to close its side when the host stops.</summary>
+    /// <summary>Time for a client without subscriptions to close its side when the host stops. An idle one may never do so.</summary>
     private static readonly TimeSpan LingerTime = TimeSpan.FromSeconds(1);
 
     private readonly KestrelServer _kestrel;
@@ -34,6 +34,8 @@ internal sealed class RespHost : IDisposable
         if (tls is not null)
             kestrel.Listen(tls, listen => Serve(_tls = listen, server, certificate));
         RespListeners.Configure(sockets);
+        // A flush then ends only when the system has all its bytes, as on a reactor. Otherwise LingerAsync would cut off replies.
+        sockets.MaxWriteBufferSize = 1;
         var transport = new CappedTransport(new SocketTransportFactory(Options.Create(sockets), loggers), [.. RespListeners.Cap(server, plain, tls)]);
         _kestrel = new KestrelServer(Options.Create(kestrel), transport, loggers);
         _checks = [.. RespListeners.CreateChecks(server, certificate)];
@@ -80,13 +82,14 @@ internal sealed class RespHost : IDisposable
 
     /// <summary>
     /// Ends a connection and waits until the client has noticed that. The application disposes its own clients next, and SignalR then
-    /// unsubscribes: it throws if its connection still seems to be open.
+    /// unsubscribes: it throws if its connection still seems to be open. A subscriber always reads, so only the drain time limits the wait for it.
     /// </summary>
     private static async Task LingerAsync(ConnectionContext connection, TimeProvider clock)
     {
         if ((connection.Features.Get<ReactorSocket>()?.Socket ?? connection.Features.Get<IConnectionSocketFeature>()?.Socket) is not { } socket)
             return;
-        using var limit = new CancellationTokenSource(LingerTime, clock);
+        using var limit = new CancellationTokenSource(
+            connection.Items.ContainsKey(RespConnectionHandler.WasSubscriber) ? Timeout.InfiniteTimeSpan : LingerTime, clock);
         try
         {
             socket.Shutdown(SocketShutdown.Send);

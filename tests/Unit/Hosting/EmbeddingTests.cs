@@ -20,6 +20,7 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>A node in an application, whose host and service provider create, start, stop and dispose the node in any order.</summary>
+[Collection(nameof(FailureExit))]
 public sealed class EmbeddingTests : IDisposable
 {
     /// <summary>Reasons for a lack of readiness which mean that the machine has stood still.</summary>

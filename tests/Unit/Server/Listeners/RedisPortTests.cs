@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Globalization;
 using System.Net;
 using System.Net.Security;
@@ -108,9 +109,10 @@ public sealed class RedisPortTests : IDisposable
         while (await Task.WhenAny(result, call = ReceiveCallAsync()) == call)
             await SendAsync($$"""{"type":3,"invocationId":"{{await call}}","result":42}""");
         Assert.Equal(42, await result);
-        // While the ports are open: they wait only for a second until their clients have noticed the end.
-        foreach (var app in new[] { first, second })
-            ((IDisposable)app.Services.GetRequiredService<HubLifetimeManager<GreetingHub>>()).Dispose();
+        // The order of app.Run(): the port closes, then the disposal of the services makes SignalR unsubscribe.
+        browser.Abort();
+        await first.StopAsync();
+        await second.StopAsync();
 
         Task SendAsync(string json) => browser.SendAsync(Encoding.UTF8.GetBytes(json + Separator), WebSocketMessageType.Text, true, limit.Token);
 
@@ -157,23 +159,45 @@ public sealed class RedisPortTests : IDisposable
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
-    public async Task A_stop_waits_until_the_client_has_noticed_it(bool onReactor)
+    public async Task A_stop_waits_a_second_for_an_idle_client_and_until_a_subscriber_has_noticed_it(bool onReactor)
     {
         using var executor = new MemoryExecutor(MemoryExecutorMode.Thread);
         var clock = new FrozenClock();
-        var context = new ServerContext(executor, new FixedRoute(new PartitionRoute(1, 0)), () => new([], 1, []), NullLogger.Instance)
-        {
-            Clock = clock,
-        };
-        var server = new RespServer(context, reactors: onReactor && ReactorThread.Shared is { } reactor ? [reactor] : []);
-        using var host = new RespHost(server, new IPEndPoint(IPAddress.Loopback, 0), null, null, NullLoggerFactory.Instance);
-        await host.StartAsync(default);
-        using var client = new Client(await Client.OpenAsync(host.EndPoints.Plain!));
-        await client.AskAsync("SUBSCRIBE news", lines: 6);
+        using var host = await StartRespHostAsync(executor, clock, onReactor);
+        using var idle = new Client(await Client.OpenAsync(host.EndPoints.Plain!));
+        using var subscriber = new Client(await Client.OpenAsync(host.EndPoints.Plain!));
+        await idle.AskAsync("PING");
+        await subscriber.AskAsync("SUBSCRIBE news", lines: 6);
         var stopped = host.StopAsync(Timeout.InfiniteTimeSpan);
-        Assert.Null(await client.ReadAsync());
-        Assert.True(clock.HasTimer);
+        Assert.Null(await idle.ReadAsync());
+        Assert.Null(await subscriber.ReadAsync());
+        Assert.Single(clock.OneSecondTimers).Invoke();
         Assert.False(stopped.IsCompleted);
+        subscriber.Dispose();
+        await stopped.WaitAsync(Patience);
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task A_stop_does_not_cut_off_a_reply(bool onReactor)
+    {
+        using var executor = new MemoryExecutor(MemoryExecutorMode.Thread);
+        using var host = await StartRespHostAsync(executor, new FrozenClock(), onReactor);
+        // With a small window and small segments (TCP_MAXSEG), the kernel takes only a part of the reply.
+        using var socket = new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp) { ReceiveBufferSize = 2048 };
+        if (OperatingSystem.IsLinux())
+            socket.SetRawSocketOption((int)SocketOptionLevel.Tcp, 2, BitConverter.GetBytes(256));
+        await socket.ConnectAsync(host.EndPoints.Plain!);
+        using var client = new Client(new NetworkStream(socket, ownsSocket: true));
+        Assert.Equal("$60000", await client.AskAsync($"ECHO {new string('x', 60_000)}"));
+        // The idle client's connection ends after that of the first client could have.
+        using var idle = new Client(await Client.OpenAsync(host.EndPoints.Plain!));
+        await idle.AskAsync("PING");
+        var stopped = host.StopAsync(Timeout.InfiniteTimeSpan);
+        Assert.Null(await idle.ReadAsync());
+        Assert.Equal(60_000, (await client.ReadAsync())?.Length);
+        idle.Dispose();
         client.Dispose();
         await stopped.WaitAsync(Patience);
     }
@@ -267,6 +291,18 @@ public sealed class RedisPortTests : IDisposable
     private static Task<TestCluster> StartClusterAsync(int nodes) =>
         TestCluster.StartAsync(nodes, static o => (o.Groups, o.RequestTimeout) = (1, TimeSpan.FromMinutes(1)));
 
+    private static async Task<RespHost> StartRespHostAsync(MemoryExecutor executor, TimeProvider clock, bool onReactor)
+    {
+        var context = new ServerContext(executor, new FixedRoute(new PartitionRoute(1, 0)), () => new([], 1, []), NullLogger.Instance)
+        {
+            Clock = clock,
+        };
+        var server = new RespServer(context, reactors: onReactor && ReactorThread.Shared is { } reactor ? [reactor] : []);
+        var host = new RespHost(server, new IPEndPoint(IPAddress.Loopback, 0), null, null, NullLoggerFactory.Instance);
+        await host.StartAsync(default);
+        return host;
+    }
+
     /// <summary>Builds a host without a web server.</summary>
     private static IHost Build(Action<IServiceCollection> add)
     {
@@ -295,6 +331,7 @@ public sealed class RedisPortTests : IDisposable
         var builder = WebApplication.CreateEmptyBuilder(new());
         builder.WebHost.UseKestrelCore().ConfigureKestrel(kestrel => kestrel.Listen(IPAddress.Loopback, 0));
         builder.Services.AddRoutingCore().AddRaftKv(node).AddRaftKvRedisPort(AnyPort).AddSingleton(new TaskCompletionSource<string>());
+        builder.Services.Configure<RaftKvRedisOptions>(o => o.DrainTime = Patience).Configure<HostOptions>(o => o.ShutdownTimeout = Patience);
         RaftKvRedisPort? port = null;
         builder.Services.AddSignalR(o => (o.HandshakeTimeout, o.ClientTimeoutInterval) = (Patience, Patience))
             .AddStackExchangeRedis(o => o.ConnectionFactory = async log =>
@@ -312,14 +349,15 @@ public sealed class RedisPortTests : IDisposable
         public override Task OnConnectedAsync() => Task.FromResult(connected.TrySetResult(Context.ConnectionId));
     }
 
-    /// <summary>A clock whose timers never fire.</summary>
+    /// <summary>A clock whose timers do not fire by themselves.</summary>
     private sealed class FrozenClock : TimeProvider
     {
-        public bool HasTimer { get; private set; }
+        public ConcurrentQueue<Action> OneSecondTimers { get; } = new();
 
         public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period)
         {
-            HasTimer = true;
+            if (dueTime == TimeSpan.FromSeconds(1) && period == Timeout.InfiniteTimeSpan)
+                OneSecondTimers.Enqueue(() => callback(state));
             return base.CreateTimer(callback, state, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
         }
     }
