@@ -35,6 +35,24 @@ public sealed partial class OutsideProjectTests : IDisposable
         Console.WriteLine($"{entries.Count} key: {entries[0].Entry.Text}");
         """;
 
+    /// <summary>Continues the program with an application that has the Redis port.</summary>
+    private const string RedisPort = """
+
+        await node.StopAsync();
+        var builder = Host.CreateEmptyApplicationBuilder(null);
+        builder.Services.AddRaftKv().AddRaftKvRedisPort("127.0.0.1:0");
+        using var host = builder.Build();
+        await host.StartAsync();
+        using (var client = new System.Net.Sockets.TcpClient())
+        {
+            await client.ConnectAsync(host.Services.GetRequiredService<RaftKvRedisPort>().EndPoint!);
+            await client.GetStream().WriteAsync("PING\r\n"u8.ToArray());
+            Console.WriteLine(await new StreamReader(client.GetStream()).ReadLineAsync());
+        }
+
+        await host.StopAsync();
+        """;
+
     private static readonly TimeSpan Patience = TimeSpan.FromMinutes(4);
 
     private readonly string _directory = Directory.CreateTempSubdirectory("raftkv-outside-").FullName;
@@ -58,13 +76,18 @@ public sealed partial class OutsideProjectTests : IDisposable
         // Added to the package sources of the machine.
         await File.WriteAllTextAsync(Path.Combine(_directory, "nuget.config"),
             """<configuration><packageSources><add key="raftkv" value="feed" /></packageSources></configuration>""");
-        await BuildAndRunAsync("""<PackageReference Include="RaftKv" Version="*" />""");
+        var output = await BuildAndRunAsync("""
+            <PackageReference Include="RaftKv" Version="*" />
+            <PackageReference Include="RaftKv.Redis" Version="*" />
+            <Using Include="Microsoft.Extensions.DependencyInjection;Microsoft.Extensions.Hosting;RaftKv.Redis" />
+            """, Program + RedisPort);
+        Assert.Contains("+PONG", output.Lines);
         await RunToolAsync();
     }
 
     [Fact]
     public Task A_program_builds_and_runs_with_the_project() =>
-        BuildAndRunAsync($"""<ProjectReference Include="{Path.Combine(Repository, "src", "Hosting", "RaftKv.Hosting.csproj")}" />""");
+        BuildAndRunAsync($"""<ProjectReference Include="{Path.Combine(Repository, "src", "Hosting", "RaftKv.Hosting.csproj")}" />""", Program);
 
     /// <inheritdoc/>
     public void Dispose() => Directory.Delete(_directory, recursive: true);
@@ -111,7 +134,7 @@ public sealed partial class OutsideProjectTests : IDisposable
         Assert.Equal(0, await process.TerminateAsync(Patience));
     }
 
-    private async Task BuildAndRunAsync(string reference)
+    private async Task<ChildProcess.Result> BuildAndRunAsync(string reference, string program)
     {
         // Two builds of our packages have the same version, so the machine's package folder is not used.
         await File.WriteAllTextAsync(Path.Combine(_directory, "outside.csproj"), $"""
@@ -121,6 +144,8 @@ public sealed partial class OutsideProjectTests : IDisposable
                 <TargetFramework>net10.0</TargetFramework>
                 <ImplicitUsings>enable</ImplicitUsings>
                 <TreatWarningsAsErrors>true</TreatWarningsAsErrors>
+                <!-- RaftKv.Redis brings ASP.NET Core, which makes the older package needless. -->
+                <NoWarn>$(NoWarn);NU1510</NoWarn>
                 <NuGetAudit>false</NuGetAudit>
                 <OutputPath>out</OutputPath>
                 <AppendTargetFrameworkToOutputPath>false</AppendTargetFrameworkToOutputPath>
@@ -132,10 +157,12 @@ public sealed partial class OutsideProjectTests : IDisposable
               </ItemGroup>
             </Project>
             """);
-        await File.WriteAllTextAsync(Path.Combine(_directory, "Program.cs"), Program);
+        await File.WriteAllTextAsync(Path.Combine(_directory, "Program.cs"), program);
         await RunAsync(_directory, "build", "-c", Configuration, "-p:BuildProjectReferences=false");
-        Assert.Contains("1 key: hello", (await RunAsync(_directory, Path.Combine("out", "outside.dll"))).Lines);
+        var output = await RunAsync(_directory, Path.Combine("out", "outside.dll"));
+        Assert.Contains("1 key: hello", output.Lines);
         Assert.True(File.Exists(Path.Combine(_directory, "raftkv-data", "identity")));
+        return output;
     }
 
     private static async Task<ChildProcess.Result> RunAsync(string directory, params string[] arguments)
