@@ -61,7 +61,11 @@ public sealed partial class Tenant
     }
 
     /// <summary>Waits until a tenant that was just opened knows its groups, and so their log times.</summary>
-    internal Task AwaitLogTimesAsync(CancellationToken cancellationToken) => WaitForRoutesAsync(null, cancellationToken);
+    internal async Task AwaitLogTimesAsync(CancellationToken cancellationToken)
+    {
+        if (await WaitForRoutesAsync(null, cancellationToken).ConfigureAwait(false) is { HasNoTenant: false } failure)
+            throw new UnavailableException(failure.Reason);
+    }
 
     /// <summary>Returns the log time of a key's group, as this node knows it.</summary>
     internal long LogTimeOf(byte[] key) => _executor.TimeOf(RouteOf(key).Group).Now;

@@ -139,18 +139,18 @@ public sealed partial class Tenant
 
     /// <summary>
     /// Waits for the routes that an answered request has loaded. The router publishes them after it has sent or ended the waiting requests, so
-    /// an answer can come first. Also ends if a look-up fails: the caller's next request then throws the reason.
+    /// an answer can come first. Returns the failure of a look-up, which the caller's next request would also throw.
     /// </summary>
     /// <param name="before">The layout before the request.</param>
     /// <param name="cancellationToken">Ends the wait.</param>
-    private Task WaitForRoutesAsync(KeyLayout? before, CancellationToken cancellationToken)
+    private async ValueTask<(string Reason, bool HasNoTenant)?> WaitForRoutesAsync(KeyLayout? before, CancellationToken cancellationToken)
     {
         if (_keys.Layout != before)
-            return Task.CompletedTask;
-        var refreshed = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        _keys.Refresh(_executor.Now + TenantChecks.Nanoseconds(null, _timeout), _ => refreshed.SetResult());
+            return null;
+        var refreshed = new TaskCompletionSource<(string, bool)?>(TaskCreationOptions.RunContinuationsAsynchronously);
+        _keys.Refresh(_executor.Now + TenantChecks.Nanoseconds(null, _timeout), refreshed.SetResult);
         // The routes may have been published meanwhile. Then this look-up is a second one, which can wait for a leader.
-        return _keys.Layout != before ? Task.CompletedTask : refreshed.Task.WaitAsync(cancellationToken);
+        return _keys.Layout != before ? null : await refreshed.Task.WaitAsync(cancellationToken).ConfigureAwait(false);
     }
 
     private ChangePage ReadChanges(PendingOperation<ChangePage> operation, bool hasEvents)

@@ -17,7 +17,7 @@ namespace RaftKv.Hosting.AppSettings;
 /// </remarks>
 internal sealed partial class SettingsWatcher(SettingsSource source, RaftKvNode node, SettingsSaver saver, FirstReadTimes times, ILogger logger)
 {
-    /// <summary>Pauses between two rounds. The shortest gathers changes for one reload. It doubles while rounds fail.</summary>
+    /// <summary>Pauses between rounds. The shortest gathers changes for one reload. It doubles while rounds fail, or the replica lags.</summary>
     private static readonly TimeSpan ShortestPause = TimeSpan.FromMilliseconds(200), LongestPause = TimeSpan.FromSeconds(3);
 
     private readonly TaskCompletionSource _firstRead = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -111,6 +111,7 @@ internal sealed partial class SettingsWatcher(SettingsSource source, RaftKvNode 
                 saver.Request();
                 if (!SettingsScan.AreSame(local, keys))
                     return;
+                _pause = ShortestPause;
             }
 
             while (await batches.MoveNextAsync().ConfigureAwait(false))
@@ -144,7 +145,6 @@ internal sealed partial class SettingsWatcher(SettingsSource source, RaftKvNode 
         _isTooLarge = keys is null;
         if (keys is null)
             return;
-        _pause = ShortestPause;
         var settings = SettingsScan.ToSettings(keys, source.Prefix.Length, out var skipped);
         if (skipped.Except(_loggedSkips).FirstOrDefault() is { } example)
             LogSkipped(source, skipped.Count, example);

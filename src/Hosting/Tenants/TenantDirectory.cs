@@ -108,7 +108,8 @@ public sealed partial class TenantDirectory
     }
 
     /// <summary>Returns a tenant for the node's own reads, which its quota neither counts nor refuses.</summary>
-    internal Tenant OpenWithoutQuota(string name, TimeSpan timeout) => new(_executor, RoutesOf(name), _limits, timeout) { Level = Level };
+    internal Tenant OpenWithoutQuota(string name, TimeSpan leastTimeout) =>
+        new(_executor, RoutesOf(name), _limits, leastTimeout > _timeout ? leastTimeout : _timeout) { Level = Level };
 
     private IKeyRouter RoutesOf(string name) => CheckName(name) == TenantRecord.Default ? new FixedRoute(PartitionRoute.Default)
         : new TenantRoutes(_executor, name, onMissing: () => DescribeMissingAsync(name));
