@@ -59,6 +59,24 @@ public sealed class DataDirectoryTests
         Assert.Equal(["identity"], _files.List("/data/n1"));
     }
 
+    /// <summary>With the starts of its former peers, the node would make the members of a new cluster take themselves for old copies.</summary>
+    [Fact]
+    public void A_retired_directory_keeps_nothing_of_its_cluster()
+    {
+        Found();
+        using (var member = Open())
+        {
+            member.BeginStart(5);
+            member.Retire(2000);
+        }
+
+        foreach (var name in "peers groups clocks keys starts.tmp".Split(' '))
+            _files[$"/data/n1/{name}"] = [1];
+        using var opened = Open();
+        Assert.Equal((true, 2000UL), (opened.IsNew, opened.Identity.Incarnation));
+        Assert.Equal(["identity"], _files.List("/data/n1"));
+    }
+
     [Fact]
     public void A_second_opening_is_refused_until_the_first_ends()
     {

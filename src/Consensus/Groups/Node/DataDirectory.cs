@@ -391,7 +391,7 @@ public sealed class DataDirectory : IDisposable
     }
 
     /// <summary>
-    /// Removes the files of a start that has made no promise. The provisional identity stays until the next one
+    /// Removes the files of a start that has made no promise, or of a retired node. The provisional identity stays until the next one
     /// replaces it, so a start after a crash removes the files again.
     /// </summary>
     private static void RemoveLeftovers(IFileSystem files, string path)
@@ -400,9 +400,8 @@ public sealed class DataDirectory : IDisposable
         {
             if (name == WalName || name.StartsWith(StorePrefix, StringComparison.Ordinal))
                 files.DeleteDirectory(Path.Combine(path, name));
-            else if (name.StartsWith(PeersName, StringComparison.Ordinal) || name.StartsWith(MemberFile.Name, StringComparison.Ordinal)
-                || name.StartsWith(GroupFile.Name, StringComparison.Ordinal) || name.StartsWith(ClockFile.Name, StringComparison.Ordinal)
-                || name.StartsWith(KeyRing.Format.Name, StringComparison.Ordinal))
+            else if (name.StartsWith(ClockFile.Name, StringComparison.Ordinal)
+                || DataFormats.All.Any(format => format.Name != IdentityFile.Name && name.StartsWith(format.Name, StringComparison.Ordinal)))
                 files.DeleteFile(Path.Combine(path, name));
         }
 
