@@ -57,7 +57,7 @@ metadata:
   name: raftkv
 spec:
   serviceName: raftkv-nodes
-  # Before you apply this file to a running cluster, put its number of pods here. docs/guide/install.md has the steps to lower it.
+  # Scale here, not with kubectl scale: the next apply would undo that. docs/guide/install.md has the steps to lower the number.
   # Keep the default persistentVolumeClaimRetentionPolicy: the volumes bring back the data if pods were taken away too early.
   replicas: 3
   # The first three pods create the cluster once all of them are connected, so they must start together.
