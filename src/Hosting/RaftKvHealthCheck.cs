@@ -14,8 +14,9 @@ internal sealed class RaftKvHealthCheck(RaftKvNode node) : IHealthCheck
 
     private HealthCheckResult Check()
     {
+        // A liveness probe must not restart a removed node, which would join again.
         if (node.Failure.IsCompleted)
-            return HealthCheckResult.Unhealthy($"node {node.Name} has failed: {node.Failure.Result}");
+            return new(node.AwaitsStop ? HealthStatus.Degraded : HealthStatus.Unhealthy, $"node {node.Name} has failed: {node.Failure.Result}");
         var readiness = node.DescribeReadiness();
         return readiness.Ready
             ? HealthCheckResult.Healthy($"node {node.Name} is ready")

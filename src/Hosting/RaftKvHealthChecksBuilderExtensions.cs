@@ -11,7 +11,7 @@ public static class RaftKvHealthChecksBuilderExtensions
     /// <list type="bullet">
     /// <item><see cref="HealthStatus.Unhealthy"/>: the node has failed and does not recover without a restart.</item>
     /// <item><see cref="HealthStatus.Degraded"/>: the node is not ready. A group has no leader, for example, or the disk is
-    /// full. The description has the reason.</item>
+    /// full, or the node was removed and a restart would make it join again. The description has the reason.</item>
     /// </list>
     /// ASP.NET Core answers 200 for a degraded application, as a liveness probe needs it: a restart would not bring back a
     /// lost quorum. For a readiness probe, map <see cref="HealthStatus.Degraded"/> to 503.

@@ -104,7 +104,8 @@ public sealed class RaftKvOptions
     /// <para>
     /// With <c>dns:NAME:PORT</c>, or with two or more addresses and commas, the node asks all addresses until it has a cluster. It joins the
     /// cluster of any of them. If all of them answer and none has a cluster, <see cref="ExpectedNodes"/> or more empty nodes create one.
-    /// That many empty nodes which see no other node create a cluster of their own.
+    /// That many empty nodes which see no other node create a cluster of their own. The start fails if the cluster refuses the node for a
+    /// reason that does not end by itself, such as another cluster name, or the name of a member that runs at another address.
     /// </para>
     /// <para>
     /// Without <see cref="Members"/>, the address of such a node is its <see cref="ListenAddress"/>. If that is missing or a wildcard, the
@@ -112,7 +113,8 @@ public sealed class RaftKvOptions
     /// </para>
     /// <para>
     /// If such a node is removed, it deletes its data at its next start and joins as a new member. An application whose node is removed
-    /// runs on until it is stopped, and is not ready.
+    /// runs on until it is stopped, and is not ready. A node keeps its data and fails if it was replaced, or if the member that removed it
+    /// had never met it or ran an earlier version.
     /// </para>
     /// </remarks>
     [Setting(
@@ -129,8 +131,8 @@ public sealed class RaftKvOptions
     /// </summary>
     /// <remarks>
     /// It counts only with a DNS name or a list in <see cref="Join"/>. Use 1 for development. In a StatefulSet, exactly the pods with the
-    /// ordinals from 0 to this number minus 1 create the cluster, and the others join it. A node counts as such a pod if its name ends with
-    /// a hyphen and a number, and its address is that name under the DNS name.
+    /// ordinals from 0 to this number minus 1 create the cluster, and the others join it. A node counts as such a pod if it runs in
+    /// Kubernetes (KUBERNETES_SERVICE_HOST is set), its name ends with a hyphen and a number, and its address is that name under the DNS name.
     /// </remarks>
     [Setting(
         "Number of empty nodes that must find each other to create a cluster",

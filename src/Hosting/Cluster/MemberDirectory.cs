@@ -126,12 +126,18 @@ public sealed class MemberDirectory
         var number = record.Find(name)?.Number ?? throw new UnknownMemberException(name);
         while (!await HoldsNothingAsync(number, cancellationToken).ConfigureAwait(false))
             await Task.Delay(PollInterval, cancellationToken).ConfigureAwait(false);
+        // 0 if this node has never met the member, which then keeps its data.
+        var emptied = number == Node.Own.Current.Number ? Node.Own.Current.Incarnation : Node.Peers?.IncarnationOf(number) ?? 0;
         await ChangeAsync(
             now => now.Members.FirstOrDefault(m => m.Number == number) switch
             {
                 null => now,
                 { Drains: false } => throw new MembershipException($"Node {name} was not removed: another request lets it vote again."),
-                var member => now with { Members = [.. now.Members.Where(m => m != member)], Left = [.. now.Left, member] },
+                var member => now with
+                {
+                    Members = [.. now.Members.Where(m => m != member)],
+                    Left = [.. now.Left, member with { EmptiedIncarnation = emptied }],
+                },
             },
             cancellationToken).ConfigureAwait(false);
     }
@@ -224,7 +230,10 @@ public sealed class MemberDirectory
         }
         catch (Exception e) when (e is RaftKvException or JsonException)
         {
-            return ClusterMessages.Serialize(new JoinAnswer(e is JsonException ? "the request cannot be read" : e.Message.TrimEnd('.')));
+            return ClusterMessages.Serialize(new JoinAnswer(e is JsonException ? "the request cannot be read" : e.Message.TrimEnd('.'))
+            {
+                IsTemporary = e is not (MembershipException or JsonException),
+            });
         }
     }
 
@@ -232,16 +241,33 @@ public sealed class MemberDirectory
     private JoinAnswer AnswerSearch(NodeIdentity identity, Candidate candidate, ulong incarnation)
     {
         var (runtime, members) = (Node.Runtime, Node.Runtime.Members);
+        var member = members.Find(candidate.Name);
+        var isFounder = incarnation != 0
+            && member is not null
+            && member.Number <= (ulong)identity.FounderCount
+            && Node.Peers?.IncarnationOf(member.Number) == incarnation;
+        // Every member checks this, because the one that is asked to admit the node may just have lost its connection.
+        var isNameTaken = member is not null && !isFounder && !runtime.Failure.IsCompleted
+            && runtime.IsConnected(member.Number) && !IsSameAddress(member.Address, candidate.Address);
         return new(null, identity.Cluster, identity.ClusterName, identity.Founders, identity.Groups, MembersRecord.Of(members))
         {
+            Refusal = isNameTaken ? NameTaken(candidate.Name) : null,
             Level = runtime.Versions.ClusterLevel,
-            IsFounder = incarnation != 0
-                && members.Find(candidate.Name) is { } member
-                && member.Number <= (ulong)identity.FounderCount
-                && Node.Peers?.IncarnationOf(member.Number) == incarnation,
+            IsFounder = isFounder,
             HasNoLeader = !runtime.Meta.IsLeaderReachable || runtime.Failure.IsCompleted,
         };
     }
+
+    private static string NameTaken(string name) => $"the cluster has a running node {name}: choose another name";
+
+    private static bool IsSameAddress(string one, string other) =>
+        HostPort.TryParse(one, AddressUse.Advertise, out var first, out _)
+        && HostPort.TryParse(other, AddressUse.Advertise, out var second, out _)
+        && first.IsSame(second);
+
+    /// <summary>Creates the refusal of a node that joins. A node that searches its cluster asks again after a temporary one.</summary>
+    private static RaftKvException JoinRefusal(string reason, bool isTemporary) =>
+        isTemporary ? new UnavailableException(reason) : new MembershipException(reason);
 
     private static void Check(JoinRequest ask, NodeIdentity cluster)
     {
@@ -258,16 +284,16 @@ public sealed class MemberDirectory
 
     /// <summary>
     /// Checks that no member already answers at the new node's address. Two different host names can stand for one
-    /// address.
+    /// address. DNS can lack the name of a new pod, or still have the address that a member had before.
     /// </summary>
     private async Task CheckAddressAsync(JoinRequest ask, CancellationToken cancellationToken)
     {
         if (await ResolveAsync(ask.Address, cancellationToken).ConfigureAwait(false) is not { } place)
-            throw new MembershipException($"the address {ask.Address} cannot be resolved here");
+            throw JoinRefusal($"the address {ask.Address} cannot be resolved here", isTemporary: true);
         foreach (var member in Node.Runtime.Members.Members.Where(m => m.Name != ask.Name))
         {
             if (place.Equals(await ResolveAsync(member.Address, cancellationToken).ConfigureAwait(false)))
-                throw new MembershipException($"{ask.Address} is the address of node {member.Name}");
+                throw JoinRefusal($"{ask.Address} is the address of node {member.Name}", isTemporary: !IsSameAddress(member.Address, ask.Address));
         }
     }
 
@@ -292,11 +318,11 @@ public sealed class MemberDirectory
     private MembersRecord AddMember(MembersRecord record, JoinRequest ask)
     {
         var before = record.Find(ask.Name);
+        // At the same address, the connection is one to the node's previous process, and will end.
         if (before is not null && Node.Runtime.IsConnected(before.Number))
-            throw new MembershipException($"the cluster has a running node {ask.Name}: choose another name");
-        _ = HostPort.TryParse(ask.Address, AddressUse.Advertise, out var address, out _);
+            throw JoinRefusal(NameTaken(ask.Name), isTemporary: IsSameAddress(before.Address, ask.Address));
         var others = record.Members.Where(m => m != before).ToList();
-        if (others.Find(m => HostPort.TryParse(m.Address, AddressUse.Advertise, out var its, out _) && its.IsSame(address)) is { } neighbour)
+        if (others.Find(m => IsSameAddress(m.Address, ask.Address)) is { } neighbour)
             throw new MembershipException($"{ask.Address} is the address of node {neighbour.Name}");
         if (others.Count >= MaxMembers)
             throw new MembershipException($"the cluster has {others.Count} members, and no more than {MaxMembers} are allowed");

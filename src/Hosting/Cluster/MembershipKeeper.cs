@@ -100,14 +100,14 @@ internal sealed class MembershipKeeper(MemberDirectory directory, OpenNode node,
     }
 
     /// <summary>
-    /// Stops the node, which is no longer a member. A node that searches its cluster gives up its directory if it was drained, so that its
-    /// next start joins again. A node that was replaced by another one of its name keeps the directory, which can hold the last copy of a group.
+    /// Stops the node, which is no longer a member. A node that searches its cluster gives up its directory if the record names it as
+    /// emptied, so that its next start joins again. Any other directory stays, because it can hold the last copy of a group.
     /// </summary>
     private void Leave(MembersRecord record)
     {
         if (_runtime.Failure.IsCompleted)
             return;
-        if (!options.SearchesCluster || !record.Left.Any(m => m.Number == _self && m.Drains))
+        if (!options.SearchesCluster || !record.Left.Any(m => m.Number == _self && m.EmptiedIncarnation == node.Own.Current.Incarnation))
         {
             _runtime.Leave();
             return;

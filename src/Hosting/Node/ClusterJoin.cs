@@ -58,8 +58,10 @@ internal static class ClusterJoin
             throw Failed(e is JsonException ? "the program there is no RaftKv node of this version" : e.Message, e);
         }
 
-        if (answer.Refusal is not null || answer.Members is null)
-            throw Failed(answer.Refusal ?? "the answer has no list of members");
+        if (answer.Refusal is not null)
+            throw Refused(self.Name, member, answer);
+        if (answer.Members is null)
+            throw Failed("the answer has no list of members");
         var members = answer.Members.ToMembership();
         NodeLog.Joined(
             loggers.CreateLogger<RaftKvNode>(),
@@ -68,6 +70,10 @@ internal static class ClusterJoin
             string.Join(", ", members.Members.Select(m => m.Name)));
         return new Admission(answer.Cluster, answer.ClusterName, answer.Founders, answer.Groups, members, answer.Level);
     }
+
+    /// <summary>Creates the failure of a start for a member's refusal.</summary>
+    public static RaftKvStartException Refused(string node, string member, JoinAnswer answer) =>
+        new($"node {node} cannot join the cluster of {member}: {answer.Refusal}") { IsFinalRefusal = !answer.IsTemporary };
 
     /// <summary>Asks some addresses for the current members. Returns the first list with a later version; null if there is none.</summary>
     public static async Task<MembersRecord?> FindMembersAsync(

@@ -104,7 +104,7 @@ internal sealed class ClusterSearch(Candidate self, int expected)
             return new($"it waits for {string.Join(", ", missing)}, which may have a cluster; "
                 + "if they are gone for good, start this node with an empty data directory");
         if (!self.CanFound)
-            return new($"it waits until the first {expected} pods have created the cluster");
+            return new($"it waits until the pods with the ordinals 0 to {expected - 1} have created the cluster");
         if (!found.Contains(self))
             return new("none of the addresses is its own, so it waits until other nodes have created the cluster");
         var founders = found.Where(c => c.CanFound).OrderBy(c => c.Name, StringComparer.Ordinal).ToList();

@@ -32,8 +32,14 @@ internal sealed record MembersRecord(ulong Version, IReadOnlyList<MemberRecord> 
 }
 
 /// <summary>A member in the catalogue. Its number is never reused. A member that drains must not vote in any group.</summary>
-/// <remarks><c>CommandsHash</c> is that of its <see cref="JoinRequest"/>; 0 for a founder.</remarks>
-internal sealed record MemberRecord(ulong Number, string Name, string Address, bool Drains = false, uint CommandsHash = 0) : CatalogueObject
+/// <remarks>
+/// <c>CommandsHash</c> is that of its <see cref="JoinRequest"/>; 0 for a founder.
+/// <c>EmptiedIncarnation</c> names the data directory of a former member whose replicas had all moved to other nodes; otherwise it is 0.
+/// <c>Drains</c> does not prove that: a draining member can be replaced. The number does not name the directory: a cluster that is created
+/// again at the same addresses has the same id and the same numbers.
+/// </remarks>
+internal sealed record MemberRecord(
+    ulong Number, string Name, string Address, bool Drains = false, uint CommandsHash = 0, ulong EmptiedIncarnation = 0) : CatalogueObject
 {
     public static MemberRecord Of(Member member) => new(member.Number, member.Name, member.Address);
 

@@ -35,15 +35,18 @@ internal sealed class NodeDiscovery : ITransportHandler
     /// <param name="options">Options of the node, with its own address among the members.</param>
     /// <param name="loggers">Creates the loggers.</param>
     /// <param name="onState">Gets a clause that says what the node waits for, at each change.</param>
-    public NodeDiscovery(RaftKvOptions options, ILoggerFactory loggers, Action<string> onState)
+    /// <param name="variables">Returns an environment variable. Defaults to those of the process.</param>
+    public NodeDiscovery(RaftKvOptions options, ILoggerFactory loggers, Action<string> onState, Func<string, string?>? variables = null)
     {
         (_options, _addresses, _loggers, _logger, _onState) =
             (options, JoinAddresses.Parse(options.Join!), loggers, loggers.CreateLogger<RaftKvNode>(), onState);
         var (name, address) = options.Members.Single(m => m.Name == options.NodeName);
+        // Kubernetes sets the variable in every container. Elsewhere, a number in a name is no ordinal, and can begin anywhere.
+        var isPod = (variables ?? Environment.GetEnvironmentVariable)("KUBERNETES_SERVICE_HOST") is { Length: > 0 };
         _self = new Candidate(
             name,
             address,
-            ClusterSearch.CanFound(name, address, _addresses.Name?.Host, options.ExpectedNodes),
+            !isPod || ClusterSearch.CanFound(name, address, _addresses.Name?.Host, options.ExpectedNodes),
             options.ClusterName,
             options.Groups == 0 ? DataDirectory.DefaultGroups : options.Groups);
         _search = new ClusterSearch(_self, options.ExpectedNodes);
@@ -84,7 +87,7 @@ internal sealed class NodeDiscovery : ITransportHandler
     /// <param name="listen">The listening socket, which this method closes.</param>
     /// <param name="security">Proves the membership; null without TLS.</param>
     /// <param name="cancellationToken">Ends the search.</param>
-    /// <exception cref="RaftKvStartException">The cluster has another name or another number of groups.</exception>
+    /// <exception cref="RaftKvStartException">The cluster refuses the node for a reason that does not end by itself.</exception>
     public async Task<Admission> FindPlaceAsync(
         NodeIdentity? provisional, Socket listen, PeerSecurity? security, CancellationToken cancellationToken)
     {
@@ -169,8 +172,12 @@ internal sealed class NodeDiscovery : ITransportHandler
     {
         var resolved = await _addresses.ResolveAsync(cancellationToken).ConfigureAwait(false);
         var request = JoinRequest.ForSearch(_self, incarnation);
-        var replies = _search.AddressesToAsk(resolved).Select(address => AskAsync(address, request, security, cancellationToken));
-        return _search.Decide(resolved, await Task.WhenAll(replies).ConfigureAwait(false));
+        var asked = _search.AddressesToAsk(resolved).Select(address => AskAsync(address, request, security, cancellationToken));
+        var replies = await Task.WhenAll(asked).ConfigureAwait(false);
+        // An earlier version refuses every search, and names no members.
+        if (Array.Find(replies, r => r.Answer is { Refusal: not null, Members: not null }) is { } refused)
+            throw ClusterJoin.Refused(_self.Name, refused.Address, refused.Answer!);
+        return _search.Decide(resolved, replies);
     }
 
     private async Task<SearchReply> AskAsync(string address, JoinRequest request, PeerSecurity? security, CancellationToken cancellationToken)
@@ -191,20 +198,20 @@ internal sealed class NodeDiscovery : ITransportHandler
     }
 
     /// <summary>
-    /// Asks members for a place; null if none gives one. Most refusals end by themselves: DNS does not have the node's name yet, the member
+    /// Asks members for a place; null if none gives one. Some refusals end by themselves: DNS does not have the node's name yet, the member
     /// still has a connection to the node's previous process, or it admits other nodes.
     /// </summary>
     private async Task<Admission?> TryJoinAsync(IReadOnlyList<SearchReply> members, PeerSecurity? security, CancellationToken cancellationToken)
     {
         string? refusal = null;
-        foreach (var (address, cluster, _, _) in members)
+        foreach (var (address, _, _, _) in members)
         {
             try
             {
                 return await ClusterJoin.JoinAsync(_options, address, new(_self.Name, _self.Address), null, security, _loggers, cancellationToken)
                     .ConfigureAwait(false);
             }
-            catch (RaftKvStartException e) when (!IsOtherCluster(cluster!))
+            catch (RaftKvStartException e) when (!e.IsFinalRefusal)
             {
                 refusal ??= e.Message;
             }
@@ -214,9 +221,6 @@ internal sealed class NodeDiscovery : ITransportHandler
             Report(refusal);
         return null;
     }
-
-    private bool IsOtherCluster(JoinAnswer cluster) => cluster.Members is not null
-        && ((_options.ClusterName is { } name && name != cluster.ClusterName) || (_options.Groups != 0 && _options.Groups != cluster.Groups));
 
     private Task PauseAsync(CancellationToken cancellationToken)
     {

@@ -30,7 +30,7 @@ public sealed class HealthCheckTests
         Assert.Contains("n2", reason, StringComparison.Ordinal);
     }
 
-    private static async Task<(HealthStatus Status, string? Reason)> CheckAsync(RaftKvNode node)
+    internal static async Task<(HealthStatus Status, string? Reason)> CheckAsync(RaftKvNode node)
     {
         var services = new ServiceCollection().AddLogging().AddSingleton(_ => node);
         services.AddHealthChecks().AddRaftKv("live", "ready");

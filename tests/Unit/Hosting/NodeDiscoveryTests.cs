@@ -1,11 +1,16 @@
 using System.Net;
 using System.Text.Json;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging.Abstractions;
+using RaftKv.Consensus.Groups;
+using RaftKv.Consensus.Groups.Node;
 using RaftKv.Engine.Io;
+using RaftKv.Engine.State;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Node;
+using RaftKv.Hosting.Requests;
 using RaftKv.Tests.Harness;
 using Xunit;
 
@@ -39,9 +44,11 @@ public sealed class NodeDiscoveryTests : IDisposable
             Assert.True(nodes[0].Running.Number > 4);
             Assert.Equal("v", await TestCluster.GetAsync(nodes[0], "k"));
 
+            await nodes[1].AwaitPeersAsync();
             await RemoveAsync(nodes[1], "n3").WaitAsync(Patience);
             Assert.Contains("was removed", await nodes[3].Failure.WaitAsync(Patience), StringComparison.Ordinal);
             Assert.True(nodes[3].AwaitsStop);
+            Assert.Equal(HealthStatus.Degraded, (await HealthCheckTests.CheckAsync(nodes[3])).Status);
             await nodes[3].StopAsync();
             nodes[3] = await RaftKvNode.StartAsync(Options(3)).WaitAsync(Patience);
             Assert.True(nodes[3].Running.Number > nodes[0].Running.Number);
@@ -56,13 +63,82 @@ public sealed class NodeDiscoveryTests : IDisposable
     [Fact]
     public async Task One_expected_node_creates_a_cluster_alone_which_refuses_another_cluster_name()
     {
-        var options = Options(0);
-        (options.Join, options.ExpectedNodes) = ($"dns:{_addresses[0]}", 1);
-        await using var node = await RaftKvNode.StartAsync(options).WaitAsync(Patience);
+        await using var node = await StartAloneAsync();
         var other = Options(1);
         other.ClusterName = "other";
         var refusal = await Assert.ThrowsAsync<RaftKvStartException>(() => RaftKvNode.StartAsync(other).WaitAsync(Patience));
         Assert.EndsWith("this cluster has no name, not 'other' as expected", refusal.Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task A_node_with_the_name_of_a_running_member_fails_unless_it_has_its_address()
+    {
+        await using var node = await StartAloneAsync();
+        var twin = Options(1);
+        (twin.NodeName, twin.Members) = ("n0", [new("n0", _addresses[1])]);
+        var refusal = await Assert.ThrowsAsync<RaftKvStartException>(() => RaftKvNode.StartAsync(twin).WaitAsync(Patience));
+        Assert.EndsWith("the cluster has a running node n0: choose another name", refusal.Message, StringComparison.Ordinal);
+
+        Assert.NotNull((await AskAsync(node, JoinRequest.ForSearch(new("n0", _addresses[1]), 0))).Refusal);
+        Assert.Null((await AskAsync(node, JoinRequest.ForSearch(new("n0", _addresses[0]), 0))).Refusal);
+        Assert.False((await AskAsync(node, new("n0", _addresses[1], Level: FeatureLevel.Current))).IsTemporary);
+        Assert.True((await AskAsync(node, new("n0", _addresses[0], Level: FeatureLevel.Current))).IsTemporary);
+    }
+
+    [Fact]
+    public async Task A_node_below_the_level_of_the_cluster_fails()
+    {
+        await using var node = await StartAloneAsync();
+        node.Runtime.Versions.ClusterLevel = FeatureLevel.Current + 1;
+        var refusal = await Assert.ThrowsAsync<RaftKvStartException>(() => RaftKvNode.StartAsync(Options(1)).WaitAsync(Patience));
+        Assert.EndsWith("start the node with a later version of RaftKv", refusal.Message, StringComparison.Ordinal);
+    }
+
+    /// <summary>
+    /// Without an incarnation, the record is that of a draining node that was replaced, or of an earlier version. With another one, it is that
+    /// of a cluster that was created again.
+    /// </summary>
+    [Theory]
+    [InlineData(0UL)]
+    [InlineData(2UL)]
+    public async Task A_former_member_keeps_a_directory_that_the_cluster_has_not_emptied(ulong emptied)
+    {
+        await using var node = await StartAloneAsync();
+        var record = new MembersRecord(2, [new(2, "n0", _addresses[1])], [new(1, "n0", _addresses[0], Drains: true, EmptiedIncarnation: emptied)]);
+        var catalogue = new Tenant(node.Runtime, new FixedRoute(PartitionRoute.Catalogue), CommandLimits.Default, Patience);
+        // The node can stop before it answers.
+        await Task.WhenAny(catalogue.PutAsync(CatalogueKeys.Members, record.Write()).AsTask());
+        Assert.Contains("was removed", await node.Failure.WaitAsync(Patience), StringComparison.Ordinal);
+        Assert.NotNull(DataDirectory.Identify(new PhysicalFileSystem(), Options(0).DataDirectory));
+    }
+
+    [Theory]
+    [InlineData(null, true)]
+    [InlineData("10.0.0.1", false)]
+    public async Task The_number_in_a_name_is_an_ordinal_only_in_Kubernetes(string? kubernetes, bool canFound)
+    {
+        var options = new RaftKvOptions { NodeName = "node-3", Join = "dns:nodes:7001" }.Copy();
+        var discovery = new NodeDiscovery(options, NullLoggerFactory.Instance, _ => { }, v => v == "KUBERNETES_SERVICE_HOST" ? kubernetes : null);
+        var request = ClusterMessages.Serialize(JoinRequest.ForSearch(new("node-1", "node-1.nodes:7001"), 0));
+        var answer = JsonSerializer.Deserialize(await discovery.OnJoinAsync(request, null, default), ClusterMessages.Default.JoinAnswer);
+        Assert.Equal(canFound, answer!.Candidate!.CanFound);
+    }
+
+    [Fact]
+    public async Task A_node_with_a_wrong_secret_names_it_as_the_reason_to_wait()
+    {
+        RaftKvOptions WithSecret(int i)
+        {
+            var options = Options(i);
+            File.WriteAllText(options.ClusterSecretFile = Path.Combine(_home, $"secret{i}"), new string((char)('a' + i), 64));
+            return options;
+        }
+
+        await using var node = await StartAloneAsync(WithSecret(0));
+        await using var other = new RaftKvNode(WithSecret(1));
+        _ = other.OpenAsync(NullLoggerFactory.Instance, CancellationToken.None);
+        Assert.True(SpinWait.SpinUntil(
+            () => other.DescribeReadiness().Reason!.Contains("another cluster secret", StringComparison.Ordinal), Patience));
     }
 
     [Fact]
@@ -117,11 +193,23 @@ public sealed class NodeDiscoveryTests : IDisposable
     }
 
     /// <summary>Asks as a founder does that was stopped before its identity became final.</summary>
-    private static async Task<bool> IsFounderAsync(RaftKvNode member, string name, ulong incarnation)
+    private static async Task<bool> IsFounderAsync(RaftKvNode member, string name, ulong incarnation) =>
+        (await AskAsync(member, JoinRequest.ForSearch(new(name, "127.0.0.1:1"), incarnation))).IsFounder;
+
+    private static async Task<JoinAnswer> AskAsync(RaftKvNode member, JoinRequest request)
     {
-        var request = ClusterMessages.Serialize(JoinRequest.ForSearch(new(name, "127.0.0.1:1"), incarnation));
-        var answer = await member.Members.AnswerJoinRequestAsync(request, null, CancellationToken.None);
-        return JsonSerializer.Deserialize(answer, ClusterMessages.Default.JoinAnswer)!.IsFounder;
+        var answer = await member.Members.AnswerJoinRequestAsync(ClusterMessages.Serialize(request), null, CancellationToken.None);
+        return JsonSerializer.Deserialize(answer, ClusterMessages.Default.JoinAnswer)!;
+    }
+
+    /// <summary>Starts n0, which creates a cluster alone.</summary>
+    private async Task<RaftKvNode> StartAloneAsync(RaftKvOptions? options = null)
+    {
+        options ??= Options(0);
+        (options.Join, options.ExpectedNodes, options.RequestTimeout) = ($"dns:{_addresses[0]}", 1, Patience);
+        var node = await RaftKvNode.StartAsync(options).WaitAsync(Patience);
+        await node.FirstReady.WaitAsync(Patience);
+        return node;
     }
 
     /// <summary>The cluster refuses until it reaches enough other nodes, and any request can meet an election.</summary>
