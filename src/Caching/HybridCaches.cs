@@ -33,7 +33,8 @@ internal sealed class HybridCaches(Func<HybridCache[]> findAll, ILogger logger)
     /// <summary>Adds the <c>HybridCache</c> that is reading a key and returns true, if the read is a probe.</summary>
     public bool TryAnswerProbe(string key)
     {
-        if (key != ProbeKey || _probed.Value is not { } cache)
+        // A decorator may have changed the key.
+        if (_probed.Value is not { } cache || RaftKvCache.TagOf(key) is not null)
             return false;
         _caches.Enqueue(cache);
         return true;
