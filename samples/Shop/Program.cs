@@ -8,7 +8,7 @@ using RaftKv.Samples.Shop;
 
 // A shop with three instances and no other software. run.sh gives each its name and addresses; README.md is the tour.
 var builder = WebApplication.CreateBuilder(args);
-builder.Logging.AddSimpleConsole(o => o.SingleLine = true).AddFilter("Microsoft", LogLevel.Warning);
+builder.Logging.AddSimpleConsole(o => o.SingleLine = true).AddFilter("Microsoft.AspNetCore", LogLevel.Warning);
 
 // The node, which finds the others by the setting Join, and its port for Redis clients.
 builder.Services.AddRaftKv(builder.Configuration.GetSection("RaftKv"));
@@ -37,7 +37,7 @@ builder.Services.AddRateLimiter(o =>
     o.RejectionStatusCode = StatusCodes.Status429TooManyRequests;
     o.AddPolicy("customer", http => RateLimitPartition.Get($"rate:orders:{http.GetRouteValue("customer")}",
         key => http.RequestServices.GetRequiredService<Tenant>().RateLimiter(
-            key, new() { TokenLimit = 5, TokensPerPeriod = 1, ReplenishmentPeriod = TimeSpan.FromSeconds(2) }, allowWhenUnavailable: false)));
+            key, new() { TokenLimit = 5, TokensPerPeriod = 1, ReplenishmentPeriod = TimeSpan.FromSeconds(2) })));
 });
 
 builder.Services.AddHealthChecks().AddRaftKv();
@@ -56,6 +56,8 @@ app.MapGet("/prices/{product}", async (string product, Prices prices) =>
 // The client numbers its orders, so it can repeat one after any failure.
 app.MapPut("/orders/{customer}/{number:long}", async (string customer, long number, string product, Books books, ValidSettings settings) =>
 {
+    if (product.Length == 0)
+        return Results.BadRequest("which product?");
     if (!settings.Current.IsOpen)
         return Results.Conflict("the shop is closed");
     return Results.Ok(await books.PlaceAsync(new Order($"{customer}/{number}", product)) ? "placed" : "placed before");
