@@ -34,11 +34,16 @@ internal sealed class SettingsSource(string tenant, byte[] prefix) : Configurati
 
     public IConfigurationProvider Build(IConfigurationBuilder builder) => this;
 
+    /// <summary>Returns the names of the settings that are new, changed or missing in others.</summary>
+    public IEnumerable<string> Differences(Dictionary<string, string?> settings) =>
+        settings.Where(s => !Data.TryGetValue(s.Key, out var value) || value != s.Value).Select(s => s.Key)
+            .Concat(Data.Keys.Where(name => !settings.ContainsKey(name)));
+
     /// <summary>Replaces all settings at once. If they differ, runs the application's callbacks and passes on their exceptions.</summary>
     public void Replace(Dictionary<string, string?> settings)
     {
         IsLoaded = true;
-        if (settings.Count == Data.Count && settings.All(s => Data.TryGetValue(s.Key, out var value) && value == s.Value))
+        if (!Differences(settings).Any())
             return;
         Data = settings;
         OnReload();

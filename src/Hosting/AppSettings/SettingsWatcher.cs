@@ -1,6 +1,8 @@
+using System.Text;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 using RaftKv.Consensus.Tenants;
+using RaftKv.Engine;
 using RaftKv.Engine.State;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Hosting.Watches;
@@ -149,6 +151,7 @@ internal sealed partial class SettingsWatcher(SettingsSource source, RaftKvNode 
         if (skipped.Except(_loggedSkips).FirstOrDefault() is { } example)
             LogSkipped(source, skipped.Count, example);
         _loggedSkips = skipped;
+        var names = string.Join(", ", source.Differences(settings).Take(5).Select(name => PrintableText.OfKey(Encoding.UTF8.GetBytes(name))));
         try
         {
             source.Replace(settings);
@@ -157,7 +160,7 @@ internal sealed partial class SettingsWatcher(SettingsSource source, RaftKvNode 
         catch (Exception e)
 #pragma warning restore CA1031
         {
-            LogCallbackFailed(source, Describe(e));
+            LogCallbackFailed(source, names, Describe(e));
         }
     }
 
@@ -171,6 +174,7 @@ internal sealed partial class SettingsWatcher(SettingsSource source, RaftKvNode 
     [LoggerMessage(35, LogLevel.Warning, "the settings {source} leave out keys, {count} in all: {example}")]
     private partial void LogSkipped(SettingsSource source, int count, string example);
 
-    [LoggerMessage(36, LogLevel.Warning, "the settings {source} have changed, and a callback or validator of the application has thrown {exception}")]
-    private partial void LogCallbackFailed(SettingsSource source, string exception);
+    [LoggerMessage(36, LogLevel.Warning,
+        "the settings {source} have changed ({names}), and a callback or validator of the application has thrown {exception}")]
+    private partial void LogCallbackFailed(SettingsSource source, string names, string exception);
 }

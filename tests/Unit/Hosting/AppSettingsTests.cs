@@ -161,6 +161,7 @@ public sealed class AppSettingsTests
         var shop = host.Services.GetRequiredService<IOptionsMonitor<Shop>>();
         await cluster.Tenant.PutAsync("settings:Shop:Limit", "hunter2");
         Assert.DoesNotContain("hunter2", await AwaitEventAsync(36), StringComparison.Ordinal);
+        Assert.Contains("(Shop:Limit)", await AwaitEventAsync(36), StringComparison.Ordinal);
         var limit = 0;
         using var callback = shop.OnChange(s => Volatile.Write(ref limit, s.Limit));
         await cluster.Tenant.PutAsync("settings:Shop:Limit", "5");
