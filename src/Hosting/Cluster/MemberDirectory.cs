@@ -232,7 +232,7 @@ public sealed class MemberDirectory
         {
             return ClusterMessages.Serialize(new JoinAnswer(e is JsonException ? "the request cannot be read" : e.Message.TrimEnd('.'))
             {
-                IsTemporary = e is not (MembershipException or JsonException),
+                IsFinal = e is MembershipException or JsonException,
             });
         }
     }
@@ -252,6 +252,7 @@ public sealed class MemberDirectory
         return new(null, identity.Cluster, identity.ClusterName, identity.Founders, identity.Groups, MembersRecord.Of(members))
         {
             Refusal = isNameTaken ? NameTaken(candidate.Name) : null,
+            IsFinal = isNameTaken,
             Level = runtime.Versions.ClusterLevel,
             IsFounder = isFounder,
             HasNoLeader = !runtime.Meta.IsLeaderReachable || runtime.Failure.IsCompleted,

@@ -73,7 +73,7 @@ internal static class ClusterJoin
 
     /// <summary>Creates the failure of a start for a member's refusal.</summary>
     public static RaftKvStartException Refused(string node, string member, JoinAnswer answer) =>
-        new($"node {node} cannot join the cluster of {member}: {answer.Refusal}") { IsFinalRefusal = !answer.IsTemporary };
+        new($"node {node} cannot join the cluster of {member}: {answer.Refusal}") { IsFinalRefusal = answer.IsFinal };
 
     /// <summary>Asks some addresses for the current members. Returns the first list with a later version; null if there is none.</summary>
     public static async Task<MembersRecord?> FindMembersAsync(

@@ -40,7 +40,7 @@ internal sealed record Candidate(string Name, string Address, bool CanFound = fa
 /// fields.
 /// </summary>
 /// <remarks>
-/// <c>IsTemporary</c> is true if the refusal can end without an operator. Earlier versions never set it.
+/// <c>IsFinal</c> is true if the refusal cannot end without an operator. Earlier versions never set it, so they are asked again.
 /// The last three fields answer a search. <c>Candidate</c> is the answering node if it has no cluster. <c>IsFounder</c> is true if the
 /// cluster was created with the data directory of the asking node. <c>HasNoLeader</c> is true if the cluster can admit no node now.
 /// </remarks>
@@ -52,7 +52,7 @@ internal sealed record JoinAnswer(
     int Groups = 0,
     MembersRecord? Members = null,
     int Level = 0,
-    bool IsTemporary = false,
+    bool IsFinal = false,
     Candidate? Candidate = null,
     bool IsFounder = false,
     bool HasNoLeader = false);

@@ -44,7 +44,7 @@ public sealed class NodeDiscoveryTests : IDisposable
             Assert.True(nodes[0].Running.Number > 4);
             Assert.Equal("v", await TestCluster.GetAsync(nodes[0], "k"));
 
-            await nodes[1].AwaitPeersAsync();
+            await NodeWaits.UntilAsync(() => nodes[1].Runtime.IsConnected(nodes[3].Running.Number));
             await RemoveAsync(nodes[1], "n3").WaitAsync(Patience);
             Assert.Contains("was removed", await nodes[3].Failure.WaitAsync(Patience), StringComparison.Ordinal);
             Assert.True(nodes[3].AwaitsStop);
@@ -81,14 +81,15 @@ public sealed class NodeDiscoveryTests : IDisposable
 
         Assert.NotNull((await AskAsync(node, JoinRequest.ForSearch(new("n0", _addresses[1]), 0))).Refusal);
         Assert.Null((await AskAsync(node, JoinRequest.ForSearch(new("n0", _addresses[0]), 0))).Refusal);
-        Assert.False((await AskAsync(node, new("n0", _addresses[1], Level: FeatureLevel.Current))).IsTemporary);
-        Assert.True((await AskAsync(node, new("n0", _addresses[0], Level: FeatureLevel.Current))).IsTemporary);
+        Assert.True((await AskAsync(node, new("n0", _addresses[1], Level: FeatureLevel.Current))).IsFinal);
+        Assert.True(await AskAsync(node, new("n0", _addresses[0], Level: FeatureLevel.Current)) is { Refusal: not null, IsFinal: false });
     }
 
     [Fact]
     public async Task A_node_below_the_level_of_the_cluster_fails()
     {
         await using var node = await StartAloneAsync();
+        await NodeWaits.UntilAsync(() => node.Runtime.Versions.ClusterLevel == FeatureLevel.Current);
         node.Runtime.Versions.ClusterLevel = FeatureLevel.Current + 1;
         var refusal = await Assert.ThrowsAsync<RaftKvStartException>(() => RaftKvNode.StartAsync(Options(1)).WaitAsync(Patience));
         Assert.EndsWith("start the node with a later version of RaftKv", refusal.Message, StringComparison.Ordinal);
