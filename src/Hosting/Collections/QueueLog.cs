@@ -29,7 +29,7 @@ internal static partial class QueueLog
     [LoggerMessage(40, LogLevel.Warning, "queue {queue} of tenant {tenant}: the handler of message {id} has thrown in attempt {attempt}")]
     private static partial void HandlerFailed(ILogger logger, Exception exception, string queue, string? tenant, string id, uint attempt);
 
-    [LoggerMessage(41, LogLevel.Warning, "queue {queue} of tenant {tenant} has moved {messages} to the dead letters")]
+    [LoggerMessage(41, LogLevel.Warning, "queue {queue} of tenant {tenant} has moved {messages} to the dead letters; peek there for the errors")]
     private static partial void DeadLetters(ILogger logger, string queue, string? tenant, string messages);
 
     [LoggerMessage(42, LogLevel.Warning, "queue {queue} of tenant {tenant} could not renew {count} of its messages: {reason}")]
