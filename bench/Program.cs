@@ -13,6 +13,7 @@ using RaftKv.Bench.Queues;
 using RaftKv.Bench.Restore;
 using RaftKv.Bench.Scale;
 using RaftKv.Bench.Slow;
+using RaftKv.Bench.Start;
 using RaftKv.Bench.Watch;
 
 var root = new RootCommand("RaftKv's measurements")
@@ -20,6 +21,7 @@ var root = new RootCommand("RaftKv's measurements")
     LoadCommand.Create(), LocksCommand.Create(), FailoverCommand.Create(), CurvesCommand.Create(), PeersCommand.Create(), CompareCommand.Create(),
         EmbeddedWorker.Create(), MicroCommand.Create(), RestoreCommand.Create(), RingCommand.Create(), ScaleCommand.Create(),
         ScaleNode.Create(), SlowCommand.Create(), WatchCommand.Create(), CutsCommand.Create(), BackupCommand.Create(), QueueCommand.Create(),
+        StartCommand.Create(),
 };
 // After Ctrl+C there must be time to stop servers and delete their data.
 return await root.Parse(args).InvokeAsync(new InvocationConfiguration { ProcessTerminationTimeout = TimeSpan.FromSeconds(30) });

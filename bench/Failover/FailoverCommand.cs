@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.Diagnostics;
 using System.Globalization;
 using System.Text.Json;
+using RaftKv.Bench.Disks;
 using RaftKv.Bench.Load;
 using RaftKv.Bench.Processes;
 
@@ -31,12 +32,13 @@ public static class FailoverCommand
         var connections = new Option<int>("--connections") { Description = "connections that write, and that read", DefaultValueFactory = _ => 4 };
         var arguments = new Option<string>("--arguments") { Description = "more arguments for each server", DefaultValueFactory = _ => "" };
         var json = new Option<bool>("--json") { Description = "print one line of JSON" };
+        var sync = DataDisk.CreateOption();
         var command = new Command("failover",
             "measure the longest gaps between writes and between reads when something happens to the leader") { server, signal, runs, connections,
-            arguments, json };
+            arguments, json, sync };
         command.SetAction(async (parsed, cancellation) =>
         {
-            var directory = Directory.CreateTempSubdirectory("raftkv-failover-").FullName;
+            var directory = await DataDisk.CreateDirectoryAsync("raftkv-failover-", parsed.GetValue(sync), cancellation);
             var servers = RaftKvServer.Cluster(parsed.GetValue(server)!, 3, directory, parsed.GetValue(arguments)!);
             try
             {

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.Globalization;
+using RaftKv.Bench.Disks;
 using Spectre.Console;
 
 namespace RaftKv.Bench.Peers;
@@ -19,9 +20,10 @@ public static class CompareCommand
         {
             Description = "more arguments for the nodes of the new host, such as \"--key-file FILE\"", DefaultValueFactory = _ => "",
         };
+        var sync = DataDisk.CreateOption();
         var command = new Command("compare", "measure two builds, or two configurations of one, in turns and print the ratios")
         {
-            before, after, shards, rounds, seconds, more,
+            before, after, shards, rounds, seconds, more, sync,
         };
         command.SetAction(async (parsed, cancellation) =>
         {
@@ -39,7 +41,7 @@ public static class CompareCommand
             if (parsed.GetValue(rounds) < 1 || parsed.GetValue(seconds) <= 0)
                 return Fail("--rounds and --seconds must be above 0");
 
-            var directory = Directory.CreateTempSubdirectory("raftkv-compare-").FullName;
+            var directory = await DataDisk.CreateDirectoryAsync("raftkv-compare-", parsed.GetValue(sync), cancellation);
             List<Peer> peers = [.. pairs.SelectMany(pair => new[] { pair.Old, pair.New })];
             try
             {

@@ -15,6 +15,7 @@ public sealed record PeerWork(string Name, string Title, LoadOptions Load, bool 
     public static IReadOnlyList<PeerWork> All { get; } =
     [
         new("set", "SET, 256 clients", Any with { Mix = Mix.Set, Clients = 256 }),
+        new("set-64", "SET, 64 clients", Any with { Mix = Mix.Set, Clients = 64 }),
         new("set-pipelined", "SET, 64 clients, pipeline of 16", Any with { Mix = Mix.Set, Clients = 64, Pipeline = 16 }),
         new("set-alone", "SET, 1 client, p50", Any with { Mix = Mix.Set, Clients = 1 }, IsLatency: true),
         new("get", "GET, 256 clients", Any with { Mix = Mix.Get, Clients = 256 }),

@@ -1,4 +1,5 @@
 using System.CommandLine;
+using RaftKv.Bench.Disks;
 using RaftKv.Bench.Peers.Collections;
 using RaftKv.Bench.Peers.Embedded;
 using Spectre.Console;
@@ -26,13 +27,15 @@ public static class PeersCommand
         var commands = new Option<string>("--commands") { Description = "with --collections: NAME,... of the measured commands [default: all]" };
         var elements = new Option<int?>("--elements") { Description = "with --collections: size of a hash or a sorted set [default: 100000]" };
         var json = new Option<bool>("--json") { Description = "print a line of JSON for each figure" };
+        var sync = DataDisk.CreateOption();
         var command = new Command("peers", "measure RaftKv beside Redis, etcd, ZooKeeper and libraries for Raft, in turns") { server, previous,
-            rounds, seconds, only, collections, commands, elements, json };
+            rounds, seconds, only, collections, commands, elements, json, sync };
         command.SetAction(async (parsed, cancellation) =>
         {
             var all = AllPeers(parsed.GetValue(server)!, parsed.GetValue(previous));
             var isCollections = parsed.GetValue(collections);
-            if (isCollections)
+            // Programs in Go do not use the C library, so their syncs would take no time.
+            if (isCollections || parsed.GetValue(sync) is not null)
                 all.RemoveAll(peer => peer is not RespPeer);
             var names = parsed.GetValue(only)?.Split(',') ?? [.. all.Select(peer => peer.Name)];
             if (names.Except(all.Select(peer => peer.Name)).FirstOrDefault() is { } unknown)
@@ -52,7 +55,7 @@ public static class PeersCommand
                 return Fail($"--commands: '{unknownCommand}' is none of {string.Join(", ", known)}");
 
             List<Peer> peers = [.. all.Where(peer => names.Contains(peer.Name))];
-            var directory = Directory.CreateTempSubdirectory("raftkv-peers-").FullName;
+            var directory = await DataDisk.CreateDirectoryAsync("raftkv-peers-", parsed.GetValue(sync), cancellation);
             try
             {
                 if (isCollections)

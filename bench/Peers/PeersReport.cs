@@ -26,6 +26,7 @@ internal static class PeersReport
         }
 
         console.Write(table);
+        WriteProcessorTimes(console, run, peers);
         console.WriteLine("Medians; in brackets the ratio to RaftKv's, for libraries to that of embedded RaftKv.");
         foreach (var peer in peers)
             console.WriteLine($"{peer.Name}: {peer.Description}{Errors(run, peer)}.");
@@ -56,6 +57,22 @@ internal static class PeersReport
                     Json));
             }
         }
+    }
+
+    private static void WriteProcessorTimes(IAnsiConsole console, PeersRun run, IReadOnlyList<Peer> peers)
+    {
+        var table = new Table().AddColumn("us of all servers for a request");
+        foreach (var work in PeerWork.All)
+            table.AddColumn(new TableColumn(work.Title) { Width = ColumnWidth }.RightAligned());
+        // Libraries share their process with their callers.
+        foreach (var peer in peers.Where(peer => run.FailureOf(peer) is null && run.ProcessorTimesOf(peer, PeerWork.All[0]).Any(time => time > 0)))
+        {
+            table.AddRow([peer.Name, .. PeerWork.All.Select(work =>
+                peer.Takes(work) ? Median.Of(run.ProcessorTimesOf(peer, work)).ToString("0.0", CultureInfo.InvariantCulture) : "-")]);
+        }
+
+        if (table.Rows.Count > 0)
+            console.Write(table);
     }
 
     private static string Cell(PeersRun run, IReadOnlyList<Peer> peers, Peer peer, PeerWork work)
