@@ -30,12 +30,13 @@ public static class FailoverCommand
         signal.AcceptOnlyFromAmong(nameof(ProcessSignal.Kill), nameof(ProcessSignal.Terminate), nameof(ProcessSignal.Pause));
         var runs = new Option<int>("--runs") { Description = "how often", DefaultValueFactory = _ => 10 };
         var connections = new Option<int>("--connections") { Description = "connections that write, and that read", DefaultValueFactory = _ => 4 };
+        var warmUp = new Option<uint>("--warm-up") { Description = "seconds of load before each fault", DefaultValueFactory = _ => 1 };
         var arguments = new Option<string>("--arguments") { Description = "more arguments for each server", DefaultValueFactory = _ => "" };
         var json = new Option<bool>("--json") { Description = "print one line of JSON" };
         var sync = DataDisk.CreateOption();
         var command = new Command("failover",
             "measure the longest gaps between writes and between reads when something happens to the leader") { server, signal, runs, connections,
-            arguments, json, sync };
+            warmUp, arguments, json, sync };
         command.SetAction(async (parsed, cancellation) =>
         {
             var directory = await DataDisk.CreateDirectoryAsync("raftkv-failover-", parsed.GetValue(sync), cancellation);
@@ -43,7 +44,7 @@ public static class FailoverCommand
             try
             {
                 var gaps = await MeasureAsync(servers, parsed.GetValue(signal), parsed.GetValue(runs), parsed.GetValue(connections),
-                    parsed.GetValue(json), cancellation);
+                    TimeSpan.FromSeconds(parsed.GetValue(warmUp)), parsed.GetValue(json), cancellation);
                 Report(gaps, parsed.GetValue(signal), parsed.GetValue(json));
                 foreach (var each in servers)
                     each.Dispose();
@@ -65,7 +66,7 @@ public static class FailoverCommand
     }
 
     private static async Task<List<Gaps>> MeasureAsync(IReadOnlyList<RaftKvServer> servers, ProcessSignal signal, int runs, int connections,
-        bool quiet, CancellationToken cancellation)
+        TimeSpan warmUp, bool quiet, CancellationToken cancellation)
     {
         var processes = servers.Select(server => server.Process).ToList();
         processes.ForEach(process => process.Start());
@@ -74,17 +75,25 @@ public static class FailoverCommand
         {
             foreach (var server in servers)
                 await ServerProcess.UntilAsync($"{server.Id} is ready", () => server.IsReadyAsync(cancellation), processes, cancellation);
-            string? leader = null;
-            await ServerProcess.UntilAsync("there is a leader", async () => (leader = await servers[0].LeaderAsync(cancellation)) is not null,
-                processes, cancellation);
-            var victim = servers.First(server => server.Id == leader);
+            var victim = await LeaderAsync();
             var survivor = servers[(IndexOf(servers, victim) + 1 + (run % 2)) % servers.Count];
 
             await using var writer = new SteadyClient(survivor.RespPort, connections, Mix.Set);
             await using var reader = new SteadyClient(survivor.RespPort, connections, Mix.Get);
-            await ServerProcess.UntilAsync("requests are answered", () => Task.FromResult(writer.LastAnswered != 0 && reader.LastAnswered != 0),
-                processes, cancellation);
-            await Task.Delay(Settle, cancellation);
+            // Without clients of its own, the leader would hand over to the node that has them.
+            await using (new SteadyClient(victim.RespPort, connections, Mix.Get))
+            {
+                await ServerProcess.UntilAsync("requests are answered", () => Task.FromResult(writer.LastAnswered != 0 && reader.LastAnswered != 0),
+                    processes, cancellation);
+                await Task.Delay(warmUp, cancellation);
+            }
+
+            if (await LeaderAsync() != victim)
+            {
+                run--;
+                continue;
+            }
+
             var began = Stopwatch.GetTimestamp();
             victim.Process.Send(signal);
             await ServerProcess.UntilAsync(
@@ -107,6 +116,14 @@ public static class FailoverCommand
         }
 
         return gaps;
+
+        async Task<RaftKvServer> LeaderAsync()
+        {
+            string? leader = null;
+            await ServerProcess.UntilAsync("there is a leader", async () => (leader = await servers[0].LeaderAsync(cancellation)) is not null,
+                processes, cancellation);
+            return servers.First(server => server.Id == leader);
+        }
     }
 
     private static void Report(List<Gaps> gaps, ProcessSignal signal, bool json)
