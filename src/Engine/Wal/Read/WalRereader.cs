@@ -65,11 +65,12 @@ internal sealed class WalRereader(WalIndex index)
     private static RereadPart ReadPart(WalSegment segment, ref long offset)
     {
         var (from, end) = (offset, segment.End);
+        using var reader = new ReadAhead(segment.File, from, (int)Math.Clamp(end - from, 0, PartBytes));
         string? damage = null;
         Span<byte> head = stackalloc byte[WalFrameHeader.Size];
         while (offset < end && offset - from < PartBytes)
         {
-            if (IsIntact(segment, offset, head, out var size))
+            if (IsIntact(segment, reader, offset, head, out var size))
             {
                 offset += size;
                 continue;
@@ -77,44 +78,31 @@ internal sealed class WalRereader(WalIndex index)
 
             damage ??= $"the frame at offset {offset} of {segment.Path} is damaged";
             offset += WalFrameHeader.Sector;
-            while (offset < end && !IsHeader(segment, offset, head, out _))
+            while (offset < end && !IsHeader(segment, reader, offset, head, out _))
                 offset += WalFrameHeader.Sector;
         }
 
         return new RereadPart(offset - from, damage);
     }
 
-    private static bool IsHeader(WalSegment segment, long offset, Span<byte> head, out WalFrameHeader header)
+    private static bool IsHeader(WalSegment segment, ReadAhead reader, long offset, Span<byte> head, out WalFrameHeader header)
     {
         header = default;
-        return TryRead(segment, offset, head)
+        return reader.TryRead(offset, head)
             && WalFrameHeader.TryDecode(head, segment.Seed, segment.Number, out header) && header.FrameSize <= segment.Size - offset;
     }
 
-    /// <summary>Fills the buffer. False if the disk cannot read the range.</summary>
-    private static bool TryRead(WalSegment segment, long offset, Span<byte> buffer)
-    {
-        try
-        {
-            return segment.File.ReadFromDisk(offset, buffer) == buffer.Length;
-        }
-        catch (IOException)
-        {
-            return false;
-        }
-    }
-
-    private static bool IsIntact(WalSegment segment, long offset, Span<byte> head, out long size)
+    private static bool IsIntact(WalSegment segment, ReadAhead reader, long offset, Span<byte> head, out long size)
     {
         size = 0;
-        if (!IsHeader(segment, offset, head, out var header))
+        if (!IsHeader(segment, reader, offset, head, out var header))
             return false;
         size = header.FrameSize;
         var buffer = ArrayPool<byte>.Shared.Rent(Math.Max(header.BodyLength, 1));
         try
         {
             var body = buffer.AsSpan(0, header.BodyLength);
-            if (!TryRead(segment, offset + WalFrameHeader.Size, body))
+            if (!reader.TryRead(offset + WalFrameHeader.Size, body))
                 return false;
             return segment.Cipher is { } cipher
                 ? WalEncryptedBody.TryOpen(cipher, header, body, new byte[body.Length]) : Crc32C.Compute(body) == header.BodyChecksum;
