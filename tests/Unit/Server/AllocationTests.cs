@@ -29,8 +29,11 @@ public sealed class AllocationTests
     /// <summary>Bytes for each request. On a slow disk, periodic work adds a few bytes; the smallest object has 24.</summary>
     private const double Most = 20;
 
-    /// <summary>The same limit for three nodes, which also exchange heartbeats.</summary>
-    private const double MostOfThree = 400;
+    /// <summary>
+    /// The same limit for three nodes, which also exchange heartbeats. On a slow machine one follows each write of a single caller, so eight
+    /// callers share them.
+    /// </summary>
+    private const double MostOfThree = 200;
 
     /// <summary>
     /// Directory for the nodes; null if the system has no RAM disk with room. If a sync takes milliseconds, a round lasts a second, and the
@@ -39,9 +42,9 @@ public sealed class AllocationTests
     private static string? RamDisk => Directory.Exists("/dev/shm") && new DriveInfo("/dev/shm").AvailableFreeSpace > 2L << 30 ? "/dev/shm" : null;
 
     [Theory]
-    [InlineData(1, Most)]
-    [InlineData(3, MostOfThree)]
-    public async Task Embedded_puts_and_gets_allocate_nothing(int nodes, double most)
+    [InlineData(1, 1, Most)]
+    [InlineData(3, 8, MostOfThree)]
+    public async Task Embedded_puts_and_gets_allocate_nothing(int nodes, int callers, double most)
     {
         await using var cluster = new TestCluster(nodes, Configure, RamDisk);
         await cluster.StartAllAsync();
@@ -54,11 +57,11 @@ public sealed class AllocationTests
             for (var i = 0; i < 50; i++)
                 await tenant.PutAsync(key, value);
         }));
-        await AssertAllocatesAsync(most, async () =>
+        await AssertAllocatesAsync(most, () => Task.WhenAll(Enumerable.Range(0, callers).Select(async _ =>
         {
-            for (var i = 0; i < Requests; i++)
+            for (var i = 0; i < Requests / callers; i++)
                 await tenant.PutAsync(key, value);
-        });
+        })));
         await AssertAllocatesAsync(Most, async () =>
         {
             for (var i = 0; i < Requests; i++)
