@@ -25,6 +25,8 @@ internal static class DataDisk
                 result.AddError($"--sync-us must be from 1 to {LongestSync}");
             else if (!Directory.Exists(Memory))
                 result.AddError($"--sync-us needs Linux, with {Memory}");
+            else if (AppContext.BaseDirectory.AsSpan().ContainsAny(' ', ':'))
+                result.AddError($"--sync-us preloads a library, whose path must have no space or colon: {AppContext.BaseDirectory}");
         });
         return option;
     }

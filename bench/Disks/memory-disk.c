@@ -82,9 +82,9 @@ int fsync(int file)
 
 static long submit(struct queue *queue, const struct iocb *write)
 {
-    queue->due = end_of_sync();
     long written = pwrite(write->aio_fildes, (void *)write->aio_buf, write->aio_nbytes, write->aio_offset);
     queue->result = written < 0 ? -errno : written;
+    queue->due = end_of_sync();
     queue->is_busy = 1;
     timerfd_settime(queue->timer, TFD_TIMER_ABSTIME, &(struct itimerspec){ .it_value = queue->due }, 0);
     return 1;

@@ -41,25 +41,26 @@ public static class FailoverCommand
         {
             var directory = await DataDisk.CreateDirectoryAsync("raftkv-failover-", parsed.GetValue(sync), cancellation);
             var servers = RaftKvServer.Cluster(parsed.GetValue(server)!, 3, directory, parsed.GetValue(arguments)!);
+            var keepsData = false;
             try
             {
                 var gaps = await MeasureAsync(servers, parsed.GetValue(signal), parsed.GetValue(runs), parsed.GetValue(connections),
                     TimeSpan.FromSeconds(parsed.GetValue(warmUp)), parsed.GetValue(json), cancellation);
                 Report(gaps, parsed.GetValue(signal), parsed.GetValue(json));
-                foreach (var each in servers)
-                    each.Dispose();
-                Directory.Delete(directory, recursive: true);
                 return 0;
             }
             catch (Exception e) when (e is InvalidOperationException or TimeoutException)
             {
                 Console.Error.WriteLine($"{e.Message} (data and logs are left in {directory})");
+                keepsData = true;
                 return 1;
             }
             finally
             {
                 foreach (var each in servers)
                     each.Dispose();
+                if (!keepsData)
+                    Directory.Delete(directory, recursive: true);
             }
         });
         return command;
@@ -71,6 +72,7 @@ public static class FailoverCommand
         var processes = servers.Select(server => server.Process).ToList();
         processes.ForEach(process => process.Start());
         var gaps = new List<Gaps>();
+        var repeats = 0;
         for (var run = 1; run <= runs; run++)
         {
             foreach (var server in servers)
@@ -90,6 +92,8 @@ public static class FailoverCommand
 
             if (await LeaderAsync() != victim)
             {
+                if (++repeats > runs + 5)
+                    throw new InvalidOperationException("the leader changes again and again without a fault");
                 run--;
                 continue;
             }

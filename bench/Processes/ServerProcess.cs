@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using System.Globalization;
 using System.Runtime.InteropServices;
 
 namespace RaftKv.Bench.Processes;
@@ -13,11 +14,15 @@ public sealed partial class ServerProcess(string name, string log, string progra
     private static readonly TimeSpan Limit = TimeSpan.FromSeconds(60);
     private Process? _process;
 
-    /// <summary>Processor time used in seconds.</summary>
-    public double ProcessorSeconds => Refreshed.TotalProcessorTime.TotalSeconds;
+    /// <summary>Processor time used in seconds. On Linux it includes children that have ended, such as those that rewrite Redis' log.</summary>
+    public double ProcessorSeconds => Refreshed.TotalProcessorTime.TotalSeconds + (OperatingSystem.IsLinux() ? SecondsOfChildren : 0);
 
     /// <summary>Resident memory in bytes.</summary>
     public long ResidentBytes => Refreshed.WorkingSet64;
+
+    /// <summary>Fields 16 and 17 of proc_pid_stat(5), in hundredths of a second. The name before field 3 can contain spaces.</summary>
+    private double SecondsOfChildren => File.ReadAllText($"/proc/{Refreshed.Id}/stat").Split(')')[^1].Trim().Split(' ')[13..15]
+        .Sum(ticks => double.Parse(ticks, CultureInfo.InvariantCulture)) / 100;
 
     private Process Refreshed
     {

@@ -38,13 +38,14 @@ await host.StopAsync();
 
 static async Task<string> FindLeaderAsync(RaftKvNode node)
 {
-    await node.FirstReady;
+    using var limit = new CancellationTokenSource(TimeSpan.FromMinutes(1));
+    await node.FirstReady.WaitAsync(limit.Token);
     while (true)
     {
         var cluster = node.Describe();
         if (cluster.Groups.FirstOrDefault(group => group.Id == cluster.DefaultGroup)?.Leader is { } leader)
             return leader;
-        await Task.Delay(10);
+        await Task.Delay(10, limit.Token);
     }
 }
 
