@@ -16,7 +16,7 @@ builder.Services.AddRaftKvRedisPort(builder.Configuration["Redis"] ?? "127.0.0.1
 
 // The key settings:Shop:IsOpen is the setting Shop:IsOpen of all instances.
 builder.Configuration.AddRaftKv("settings:");
-builder.Services.Configure<ShopSettings>(builder.Configuration.GetSection("Shop")).AddSingleton<ValidSettings>();
+builder.Services.AddSingleton<ShopSettings>();
 
 // Each instance keeps prices in its memory, and drops one when any instance changes it.
 builder.Services.AddRaftKvCache();
@@ -54,11 +54,11 @@ app.MapGet("/prices/{product}", async (string product, Prices prices) =>
     await prices.FindCachedAsync(product) is { } cents ? Results.Ok(cents) : Results.NotFound());
 
 // The client numbers its orders, so it can repeat one after any failure.
-app.MapPut("/orders/{customer}/{number:long}", async (string customer, long number, string product, Books books, ValidSettings settings) =>
+app.MapPut("/orders/{customer}/{number:long}", async (string customer, long number, string product, Books books, ShopSettings settings) =>
 {
     if (product.Length == 0)
         return Results.BadRequest("which product?");
-    if (!settings.Current.IsOpen)
+    if (!settings.IsOpen)
         return Results.Conflict("the shop is closed");
     return Results.Ok(await books.PlaceAsync(new Order($"{customer}/{number}", product)) ? "placed" : "placed before");
 }).RequireRateLimiting("customer");

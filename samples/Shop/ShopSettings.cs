@@ -1,10 +1,13 @@
+using System.Globalization;
+
 namespace RaftKv.Samples.Shop;
 
-/// <summary>Settings that can change while the shop runs.</summary>
-internal sealed class ShopSettings
+/// <summary>The section <c>Shop</c> of the configuration. A mistyped value reaches all instances at once, so it counts as absent.</summary>
+internal sealed class ShopSettings(IConfiguration configuration)
 {
-    public bool IsOpen { get; set; } = true;
+    public bool IsOpen => !bool.TryParse(configuration["Shop:IsOpen"], out var isOpen) || isOpen;
 
     /// <summary>Time for which a cashier pretends to wait for a bank.</summary>
-    public TimeSpan PaymentTime { get; set; } = TimeSpan.FromMilliseconds(500);
+    public TimeSpan PaymentTime => TimeSpan.TryParse(configuration["Shop:PaymentTime"], CultureInfo.InvariantCulture, out var time)
+        && time >= TimeSpan.Zero && time < TimeSpan.FromHours(1) ? time : TimeSpan.FromMilliseconds(500);
 }
