@@ -31,7 +31,9 @@ public static class StartCommand
 
             var programs = parsed.GetValue(services)!.Select(file => file.FullName).Distinct().ToList();
             var runs = programs.ToDictionary(program => program, _ => new List<ServiceRun>());
-            var steps = (from round in Enumerable.Range(1, parsed.GetValue(rounds)) from age in ages from program in programs
+            var steps = (from round in Enumerable.Range(1, parsed.GetValue(rounds))
+                         from age in ages
+                         from program in programs
                          select (round, age, program)).ToList();
             var directory = await DataDisk.CreateDirectoryAsync("raftkv-start-", parsed.GetValue(sync), cancellation);
             try
