@@ -101,11 +101,7 @@ internal sealed class RetriedRequests(RealCluster cluster, Login? login, string 
         return "no answer";
     }
 
-    /// <summary>
-    /// Only a group knows the outcomes of its writes, so every version answers UNKNOWN if the group is gone first, or CLUSTERDOWN if no
-    /// leader had accepted the write.
-    /// </summary>
+    /// <summary>Only a group knows the outcomes of its writes, so every version answers UNKNOWN if the group is gone first.</summary>
     private static bool MetRemovalOfGroup(string reply) =>
-        (reply.StartsWith("UNKNOWN", StringComparison.Ordinal) && reply.Contains(" was removed before the leader ", StringComparison.Ordinal))
-        || (reply.StartsWith("CLUSTERDOWN", StringComparison.Ordinal) && reply.Contains(" was removed, and no leader ", StringComparison.Ordinal));
+        reply.StartsWith("UNKNOWN", StringComparison.Ordinal) && reply.Contains(" was removed before the leader ", StringComparison.Ordinal);
 }

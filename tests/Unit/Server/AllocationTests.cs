@@ -29,11 +29,8 @@ public sealed class AllocationTests
     /// <summary>Bytes for each request. On a slow disk, periodic work adds a few bytes; the smallest object has 24.</summary>
     private const double Most = 20;
 
-    /// <summary>
-    /// The same limit for three nodes, which also exchange heartbeats. On a slow machine one follows each write of a single caller, so eight
-    /// callers share them.
-    /// </summary>
-    private const double MostOfThree = 200;
+    /// <summary>The same limit for three nodes, which also exchange heartbeats. Several callers share those.</summary>
+    private const double MostOfThree = 400;
 
     /// <summary>
     /// Directory for the nodes; null if the system has no RAM disk with room. If a sync takes milliseconds, a round lasts a second, and the
@@ -43,7 +40,8 @@ public sealed class AllocationTests
 
     [Theory]
     [InlineData(1, 1, Most)]
-    [InlineData(3, 8, MostOfThree)]
+    [InlineData(3, 1, MostOfThree)]
+    [InlineData(3, 8, MostOfThree / 2)]
     public async Task Embedded_puts_and_gets_allocate_nothing(int nodes, int callers, double most)
     {
         await using var cluster = new TestCluster(nodes, Configure, RamDisk);
