@@ -87,20 +87,13 @@ public sealed class ShopTests : IDisposable
         await AllAnswerAsync(HttpStatusCode.OK);
     }
 
-    /// <summary>An instance that gets no answer in a second applies the limit alone, so a stall of the machine needs another attempt.</summary>
     private async Task RateLimitIsSharedAsync()
-    {
-        for (var attempt = 1; !await IsRateLimitSharedAsync(); attempt++)
-            Assert.True(attempt < 5, "the instances together grant more than the limit");
-    }
-
-    private async Task<bool> IsRateLimitSharedAsync()
     {
         var begin = RealTime.Now;
         var order = await PlaceAsync("tea");
         var answers = await Task.WhenAll(Enumerable.Range(0, 30).Select(i => _all[i % 3].SendAsync(HttpMethod.Put, order)));
         var refilled = (RealTime.Now - begin) / 1e9 / 2;
-        return 1 + answers.Count(a => a == HttpStatusCode.OK) <= 5 + Math.Ceiling(refilled);
+        Assert.InRange(1 + answers.Count(a => a == HttpStatusCode.OK), 1, 5 + (int)Math.Ceiling(refilled));
     }
 
     private async Task BadOrderWaitsForItsPriceAsync()
