@@ -2,10 +2,11 @@ using System.Globalization;
 
 namespace RaftKv.Samples.Shop;
 
-/// <summary>The section <c>Shop</c> of the configuration. A mistyped value reaches all instances at once, so it counts as absent.</summary>
+/// <summary>The section <c>Shop</c> of the configuration. A mistyped value reaches all instances at once, so it throws nothing.</summary>
 internal sealed class ShopSettings(IConfiguration configuration)
 {
-    public bool IsOpen => !bool.TryParse(configuration["Shop:IsOpen"], out var isOpen) || isOpen;
+    /// <summary>Any value but <c>true</c> closes the shop.</summary>
+    public bool IsOpen => configuration["Shop:IsOpen"] is not { } value || (bool.TryParse(value, out var isOpen) && isOpen);
 
     /// <summary>Time for which a cashier pretends to wait for a bank.</summary>
     public TimeSpan PaymentTime => TimeSpan.TryParse(configuration["Shop:PaymentTime"], CultureInfo.InvariantCulture, out var time)
