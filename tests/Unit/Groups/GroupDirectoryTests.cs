@@ -47,7 +47,7 @@ public sealed class GroupDirectoryTests : IDisposable
         _node.Run(10);
         _node.Shard.Remove(second, "the replica was moved");
         Assert.Equal(OperationStatus.Pending, waiting.Status);
-        _node.Shard.Remotes.Remove(2)!.EndAll("the group was removed");
+        _node.Shard.Remotes.Remove(2)!.OnGroupRemoved();
         Assert.Equal(OperationStatus.OutcomeUnknown, waiting.Status);
         Assert.Equal(long.MinValue, second.View.LeaseUntil);
         _node.DiskHangs = false;
@@ -59,5 +59,43 @@ public sealed class GroupDirectoryTests : IDisposable
         _node.Run(10);
         Assert.Equal(OperationStatus.Unavailable, late.Status);
         Assert.Null(_node.Shard.Context.Replicas.Find(2));
+    }
+
+    [Fact]
+    public void Requests_that_wait_for_a_leader_of_a_removed_group_go_back_to_their_router()
+    {
+        _node.Run(1000);
+        _node.Shard.Remove(_node.AddGroup(2), "the replica was moved");
+        var router = new RecordingRouter();
+        Operation[] waiting = [_node.Write("k", "1", group: 2), _node.Write("k", "2", group: 2), _node.Read("k", group: 2)];
+        foreach (var operation in waiting)
+            operation.Address(router, hash: 0);
+        _node.Run(10);
+        Assert.All(waiting, o => Assert.Equal(OperationStatus.Pending, o.Status));
+        _node.Shard.Remotes.Remove(2)!.OnGroupRemoved();
+        Assert.Equal(waiting, router.Rerouted);
+    }
+
+    private sealed class RecordingRouter : IKeyRouter
+    {
+        public List<Operation> Rerouted { get; } = [];
+
+        public int Partitions => 1;
+
+        public int Version => 0;
+
+        public KeyLayout? Layout => null;
+
+        public ulong HashOf(ReadOnlySpan<byte> key) => 0;
+
+        public PartitionRoute RouteOf(ulong hash) => new(2, 0);
+
+        public PartitionRoute RouteOfPartition(int index) => new(2, 0);
+
+        public bool TryReroute(Operation operation)
+        {
+            Rerouted.Add(operation);
+            return true;
+        }
     }
 }

@@ -91,7 +91,7 @@ internal sealed class ReplicaSet(NodeConfiguration configuration, GroupList list
             && map.Find(v.Group) is null))
         {
             Publish(directory => directory.Without(view.Group));
-            shard.Remotes.Remove(view.Group)?.EndAll($"group {view.Group} was removed");
+            shard.Remotes.Remove(view.Group)?.OnGroupRemoved();
         }
 
         if (ShardOf(NodeConfiguration.MetaGroup) == shard && shard.Context.Replicas.Find(NodeConfiguration.MetaGroup) is null)

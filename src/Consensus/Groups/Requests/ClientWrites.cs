@@ -262,11 +262,27 @@ internal sealed partial class ClientWrites : IProposer
         _opening.ResendIfOverdue(now);
     }
 
-    /// <summary>Completes all writes, because the node stops or the group is gone.</summary>
+    /// <summary>Completes all writes, because the node stops or the replica has halted.</summary>
     public void EndAll(string reason)
     {
         while (_outstanding.First is { } entry)
             CompleteWithoutAnswer(entry.Value, reason);
+    }
+
+    /// <summary>Completes all writes. Those that no leader has accepted go to the new groups of their partitions.</summary>
+    public void OnGroupRemoved()
+    {
+        while (_outstanding.First?.Value is { } operation)
+        {
+            if (operation.Attempts > 0)
+            {
+                CompleteWithoutAnswer(operation, $"group {operation.Group} was removed");
+                continue;
+            }
+
+            Remove(operation);
+            operation.CompleteWithoutGroup();
+        }
     }
 
     /// <summary>Callers reuse operations: when the entry is applied, the object may already stand for another write.</summary>

@@ -247,7 +247,15 @@ internal sealed class RemoteGroup : IGroupAccess
         return reads;
     }
 
-    /// <summary>The node stops, or the group is removed.</summary>
+    /// <summary>The group was removed, so its partitions have moved. Requests without an effect here go to their new groups.</summary>
+    public void OnGroupRemoved()
+    {
+        Writes.OnGroupRemoved();
+        foreach (var operation in TakeReads())
+            operation.CompleteWithoutGroup();
+    }
+
+    /// <summary>The node stops.</summary>
     public void EndAll(string reason)
     {
         Writes.EndAll(reason);
