@@ -458,7 +458,7 @@ public sealed class RaftCore
     public void TakeEffects(RaftEffects effects)
     {
         effects.Clear();
-        _state.Outbox.ReclaimLists();
+        _state.Outbox.Reclaim();
         _state.Leadership?.Replicator.Flush();
         if (_writtenState != HardState)
         {

@@ -14,7 +14,8 @@ namespace RaftKv.Consensus.Raft;
 public sealed class RaftEffects
 {
     /// <summary>
-    /// Messages to send at any time, in order for each peer. The core reuses those with entries for the next effects.
+    /// Messages to send at any time, in order for each peer. The core reuses appends, heartbeats and their responses, so the
+    /// messages are valid until the next effects are taken.
     /// </summary>
     public List<Message> Messages { get; } = [];
 

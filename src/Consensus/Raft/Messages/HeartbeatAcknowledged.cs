@@ -5,22 +5,22 @@ namespace RaftKv.Consensus.Raft.Messages;
 public sealed record HeartbeatAcknowledged : Message
 {
     /// <summary>SentAt of the heartbeat; <see cref="long.MinValue"/> if this response grants no lease.</summary>
-    public required long SentAtEcho { get; init; }
+    public required long SentAtEcho { get; set; }
 
     /// <summary>Confirmed read-index round; 0 for none.</summary>
-    public ulong ReadRound { get; init; }
+    public ulong ReadRound { get; set; }
 
     /// <summary>True if the follower has stopped its election timer.</summary>
-    public bool IsQuiesced { get; init; }
+    public bool IsQuiesced { get; set; }
 
-    public bool CanLead { get; init; }
+    public bool CanLead { get; set; }
 
     /// <summary>State hash of the follower at the latest comparison of replicas; none at feature level 0.</summary>
-    public StateMark StateMark { get; init; }
+    public StateMark StateMark { get; set; }
 
     /// <summary>See <see cref="OwnerState.StateRequest"/>.</summary>
-    public StateRequest StateRequest { get; init; }
+    public StateRequest StateRequest { get; set; }
 
     /// <summary>Number of voters that the follower is not connected to, up to 255. 0 at feature level 0.</summary>
-    public byte LostVoters { get; init; }
+    public byte LostVoters { get; set; }
 }

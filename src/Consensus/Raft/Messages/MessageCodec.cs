@@ -196,12 +196,8 @@ public static class MessageCodec
             {
                 From = from, To = to, Term = term, RejectedIndex = r.UInt64(), HintIndex = r.UInt64(), HintTerm = r.UInt64(), ReadRound = r.UInt64(),
             },
-            MessageKind.Heartbeat => new Heartbeat
-            {
-                From = from, To = to, Term = term, CommitIndex = r.UInt64(), SentAt = r.Int64(), LeaseDuration = r.Int64(),
-                ReadRound = r.UInt64(), Quiesce = r.Flag(), LastIndex = r.UInt64(), LogTime = r.Int64(),
-            },
-            MessageKind.HeartbeatAcknowledged => ReadHeartbeatAcknowledged(ref r, route),
+            MessageKind.Heartbeat => ReadHeartbeat(ref r, route, reused.Heartbeat),
+            MessageKind.HeartbeatAcknowledged => ReadHeartbeatAcknowledged(ref r, route, reused.Acknowledged),
             MessageKind.PreVoteRequest => new PreVoteRequest { From = from, To = to, Term = term, LastIndex = r.UInt64(), LastTerm = r.UInt64() },
             MessageKind.PreVoteResponse => new PreVoteResponse { From = from, To = to, Term = term, IsGranted = r.Flag() },
             MessageKind.VoteRequest => new VoteRequest
@@ -226,19 +222,24 @@ public static class MessageCodec
         };
     }
 
-    private static HeartbeatAcknowledged ReadHeartbeatAcknowledged(ref MessageReader r, Head route)
+    private static Heartbeat ReadHeartbeat(ref MessageReader r, Head route, Heartbeat message)
     {
-        var (from, to, term) = route;
-        var (sentAt, readRound, isQuiesced, canLead) = (r.Int64(), r.UInt64(), r.Flag(), r.Flag());
+        (message.From, message.To, message.Term) = route;
+        (message.CommitIndex, message.SentAt, message.LeaseDuration) = (r.UInt64(), r.Int64(), r.Int64());
+        (message.ReadRound, message.Quiesce, message.LastIndex, message.LogTime) = (r.UInt64(), r.Flag(), r.UInt64(), r.Int64());
+        return message;
+    }
+
+    private static HeartbeatAcknowledged ReadHeartbeatAcknowledged(ref MessageReader r, Head route, HeartbeatAcknowledged message)
+    {
+        (message.From, message.To, message.Term) = route;
+        (message.SentAtEcho, message.ReadRound, message.IsQuiesced, message.CanLead) = (r.Int64(), r.UInt64(), r.Flag(), r.Flag());
         // Earlier versions and feature levels end here, behind the mark or behind the request.
         var hasMark = r.Remaining >= 2 * sizeof(ulong);
-        return new HeartbeatAcknowledged
-        {
-            From = from, To = to, Term = term, SentAtEcho = sentAt, ReadRound = readRound, IsQuiesced = isQuiesced, CanLead = canLead,
-            StateMark = hasMark ? new StateMark(r.UInt64(), r.UInt64()) : default,
-            StateRequest = hasMark && r.Remaining > 0 ? (StateRequest)r.Byte() : StateRequest.None,
-            LostVoters = hasMark && r.Remaining > 0 ? r.Byte() : (byte)0,
-        };
+        message.StateMark = hasMark ? new StateMark(r.UInt64(), r.UInt64()) : default;
+        message.StateRequest = hasMark && r.Remaining > 0 ? (StateRequest)r.Byte() : StateRequest.None;
+        message.LostVoters = hasMark && r.Remaining > 0 ? r.Byte() : (byte)0;
+        return message;
     }
 
     private static AppendEntries? ReadAppendEntries(ref MessageReader r, Head route, ReusedMessages reused)

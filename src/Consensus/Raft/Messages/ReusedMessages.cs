@@ -15,6 +15,10 @@ public sealed class ReusedMessages
 
     internal AppendAccepted Accepted => field ??= new() { From = 0, To = 0, Term = 0, MatchIndex = 0 };
 
+    internal Heartbeat Heartbeat => field ??= new() { From = 0, To = 0, Term = 0, CommitIndex = 0, SentAt = 0 };
+
+    internal HeartbeatAcknowledged Acknowledged => field ??= new() { From = 0, To = 0, Term = 0, SentAtEcho = 0 };
+
     /// <summary>Releases the entries of the latest message and the frame that contains them.</summary>
     public void Clear()
     {

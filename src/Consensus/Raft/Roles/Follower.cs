@@ -169,15 +169,17 @@ internal sealed class Follower(RaftState state)
     public void RecycleAcknowledgement(AppendAccepted sent) => _reusable.Push(sent);
 
     /// <param name="sentAt">Send time of the heartbeat; <see cref="long.MinValue"/> if there was none.</param>
-    private void AnswerHeartbeat(ulong leader, long sentAt, ulong readRound) => state.SendInTerm(new HeartbeatAcknowledged
+    private void AnswerHeartbeat(ulong leader, long sentAt, ulong readRound)
     {
-        From = state.Self, To = leader, Term = state.Term, SentAtEcho = sentAt, ReadRound = readRound,
-        IsQuiesced = IsQuiescent,
-        CanLead = state.Owner.CanLead && state.CanCampaign,
-        StateMark = state.Owner.StateMark,
-        StateRequest = state.Owner.IsLeaderUpgraded ? state.Owner.StateRequest : StateRequest.None,
-        LostVoters = state.Owner.IsLeaderUpgraded ? (byte)Math.Min(state.LostVoters, byte.MaxValue) : (byte)0,
-    });
+        var response = state.Outbox.Heartbeats.RentResponse();
+        (response.From, response.To, response.Term) = (state.Self, leader, state.Term);
+        (response.SentAtEcho, response.ReadRound, response.IsQuiesced) = (sentAt, readRound, IsQuiescent);
+        response.CanLead = state.Owner.CanLead && state.CanCampaign;
+        response.StateMark = state.Owner.StateMark;
+        response.StateRequest = state.Owner.IsLeaderUpgraded ? state.Owner.StateRequest : StateRequest.None;
+        response.LostVoters = state.Owner.IsLeaderUpgraded ? (byte)Math.Min(state.LostVoters, byte.MaxValue) : (byte)0;
+        state.SendInTerm(response);
+    }
 
     /// <summary>
     /// Checks an entry of the leader's log against the committed entry here and withdraws if they differ. Entries

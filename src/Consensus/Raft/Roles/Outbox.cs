@@ -16,6 +16,8 @@ internal sealed class Outbox
     private LogContradiction? _contradiction;
     private bool _leadershipChanged;
 
+    public HeartbeatPool Heartbeats { get; } = new();
+
     public bool IsEmpty => _messages.Count == 0 && _afterDurable.Count == 0 && _reads.Count == 0 && _snapshotsToSend.Count == 0
         && _chunks.Count == 0 && _snapshotAnswers.Count == 0 && !_leadershipChanged && _contradiction is null;
 
@@ -39,7 +41,7 @@ internal sealed class Outbox
 
     public void LeadershipChanged() => _leadershipChanged = true;
 
-    /// <summary>Returns a list for the entries of one message. <see cref="ReclaimLists"/> takes it back.</summary>
+    /// <summary>Returns a list for the entries of one message. <see cref="Reclaim"/> takes it back.</summary>
     public List<LogEntry> RentList()
     {
         var list = _lists.TryPop(out var pooled) ? pooled : [];
@@ -47,9 +49,10 @@ internal sealed class Outbox
         return list;
     }
 
-    /// <summary>Reuses the lists of the previous effects, which have been carried out.</summary>
-    public void ReclaimLists()
+    /// <summary>Reuses the lists and heartbeats of the previous effects, which have been carried out.</summary>
+    public void Reclaim()
     {
+        Heartbeats.Reclaim();
         foreach (var list in _lent)
         {
             list.Clear();
@@ -61,6 +64,7 @@ internal sealed class Outbox
 
     public void MoveTo(RaftEffects effects)
     {
+        Heartbeats.OnHandedOut(_messages);
         Move(_messages, effects.Messages);
         Move(_afterDurable, effects.MessagesAfterDurable);
         Move(_reads, effects.ReadStates);

@@ -237,12 +237,12 @@ internal sealed class Replicator(RaftState state, ReadIndexRounds reads)
     private void SendHeartbeat(FollowerProgress progress)
     {
         progress.CommitSent = Math.Min(AnnouncedCommit, progress.MatchIndex);
-        state.SendInTerm(new Heartbeat
-        {
-            From = state.Self, To = progress.Id, Term = state.Term, CommitIndex = progress.CommitSent, SentAt = state.Now,
-            LeaseDuration = state.Options.LeaderLeaseDuration, ReadRound = reads.Round, Quiesce = AnnounceQuiescence,
-            LastIndex = state.Log.LastIndex, LogTime = state.LogTime,
-        });
+        var heartbeat = state.Outbox.Heartbeats.RentHeartbeat();
+        (heartbeat.From, heartbeat.To, heartbeat.Term) = (state.Self, progress.Id, state.Term);
+        (heartbeat.CommitIndex, heartbeat.LastIndex) = (progress.CommitSent, state.Log.LastIndex);
+        (heartbeat.SentAt, heartbeat.LeaseDuration, heartbeat.LogTime) = (state.Now, state.Options.LeaderLeaseDuration, state.LogTime);
+        (heartbeat.ReadRound, heartbeat.Quiesce) = (reads.Round, AnnounceQuiescence);
+        state.SendInTerm(heartbeat);
     }
 
     private void SendEntries(FollowerProgress progress)
