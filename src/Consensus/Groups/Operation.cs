@@ -203,13 +203,16 @@ public abstract class Operation
     /// <summary>Node for the group's lists of waiting operations. The operation owns it, so queueing allocates nothing.</summary>
     internal LinkedListNode<Operation> ListNode => field ??= new(this);
 
+    /// <summary>True if a router sends the operation again when a group does not hold its partition.</summary>
+    internal bool HasRouter => _router is not (null or FixedRoute);
+
     /// <summary>True if the sender finds the partition again when a group does not hold it.</summary>
     internal virtual bool CanPartitionMove => false;
 
     /// <summary>True if <see cref="HasRoom"/> needs the length of a read's result. Finding it costs a look-up.</summary>
     protected internal virtual bool NeedsResultLength => false;
 
-    private bool HasMoved => Result.Length > 0 && Result.Span[0] == (byte)ResultStatus.Moved;
+    private protected bool HasMoved => Result.Length > 0 && Result.Span[0] == (byte)ResultStatus.Moved;
 
     /// <summary>
     /// True if the caller has room for a result of this length. Without room, a read ends as Deferred and does not run;
@@ -368,7 +371,7 @@ public abstract class Operation
     /// </summary>
     internal void CompleteWithoutGroup()
     {
-        if (_router is null or FixedRoute && !CanPartitionMove)
+        if (!HasRouter && !CanPartitionMove)
             Complete(OperationStatus.Unavailable, $"there is no group {Group}");
         else
             CompleteAsMoved();

@@ -40,6 +40,26 @@ public sealed class GroupCatalogueTests
     }
 
     [Fact]
+    public async Task A_first_transaction_succeeds_with_routes_that_name_a_removed_group()
+    {
+        await using var cluster = new TestCluster(1);
+        var node = await cluster.StartAsync(0);
+        await node.FirstReady;
+        var group = await node.Groups.AddAsync(weight: 2);
+        var tenant = await node.Tenants.CreateAsync("orders", new() { Partitions = 8 });
+        Assert.InRange((await node.Groups.DescribeAsync(group)).Partitions!.Value, 1, 7);
+        await tenant.PutAsync("k0", "old");
+        await node.Groups.RemoveAsync(group);
+        await tenant.TransactAsync(tx =>
+        {
+            for (var i = 0; i < 100; i++)
+                tx.Put($"k{i}", "new");
+            return Task.CompletedTask;
+        });
+        Assert.Equal("new", (await tenant.GetAsync("k0"))?.Text);
+    }
+
+    [Fact]
     public async Task A_fourth_node_gets_its_share_of_the_replicas_and_replaces_a_lost_node()
     {
         await using var cluster = new TestCluster(3, o => (o.Groups, o.ReplaceLostNodesAfter) = (8, TimeSpan.FromSeconds(1)));

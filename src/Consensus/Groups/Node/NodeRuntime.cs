@@ -260,12 +260,13 @@ public sealed partial class NodeRuntime : IOperationExecutor, ITransportHandler,
         operation.Begin(this);
         if (operation.Route == PartitionRoute.Unknown)
             operation.CompleteAsMoved();
-        else if (!_replicas.Directory.TryGet(operation.Group, out var entry))
+        // Earlier requests for a removed group may still wait in its shard, and must reach their router first.
+        else if (!operation.HasRouter && !_replicas.Directory.TryGet(operation.Group, out _))
             operation.CompleteWithoutGroup();
         else if (_isRefusing)
             operation.Complete(OperationStatus.Unavailable, StopReason!);
         else
-            entry.Shard.Inbox.Post(operation);
+            _shards[NodeConfiguration.ShardOf(operation.Group, _shards.Length)].Inbox.Post(operation);
     }
 
     public bool TryReadLocal(PartitionRoute route, ReadOnlySpan<byte> key, PooledBuffer value, out bool found, out RecordHeader header)

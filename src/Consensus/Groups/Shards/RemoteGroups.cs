@@ -37,8 +37,8 @@ internal sealed class RemoteGroups(ShardContext context)
     {
         // The removed replica's leader is kept, but not its log time, which the leader reports anew. If the replica
         // knew no leader, its term does not count either: it may have been a candidate, with a term ahead of the
-        // group's.
-        var leaderCache = replica is { Leader: not 0 }
+        // group's. A removed group gets no further request, because the outcome of a write would become unknown.
+        var leaderCache = replica is { Leader: not 0 } && context.Groups.Find(group) is not null
             ? new LeaderCache(replica.Leader == replica.Node ? 0 : replica.Leader, replica.Core.Term) : null;
         var remote = new RemoteGroup(context, group, replica?.Writes, leaderCache);
         _groups.Add(group, remote);

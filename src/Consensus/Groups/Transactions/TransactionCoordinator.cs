@@ -32,12 +32,16 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
     /// <summary>Maximum number of passes of a read-only transaction without locks.</summary>
     private const int MaxPasses = 3;
 
+    /// <summary>Number of times that the routes are refreshed because they name a group that this node does not know.</summary>
+    private const int MaxMissingGroups = 3;
+
     private readonly Queue<IKeyRouter> _routersToRefresh = [];
     private List<TransactionPart> _parts = [];
     private List<Participant> _participants = [];
     private int _pendingAnswers;
     private long _retryPause;
     private int _passes;
+    private int _missingGroups;
     private string? _conflict;
 
     // After a conflict the groups are asked one after the other, in the order of their numbers. Each group lets the
@@ -195,7 +199,11 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
     {
         if (votes is null)
         {
-            Finish(OperationStatus.Unavailable, refusal);
+            // The routes may be older than the group's removal. New routes that name an unknown group would not change soon.
+            if (refusal == TransactionSessions.NoGroup && ++_missingGroups <= MaxMissingGroups)
+                RefreshRoutes();
+            else
+                Finish(OperationStatus.Unavailable, refusal);
             return;
         }
 

@@ -13,6 +13,9 @@ namespace RaftKv.Consensus.Groups.Transactions;
 /// </remarks>
 internal sealed class TransactionSessions(IOperationExecutor executor)
 {
+    /// <summary>Reason of a refusal after which the caller should refresh its routes.</summary>
+    public const string NoGroup = "a group of the transaction's keys was removed, or is not yet known to this node";
+
     /// <summary>
     /// Maximum distance between the oldest outstanding vote of a session and the newest one. A group remembers the
     /// results of the last 65,536 requests of a session, and the outcome of an older vote could not be found out.
@@ -166,6 +169,8 @@ internal sealed class TransactionSessions(IOperationExecutor executor)
 
     private sealed class Opening(TransactionSessions owner, IOperationExecutor executor, uint group, long deadline) : Operation
     {
+        internal override bool CanPartitionMove => true;
+
         public void Start()
         {
             (Kind, Route, Deadline) = (OperationKind.Write, new PartitionRoute(group, 0), deadline);
@@ -175,11 +180,12 @@ internal sealed class TransactionSessions(IOperationExecutor executor)
 
         protected internal override void OnCompleted()
         {
-            var isDone = Status == OperationStatus.Completed;
+            var isDone = Status == OperationStatus.Completed && !HasMoved;
+            var reason = HasMoved ? NoGroup : Reason;
             var number = isDone ? new CommandResult(Result.Span).Revision : 0;
             Command.Dispose();
             Result.Dispose();
-            owner.OnOpened(group, number, isDone ? null : new Refusal(Reason, executor.Now >= deadline));
+            owner.OnOpened(group, number, isDone ? null : new Refusal(reason, executor.Now >= deadline));
         }
     }
 }

@@ -27,6 +27,6 @@ public class HeartbeatResponseTests() : CoreFixture(new RaftOptions { Self = 3 }
     protected override void OnSent(Message message)
     {
         if (message is HeartbeatAcknowledged answer)
-            _answers.Add(answer);
+            _answers.Add(answer with { });
     }
 }
