@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
 using System.Reflection;
 
@@ -63,7 +64,8 @@ internal sealed class SettingAttribute(string description) : Attribute
     };
 
     /// <summary>Returns the declaration of a property.</summary>
-    public static SettingAttribute Of(Type type, string property) => type.GetProperty(property)!.GetCustomAttribute<SettingAttribute>()!;
+    public static SettingAttribute Of([DynamicallyAccessedMembers(DynamicallyAccessedMemberTypes.PublicProperties)] Type type, string property) =>
+        type.GetProperty(property)!.GetCustomAttribute<SettingAttribute>()!;
 
     /// <summary>Throws if a value is out of range.</summary>
     /// <exception cref="ArgumentOutOfRangeException">One sentence that names the option, the value and the range.</exception>

@@ -128,9 +128,9 @@ internal static partial class CommandLineRoot
 
     /// <summary>Returns the method that threw an exception.</summary>
     private static string PlaceOf(Exception e) =>
-        new StackTrace(e).GetFrames().Select(f => f.GetMethod())
-        .FirstOrDefault(m => m?.DeclaringType?.FullName?.StartsWith("RaftKv.", StringComparison.Ordinal) == true) is { } method
-        ? $" in {method.DeclaringType!.FullName}.{method.Name}" : "";
+        new StackTrace(e).GetFrames().Select(DiagnosticMethodInfo.Create)
+        .FirstOrDefault(m => m?.DeclaringTypeName?.StartsWith("RaftKv.", StringComparison.Ordinal) == true) is { } method
+        ? $" in {method.DeclaringTypeName}.{method.Name}" : "";
 
     /// <summary>
     /// Describes the first error. The library reports a missing command even if one was mistyped, and does not list the

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.Text.Json;
+using System.Text.Json.Serialization;
 using RaftKv.Engine;
 using RaftKv.Engine.Encryption;
 using RaftKv.Engine.Io;
@@ -12,8 +13,6 @@ namespace RaftKv.Server.Cli;
 
 internal static class DoctorCommand
 {
-    private static readonly JsonSerializerOptions Json = new(JsonSerializerDefaults.Web) { WriteIndented = true };
-
     public static Command Create()
     {
         var directory = new Argument<string>("DIR") { Description = "Data directory of a stopped node, a copy of one, or a directory of several" };
@@ -69,7 +68,8 @@ internal static class DoctorCommand
             using (var progress = new Progress())
                 reports.AddRange(directories.Select(d => DirectoryInspection.Run(files, d, master, step => progress.Report($"{d}: {step}"))));
             if (json)
-                Console.Out.WriteLine(JsonSerializer.Serialize(reports is [var one] ? one : (object)reports, Json));
+                Console.Out.WriteLine(reports is [var one] ? JsonSerializer.Serialize(one, DoctorJson.Default.DirectoryReport)
+                    : JsonSerializer.Serialize(reports, DoctorJson.Default.ListDirectoryReport));
             else
                 reports.ForEach(Show);
             return reports.TrueForAll(r => r.IsSound) ? ExitCode.Ok : ExitCode.Failed;
@@ -132,3 +132,7 @@ internal static class DoctorCommand
 
     private static void Write(string line) => Console.Out.WriteLine(PrintableText.Of(line));
 }
+
+[JsonSourceGenerationOptions(JsonSerializerDefaults.Web, WriteIndented = true)]
+[JsonSerializable(typeof(List<DirectoryReport>))]
+internal sealed partial class DoctorJson : JsonSerializerContext;

@@ -1,4 +1,5 @@
 using System.CommandLine;
+using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
 using System.Reflection;
 using System.Text.Json;
@@ -140,8 +141,9 @@ internal sealed class Setting
         range?.Replace(" or ", ", ", StringComparison.Ordinal).Split(", ") is { } words && !words.Any(w => w.Contains(' ', StringComparison.Ordinal))
             ? words : [];
 
-    private static IEnumerable<Setting> Of(object defaults) =>
-        from property in defaults.GetType().GetProperties().OrderBy(p => p.MetadataToken)
+    private static IEnumerable<Setting> Of<[DynamicallyAccessedMembers(DynamicallyAccessedMemberTypes.PublicProperties)] T>(T defaults)
+        where T : class =>
+        from property in typeof(T).GetProperties()
         let declared = property.GetCustomAttribute<SettingAttribute>()
         where declared is not null
         select new Setting(property, declared, defaults);

@@ -136,9 +136,9 @@ internal sealed class OpenApiDocument
         : RouteRights.Of(endpoint, endpoint.Metadata.GetRequiredMetadata<IHttpMethodMetadata>().HttpMethods[0]) switch
         {
             RouteAccess.None => [],
-            RouteAccess.Administrator => [new JsonObject(), Requirement(AdministratorsToken)],
-            RouteAccess.Metrics => [new JsonObject(), Requirement(MetricsToken), Requirement(AdministratorsToken)],
-            _ => [new JsonObject(), Requirement(TenantsToken), Requirement(AdministratorsToken)],
+            RouteAccess.Administrator => new(new JsonObject(), Requirement(AdministratorsToken)),
+            RouteAccess.Metrics => new(new JsonObject(), Requirement(MetricsToken), Requirement(AdministratorsToken)),
+            _ => new(new JsonObject(), Requirement(TenantsToken), Requirement(AdministratorsToken)),
         };
 
     /// <summary>Returns the path without the constraints of its parameters.</summary>

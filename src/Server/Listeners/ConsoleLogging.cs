@@ -9,8 +9,8 @@ internal static class ConsoleLogging
     public static void Add(ILoggingBuilder logging, LogLevel level, bool isJson)
     {
         logging.ClearProviders();
-        logging.AddConsole(o => o.FormatterName = isJson ? ConsoleFormatterNames.Json : LineFormatter.FormatterName)
-            .AddConsoleFormatter<LineFormatter, ConsoleFormatterOptions>();
+        logging.AddConsole(o => o.FormatterName = isJson ? ConsoleFormatterNames.Json : LineFormatter.FormatterName);
+        logging.Services.AddSingleton<ConsoleFormatter, LineFormatter>();
         logging.Services.Configure<JsonConsoleFormatterOptions>(o => (o.UseUtcTimestamp, o.TimestampFormat) = (true, "yyyy-MM-ddTHH:mm:ss.fffZ"));
         logging.Services.Configure<ConsoleLoggerOptions>(o =>
         {

@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using System.Numerics;
 using System.Reflection;
 using System.Runtime.CompilerServices;
@@ -100,6 +101,7 @@ internal sealed class PageSupply
     }
 
     /// <summary>Creates a page as FASTER does: pinned, zeroed and aligned to the blocks of the device.</summary>
+    [UnconditionalSuppressMessage("Trimming", "IL2072", Justification = "FasterInternals lists the type.")]
     private unsafe void Prepare()
     {
         byte[] page;
@@ -124,6 +126,7 @@ internal sealed class PageSupply
     /// <summary>Members of the queue in FASTER's <c>OverflowPool&lt;PageUnit&gt;</c>.</summary>
     private sealed record PoolMembers(PropertyInfo Count, MethodInfo Enqueue, FieldInfo Value, FieldInfo Pointer)
     {
+        [UnconditionalSuppressMessage("Trimming", "IL2075", Justification = "FasterInternals lists the members.")]
         public static PoolMembers? Of(object pool)
         {
             var type = pool.GetType();
