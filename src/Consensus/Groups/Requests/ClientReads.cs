@@ -170,11 +170,13 @@ internal sealed class ClientReads
         return true;
     }
 
-    /// <summary>The leader has changed or a connection broke: reads that were forwarded to another node start again.</summary>
+    /// <summary>The leader has changed or a connection broke: reads that wait for another node start again.</summary>
     public void RequeueUnlessSentTo(ulong leader)
     {
         _forwardNotBefore = long.MinValue;
         _forwarded.TakeUnlessSentTo(leader, _newReads);
+        foreach (var round in _rounds)
+            round.HasLostLeader = true;
     }
 
     /// <summary>Serves the reads whose index is applied, restarts refused ones, and repeats unanswered requests.</summary>
@@ -214,8 +216,8 @@ internal sealed class ClientReads
                 var isLate = round.Index != 0 && now - round.Since >= _replica.Configuration.OverdueAfter(ForwardAfter);
                 if (isLate || _replica.RefusalOfProposals is not null)
                     ForwardOrRefuse(round, now);
-                if (round.Operations.Count > 0 && round.Index == 0 && now >= round.ResendAt)
-                    RepeatReadIndex(round, now);
+                if (round.Operations.Count > 0 && round.Index == 0)
+                    RepeatReadIndexIfDue(round, now);
                 _rounds.Enqueue(round);
             }
         }
@@ -531,8 +533,15 @@ internal sealed class ClientReads
     }
 
     /// <summary>Sends the read index request again, with the same context, so that a late answer still counts.</summary>
-    private void RepeatReadIndex(ReadIndexRound round, long now)
+    private void RepeatReadIndexIfDue(ReadIndexRound round, long now)
     {
+        if (now < round.ResendAt)
+        {
+            // A new leader is asked as soon as it can answer.
+            round.HasLostLeader = round.HasLostLeader && _core.ReadIndex(round.Context, now) != ReadIndexStatus.Pending;
+            return;
+        }
+
         Sometimes.Reached(Sometimes.ReadAskedAgain);
         round.OnResent(now);
         if (_core.ReadIndex(round.Context, now) != ReadIndexStatus.Pending)
@@ -560,6 +569,9 @@ internal sealed class ClientReads
         public ulong Index { get; set; }
 
         public bool IsRefused { get; set; }
+
+        /// <summary>True if the leader that was asked may not answer, and no other has been asked since.</summary>
+        public bool HasLostLeader { get; set; }
 
         public void OnResent(long now)
         {
