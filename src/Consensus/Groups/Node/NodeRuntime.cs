@@ -261,7 +261,7 @@ public sealed partial class NodeRuntime : IOperationExecutor, ITransportHandler,
         if (operation.Route == PartitionRoute.Unknown)
             operation.CompleteAsMoved();
         // Earlier requests for a removed group may still wait in its shard, and must reach their router first.
-        else if (!operation.HasRouter && !_replicas.Directory.TryGet(operation.Group, out _))
+        else if (!_replicas.Directory.TryGet(operation.Group, out _) && !(operation.HasRouter && Groups.IsRemoved(operation.Group)))
             operation.CompleteWithoutGroup();
         else if (_isRefusing)
             operation.Complete(OperationStatus.Unavailable, StopReason!);
