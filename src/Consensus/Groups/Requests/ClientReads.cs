@@ -81,7 +81,7 @@ internal sealed class ClientReads
 
     public bool HasNewReads => _newReads.Count > 0;
 
-    /// <summary>True if reads that could be served wait for another turn.</summary>
+    /// <summary>True if reads that could be served, or their request to a new leader, wait for another turn.</summary>
     public bool HasLeftOver { get; private set; }
 
     public bool HasReads => HasReadsBesideWatches || _parked.Watches.HasWatches;
@@ -538,7 +538,8 @@ internal sealed class ClientReads
         if (now < round.ResendAt)
         {
             // A new leader is asked as soon as it can answer.
-            round.HasLostLeader = round.HasLostLeader && _core.ReadIndex(round.Context, now) != ReadIndexStatus.Pending;
+            if (round.HasLostLeader && _core.ReadIndex(round.Context, now) == ReadIndexStatus.Pending)
+                (round.HasLostLeader, HasLeftOver) = (false, true);
             return;
         }
 
