@@ -274,7 +274,8 @@ internal sealed partial class ClientWrites : IProposer
     {
         while (_outstanding.First?.Value is { } operation)
         {
-            if (operation.Attempts > 0)
+            // A session in a removed group has no effect, also if it was opened.
+            if (operation.Attempts > 0 && CommandEnvelope.Kind(operation.Command.Span) != CommandKind.OpenSession)
             {
                 CompleteWithoutAnswer(operation, $"group {operation.Group} was removed");
                 continue;
