@@ -66,6 +66,7 @@ internal sealed class ClientReads
     // Reads that wait for a transaction. Their read index is confirmed, so they can be served when the transaction has ended.
     private List<Operation> _heldReads = [];
     private ulong _contextAtStart, _lastContext;
+    private bool _wasRefused;
     private long _forwardNotBefore = long.MinValue;
 
     public ClientReads(IReplicaAccess replica, ShardContext context, DiskReads disk)
@@ -81,7 +82,7 @@ internal sealed class ClientReads
 
     public bool HasNewReads => _newReads.Count > 0;
 
-    /// <summary>True if reads that could be served, or their request to a new leader, wait for another turn.</summary>
+    /// <summary>True if reads that could be served, or their request for a read index, wait for another turn.</summary>
     public bool HasLeftOver { get; private set; }
 
     public bool HasReads => HasReadsBesideWatches || _parked.Watches.HasWatches;
@@ -132,6 +133,8 @@ internal sealed class ClientReads
         if (_core.ReadIndex(context, now) != ReadIndexStatus.Pending)
             return;
         _lastContext = context;
+        // After a refusal the request leaves with the next message or sweep, because the node would refuse again at once.
+        HasLeftOver |= !_wasRefused;
         var operations = _spare.TryPop(out var spare) ? spare : [];
         operations.AddRange(_newReads);
         _newReads.Clear();
@@ -183,7 +186,7 @@ internal sealed class ClientReads
     public void ServeApplied(long now)
     {
         var applied = _machine.Applied.Index;
-        HasLeftOver = false;
+        HasLeftOver = _wasRefused = false;
         ServeReady();
         _forwarded.ResendOverdue(now);
         for (var count = _rounds.Count; count > 0; count--)
@@ -204,6 +207,7 @@ internal sealed class ClientReads
             else if (round.IsRefused)
             {
                 Sometimes.Reached(Sometimes.ReadRefusedAndAskedAgain);
+                _wasRefused = true;
                 _newReads.AddRange(round.Operations);
                 Recycle(round);
             }
@@ -545,7 +549,9 @@ internal sealed class ClientReads
 
         Sometimes.Reached(Sometimes.ReadAskedAgain);
         round.OnResent(now);
-        if (_core.ReadIndex(round.Context, now) != ReadIndexStatus.Pending)
+        if (_core.ReadIndex(round.Context, now) == ReadIndexStatus.Pending)
+            HasLeftOver = true;
+        else
             round.IsRefused = true;
     }
 
