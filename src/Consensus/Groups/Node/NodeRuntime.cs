@@ -260,8 +260,8 @@ public sealed partial class NodeRuntime : IOperationExecutor, ITransportHandler,
         operation.Begin(this);
         if (operation.Route == PartitionRoute.Unknown)
             operation.CompleteAsMoved();
-        // Earlier requests for a removed group may still wait in its shard, and must reach their router first.
-        else if (!_replicas.Directory.TryGet(operation.Group, out _) && !(operation.HasRouter && Groups.IsRemoved(operation.Group)))
+        // Earlier requests for a new or removed group may wait in its shard, so later ones take the same way.
+        else if (!operation.HasRouter && !_replicas.Directory.TryGet(operation.Group, out _))
             operation.CompleteWithoutGroup();
         else if (_isRefusing)
             operation.Complete(OperationStatus.Unavailable, StopReason!);

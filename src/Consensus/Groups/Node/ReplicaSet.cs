@@ -87,11 +87,11 @@ internal sealed class ReplicaSet(NodeConfiguration configuration, GroupList list
             Publish(directory => directory.With(shard, shard.Remotes.Find(replica.Group)!.View));
         }
 
-        foreach (var view in _directory.Views.Where(v => v.Group != NodeConfiguration.MetaGroup && ShardOf(v.Group) == shard
-            && map.Find(v.Group) is null))
+        // Requests may wait for a group that only a later list has.
+        foreach (var group in shard.Remotes.Numbers.Where(g => map.Find(g) is null && (map.IsRemoved(g) || _directory.TryGet(g, out _))).ToList())
         {
-            Publish(directory => directory.Without(view.Group));
-            shard.Remotes.Remove(view.Group)?.OnGroupRemoved();
+            Publish(directory => directory.Without(group));
+            shard.Remotes.Remove(group)!.OnGroupRemoved();
         }
 
         if (ShardOf(NodeConfiguration.MetaGroup) == shard && shard.Context.Replicas.Find(NodeConfiguration.MetaGroup) is null)
@@ -100,8 +100,8 @@ internal sealed class ReplicaSet(NodeConfiguration configuration, GroupList list
         {
             if (IsOnThisNode(group.Number) && shard.Context.Replicas.Find(group.Number) is null)
                 Add(shard, group.Number, group.FirstVoters, isRunning);
-            else if (!IsOnThisNode(group.Number) && shard.Remotes.Find(group.Number) is null)
-                Publish(directory => directory.With(shard, shard.Remotes.Add(group.Number).View));
+            else if (!IsOnThisNode(group.Number) && !_directory.TryGet(group.Number, out _))
+                Publish(directory => directory.With(shard, (shard.Remotes.Find(group.Number) ?? shard.Remotes.Add(group.Number)).View));
         }
 
         shard.Remotes.Publish();

@@ -273,6 +273,9 @@ internal sealed class RemoteGroup : IGroupAccess
 
     private void OnHint(ulong peer, in LeaderHint hint)
     {
+        // Callers cannot get the log time of a group that is not in the list yet, so nothing is forwarded.
+        if (_context.Groups.Find(Group) is null)
+            return;
         var before = ForwardTarget;
         LeaderCache.Update(peer, hint, Node, Now);
         // While no new leader is known, requests stay with the old one: it still declines them, and a write that was

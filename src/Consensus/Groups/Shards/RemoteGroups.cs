@@ -5,11 +5,14 @@ using RaftKv.Consensus.Groups.Turns;
 namespace RaftKv.Consensus.Groups.Shards;
 
 /// <summary>
-/// Groups of a shard that its node has no replica of. Requests for them go to other nodes. Used by the shard's thread.
+/// Groups of a shard that its node has no replica of. Requests for them go to other nodes, or wait if the node's list of groups does not
+/// have the group yet. Used by the shard's thread.
 /// </summary>
 internal sealed class RemoteGroups(ShardContext context)
 {
     private readonly Dictionary<uint, RemoteGroup> _groups = [];
+
+    public IEnumerable<uint> Numbers => _groups.Keys;
 
     /// <summary>True if callers wait for any of these groups.</summary>
     public bool HasRequests
@@ -26,7 +29,7 @@ internal sealed class RemoteGroups(ShardContext context)
         }
     }
 
-    /// <summary>Returns a group; null if this node has a replica of it, or does not know it.</summary>
+    /// <summary>Returns a group; null if this node has a replica of it, or has not heard of it.</summary>
     public RemoteGroup? Find(uint group) => _groups.GetValueOrDefault(group);
 
     /// <summary>

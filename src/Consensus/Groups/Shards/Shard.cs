@@ -358,6 +358,11 @@ internal sealed partial class Shard : IWalCompletion
         {
             remote.EnqueueRequest(operation);
         }
+        else if (operation.HasRouter && !Context.Groups.IsRemoved(operation.Group))
+        {
+            // The tenant's record is newer than this node's list of groups. In the router, later requests would overtake this one.
+            Remotes.Add(operation.Group).EnqueueRequest(operation);
+        }
         else
         {
             operation.CompleteWithoutGroup();

@@ -2,6 +2,8 @@ using System.Globalization;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Turns;
 using RaftKv.Consensus.Raft;
+using RaftKv.Consensus.Tenants;
+using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Tests.Jepsenish.Simulation.Machines;
 using RaftKv.Tests.Jepsenish.Workloads;
 using Xunit;
@@ -64,6 +66,50 @@ public sealed class GroupTests
         Stage.Tell(away, after);
         stage.Until(() => !Stage.Holds(away, 2) && Stage.Holds(away, 3), "it follows the catalogue");
         Stage.Assert(stage.AskUntilDone(away, 3, "GET", "third").Text == "49", "it does not serve what was written while it was away");
+    });
+
+    /// <summary>A tenant's record can name a group before the node has read the list of groups.</summary>
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void Writes_keep_their_order_while_a_node_learns_of_their_group(bool getsReplica) => Stage.Play(Stage.Nodes(3), stage =>
+    {
+        var late = stage.Others(stage.AwaitLeader(0))[0];
+        var others = stage.Others(late);
+        var map = GroupMap.CreateFirst(1, 3).With(DataGroup.New(2, 1, getsReplica ? [1, 2, 3] : [.. others.Select(m => m.Number)]));
+        var keys = RoutesToGroup(stage, late, 2);
+        var first = stage.Write(late, "k", "first", keys);
+        foreach (var machine in others)
+            Stage.Tell(machine, map);
+        stage.AskUntilDone(others[0], 2, "SET", "other", "1");
+        Stage.Assert(!first.IsCompleted, "the write does not wait for the list of groups");
+
+        Stage.Tell(late, map);
+        stage.Until(() => late.Process!.Node.Runtime.Views.Any(v => v.Group == 2), "it knows the group");
+        var second = stage.Write(late, "k", "second", keys);
+        stage.Until(() => first.IsCompleted && second.IsCompleted, "the writes end");
+        Stage.Assert(first.Result!.Status == OperationStatus.Completed, $"the first write failed: {first.Result.Reason}");
+        Stage.Assert(stage.Read(late, 2, "k") == "second", "the second write has overtaken the first");
+    });
+
+    [Fact]
+    public void A_write_for_a_group_that_came_and_went_unnoticed_follows_its_partition() => Stage.Play(Stage.Nodes(3), stage =>
+    {
+        var machine = stage.AwaitLeader();
+        var write = stage.Write(machine, "k", "1", RoutesToGroup(stage, machine, 2));
+        RoutesToGroup(stage, machine, 1);
+        TellAll(stage, GroupMap.CreateFirst(1, 3).With(DataGroup.New(2, 1, [1, 2, 3])).Without(2));
+        stage.Until(() => write.IsCompleted, "the write ends");
+        Stage.Assert(stage.Read(machine, 1, "k") == "1", $"the write had no effect: {write.Result!.Reason}");
+    });
+
+    [Fact]
+    public void A_write_for_a_group_that_stays_unknown_ends_without_effect() => Stage.Play(Stage.Nodes(3), stage =>
+    {
+        var machine = stage.AwaitLeader();
+        var write = stage.Write(machine, "k", "1", RoutesToGroup(stage, machine, 2));
+        stage.Until(() => write.IsCompleted, "the write ends");
+        Stage.Assert(write.Result!.Status == OperationStatus.Unavailable, $"its outcome is {write.Result.Status}");
     });
 
     [Fact]
@@ -404,6 +450,14 @@ public sealed class GroupTests
         stage.Until(() => host.HasReadGroups(node), $"{leader.Name} hears that node {node} has read the groups");
         var result = stage.Change(leader, 2, [(ConfigurationStep.AddLearner, node)]);
         Stage.Assert(result.Status == OperationStatus.Completed, $"node {node} gets no replica: {result.Reason}");
+    }
+
+    /// <summary>Records a tenant whose keys are partition 0 of a group, and returns a node's routes for it.</summary>
+    private static TenantRoutes RoutesToGroup(Stage stage, Machine machine, uint group)
+    {
+        var record = new TenantRecord { Id = 7, InitialPartitionCount = 1, Partitions = [new TenantPartition(0, group)] };
+        stage.Execute(stage.AwaitLeader(0), PartitionRoute.Catalogue, into => PutCommand.Encode(into, TenantRecord.KeyOf("orders"), record.Write()));
+        return new TenantRoutes(machine.Process!.Node.Runtime, "orders", record);
     }
 
     private static long Number(RespReply reply) => long.Parse(reply.Text!, CultureInfo.InvariantCulture);

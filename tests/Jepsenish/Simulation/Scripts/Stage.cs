@@ -388,6 +388,16 @@ internal sealed class Stage
             OperationKind.Write, into => PutCommand.Encode(into, name, System.Text.Encoding.UTF8.GetBytes(value)), timeout: 5 * Second);
     }
 
+    /// <summary>Returns the value that <see cref="Write"/> has left, or an empty text. Neither is part of the clients' history.</summary>
+    public string Read(Machine machine, uint group, string key)
+    {
+        var read = SimulatedOperation.AskAsync(_cluster, machine.Process!, new PartitionRoute(group, 0), OperationKind.Read,
+            into => GetCommand.Encode(into, System.Text.Encoding.UTF8.GetBytes(key)));
+        Until(() => read.IsCompleted, "the read ends");
+        Assert(read.Result is not null, "the read has failed");
+        return System.Text.Encoding.UTF8.GetString(new CommandResult(read.Result).Value);
+    }
+
     private sealed class SkipOperation : Operation
     {
         protected internal override void OnCompleted()
