@@ -6,6 +6,7 @@ namespace RaftKv.Engine.Store;
 /// Number and digest of keys that belong into a backup, with their expiry times and the lengths of their values. An index of keys has all of
 /// this in memory, so the digest needs no records. It does not depend on the order of the keys. Finds faults, not forgeries.
 /// </summary>
+/// <remarks>A digest of values would make each backup read all of them, or each write read the value that it replaces.</remarks>
 /// <param name="Keys">Number of keys.</param>
 /// <param name="Sum">Sum of one hash for each key.</param>
 public readonly record struct KeysDigest(long Keys, ulong Sum)

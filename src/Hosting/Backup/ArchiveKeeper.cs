@@ -9,6 +9,9 @@ namespace RaftKv.Hosting.Backup;
 /// Several nodes can share a directory; each keeps its own chains, and removes no others. Errors are logged once and never disturb clients.
 /// Invariant: every moment within <see cref="ArchiveOptions.Keep"/> can be restored, also after a failed removal (<c>ArchiveKeeperTests</c>).
 /// </summary>
+/// <remarks>
+/// The archive has no log entries: they would take as many bytes as clients write, and a restore would have to run the state machine.
+/// </remarks>
 internal sealed partial class ArchiveKeeper(ArchiveOptions options, IFileSystem files, string node, ClusterBackup backup, ILogger logger)
 {
     /// <summary>Maximum number of increments after a full backup: a day with the default interval. A restore opens all of their files.</summary>

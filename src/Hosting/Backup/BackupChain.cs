@@ -12,6 +12,7 @@ namespace RaftKv.Hosting.Backup;
 /// they have the same order of partitions and keys. Not thread-safe.
 /// Invariant: the result equals a full backup of the same moment (<c>BackupChainProperties</c>).
 /// </summary>
+/// <remarks>It needs a descriptor and a piece in memory for each file.</remarks>
 internal sealed class BackupChain : IDisposable
 {
     private readonly List<ChainFile> _files = [];

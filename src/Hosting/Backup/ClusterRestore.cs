@@ -21,6 +21,7 @@ namespace RaftKv.Hosting.Backup;
 /// Before step 4, a failure removes everything. If this node stops, the leader of the meta group removes or completes the restore
 /// (<see cref="RestoreKeeper"/>).
 /// </summary>
+/// <remarks>It does not write like a client: that would change revisions and expiry times, meet quotas, and show half of a tenant.</remarks>
 internal sealed class ClusterRestore(IOperationExecutor executor, TenantDirectory tenants, TimeSpan timeout)
 {
     /// <summary>Distance between the last revision of this cluster and the first one of the new tenants. Other tenants grow meanwhile.</summary>

@@ -12,6 +12,8 @@ namespace RaftKv.Hosting.Node;
 /// node has all states again.
 /// </summary>
 /// <remarks>
+/// A group without a state needs no mark on disk: the log's start and the store's position show it, also to earlier versions, which refuse the
+/// directory.
 /// Invariant: a store is replaced only if the log was opened, and each of its groups has a replica on another node (DamagedStoreTests).
 /// </remarks>
 internal sealed class DamagedStores(OpenNode open, IFileSystem files, ILogger logger) : IKeeper

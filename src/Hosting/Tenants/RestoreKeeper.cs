@@ -5,6 +5,7 @@ namespace RaftKv.Hosting.Tenants;
 /// <summary>
 /// Ends restores whose node has stopped or lost its connection, and removes what they have written. Runs on the leader of the meta group.
 /// </summary>
+/// <remarks>It first marks the restore's record, so a slow restore cannot commit.</remarks>
 internal sealed class RestoreKeeper(TenantDirectory tenants) : IKeeper
 {
     /// <summary>Time in nanoseconds after which a restore that does not renew its record has ended.</summary>

@@ -4,6 +4,7 @@ namespace RaftKv.Consensus.Groups.Clock;
 /// Clocks of one moment, stored in the data directory for the next start (<see cref="ClockMemory"/>). All times are
 /// offsets in microseconds: the clock's time minus this node's monotonic time.
 /// </summary>
+/// <remarks>The offsets are not in the log: that would make idle groups write, and older versions could not open it.</remarks>
 /// <param name="BootId">See <see cref="IClock.BootId"/>.</param>
 /// <param name="Now">The monotonic clock when the record was made, in nanoseconds.</param>
 /// <param name="Nodes">Offsets of the nodes' wall clocks, by node number. Nodes with an unknown clock are missing.</param>

@@ -13,7 +13,7 @@ namespace RaftKv.Consensus.Groups.Replicas;
 /// <remarks>Invariant: no cut stays open without its reader (CutKeeperTests).</remarks>
 internal sealed class CutKeeper(Replica replica, ReplicaContext context)
 {
-    /// <summary>Nanoseconds after which a cut ends that its reader has not kept open.</summary>
+    /// <summary>Nanoseconds after which a cut ends that its reader has not kept open. Less would end backups to a slow disk or link.</summary>
     public const long IdleTime = 120_000_000_000;
 
     /// <summary>Nanoseconds after which a cut ends that was not resumed. Its coordinator may not know that it exists.</summary>

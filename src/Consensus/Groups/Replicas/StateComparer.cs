@@ -15,6 +15,7 @@ namespace RaftKv.Consensus.Groups.Replicas;
 /// <remarks>
 /// 1. An entry makes each replica remember its state hash at that index. 2. Followers report the hash in their
 /// heartbeat acknowledgements. 3. The next such entry names the hash that a quorum has.
+/// A comparison behind a snapshot's index is enough, because hashes that have differed once never become equal again.
 /// Invariant: a replica with another hash halts, the leader included (StateComparisonTests, StateHashTests).
 /// Invariant: a state is sent only after a quorum had the leader's hash behind its index, unless no quorum can report
 /// one (StateRepairTests).

@@ -10,6 +10,7 @@ namespace RaftKv.Engine.State.Changes;
 /// Used by the applying thread only.
 /// </summary>
 /// <remarks>
+/// The history costs one copy of each written value. As replicated state, it would write each value twice.
 /// Invariant: the changes of an entry appear together, with the entry's revision, when the entry is applied. Changes that were
 /// rolled back never appear (<c>WatchCommandTests</c>).
 /// Invariant: neither the state nor the result of an entry depends on the history, which differs between replicas. Commands that

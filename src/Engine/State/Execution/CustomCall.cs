@@ -9,6 +9,7 @@ namespace RaftKv.Engine.State.Execution;
 /// <see cref="CommandContext"/> has one object and reuses it for every call.
 /// </summary>
 /// <remarks>
+/// A call that fails undoes its whole batch, because the undo log has no intermediate points.
 /// Invariant: a call that is refused or fails changes nothing (<c>CustomCommandTests</c>).
 /// Invariant: the code cannot hide an error of the store. A replica that continued would differ from the others (<c>CustomCommandTests</c>).
 /// </remarks>

@@ -14,6 +14,7 @@ namespace RaftKv.Engine.State.Execution;
 /// only.
 /// Invariant: the hash belongs to the last applied entry, also after a restart and after a snapshot (<c>StateHashTests</c>).
 /// </summary>
+/// <remarks>Records of transactions under way are left out: each replica stores these when it saves its state.</remarks>
 internal sealed class StateHash(IGroupState state)
 {
     /// <summary>Feature level from which the hash covers written records.</summary>

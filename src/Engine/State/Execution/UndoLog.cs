@@ -7,6 +7,7 @@ namespace RaftKv.Engine.State.Execution;
 /// Earlier versions of the records that an entry changes, so that the whole entry can be undone. A version that the store keeps
 /// unchanged is stored as an address, not as a copy.
 /// </summary>
+/// <remarks>A batch of blind writes therefore reads no disk. A layer of new values above the state would slow every read.</remarks>
 internal sealed class UndoLog : IDisposable
 {
     private const int LargeBytes = 64 << 10;

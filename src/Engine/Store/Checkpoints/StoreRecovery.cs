@@ -8,9 +8,10 @@ namespace RaftKv.Engine.Store.Checkpoints;
 
 /// <summary>
 /// Opens the newest intact checkpoint of a store and rebuilds the key indexes.
-/// The cases are listed in docs/inside/store.md.
+/// A manifest or block on an unreadable sector counts as damaged.
 /// </summary>
 /// <remarks>
+/// A block that cannot be restored is never skipped: an earlier version of its records may exist, and nothing shows that it was overwritten.
 /// Invariant: recovery returns the state of one durable checkpoint, whatever operation a power cut interrupts
 /// (StoreEquivalenceProperties).
 /// Invariant: after a checkpoint was recovered, no power cut brings back the previous one. The write-ahead log may

@@ -15,6 +15,7 @@ namespace RaftKv.Engine.Store.Faster;
 /// design is described in docs/inside/store.md.
 /// </summary>
 /// <remarks>
+/// All groups share one writing session. A session per group would take 19 KiB, with weaker checks.
 /// Invariant: only the shard's session writes. Its serial number counts the writes, and must be that of the manifest after
 /// recovery (StoreEquivalenceProperties).
 /// Invariant: a <see cref="KeyIndex"/> has the address of the newest record of each key (StoreEquivalenceProperties).

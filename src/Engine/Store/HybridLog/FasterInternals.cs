@@ -7,6 +7,7 @@ namespace RaftKv.Engine.Store.HybridLog;
 /// Reads private fields of FASTER, for optimisations only. If a version of FASTER lacks a field, the store works
 /// without the optimisation (FasterInternalsTests).
 /// </summary>
+/// <remarks>With these fields, the optimisations need no fork of FASTER, and no 256 MiB of pages at each start.</remarks>
 internal static class FasterInternals
 {
     private const string Faster = "FASTER.core";

@@ -13,7 +13,10 @@ namespace RaftKv.Engine.Store.HybridLog;
 /// 4,096 bytes stands before the blocks (<see cref="HybridLogSegment"/>).
 /// One thread writes; any thread reads.
 /// </summary>
-/// <remarks>Invariant: only blocks with a correct checksum are returned (FasterStateStoreTests).</remarks>
+/// <remarks>
+/// A checksum beside its block needs no second write, and no table to keep in step.
+/// Invariant: only blocks with a correct checksum are returned (FasterStateStoreTests).
+/// </remarks>
 internal sealed unsafe class HybridLogBlocks
 {
     /// <summary>Bytes of a block. This is FASTER's unit of reads and writes.</summary>

@@ -14,6 +14,7 @@ namespace RaftKv.Engine.Store.HybridLog;
 /// thread, all I/O runs on the calling thread.
 /// </summary>
 /// <remarks>
+/// FASTER's own device uses <c>O_SYNC</c> and has no checksums.
 /// Invariant: no thread waits for the disk inside FASTER's epoch. A checkpoint starts when all threads have left it, and the
 /// shard's thread waits for that (InterposedReadTests).
 /// Invariant: the first failed write sets <see cref="Failure"/> permanently (FasterStateStoreTests).

@@ -17,6 +17,7 @@ namespace RaftKv.Engine.Store.HybridLog;
 /// <remarks>
 /// Nothing depends on these files, so they are not synced, and a power cut can leave parts of two times. The hashes show whether a block was
 /// restored. Its own checksum does not: the XOR of blocks with a correct CRC often has a correct one, too.
+/// Versions without parities ignore the files. After such a version has used the directory, the first start writes all parities again.
 /// </remarks>
 /// <param name="keptFreeBytes">Disk space that parities never take.</param>
 internal sealed class HybridLogParity(IFileSystem files, string directory, long segmentBytes, int storedBlock, long keptFreeBytes)

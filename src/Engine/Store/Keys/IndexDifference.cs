@@ -6,7 +6,10 @@ namespace RaftKv.Engine.Store.Keys;
 /// Lists the keys whose entries differ between two snapshots of a <see cref="KeyIndex"/>, in order. Skips the nodes that both share, so the
 /// work depends on the number of changes.
 /// </summary>
-/// <remarks>Invariant: every key that exists in one snapshot only, or has another entry, is listed once (KeyIndexProperties).</remarks>
+/// <remarks>
+/// A list of changed keys, kept instead, would double every write.
+/// Invariant: every key that exists in one snapshot only, or has another entry, is listed once (KeyIndexProperties).
+/// </remarks>
 internal sealed class IndexDifference(KeyIndex.Cursor now, KeyIndex.Cursor before) : IDisposable
 {
     private readonly PooledBuffer _key = new();

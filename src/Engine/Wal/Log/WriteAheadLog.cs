@@ -13,6 +13,8 @@ namespace RaftKv.Engine.Wal.Log;
 /// records. One thread at a time writes, seals and compacts: the writing thread. Any thread can read. The design is described in docs/inside/log.md.
 /// </summary>
 /// <remarks>
+/// A sync covers one frame, not one for each batch, so recovery need not decide which of several unsynced frames arrived. Long frames are synced in
+/// parts to show progress: longer timeouts would keep a leader on a dead disk for seconds.
 /// Invariant: frame n + 1 is written only after frame n is durable, so an intact frame proves all earlier frames (LogCrashes).
 /// Invariant: the index describes durable records only: it changes after the sync (LogCrashes).
 /// Invariant: the log writes nothing after a failed write or sync (WriteAheadLogTests).

@@ -15,8 +15,8 @@ namespace RaftKv.Engine.Wal.Write;
 /// Invariant: a file named *.seg has a durable header, and zeros wherever the log has not written. Recovery needs the
 /// zeros to tell a torn write from damage (LogCrashes).
 /// Invariant: a file is overwritten only after its old name is durably removed (LogCrashes).
-/// Invariant: only votes, log starts, removals and the entries before them get the last ready segment, and only they are written to it while
-/// the disk is full. So a node with a full disk still votes, and its log can shrink (FullLogTests, simulation).
+/// Invariant: only votes, log starts, removals, entries that are no commands, and the entries before them get the last ready segment. Only they
+/// are written to it while the disk is full. So a node with a full disk still votes, and its log can shrink (FullLogTests, simulation).
 /// </remarks>
 internal sealed class WalSegmentAllocator : IDisposable
 {

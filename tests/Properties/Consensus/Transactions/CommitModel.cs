@@ -34,6 +34,14 @@ internal readonly record struct CommitStep(CommitStepKind Kind, byte Transaction
 /// An operation starts with its first effect and ends with the first possible answer: that is the strictest
 /// case for the order in real time.
 /// </summary>
+/// <remarks>
+/// The parts of the model, and their code:
+/// <c>CommitGroups.Prepare</c>, <c>Participant.Vote</c>: <c>PrepareTransactionCommand</c>.
+/// <c>CommitGroups.Settle</c>: <c>SettleTransactionCommand</c>.
+/// <c>FinishAtHome</c>, <c>FinishElsewhere</c>: <c>EndTransactionsCommand</c>, <c>PreparedTransactions.End</c>.
+/// <c>DecisionRecord</c>, <c>ForgetDecision</c>: <c>PreparedTransactions.Committed</c>, <c>TransactionRecovery</c>.
+/// <c>GiveUp</c>, <c>NothingButAborting</c>: <c>TransactionCoordinator.OnUnknown</c>.
+/// </remarks>
 internal sealed class CommitModel : IStateModel<CommitState, CommitStep>
 {
     private readonly CommitScenario _scenario;

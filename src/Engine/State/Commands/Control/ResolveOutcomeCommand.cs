@@ -13,6 +13,7 @@ namespace RaftKv.Engine.State.Commands.Control;
 /// more, but may have been applied already.
 /// Body: session (8), sequence (8).
 /// </summary>
+/// <remarks>It moves the session's window by half at most, so a wrong number cannot make the session forget other requests.</remarks>
 public static class ResolveOutcomeCommand
 {
     internal static CommandDefinition Definition { get; } =

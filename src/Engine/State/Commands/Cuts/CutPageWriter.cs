@@ -6,6 +6,7 @@ using RaftKv.Engine.Store;
 namespace RaftKv.Engine.State.Commands.Cuts;
 
 /// <summary>Writes records of a cut in the format of <see cref="TransferredRecords"/>.</summary>
+/// <remarks>An expired key is not listed as a change: its earlier record has the expiry time.</remarks>
 /// <param name="time">Log time of the cut.</param>
 /// <param name="keyspace">Keyspace of the records. Of user keys, locks, keys of leases and expired keys are left out.</param>
 internal sealed class CutPageWriter(long time, Keyspace keyspace, uint maxBytes) : IDisposable

@@ -11,6 +11,7 @@ namespace RaftKv.Engine.State.Commands.Queues;
 /// 3. PREFIX:ids, a hash: the caller's id with the number, until the message is taken for the first time.
 /// The body of a write begins with these keys as one field (length, bytes). The keys of a target queue may follow them in the field.
 /// </summary>
+/// <remarks>Value and state are apart, so a take rewrites no value.</remarks>
 public static class QueueKeys
 {
     /// <summary>Positions of the keys. Those of the target begin at <see cref="Target"/>.</summary>
