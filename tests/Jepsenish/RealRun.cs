@@ -52,6 +52,10 @@ internal sealed record RealRunOptions
 /// more, and the checkers judge the history.
 /// The seed determines requests and faults, but not their interleaving. It narrows a failure down; the stored history is the evidence.
 /// </summary>
+/// <remarks>
+/// In a long run on two cores, a restarted node can miss the 30 s in which it must be ready. A published program (<c>--server out/raftkv</c>,
+/// or <c>RAFTKV_SERVER</c> as in the gate) starts in half the time.
+/// </remarks>
 internal sealed class RealRun
 {
     /// <summary>Minimum number of acknowledged writes for a meaningful run.</summary>

@@ -14,6 +14,10 @@ namespace RaftKv.Consensus.Placement;
 /// Invariant: a group that joins or gets more weight only receives partitions. One that leaves or gets less weight
 /// only gives them away. No partition moves between two other groups (HashRingProperties).
 /// </summary>
+/// <remarks>
+/// Other methods do not fit. Jump hash has no weights and lets only the last group leave. Rendezvous hashing needs a hash for each group in
+/// every look-up. With bounded loads, a change of two groups moves partitions of a third.
+/// </remarks>
 public sealed class HashRing
 {
     /// <summary>

@@ -18,6 +18,14 @@ namespace RaftKv.Consensus.Raft;
 /// 4. Leader completeness: a committed entry is in the log of every later leader (<see cref="Voter"/>).
 /// 5. State machine safety: replicas apply the same entry at an index (<see cref="RaftLog"/>).
 /// </summary>
+/// <remarks>
+/// Rules for the owner, beside the order that <see cref="RaftEffects"/> lists:
+/// 1. Publish <see cref="LeaseUntil"/> before sending the messages of the same effects.
+/// 2. Serve a lease read only after applying <see cref="CommitIndex"/> as of the lease check: a follower may answer its client before the
+/// leader's disk has the entry.
+/// 3. Call <see cref="BeginSnapshotInstall"/> before a snapshot changes state or log.
+/// 4. Report disconnected nodes when a group is created.
+/// </remarks>
 public sealed class RaftCore
 {
     private readonly RaftState _state;

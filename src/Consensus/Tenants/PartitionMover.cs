@@ -38,6 +38,12 @@ public enum MoveOutcome : byte
 /// Invariant: at most one group serves a key. The new group starts only after the log entry with which the old one
 /// released it (PartitionMoveProperties).
 /// </summary>
+/// <remarks>
+/// A move holds no snapshot open, so the store's log can shrink. It does not use two-phase commit, with which no group would serve the
+/// partition while one of them is away.
+/// Pages begin with about 512 KiB, because a shard sends no heartbeats while it applies an entry. The limit of Release doubles every 32 rounds,
+/// from 64 KiB up to 4 MiB, and larger limits apply to pages too. Import has 2,000 keys, from round 160 on 10,000 like Release and Activate.
+/// </remarks>
 public sealed class PartitionMover : Operation
 {
     /// <summary>

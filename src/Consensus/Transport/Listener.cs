@@ -16,6 +16,9 @@ namespace RaftKv.Consensus.Transport;
 /// Invariant: at most <see cref="TransportOptions.MaxPendingHandshakes"/> connections are without a complete
 /// handshake (HostileConnectionTests).
 /// </summary>
+/// <remarks>
+/// Closing new connections instead of the oldest would let silent sockets lock the peers out.
+/// </remarks>
 internal sealed class Listener : IAsyncDisposable
 {
     private static readonly TimeSpan PauseAfterFailure = TimeSpan.FromMilliseconds(100);

@@ -17,6 +17,10 @@ namespace RaftKv.Consensus.Transport;
 /// Invariant: frames pass only between nodes with final identities (<see cref="HandshakeResult.CanExchangeFrames"/>), so a
 /// provisional node makes no promises (FoundingTests).
 /// </summary>
+/// <remarks>
+/// While the identity is provisional, the data directory holds nothing of value: the next start replaces everything except the incarnation. A
+/// node that searches its cluster waits for the founders named in the identity, and makes its identity provisional again when it is removed.
+/// </remarks>
 /// <param name="identity">Identity from the data directory.</param>
 /// <param name="makeDurable">Writes the data directories of the other founders and then the final identity to this
 /// node's data directory.</param>

@@ -18,6 +18,9 @@ namespace RaftKv.Consensus.Transport;
 /// (TcpTransportTests).
 /// Invariant: a writer returns each added payload exactly once, also after a failure (TcpTransportTests).
 /// </summary>
+/// <remarks>
+/// Bulk frames have no connection of their own: it would have to be established and checked, and could be lost too.
+/// </remarks>
 internal sealed class SendQueue : IThreadPoolWorkItem
 {
     private const int StagingBytes = 128 * 1024;

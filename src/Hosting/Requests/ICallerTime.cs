@@ -6,6 +6,10 @@ namespace RaftKv.Hosting.Requests;
 /// An executor whose callers wait in its own time. Those of all other executors continue on the thread pool, and pause by the system's clock.
 /// Simulations use this to run the code behind the embedding API.
 /// </summary>
+/// <remarks>
+/// Code that waits for requests must therefore not start tasks on the pool itself: no <c>Task.Run</c>, <c>Parallel</c>, <c>SemaphoreSlim</c> or
+/// <c>CancelAsync</c>. It uses <c>ICallerTime.DelayAsync</c> in the place of <c>Task.Delay</c>.
+/// </remarks>
 internal interface ICallerTime : IOperationExecutor
 {
     /// <summary>Clock of the callers' pauses.</summary>

@@ -10,6 +10,8 @@ namespace RaftKv.Redis.Channels;
 /// message reaches only clients that are connected and subscribed; it is neither stored nor repeated. Thread-safe.
 /// </summary>
 /// <remarks>
+/// A message goes to all nodes, and each answers with its number of subscribers. Copies of all subscriptions would save this round trip, but
+/// need memory, a wait in SUBSCRIBE and a repair after each lost connection. Nodes below feature level 3 get a broadcast, and do not answer.
 /// Invariant: channels are compared with patterns outside the lock, because a tenant may have thousands of long
 /// patterns. Slow comparisons run on the thread pool (RespPubSubTests).
 /// Invariant: messages of one node for a tenant's channels are delivered in their order (RespPubSubTests).

@@ -37,7 +37,7 @@ internal sealed class RespServer : IClients
         Context = context;
         Slots = CreateSlots(DefaultMaxClients);
         Memory = new ClientMemory(maxMemory ?? ClientMemory.DefaultLimit, () => _clients.Values, context.Logger);
-        // One pump keeps two cores busy with sends.
+        // One pump keeps two cores busy with sends, which are most of the work. More threads would take the cores from the shards.
         _pumps = new ReplyPump[Math.Max(1, Environment.ProcessorCount / 2)];
         for (var i = 0; i < _pumps.Length; i++)
             _pumps[i] = new ReplyPump(schedule ?? (static item => ThreadPool.UnsafeQueueUserWorkItem(item, preferLocal: false)), context.Clock);

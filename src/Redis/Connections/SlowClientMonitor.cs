@@ -7,6 +7,9 @@ namespace RaftKv.Redis.Connections;
 /// clients that do not read their replies while other clients of the tenant wait for room, or while the server stops,
 /// and clients that show no valid token to a server that requires one.
 /// </summary>
+/// <remarks>
+/// A client that does not read is disconnected after a minute if its tenant's <c>ReplyBudget</c> is used up.
+/// </remarks>
 internal sealed partial class SlowClientMonitor(RespServer server) : PeriodicCheck(TimeSpan.FromSeconds(1), server.Context.Logger)
 {
     /// <summary>Time for a TLS handshake, and for a client to show a valid token where one is required.</summary>

@@ -9,6 +9,9 @@ namespace RaftKv.Redis.Execution;
 /// its index (4), key. The other nodes answer with no bytes.
 /// Invariant: a position is on one node at a time, so a scan over several nodes has at most two cursors, too (ClusterScanTests).
 /// </summary>
+/// <remarks>
+/// The position names its partition by number, because each connection has its own routes.
+/// </remarks>
 internal static class CursorExchange
 {
     /// <summary>First byte of the question. A published message begins with the length of a tenant's name.</summary>

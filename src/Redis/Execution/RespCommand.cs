@@ -24,9 +24,11 @@ internal enum CommandFlags
 internal delegate void LocalHandler(RespSession session, RespArguments arguments);
 
 /// <summary>Encodes a command for the state machine, or returns an error.</summary>
+/// <remarks>Checks the arguments, encodes into the sink, and returns the plan of the reply. After an error nothing may be encoded.</remarks>
 internal delegate ReplyPlan CommandEncoder(RespSession session, RespArguments arguments, CommandSink sink);
 
 /// <summary>Reads the arguments of a command that reads one record. All these commands have the same encoding.</summary>
+/// <remarks>Checks the arguments and names the format of the reply. If this node leads the key's group, it reads the store directly.</remarks>
 internal delegate ReplyPlan ReadPreparer(RespArguments arguments);
 
 /// <summary>Positions of a command's keys among its arguments, as COMMAND INFO reports them.</summary>
@@ -54,7 +56,7 @@ internal sealed record RespCommand(string Name, int Arity, CommandFlags Flags, K
 
     /// <summary>
     /// Flags of the keys in COMMAND GETKEYSANDFLAGS: one entry for each key, separated by ", "; the last entry applies
-    /// to all further keys. Null for the default of reads or writes.
+    /// to all further keys. Null for the default: <c>RO access</c> for a read, <c>RW update</c> for a write.
     /// </summary>
     public string? KeyUse { get; init; }
 

@@ -1,6 +1,9 @@
 namespace RaftKv.Server.Http;
 
 /// <summary>Describes a route in the <see cref="OpenApiDocument"/>, as metadata of its endpoint.</summary>
+/// <remarks>
+/// Do not describe a route with <c>Accepts</c> of ASP.NET Core: it refuses the content type that <c>curl -d</c> sends.
+/// </remarks>
 /// <param name="Name">Name of the operation. Generated clients use it for their methods, so released names never change.</param>
 /// <param name="Summary">Effect of the route.</param>
 internal sealed record RouteDescription(string Name, string Summary)

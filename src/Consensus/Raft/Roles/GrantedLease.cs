@@ -13,6 +13,10 @@ namespace RaftKv.Consensus.Raft;
 /// Invariant: a restarted replica that has seen a term assumes the longest possible grant (TranscriptTests:
 /// restarted_voter_keeps_its_promise).
 /// </summary>
+/// <remarks>
+/// Unlike in LeaseGuard, the remaining time is in votes instead of entries, so an idle group has no lease to wait for. A former leader's vote
+/// includes its own lease, which other threads may still use.
+/// </remarks>
 internal sealed class GrantedLease
 {
     /// <summary>End of the grant on the monotonic clock.</summary>

@@ -12,6 +12,9 @@ namespace RaftKv.Consensus.Raft;
 /// Invariant: a group is quiescent only while the leader is connected to a quorum. Without heartbeats, a lost
 /// connection is the only sign that it can no longer commit (TranscriptTests: idle_leader_without_a_quorum_steps_down).
 /// </summary>
+/// <remarks>
+/// A woken follower wakes the leader too. Otherwise it would miss heartbeats and replace a living leader.
+/// </remarks>
 internal sealed class LeaderQuiescence(RaftState state, Replicator replicator)
 {
     private readonly Func<ulong, long> _connectedOf = node => node == state.Self || state.IsConnected(node) ? 1 : 0;

@@ -7,6 +7,10 @@ namespace RaftKv.Consensus.Raft;
 /// Invariant: a joint configuration that is committed during a transfer ends after it, also if the transfer fails
 /// (LeadershipTests).
 /// </summary>
+/// <remarks>
+/// Heartbeat responses tell whether a follower is a good target for a leadership transfer. A separate message would need retries, while a lost
+/// response costs only 25 ms.
+/// </remarks>
 internal sealed class LeadershipTransfer
 {
     /// <summary>Id of the replica that is to lead; 0 if there is no transfer.</summary>

@@ -20,6 +20,9 @@ namespace RaftKv.Consensus.Raft;
 /// Invariant: there is one <see cref="FollowerProgress"/> for each other member of the current configuration
 /// (RaftSafetyTests).
 /// </summary>
+/// <remarks>
+/// Lost appends need no timer, because the answer to a later heartbeat reveals them.
+/// </remarks>
 internal sealed class Replicator(RaftState state, ReadIndexRounds reads)
 {
     /// <summary>

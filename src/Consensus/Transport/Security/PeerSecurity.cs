@@ -20,6 +20,9 @@ namespace RaftKv.Consensus.Transport.Security;
 /// Thread-safe.
 /// Invariant: no frame of a peer is acted on before its proof is complete (PeerIdentityTests).
 /// </summary>
+/// <remarks>
+/// Kernel TLS is not used: .NET does not support it, and containers cannot load the module.
+/// </remarks>
 internal sealed class PeerSecurity : IDisposable
 {
     private const string SpeaksNoTls =

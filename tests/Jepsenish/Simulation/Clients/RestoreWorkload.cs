@@ -26,6 +26,10 @@ namespace RaftKv.Tests.Jepsenish.Simulation.Clients;
 /// tenants meanwhile. With a backup of another cluster, they first restore all of its tenants, while others write to databases of the default
 /// tenant. <see cref="RestoreHistory"/> compares the restored tenants with the cuts.
 /// </summary>
+/// <remarks>
+/// The archive is kept while partitions move. After each increment, it must equal the cluster at that cut. After the run, a second cluster gets
+/// the last backup. That cluster has other numbers of nodes and groups, and faults of its own.
+/// </remarks>
 /// <param name="cluster">The cluster.</param>
 /// <param name="source">A backup of another cluster; null for none.</param>
 internal sealed class RestoreWorkload(Cluster cluster, CutContent? source) : IWorkload

@@ -11,6 +11,9 @@ namespace RaftKv.Tests.Jepsenish.Simulation.Machines;
 /// The master keys that an operator gives a node whose data is encrypted. At some starts the node gets a new one, with the earlier one behind it
 /// until the data keys are encrypted with the new one.
 /// </summary>
+/// <remarks>
+/// A run encrypts the data of none, some or all nodes. A start with a wrong key must fail without a change.
+/// </remarks>
 internal sealed class MachineKeys(SeededRandom random)
 {
     private const int OwnerOffset = FileFormat.HeadBytes, MasterOffset = OwnerOffset + sizeof(ulong);
