@@ -18,8 +18,8 @@ namespace RaftKv.Redis.Execution;
 /// Invariant: operations in flight are all writes, all reads or all published messages. A command of another kind waits until there
 /// are none, so a client sees its own writes in order (RespConnectionTests, ClusterPublishTests).
 /// Invariant: slow commands never run on a thread that serves sockets (RespConnectionTests).
-/// Invariant: a command is not sent by a new route while earlier commands are in flight by the old route
-/// (RespRoutingTests).
+/// Invariant: a command is not sent by a new route while earlier commands are in flight by the old route, nor behind
+/// one whose partition may not exist yet (RespRoutingTests, DatabaseTests).
 /// </remarks>
 internal sealed class CommandExecutor(ServerContext context, CommandIndex commands, RespSession session, PendingOperations pending) : IDisposable
 {
@@ -36,8 +36,8 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
     private readonly CommandSink _sink = new();
     private readonly PooledBuffer _localValue = new();
 
-    // True while the last operation must complete before the next command begins: AUTH, which changes the tenant, and
-    // commands that visit all partitions one after the other.
+    // True while the last operation must complete before the next command begins: AUTH, which changes the tenant,
+    // commands that visit all partitions one after the other, and the first request to a partition.
     private bool _isExclusive;
 
     // Timestamp at which the last command began; 0 if it is not measured.
@@ -151,6 +151,8 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
         Current = operation.Name;
         if (operation.Defect is { } defect)
             ExceptionDispatchInfo.Throw(defect);
+        if (_isExclusive && operation.Status == OperationStatus.Completed)
+            context.ServedPartitions.Add(operation.Route);
         var commandBytes = operation.Command.Length;
         if (!operation.HasWaited)
             session.CountBytes(operation.Result.Length);
@@ -272,6 +274,7 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
             return false;
         }
 
+        _isExclusive |= !context.ServedPartitions.Contains(operation.Route);
         session.CountOperation(operation.Command.Length);
         // A read in several partitions is a transaction.
         operation.Kind = isOnePartition ? kind : OperationKind.Write;

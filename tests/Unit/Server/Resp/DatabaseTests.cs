@@ -1,6 +1,13 @@
 using System.Text;
+using RaftKv.Consensus.Groups;
+using RaftKv.Consensus.Tenants;
+using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State.Commands.Control;
+using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Redis.Commands;
+using RaftKv.Tests.Harness;
+using RaftKv.Tests.Unit.Hosting;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Server.Resp;
@@ -67,6 +74,45 @@ public sealed class DatabaseTests : IDisposable
         var replies = await RunAsync(await ConnectAsync("narrow", 1), commands);
         Assert.Contains(refusal, replies, StringComparison.Ordinal);
         Assert.EndsWith("-EXECABORT|Transaction|discarded|because|of|previous|errors. v", replies, StringComparison.Ordinal);
+    }
+
+    /// <summary>Another client creates the database: its record is there, and its partition comes between the two writes.</summary>
+    [Fact]
+    public async Task A_pipeline_keeps_its_order_while_its_database_is_created()
+    {
+        using var fixture = new RespFixture(MemoryExecutorMode.Manual, schedule: item => item.Execute());
+        var executor = fixture.Executor;
+        var partition = new TenantPartition(77, 1);
+        var record = new TenantRecord { Id = 77, InitialPartitionCount = 1, Partitions = [partition] };
+        var key = TenantRecord.KeyOf(TenantDatabase.NameOf(TenantRecord.Default, 0, 3));
+        ApplyFirst(PartitionRoute.Catalogue, into => PutCommand.Encode(into, key, record.Write()));
+        var hasArrived = false;
+        executor.Fault = operation =>
+        {
+            hasArrived |= operation.Route == partition.Route;
+            return null;
+        };
+
+        var client = fixture.Connect();
+        var replies = client.Send("SELECT 3\r\nSET k 1\r\nSET k 2\r\nGET k\r\n");
+        await NodeWaits.UntilAsync(() => Turn() && hasArrived);
+        ApplyFirst(partition.Route, into => SetPartitionCommand.Encode(into, default));
+        await NodeWaits.UntilAsync(() => Turn() && (replies += client.Received()).Contains('$', StringComparison.Ordinal));
+        Assert.Equal("+OK\r\n+OK\r\n+OK\r\n$1\r\n2\r\n", replies);
+
+        bool Turn()
+        {
+            executor.Turn(1);
+            return true;
+        }
+
+        void ApplyFirst(PartitionRoute route, Action<PooledBuffer> encode)
+        {
+            var write = new Request { Kind = OperationKind.Write, Route = route };
+            encode(write.Command);
+            executor.Submit(write);
+            executor.TurnLast();
+        }
     }
 
     [Fact]
@@ -210,5 +256,12 @@ public sealed class DatabaseTests : IDisposable
         }
 
         return string.Join(' ', replies);
+    }
+
+    private sealed class Request : Operation
+    {
+        protected internal override void OnCompleted()
+        {
+        }
     }
 }

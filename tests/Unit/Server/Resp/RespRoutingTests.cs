@@ -99,6 +99,8 @@ public sealed class RespRoutingTests
         var router = new KeyRouter();
         using var fixture = new RespFixture(MemoryExecutorMode.Manual, schedule: item => item.Execute(), router: router);
         var client = fixture.Connect();
+        client.Send(RespFixture.Client.Encode("SET", "a", "0"));
+        fixture.Executor.Turn(1);
         client.Send(RespFixture.Client.Encode("SET", "a", "1") + RespFixture.Client.Encode("SET", "a", "2"));
         Assert.Equal(2, fixture.Executor.Waiting);
         router.Version = 2;
@@ -106,6 +108,24 @@ public sealed class RespRoutingTests
         Assert.Equal(2, fixture.Executor.Waiting);
         fixture.Executor.Turn(2);
         Assert.Equal(1, fixture.Executor.Waiting);
+    }
+
+    /// <summary>Until its group has created the partition, the first request could be returned, and a later one applied before it.</summary>
+    [Fact]
+    public void A_pipeline_waits_until_its_partition_has_answered_once()
+    {
+        using var fixture = new RespFixture(MemoryExecutorMode.Manual, schedule: item => item.Execute(), router: new KeyRouter());
+        var pipeline = string.Concat(Enumerable.Repeat(RespFixture.Client.Encode("SET", "a", "1"), 4));
+        fixture.Connect().Send(pipeline);
+        Assert.Equal(1, fixture.Executor.Waiting);
+        fixture.Executor.Fault = _ => (OperationStatus.Unavailable, "no leader");
+        fixture.Executor.Turn(1);
+        Assert.Equal(1, fixture.Executor.Waiting);
+        fixture.Executor.Fault = null;
+        fixture.Executor.Turn(1);
+        Assert.Equal(2, fixture.Executor.Waiting);
+        fixture.Connect().Send(pipeline);
+        Assert.Equal(6, fixture.Executor.Waiting);
     }
 
     /// <summary>Groups of the operations that were submitted before the last reply, in order.</summary>
