@@ -377,6 +377,9 @@ public abstract class Operation
             CompleteAsMoved();
     }
 
+    /// <summary>Lets the router look up its routes again, for later operations.</summary>
+    internal void RefreshRoutes() => _router?.Refresh(Deadline, static _ => { });
+
     /// <summary>For <see cref="IKeyRouter.TryReroute"/>: submits the operation to the new place of its partition.</summary>
     internal void SubmitAgain(IOperationExecutor executor, PartitionRoute route)
     {

@@ -88,10 +88,11 @@ internal sealed class ReplicaSet(NodeConfiguration configuration, GroupList list
         }
 
         // Requests may wait for a group that only a later list has.
-        foreach (var group in shard.Remotes.Numbers.Where(g => map.Find(g) is null && (map.IsRemoved(g) || _directory.TryGet(g, out _))).ToList())
+        foreach (var remote in shard.Remotes.All.Where(r => r.IsListed ? map.Find(r.Group) is null : map.IsRemoved(r.Group)).ToList())
         {
-            Publish(directory => directory.Without(group));
-            shard.Remotes.Remove(group)!.OnGroupRemoved();
+            Publish(directory => directory.Without(remote.Group));
+            shard.Remotes.Remove(remote.Group);
+            remote.OnGroupRemoved();
         }
 
         if (ShardOf(NodeConfiguration.MetaGroup) == shard && shard.Context.Replicas.Find(NodeConfiguration.MetaGroup) is null)
@@ -101,7 +102,7 @@ internal sealed class ReplicaSet(NodeConfiguration configuration, GroupList list
             if (IsOnThisNode(group.Number) && shard.Context.Replicas.Find(group.Number) is null)
                 Add(shard, group.Number, group.FirstVoters, isRunning);
             else if (!IsOnThisNode(group.Number) && !_directory.TryGet(group.Number, out _))
-                Publish(directory => directory.With(shard, (shard.Remotes.Find(group.Number) ?? shard.Remotes.Add(group.Number)).View));
+                AddRemote(shard, group.Number);
         }
 
         shard.Remotes.Publish();
@@ -124,6 +125,13 @@ internal sealed class ReplicaSet(NodeConfiguration configuration, GroupList list
         replica.View.IsNew |= isRunning;
         shard.Add(replica);
         Publish(directory => directory.With(shard, replica.View));
+    }
+
+    private void AddRemote(Shard shard, uint group)
+    {
+        var remote = shard.Remotes.Find(group) ?? shard.Remotes.Add(group);
+        Publish(directory => directory.With(shard, remote.View));
+        remote.IsListed = true;
     }
 
     /// <summary>Removes a group from the log. While the group exists, a record of the replica's term and id remains.</summary>

@@ -72,6 +72,11 @@ internal sealed class RemoteGroup : IGroupAccess
 
     public uint Group { get; }
 
+    /// <summary>
+    /// False until the node's list of groups has the group. Nothing is forwarded before that, because callers could not get its log time.
+    /// </summary>
+    public bool IsListed { get; set; } = true;
+
     public ulong Node => _context.Configuration.Self;
 
     /// <summary>The leader, as other nodes report it.</summary>
@@ -273,8 +278,7 @@ internal sealed class RemoteGroup : IGroupAccess
 
     private void OnHint(ulong peer, in LeaderHint hint)
     {
-        // Callers cannot get the log time of a group that is not in the list yet, so nothing is forwarded.
-        if (_context.Groups.Find(Group) is null)
+        if (!IsListed)
             return;
         var before = ForwardTarget;
         LeaderCache.Update(peer, hint, Node, Now);

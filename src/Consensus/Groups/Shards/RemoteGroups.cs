@@ -12,7 +12,7 @@ internal sealed class RemoteGroups(ShardContext context)
 {
     private readonly Dictionary<uint, RemoteGroup> _groups = [];
 
-    public IEnumerable<uint> Numbers => _groups.Keys;
+    public IEnumerable<RemoteGroup> All => _groups.Values;
 
     /// <summary>True if callers wait for any of these groups.</summary>
     public bool HasRequests
@@ -31,6 +31,24 @@ internal sealed class RemoteGroups(ShardContext context)
 
     /// <summary>Returns a group; null if this node has a replica of it, or has not heard of it.</summary>
     public RemoteGroup? Find(uint group) => _groups.GetValueOrDefault(group);
+
+    /// <summary>
+    /// Returns the group in which a request waits; null if there is none. A tenant's record can name a group before the list does. The
+    /// request waits here then, because in its router later ones would overtake it.
+    /// </summary>
+    public RemoteGroup? FindFor(Operation operation)
+    {
+        var group = Find(operation.Group);
+        if (group is { IsListed: true })
+            return group;
+        if (!operation.HasRouter || (group is null && context.Groups.IsRemoved(operation.Group)))
+            return null;
+        // The partition may move on while this node cannot save the list.
+        operation.RefreshRoutes();
+        if (group is null)
+            _groups.Add(operation.Group, group = new RemoteGroup(context, operation.Group) { IsListed = false });
+        return group;
+    }
 
     /// <summary>
     /// Adds a group that this node never had, or whose replica has just been removed. Requests that wait for that

@@ -354,14 +354,9 @@ internal sealed partial class Shard : IWalCompletion
             replica.EnqueueRequest(operation);
             replica.Schedule();
         }
-        else if (Remotes.Find(operation.Group) is { } remote)
+        else if (Remotes.FindFor(operation) is { } remote)
         {
             remote.EnqueueRequest(operation);
-        }
-        else if (operation.HasRouter && !Context.Groups.IsRemoved(operation.Group))
-        {
-            // The tenant's record is newer than this node's list of groups. In the router, later requests would overtake this one.
-            Remotes.Add(operation.Group).EnqueueRequest(operation);
         }
         else
         {
