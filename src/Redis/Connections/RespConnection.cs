@@ -344,6 +344,7 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
                 if (status == RespParseStatus.Incomplete)
                 {
                     _input.KeepIncomplete(data);
+                    _executor.OnInputEnded();
                     return;
                 }
                 if (status is RespParseStatus.Oversized or RespParseStatus.Error

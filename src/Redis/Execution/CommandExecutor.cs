@@ -2,6 +2,7 @@ using System.Diagnostics;
 using System.Runtime.ExceptionServices;
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
 using RaftKv.Redis.Protocol;
 
@@ -40,6 +41,12 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
     // commands that visit all partitions one after the other, and the first request to a partition.
     private bool _isExclusive;
 
+    // True if a command waits behind the exclusive one.
+    private bool _hasWaitingCommand;
+
+    // The route of a first request that has timed out, until the commands behind it are refused. Each would take another timeout.
+    private PartitionRoute? _silentRoute;
+
     // Timestamp at which the last command began; 0 if it is not measured.
     private long _startedAt;
 
@@ -63,6 +70,7 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
     /// <param name="isPoolThread">True on a thread that serves no sockets, so that slow commands may run.</param>
     public CommandProgress Execute(RespArguments arguments, bool isPoolThread)
     {
+        _hasWaitingCommand = _isExclusive;
         if (_isExclusive)
             return CommandProgress.AwaitsReplies;
         AwaitsExec = false;
@@ -97,6 +105,8 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
         var isOnePartition = command.TryAddKeys(arguments, ref keys);
         if (!isOnePartition && pending.Count > 0)
             return CommandProgress.AwaitsReplies;
+        if (keys.Hash is not null && keys.Route == _silentRoute)
+            return Refuse(command, "CLUSTERDOWN an earlier command of the pipeline got no answer from the same partition; this one had no effect");
         if (isOnePartition && keys.Hash is not null && kind == OperationKind.Read && pending.Count == 0 && command.ReadsOneRecord(arguments.Count)
             && TryReadLocally(command, arguments, keys.Route))
             return CommandProgress.Executed;
@@ -115,6 +125,9 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
         session.OnCommandExecuted();
         return CommandProgress.Executed;
     }
+
+    /// <summary>Call it when all received commands were executed.</summary>
+    public void OnInputEnded() => _silentRoute = null;
 
     /// <summary>Reports a parse error to the client. False if the error has to wait for earlier replies.</summary>
     public bool ReportParseError(string problem, bool thenClose)
@@ -151,8 +164,8 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
         Current = operation.Name;
         if (operation.Defect is { } defect)
             ExceptionDispatchInfo.Throw(defect);
-        if (_isExclusive && operation.Status == OperationStatus.Completed)
-            context.ServedPartitions.Add(operation.Route);
+        if (_isExclusive && !operation.IsTransaction && !operation.Plan.IsLocal && !context.ServedPartitions.Contains(operation.Route))
+            OnFirstRequestEnded(operation);
         var commandBytes = operation.Command.Length;
         if (!operation.HasWaited)
             session.CountBytes(operation.Result.Length);
@@ -209,6 +222,16 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
     {
         _sink.Dispose();
         _localValue.Dispose();
+    }
+
+    private void OnFirstRequestEnded(RespOperation operation)
+    {
+        // A refusal can come before the group has looked for the partition.
+        if (operation.Status == OperationStatus.Completed && !Replies.IsRefusal(new CommandResult(operation.Result.Span).Status))
+            context.ServedPartitions.Add(operation.Route);
+        else if (operation.Status is OperationStatus.Unavailable or OperationStatus.OutcomeUnknown && _hasWaitingCommand
+            && context.Executor.Now >= operation.Deadline)
+            _silentRoute = operation.Route;
     }
 
     private void BeginMeasurement()

@@ -1,7 +1,6 @@
 using System.Text;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Tenants;
-using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Hosting.Tenants;
@@ -85,7 +84,7 @@ public sealed class DatabaseTests : IDisposable
         var partition = new TenantPartition(77, 1);
         var record = new TenantRecord { Id = 77, InitialPartitionCount = 1, Partitions = [partition] };
         var key = TenantRecord.KeyOf(TenantDatabase.NameOf(TenantRecord.Default, 0, 3));
-        ApplyFirst(PartitionRoute.Catalogue, into => PutCommand.Encode(into, key, record.Write()));
+        fixture.ApplyFirst(PartitionRoute.Catalogue, into => PutCommand.Encode(into, key, record.Write()));
         var hasArrived = false;
         executor.Fault = operation =>
         {
@@ -96,7 +95,7 @@ public sealed class DatabaseTests : IDisposable
         var client = fixture.Connect();
         var replies = client.Send("SELECT 3\r\nSET k 1\r\nSET k 2\r\nGET k\r\n");
         await NodeWaits.UntilAsync(() => Turn() && hasArrived);
-        ApplyFirst(partition.Route, into => SetPartitionCommand.Encode(into, default));
+        fixture.ApplyFirst(partition.Route, into => SetPartitionCommand.Encode(into, default));
         await NodeWaits.UntilAsync(() => Turn() && (replies += client.Received()).Contains('$', StringComparison.Ordinal));
         Assert.Equal("+OK\r\n+OK\r\n+OK\r\n$1\r\n2\r\n", replies);
 
@@ -104,14 +103,6 @@ public sealed class DatabaseTests : IDisposable
         {
             executor.Turn(1);
             return true;
-        }
-
-        void ApplyFirst(PartitionRoute route, Action<PooledBuffer> encode)
-        {
-            var write = new Request { Kind = OperationKind.Write, Route = route };
-            encode(write.Command);
-            executor.Submit(write);
-            executor.TurnLast();
         }
     }
 
@@ -256,12 +247,5 @@ public sealed class DatabaseTests : IDisposable
         }
 
         return string.Join(' ', replies);
-    }
-
-    private sealed class Request : Operation
-    {
-        protected internal override void OnCompleted()
-        {
-        }
     }
 }

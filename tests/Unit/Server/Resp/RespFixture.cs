@@ -6,6 +6,7 @@ using Microsoft.Extensions.Logging.Abstractions;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Placement;
 using RaftKv.Consensus.Tenants;
+using RaftKv.Engine.Buffers;
 using RaftKv.Hosting.Cluster;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Redis.Access;
@@ -87,6 +88,15 @@ internal sealed class RespFixture : IDisposable
         return await Tenants.CreateTokenAsync(name);
     }
 
+    /// <summary>In manual mode: applies a write before the operations that wait.</summary>
+    public void ApplyFirst(PartitionRoute route, Action<PooledBuffer> encode)
+    {
+        var write = new Request { Kind = OperationKind.Write, Route = route };
+        encode(write.Command);
+        Executor.Submit(write);
+        Executor.TurnLast();
+    }
+
     public Client Connect(long outputPause = 64 << 10)
     {
         var client = new Client(Server, outputPause);
@@ -110,6 +120,13 @@ internal sealed class RespFixture : IDisposable
         foreach (var client in _clients)
             client.Dispose();
         Executor.Dispose();
+    }
+
+    private sealed class Request : Operation
+    {
+        protected internal override void OnCompleted()
+        {
+        }
     }
 
     internal sealed class Client : IDisposable

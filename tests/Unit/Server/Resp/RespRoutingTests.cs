@@ -1,5 +1,7 @@
 using System.Collections.Concurrent;
 using RaftKv.Consensus.Groups;
+using RaftKv.Engine.State.Commands.Control;
+using RaftKv.Redis.Execution;
 using RaftKv.Tests.Harness;
 using Xunit;
 
@@ -98,6 +100,7 @@ public sealed class RespRoutingTests
     {
         var router = new KeyRouter();
         using var fixture = new RespFixture(MemoryExecutorMode.Manual, schedule: item => item.Execute(), router: router);
+        fixture.ApplyFirst(router.RouteOf('a'), into => SetPartitionCommand.Encode(into, default));
         var client = fixture.Connect();
         client.Send(RespFixture.Client.Encode("SET", "a", "0"));
         fixture.Executor.Turn(1);
@@ -115,7 +118,7 @@ public sealed class RespRoutingTests
     public void A_pipeline_waits_until_its_partition_has_answered_once()
     {
         using var fixture = new RespFixture(MemoryExecutorMode.Manual, schedule: item => item.Execute(), router: new KeyRouter());
-        var pipeline = string.Concat(Enumerable.Repeat(RespFixture.Client.Encode("SET", "a", "1"), 4));
+        var pipeline = string.Concat(Enumerable.Repeat(RespFixture.Client.Encode("SET", "a", "1"), 5));
         fixture.Connect().Send(pipeline);
         Assert.Equal(1, fixture.Executor.Waiting);
         fixture.Executor.Fault = _ => (OperationStatus.Unavailable, "no leader");
@@ -123,9 +126,46 @@ public sealed class RespRoutingTests
         Assert.Equal(1, fixture.Executor.Waiting);
         fixture.Executor.Fault = null;
         fixture.Executor.Turn(1);
+        Assert.Equal(1, fixture.Executor.Waiting);
+        fixture.ApplyFirst(new PartitionRoute('a', 'a'), into => SetPartitionCommand.Encode(into, default));
+        fixture.Executor.Turn(1);
         Assert.Equal(2, fixture.Executor.Waiting);
         fixture.Connect().Send(pipeline);
-        Assert.Equal(6, fixture.Executor.Waiting);
+        Assert.Equal(7, fixture.Executor.Waiting);
+    }
+
+    [Fact]
+    public void A_pipeline_to_a_partition_that_has_never_answered_takes_one_timeout()
+    {
+        using var fixture = new RespFixture(MemoryExecutorMode.Manual, schedule: item => item.Execute(), router: new KeyRouter());
+        fixture.Executor.Fault = operation =>
+        {
+            operation.Deadline = fixture.Executor.Now;
+            return (OperationStatus.Unavailable, "no leader");
+        };
+        var client = fixture.Connect();
+        client.Send("SET a 1\r\nSET a 2\r\nGET a\r\nPING\r\n");
+        fixture.Executor.Turn(1);
+        Assert.Equal(["-CLUSTERDOWN", "-CLUSTERDOWN", "-CLUSTERDOWN", "+PONG", ""], client.Received().Split("\r\n").Select(r => r.Split(' ')[0]));
+
+        // Later commands are sent again, also after a single one has failed.
+        for (var i = 0; i < 2; i++)
+        {
+            Assert.Equal("", client.Send("SET a 3\r\n"));
+            fixture.Executor.Turn(1);
+            Assert.Equal("-CLUSTERDOWN no leader\r\n", client.Received());
+        }
+    }
+
+    [Fact]
+    public void Each_served_partition_is_remembered()
+    {
+        var served = new ServedPartitions();
+        uint[] numbers = [1, 7, 8, 16_385, 100_000];
+        foreach (var number in numbers)
+            served.Add(new PartitionRoute(1, number));
+        Assert.Equal(numbers, Enumerable.Range(1, 300_000).Select(n => (uint)n).Where(n => served.Contains(new PartitionRoute(2, n))));
+        Assert.False(served.Contains(PartitionRoute.Unknown));
     }
 
     /// <summary>Groups of the operations that were submitted before the last reply, in order.</summary>
