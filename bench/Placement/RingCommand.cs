@@ -4,8 +4,7 @@ using RaftKv.Consensus.Placement;
 namespace RaftKv.Bench.Placement;
 
 /// <summary>
-/// Command <c>ring</c>: measures how evenly hash rings distribute partitions, and how many move when a group leaves. Source of the tables
-/// in docs/inside/placement.md.
+/// Command <c>ring</c>: measures how evenly hash rings distribute partitions, and how many move when a group leaves.
 /// </summary>
 public static class RingCommand
 {
