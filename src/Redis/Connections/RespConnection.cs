@@ -344,7 +344,8 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
                 if (status == RespParseStatus.Incomplete)
                 {
                     _input.KeepIncomplete(data);
-                    _executor.OnInputEnded();
+                    if (_input.UnreadBytes == 0)
+                        _executor.OnInputEnded();
                     return;
                 }
                 if (status is RespParseStatus.Oversized or RespParseStatus.Error

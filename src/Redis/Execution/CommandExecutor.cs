@@ -29,6 +29,9 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
     /// <summary>Parsing and encoding more arguments takes milliseconds.</summary>
     private const int ManyArguments = 10_000;
 
+    /// <summary>Nanoseconds after a timeout of a first request in which the commands behind it are refused.</summary>
+    private const long RefusalTime = 5_000_000_000;
+
     private const string UnknownCommand = "unknown";
 
     /// <summary>Value of <see cref="Current"/> while no command is executed or answered.</summary>
@@ -44,8 +47,8 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
     // True if a command waits behind the exclusive one.
     private bool _hasWaitingCommand;
 
-    // The route of a first request that has timed out, until the commands behind it are refused. Each would take another timeout.
-    private PartitionRoute? _silentRoute;
+    // The address of a first request that has timed out. The commands behind it are refused for a while: each would take another timeout.
+    private (IKeyRouter? Keys, PartitionRoute Route, long Until) _silent;
 
     // Timestamp at which the last command began; 0 if it is not measured.
     private long _startedAt;
@@ -105,7 +108,7 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
         var isOnePartition = command.TryAddKeys(arguments, ref keys);
         if (!isOnePartition && pending.Count > 0)
             return CommandProgress.AwaitsReplies;
-        if (keys.Hash is not null && keys.Route == _silentRoute)
+        if (keys.Router == _silent.Keys && IsSilent(keys))
             return Refuse(command, "CLUSTERDOWN an earlier command of the pipeline got no answer from the same partition; this one had no effect");
         if (isOnePartition && keys.Hash is not null && kind == OperationKind.Read && pending.Count == 0 && command.ReadsOneRecord(arguments.Count)
             && TryReadLocally(command, arguments, keys.Route))
@@ -127,7 +130,7 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
     }
 
     /// <summary>Call it when all received commands were executed.</summary>
-    public void OnInputEnded() => _silentRoute = null;
+    public void OnInputEnded() => _silent = default;
 
     /// <summary>Reports a parse error to the client. False if the error has to wait for earlier replies.</summary>
     public bool ReportParseError(string problem, bool thenClose)
@@ -231,8 +234,12 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
             context.ServedPartitions.Add(operation.Route);
         else if (operation.Status is OperationStatus.Unavailable or OperationStatus.OutcomeUnknown && _hasWaitingCommand
             && context.Executor.Now >= operation.Deadline)
-            _silentRoute = operation.Route;
+            _silent = (session.Keys, operation.Route, operation.Deadline + RefusalTime);
     }
+
+    private bool IsSilent(in RequestKeys keys) =>
+        keys.Hash is not null && keys.Route == _silent.Route && context.Executor.Now < _silent.Until
+        && !context.ServedPartitions.Contains(keys.Route);
 
     private void BeginMeasurement()
     {

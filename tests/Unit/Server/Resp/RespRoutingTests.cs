@@ -157,6 +157,28 @@ public sealed class RespRoutingTests
         }
     }
 
+    /// <summary>The last command arrives in two reads. Meanwhile the partition has answered another client, or time has passed.</summary>
+    [Theory]
+    [InlineData(false, 0, 0)]
+    [InlineData(true, 0, 1)]
+    [InlineData(false, 60, 1)]
+    public void The_rest_of_a_pipeline_is_refused_only_while_its_partition_may_be_silent(bool hasAnswered, long secondsAgo, int sent)
+    {
+        using var fixture = new RespFixture(MemoryExecutorMode.Manual, schedule: item => item.Execute(), router: new KeyRouter());
+        fixture.Executor.Fault = operation =>
+        {
+            operation.Deadline = fixture.Executor.Now - (secondsAgo * 1_000_000_000);
+            return (OperationStatus.Unavailable, "no leader");
+        };
+        var client = fixture.Connect();
+        client.Send("SET a 1\r\nPING\r\nSET a");
+        fixture.Executor.Turn(1);
+        if (hasAnswered)
+            fixture.Server.Context.ServedPartitions.Add(new PartitionRoute('a', 'a'));
+        client.Send(" 2\r\n");
+        Assert.Equal(sent, fixture.Executor.Waiting);
+    }
+
     [Fact]
     public void Each_served_partition_is_remembered()
     {
