@@ -56,6 +56,7 @@ internal sealed class RemoteGroup : IGroupAccess
     private long _heardAt;
     private long _requestHintsAt = long.MinValue;
     private long _readNotBefore = long.MinValue;
+    private bool _hasRefreshedRoutes;
 
     /// <param name="writes">Writes under way of the replica that this node had until now; null if it had none.</param>
     /// <param name="leaderCache">The leader as that replica knew it; null if it had none.</param>
@@ -222,6 +223,8 @@ internal sealed class RemoteGroup : IGroupAccess
     /// <summary>Completes requests with an expired deadline, and sends the remaining ones again.</summary>
     public void Sweep()
     {
+        if (!IsListed && _hasRefreshedRoutes)
+            RerouteStale();
         Writes.Expire(Now);
         _reads.Expire(Now);
         Expire(_waiting);
@@ -229,6 +232,9 @@ internal sealed class RemoteGroup : IGroupAccess
         _reads.ResendOverdue(Now);
         SendWaiting();
     }
+
+    /// <summary>The router of a waiting request has read its routes again. From any thread.</summary>
+    public void OnRoutesRefreshed() => _context.Inbox.Post(() => _hasRefreshedRoutes = true);
 
     /// <summary>Asks for the leader and the log time if either is unknown or too old.</summary>
     public void Tick()
@@ -296,6 +302,19 @@ internal sealed class RemoteGroup : IGroupAccess
         Writes.RequeueUnlessSentTo(ForwardTarget);
         RequeueReadsUnlessSentTo(ForwardTarget);
         Publish();
+    }
+
+    private void RerouteStale()
+    {
+        _hasRefreshedRoutes = false;
+        Writes.RerouteStale();
+        foreach (var read in TakeReads())
+        {
+            if (read.HasStaleRoute)
+                read.CompleteAsMoved();
+            else
+                QueueOf(read).AddLast(read.ListNode);
+        }
     }
 
     private LinkedList<Operation> QueueOf(Operation read) => ForwardedReads.IsWatch(read) ? _waitingWatches : _waiting;

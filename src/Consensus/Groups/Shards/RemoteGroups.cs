@@ -43,10 +43,10 @@ internal sealed class RemoteGroups(ShardContext context)
             return group;
         if (!operation.HasRouter || (group is null && context.Groups.IsRemoved(operation.Group)))
             return null;
-        // The partition may move on while this node cannot save the list.
-        operation.RefreshRoutes();
         if (group is null)
             _groups.Add(operation.Group, group = new RemoteGroup(context, operation.Group) { IsListed = false });
+        // The partition may move on while this node cannot save the list.
+        operation.RefreshRoutes(group.OnRoutesRefreshed);
         return group;
     }
 

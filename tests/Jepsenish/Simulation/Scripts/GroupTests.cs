@@ -104,18 +104,24 @@ public sealed class GroupTests
     });
 
     [Fact]
-    public void A_write_for_a_group_that_stays_unknown_has_no_effect_and_the_next_one_finds_its_partition() =>
-    Stage.Play(Stage.Nodes(3), stage =>
+    public void A_write_for_a_group_that_stays_unknown_has_no_effect() => Stage.Play(Stage.Nodes(3), stage =>
+    {
+        var machine = stage.AwaitLeader();
+        var write = stage.Write(machine, "k", "1", RoutesToGroup(stage, machine, 2));
+        stage.Until(() => write.IsCompleted, "the write ends");
+        Stage.Assert(write.Result!.Status == OperationStatus.Unavailable, $"its outcome is {write.Result.Status}");
+    });
+
+    [Fact]
+    public void Writes_for_an_unknown_group_follow_their_partition_in_order() => Stage.Play(Stage.Nodes(3), stage =>
     {
         var machine = stage.AwaitLeader();
         var keys = RoutesToGroup(stage, machine, 2);
         RoutesToGroup(stage, machine, 1);
-        foreach (var expected in new[] { OperationStatus.Unavailable, OperationStatus.Completed })
-        {
-            var write = stage.Write(machine, "k", "1", keys);
-            stage.Until(() => write.IsCompleted, "the write ends");
-            Stage.Assert(write.Result!.Status == expected, $"the outcome is {write.Result.Status}, not {expected}");
-        }
+        var writes = Enumerable.Range(1, 3).Select(i => stage.Write(machine, "k", $"{i}", keys)).ToList();
+        stage.Until(() => writes.TrueForAll(w => w.IsCompleted), "the writes end");
+        Stage.Assert(writes.TrueForAll(w => w.Result!.Status == OperationStatus.Completed), "a write has failed");
+        Stage.Assert(stage.Read(machine, 1, "k") == "3", "the writes have changed their order");
     });
 
     [Fact]
