@@ -45,6 +45,12 @@ public interface IKeyRouter
     bool TryReroute(Operation operation);
 
     /// <summary>
+    /// Returns a test that is true for an operation whose partition is elsewhere. It judges all operations by the same routes: the latest,
+    /// which may not be published yet. Otherwise only some writes of a key could be rerouted.
+    /// </summary>
+    Predicate<Operation> CreateStaleTest() => static _ => false;
+
+    /// <summary>
     /// Looks up the routes again, then calls <paramref name="refreshed"/> once, on any thread: with null after a
     /// success, else with the reason and whether the tenant does not exist. Routes that never change need no look-up.
     /// </summary>

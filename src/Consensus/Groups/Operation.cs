@@ -206,9 +206,7 @@ public abstract class Operation
     /// <summary>True if a router sends the operation again when a group does not hold its partition.</summary>
     internal bool HasRouter => _router is not (null or FixedRoute);
 
-    /// <summary>True if the router would now give the operation another route.</summary>
-    internal bool HasStaleRoute =>
-        _router is { } keys && Route != (PartitionIndex is { } index ? keys.RouteOfPartition(index) : keys.RouteOf(KeyHash));
+    internal IKeyRouter? Router => _router;
 
     /// <summary>True if the sender finds the partition again when a group does not hold it.</summary>
     internal virtual bool CanPartitionMove => false;
@@ -380,9 +378,6 @@ public abstract class Operation
         else
             CompleteAsMoved();
     }
-
-    /// <summary>Lets the router look up its routes again, and call back on any thread.</summary>
-    internal void RefreshRoutes(Action ended) => _router?.Refresh(Deadline, _ => ended());
 
     /// <summary>For <see cref="IKeyRouter.TryReroute"/>: submits the operation to the new place of its partition.</summary>
     internal void SubmitAgain(IOperationExecutor executor, PartitionRoute route)

@@ -49,6 +49,7 @@ public sealed class TenantRoutes(
     private List<Operation> _waiting = [];
     private List<PendingRefresh> _refreshes = [];
     private volatile TenantMap? _map = record is null ? null : new TenantMap(record);
+    private volatile TenantMap? _latest;
     private volatile int _partitions = record?.Partitions.Count ?? 1;
     private volatile int _version;
     private bool _isReading;
@@ -104,6 +105,12 @@ public sealed class TenantRoutes(
         else
             SubmitAgain(known, operation);
         return true;
+    }
+
+    public Predicate<Operation> CreateStaleTest()
+    {
+        var latest = _latest;
+        return operation => latest is not null && IsReady(latest, operation);
     }
 
     public void Refresh(long deadline, Action<(string Reason, bool HasNoTenant)?> refreshed)
@@ -220,6 +227,7 @@ public sealed class TenantRoutes(
     /// </summary>
     private void SubmitWaiting(TenantMap found)
     {
+        _latest = found;
         // A scan uses this number to continue with the next partition, so it is set before the first answer.
         _partitions = found.Record.Partitions.Count;
         var (now, isPaused, isAnyWaiting) = (executor.Now, true, false);

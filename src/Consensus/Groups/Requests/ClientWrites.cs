@@ -287,9 +287,9 @@ internal sealed partial class ClientWrites : IProposer
     }
 
     /// <summary>Returns the writes that were never sent to their routers, if those know another place for them.</summary>
-    public void RerouteStale()
+    public void RerouteStale(Predicate<Operation> isStale)
     {
-        foreach (var operation in _outstanding.Where(o => o is { Attempts: 0, HasStaleRoute: true }).ToList())
+        foreach (var operation in _outstanding.Where(o => o.Attempts == 0 && isStale(o)).ToList())
         {
             Remove(operation);
             operation.CompleteAsMoved();

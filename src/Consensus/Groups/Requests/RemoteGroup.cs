@@ -307,14 +307,18 @@ internal sealed class RemoteGroup : IGroupAccess
     private void RerouteStale()
     {
         _hasRefreshedRoutes = false;
-        Writes.RerouteStale();
+        var tests = new Dictionary<IKeyRouter, Predicate<Operation>>();
+        Writes.RerouteStale(IsStale);
         foreach (var read in TakeReads())
         {
-            if (read.HasStaleRoute)
+            if (IsStale(read))
                 read.CompleteAsMoved();
             else
                 QueueOf(read).AddLast(read.ListNode);
         }
+
+        bool IsStale(Operation operation) =>
+            operation.Router is { } router && (tests.GetValueOrDefault(router) ?? (tests[router] = router.CreateStaleTest()))(operation);
     }
 
     private LinkedList<Operation> QueueOf(Operation read) => ForwardedReads.IsWatch(read) ? _waitingWatches : _waiting;

@@ -39,6 +39,29 @@ public sealed class TenantRoutesTests
         Assert.Equal(new PartitionRoute(1, 7), routes.RouteOf(hash));
     }
 
+    /// <summary>The shard of the new group may ask before the routes are published, or while they change.</summary>
+    [Fact]
+    public void A_test_for_stale_routes_keeps_the_latest_routes_of_its_moment()
+    {
+        using var catalogue = new MemoryExecutor(group: 0);
+        var before = new TenantRecord { Id = 7, InitialPartitionCount = 1, Partitions = [new TenantPartition(7, 1)] };
+        var write = new Request { Kind = OperationKind.Write, Route = PartitionRoute.Catalogue };
+        PutCommand.Encode(write.Command, TenantRecord.KeyOf("orders"), before.With(0, new TenantPartition(7, 2)).Write());
+        catalogue.Submit(write);
+
+        var executor = new RecordingExecutor(catalogue);
+        var routes = new TenantRoutes(executor, "orders", before);
+        var (rerouted, left) = (new Request(), new Request());
+        rerouted.Address(routes, 0);
+        left.Address(routes, 0);
+        Assert.True(routes.TryReroute(rerouted));
+        var earlier = routes.CreateStaleTest();
+        Predicate<Operation>? meanwhile = null;
+        executor.OnSubmit = () => meanwhile = routes.CreateStaleTest();
+        catalogue.Submit(Assert.Single(executor.Submitted));
+        Assert.Equal((false, true, false), (meanwhile!(rerouted), meanwhile(left), earlier(left)));
+    }
+
     /// <summary>On a slow network the record arrives late. A read that began anew every 250 ms would never end.</summary>
     [Fact]
     public void The_record_is_read_until_the_first_waiting_request_is_past_its_deadline()
