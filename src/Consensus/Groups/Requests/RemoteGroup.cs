@@ -234,7 +234,7 @@ internal sealed class RemoteGroup : IGroupAccess
     }
 
     /// <summary>The router of a waiting request has read its routes again. From any thread.</summary>
-    public void OnRoutesRefreshed() => _context.Inbox.Post(() => _hasRefreshedRoutes = true);
+    public void OnRoutesRefreshed((string Reason, bool HasNoTenant)? _) => _context.Inbox.Post(() => _hasRefreshedRoutes = true);
 
     /// <summary>Asks for the leader and the log time if either is unknown or too old.</summary>
     public void Tick()

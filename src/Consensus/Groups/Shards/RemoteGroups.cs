@@ -46,7 +46,7 @@ internal sealed class RemoteGroups(ShardContext context)
         if (group is null)
             _groups.Add(operation.Group, group = new RemoteGroup(context, operation.Group) { IsListed = false });
         // The partition may move on while this node cannot save the list.
-        operation.Router!.Refresh(operation.Deadline, _ => group.OnRoutesRefreshed());
+        operation.Router!.Refresh(operation.Deadline, group.OnRoutesRefreshed);
         return group;
     }
 
