@@ -90,7 +90,10 @@ public sealed class MemoryExecutor : IOperationExecutor, IDisposable
         }
     }
 
-    public bool IsLeaderReachable(uint group) => true;
+    /// <summary>What <see cref="IsLeaderReachable"/> answers for all groups.</summary>
+    public bool HasLeaders { get; set; } = true;
+
+    public bool IsLeaderReachable(uint group) => HasLeaders;
 
     public GroupTime TimeOf(uint group) => group == PartitionRoute.Unknown.Group ? default
         : new(Math.Max(_machine.Time, Time == 0 ? DateTimeOffset.UtcNow.ToUnixTimeMilliseconds() : Time), WallLead);

@@ -47,7 +47,8 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
     // True if a command waits behind the exclusive one.
     private bool _hasWaitingCommand;
 
-    // The address of a first request that has timed out. The commands behind it are refused for a while: each would take another timeout.
+    // The address of a first request that has timed out. The commands behind it are refused for a while, if they have this address or
+    // their group has no leader: each would take another timeout.
     private (IKeyRouter? Keys, PartitionRoute Route, long Until) _silent;
 
     // Timestamp at which the last command began; 0 if it is not measured.
@@ -109,7 +110,7 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
         if (!isOnePartition && pending.Count > 0)
             return CommandProgress.AwaitsReplies;
         if (keys.Router == _silent.Keys && IsSilent(keys))
-            return Refuse(command, "CLUSTERDOWN an earlier command of the pipeline got no answer from the same partition; this one had no effect");
+            return Refuse(command, "CLUSTERDOWN an earlier command of the pipeline got no answer in time; this one was not sent");
         if (isOnePartition && keys.Hash is not null && kind == OperationKind.Read && pending.Count == 0 && command.ReadsOneRecord(arguments.Count)
             && TryReadLocally(command, arguments, keys.Route))
             return CommandProgress.Executed;
@@ -238,8 +239,8 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
     }
 
     private bool IsSilent(in RequestKeys keys) =>
-        keys.Hash is not null && keys.Route == _silent.Route && context.Executor.Now < _silent.Until
-        && !context.ServedPartitions.Contains(keys.Route);
+        keys.Hash is not null && context.Executor.Now < _silent.Until
+        && ((keys.Route == _silent.Route && !context.ServedPartitions.Contains(keys.Route)) || !context.Executor.IsLeaderReachable(keys.Route.Group));
 
     private void BeginMeasurement()
     {

@@ -157,6 +157,23 @@ public sealed class RespRoutingTests
         }
     }
 
+    [Theory]
+    [InlineData(false, 0)]
+    [InlineData(true, 1)]
+    public void After_a_timeout_other_partitions_of_the_pipeline_are_asked_only_if_they_have_a_leader(bool hasLeaders, int sent)
+    {
+        using var fixture = new RespFixture(MemoryExecutorMode.Manual, schedule: item => item.Execute(), router: new KeyRouter());
+        fixture.Executor.HasLeaders = hasLeaders;
+        fixture.Executor.Fault = operation =>
+        {
+            operation.Deadline = fixture.Executor.Now;
+            return (OperationStatus.Unavailable, "no leader");
+        };
+        fixture.Connect().Send("SET a 1\r\nSET b 1\r\nSET c 1\r\n");
+        fixture.Executor.Turn(1);
+        Assert.Equal(sent, fixture.Executor.Waiting);
+    }
+
     /// <summary>The last command arrives in two reads. Meanwhile the partition has answered another client, or time has passed.</summary>
     [Theory]
     [InlineData(false, 0, 0)]
