@@ -417,9 +417,13 @@ internal sealed class ClientReads
     private void ForwardForChanges(Operation operation)
     {
         if (TryForwardToLeader(operation))
+        {
             Sometimes.Reached(Sometimes.WatchForwarded);
-        else
-            _newReads.Add(operation);
+            return;
+        }
+
+        _newReads.Add(operation);
+        _wasRefused = true;
     }
 
     /// <summary>Forwards a read to the leader. Returns false if this node leads or no leader can be asked.</summary>
@@ -550,7 +554,7 @@ internal sealed class ClientReads
         Sometimes.Reached(Sometimes.ReadAskedAgain);
         round.OnResent(now);
         if (_core.ReadIndex(round.Context, now) == ReadIndexStatus.Pending)
-            HasLeftOver = true;
+            (round.HasLostLeader, HasLeftOver) = (false, true);
         else
             round.IsRefused = true;
     }
