@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# Line coverage of src/Consensus and src/Engine by the whole suite: two percentages. A line is covered if any test project reaches it. Needs awk; builds and tests take as long as they take.
+# Line coverage of src/Consensus and src/Engine by the quick tier and the gate's tests: two percentages. A line is covered if any test project reaches it. Needs awk; builds and tests take as long as they take.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 results=$(mktemp -d)
 trap 'rm -rf "$results"' EXIT
 status=0
-dotnet test RaftKv.sln -c Release --collect "XPlat Code Coverage" --results-directory "$results" "$@" \
+dotnet test RaftKv.sln -c Release --filter "Tier!=Soak" --collect "XPlat Code Coverage" --results-directory "$results" "$@" \
   -- RunConfiguration.MaxCpuCount=1 DataCollectionRunSettings.DataCollectors.DataCollector.Configuration.Include="[RaftKv.Consensus]*,[RaftKv.Engine]*" || status=$?
 find "$results" -name coverage.cobertura.xml -print0 | xargs -0 cat | awk '
   match($0, /<package name="RaftKv\.[A-Za-z]+"/) { part = substr($0, RSTART + 22, RLENGTH - 23) }

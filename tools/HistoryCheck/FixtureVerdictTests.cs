@@ -1,3 +1,4 @@
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Jepsenish.Checkers;
 using RaftKv.Tests.Jepsenish.Checkers.Transactions;
 using RaftKv.Tools.HistoryCheck.Formats;
@@ -7,6 +8,7 @@ using Xunit.Abstractions;
 namespace RaftKv.Tools.HistoryCheck;
 
 /// <summary>The checkers agree with the known verdicts on recorded histories of other projects.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public class FixtureVerdictTests(ITestOutputHelper output)
 {
     [SkippableFact]

@@ -1,4 +1,5 @@
 using System.Globalization;
+using RaftKv.Tests.Harness;
 using Xunit;
 using Xunit.Abstractions;
 
@@ -106,6 +107,7 @@ public class LinearizabilityCheckerTests(ITestOutputHelper output)
     [InlineData(0, 0.3)]
     [InlineData(5, 0.02)]
     [InlineData(5, 0.05)]
+    [Trait(Tier.Name, Tier.Gate)]
     public void Hundreds_of_open_unknown_writes_do_not_explode(int values, double unknown)
     {
         var random = new Random(11);

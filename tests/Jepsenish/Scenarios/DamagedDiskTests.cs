@@ -1,4 +1,6 @@
+using System.Runtime.Versioning;
 using System.Text;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Jepsenish.Nemesis;
 using RaftKv.Tests.Jepsenish.Workloads;
 using Xunit;
@@ -8,6 +10,8 @@ namespace RaftKv.Tests.Jepsenish.Scenarios;
 
 /// <summary>A torn end of the log is removed at recovery. Damage before the end is detected, and damaged data is never served.</summary>
 [Collection(RealProcesses.Name)]
+[Trait(Tier.Name, Tier.Gate)]
+[SupportedOSPlatform("linux")]
 public class DamagedDiskTests(ITestOutputHelper output)
 {
     // Devices write sectors atomically, and log frames begin at multiples of a sector.
@@ -15,7 +19,7 @@ public class DamagedDiskTests(ITestOutputHelper output)
 
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(120);
 
-    [Fact]
+    [SkippableFact]
     public async Task A_changed_byte_in_the_middle_of_the_log_is_refused_or_repaired()
     {
         using var bench = await Bench.StartAsync(3);
@@ -42,7 +46,7 @@ public class DamagedDiskTests(ITestOutputHelper output)
         Assert.Empty(await Bench.MissingAsync(bench.Cluster.Nodes[0], "key", 300));
     }
 
-    [Fact]
+    [SkippableFact]
     public async Task Garbage_behind_the_last_batch_is_a_torn_write_and_cut()
     {
         using var bench = await Bench.StartAsync(1);
@@ -63,7 +67,7 @@ public class DamagedDiskTests(ITestOutputHelper output)
         await Bench.FillAsync(node, "more", 10);
     }
 
-    [Fact]
+    [SkippableFact]
     public async Task A_file_cut_behind_its_last_batch_recovers()
     {
         using var bench = await Bench.StartAsync(1);
@@ -77,7 +81,7 @@ public class DamagedDiskTests(ITestOutputHelper output)
         Assert.Empty(await Bench.MissingAsync(node, "key", 100));
     }
 
-    [Fact]
+    [SkippableFact]
     public async Task The_end_of_a_batch_that_nobody_acknowledged_may_be_lost()
     {
         using var bench = await Bench.StartAsync(3);
@@ -107,7 +111,7 @@ public class DamagedDiskTests(ITestOutputHelper output)
     }
 
     /// <summary>The log of such a young node still has all entries, so an earlier checkpoint takes the place of the damaged one.</summary>
-    [Fact]
+    [SkippableFact]
     public async Task A_changed_byte_in_a_store_is_repaired_without_an_operator()
     {
         using var bench = await Bench.StartAsync(3);
@@ -128,7 +132,7 @@ public class DamagedDiskTests(ITestOutputHelper output)
         Assert.Empty(bench.Cluster.Findings);
     }
 
-    [Fact]
+    [SkippableFact]
     public async Task A_running_node_finds_a_changed_byte_and_gets_the_data_from_the_others()
     {
         using var bench = await Bench.StartAsync(3, config: """{ "shards": 1, "checkpointBytes": 1048576, "retainedLogBytes": 0 }""");

@@ -1,5 +1,7 @@
 using System.Diagnostics;
 using System.Runtime.InteropServices;
+using System.Runtime.Versioning;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Jepsenish.Nemesis;
 using RaftKv.Tests.Jepsenish.Workloads;
 using Xunit;
@@ -8,6 +10,8 @@ namespace RaftKv.Tests.Jepsenish.Scenarios;
 
 /// <summary>A process without free descriptors continues, and serves clients again as soon as descriptors are free. Linux only.</summary>
 [Collection(RealProcesses.Name)]
+[Trait(Tier.Name, Tier.Gate)]
+[SupportedOSPlatform("linux")]
 public sealed partial class DescriptorTests
 {
     private const int OpenFiles = 7; // RLIMIT_NOFILE
@@ -22,7 +26,6 @@ public sealed partial class DescriptorTests
     [SkippableFact]
     public async Task A_node_without_a_free_descriptor_lives_while_a_peer_comes_back_and_takes_writes_when_there_are_some()
     {
-        Skip.IfNot(OperatingSystem.IsLinux(), "the system is not Linux");
         using var bench = await Bench.StartAsync(3);
         var (node, peer) = (bench.Cluster.Nodes[0], bench.Cluster.Nodes[1]);
         await Bench.AwaitWritesAsync(node);

@@ -1,5 +1,7 @@
 using System.Diagnostics;
 using System.Globalization;
+using System.Runtime.Versioning;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Jepsenish.Nemesis;
 using RaftKv.Tests.Jepsenish.Workloads;
 using Xunit;
@@ -9,6 +11,8 @@ namespace RaftKv.Tests.Jepsenish.Scenarios;
 
 /// <summary>Nodes with hanging or failing disks and wrong clocks. Needs a C compiler.</summary>
 [Collection(RealProcesses.Name)]
+[Trait(Tier.Name, Tier.Gate)]
+[SupportedOSPlatform("linux")]
 public class FailingMachineTests(ITestOutputHelper output)
 {
     private static readonly ClusterSeams Seams = new() { Machine = true };

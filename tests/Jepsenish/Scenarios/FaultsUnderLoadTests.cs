@@ -1,4 +1,6 @@
 using System.Globalization;
+using System.Runtime.Versioning;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Jepsenish.Nemesis;
 using Xunit;
 using Xunit.Abstractions;
@@ -10,24 +12,26 @@ namespace RaftKv.Tests.Jepsenish.Scenarios;
 /// history is linearizable.
 /// </summary>
 [Collection(RealProcesses.Name)]
+[Trait(Tier.Name, Tier.Gate)]
+[SupportedOSPlatform("linux")]
 public class FaultsUnderLoadTests(ITestOutputHelper output)
 {
     private static readonly int Seed = int.Parse(Environment.GetEnvironmentVariable("RAFTKV_SEED") ?? "1", CultureInfo.InvariantCulture);
 
-    [Fact]
+    [SkippableFact]
     public Task The_leader_is_killed_twice() => RunAsync((Fault.KillLeader, TimeSpan.FromSeconds(2)), (Fault.KillLeader, TimeSpan.Zero));
 
-    [Fact]
+    [SkippableFact]
     public Task Any_node_is_killed_and_then_a_majority() =>
     RunAsync((Fault.KillAny, TimeSpan.FromSeconds(1)), (Fault.KillMajority, TimeSpan.FromSeconds(1)));
 
-    [Fact]
+    [SkippableFact]
     public Task All_nodes_are_killed_at_once() => RunAsync((Fault.KillAll, TimeSpan.FromMilliseconds(200)), (Fault.KillAll, TimeSpan.Zero));
 
-    [Fact]
+    [SkippableFact]
     public Task The_leader_is_frozen_for_five_seconds() => RunAsync((Fault.PauseLeader, TimeSpan.FromSeconds(5)));
 
-    [Fact]
+    [SkippableFact]
     public Task A_node_restarts_in_a_loop_and_another_is_stopped_for_maintenance() =>
     RunAsync((Fault.RestartLoop, TimeSpan.Zero), (Fault.Terminate, TimeSpan.FromSeconds(1)));
 

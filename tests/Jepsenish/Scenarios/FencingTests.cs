@@ -1,4 +1,6 @@
 using System.Globalization;
+using System.Runtime.Versioning;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Jepsenish.Nemesis;
 using Xunit;
 
@@ -9,6 +11,8 @@ namespace RaftKv.Tests.Jepsenish.Scenarios;
 /// lives, and continues without noticing (Kleppmann, "How to do distributed locking").
 /// </summary>
 [Collection(RealProcesses.Name)]
+[Trait(Tier.Name, Tier.Gate)]
+[SupportedOSPlatform("linux")]
 public class FencingTests
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
@@ -28,7 +32,7 @@ public class FencingTests
         printf '%s' "$reply" >"$2"
         """;
 
-    [Fact]
+    [SkippableFact]
     public async Task The_late_write_of_a_stopped_holder_is_refused()
     {
         using var bench = await Bench.StartAsync(3);
@@ -63,7 +67,7 @@ public class FencingTests
     /// <summary>
     /// If lock run is killed, it can neither renew the lock nor end its command, which must not continue beside the next holder's.
     /// </summary>
-    [Fact]
+    [SkippableFact]
     public async Task A_command_ends_with_the_lock_run_that_was_killed()
     {
         using var bench = await Bench.StartAsync(1);

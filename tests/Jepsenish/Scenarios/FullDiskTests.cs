@@ -1,4 +1,6 @@
 using System.Diagnostics;
+using System.Runtime.Versioning;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Jepsenish.Nemesis;
 using RaftKv.Tests.Jepsenish.Workloads;
 using Xunit;
@@ -8,6 +10,8 @@ namespace RaftKv.Tests.Jepsenish.Scenarios;
 
 /// <summary>A node with a full disk refuses writes, serves reads, and recovers by itself. Needs the right to mount a file system.</summary>
 [Collection(RealProcesses.Name)]
+[Trait(Tier.Name, Tier.Gate)]
+[SupportedOSPlatform("linux")]
 public class FullDiskTests(ITestOutputHelper output)
 {
     private const string SmallLog = """{ "logSegmentBytes": 4194304 }""";

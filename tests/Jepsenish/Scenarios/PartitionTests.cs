@@ -1,4 +1,6 @@
 using System.Diagnostics;
+using System.Runtime.Versioning;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Jepsenish.Nemesis;
 using RaftKv.Tests.Jepsenish.Workloads;
 using Xunit;
@@ -8,12 +10,14 @@ namespace RaftKv.Tests.Jepsenish.Scenarios;
 
 /// <summary>Nodes whose network is partitioned, slow or corrupt.</summary>
 [Collection(RealProcesses.Name)]
+[Trait(Tier.Name, Tier.Gate)]
+[SupportedOSPlatform("linux")]
 public class PartitionTests(ITestOutputHelper output)
 {
     private static readonly ClusterSeams Seams = new() { Network = true };
 
     /// <summary>etcd#741: a replaced leader answers reads from its own state.</summary>
-    [Fact]
+    [SkippableFact]
     public async Task An_isolated_leader_gives_no_read_that_a_new_leader_has_made_stale()
     {
         using var bench = await Bench.StartAsync(3, seams: Seams);
@@ -51,7 +55,7 @@ public class PartitionTests(ITestOutputHelper output)
         Assert.DoesNotContain("old", answers);
     }
 
-    [Fact]
+    [SkippableFact]
     public async Task Bytes_changed_or_lost_on_their_way_cost_a_connection_and_nothing_else()
     {
         using var bench = await Bench.StartAsync(3, seams: Seams);
@@ -80,7 +84,7 @@ public class PartitionTests(ITestOutputHelper output)
     /// One value occupies every link for several election timeouts. Heartbeats must overtake it, or its group loses each leader before the
     /// value has arrived.
     /// </summary>
-    [Fact]
+    [SkippableFact]
     public async Task A_large_value_is_written_over_slow_links()
     {
         // Long timeouts and slow links, so that a busy machine can keep them. A leader may still be lost, but not every one: a request has

@@ -1,4 +1,6 @@
 using System.Diagnostics;
+using System.Runtime.Versioning;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Jepsenish.Nemesis;
 using Xunit;
 
@@ -6,6 +8,8 @@ namespace RaftKv.Tests.Jepsenish.Scenarios;
 
 /// <summary>A node whose cluster has lost its majority goes on alone after <c>raftkv recover</c>.</summary>
 [Collection(RealProcesses.Name)]
+[Trait(Tier.Name, Tier.Gate)]
+[SupportedOSPlatform("linux")]
 public class RecoverTests
 {
     private const string OtherUser = "1654";
@@ -13,7 +17,7 @@ public class RecoverTests
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
 
     /// <summary>Root runs the command, and the node has a user of its own, as in a container. Without root, there is one user only.</summary>
-    [Fact]
+    [SkippableFact]
     public async Task The_survivor_keeps_its_keys_and_the_owner_of_its_files()
     {
         using var bench = await Bench.StartAsync(2);

@@ -1,3 +1,4 @@
+using System.Runtime.Versioning;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Jepsenish.Nemesis;
 using Xunit;
@@ -6,11 +7,13 @@ namespace RaftKv.Tests.Jepsenish.Scenarios;
 
 /// <summary>For an operator's mistake the server prints one line that names the cause, and ends with an exit code other than 0.</summary>
 [Collection(RealProcesses.Name)]
+[Trait(Tier.Name, Tier.Gate)]
+[SupportedOSPlatform("linux")]
 public class RefusalTests
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(20);
 
-    [Theory]
+    [SkippableTheory]
     [InlineData("--bogus")]
     [InlineData("--groups", "0")]
     [InlineData("--resp", "nowhere")]
@@ -22,19 +25,19 @@ public class RefusalTests
             $"the line does not say what is wrong: {line}");
     }
 
-    [Fact]
+    [SkippableFact]
     public async Task A_missing_flag() =>
         Assert.Contains("--cluster", await RefusedAsync(["--id", "n1", "--data", "unused"]), StringComparison.Ordinal);
 
     /// <summary>With fewer descriptors, the runtime could not even load the code that prints the message.</summary>
-    [Theory]
+    [SkippableTheory]
     [InlineData(60)]
     [InlineData(200)]
     public async Task Too_few_descriptors(int limit) =>
         Assert.Contains($"the limit of open files is {limit}, but a node needs",
             await RefusedAsync(["--id", "n1", "--data", "unused", "--cluster", "n1=127.0.0.1:1"], limit), StringComparison.Ordinal);
 
-    [Fact]
+    [SkippableFact]
     public async Task A_port_that_is_taken()
     {
         using var bench = await Bench.StartAsync(1);
@@ -50,7 +53,7 @@ public class RefusalTests
         Assert.True(node.Process!.IsAlive);
     }
 
-    [Fact]
+    [SkippableFact]
     public async Task A_data_directory_that_another_process_uses()
     {
         using var bench = await Bench.StartAsync(1);
@@ -59,7 +62,7 @@ public class RefusalTests
         await Bench.FillAsync(node, "still", 3);
     }
 
-    [Fact]
+    [SkippableFact]
     public async Task A_data_directory_whose_lock_file_was_removed_is_still_the_first_processs()
     {
         using var bench = await Bench.StartAsync(1);
@@ -75,7 +78,7 @@ public class RefusalTests
     /// A start may change all addresses of a cluster, but neither its members nor the number of groups. The message repeats the given
     /// values.
     /// </summary>
-    [Fact]
+    [SkippableFact]
     public async Task A_data_directory_that_was_founded_otherwise()
     {
         using var bench = await Bench.StartAsync(1);
@@ -97,7 +100,7 @@ public class RefusalTests
         File.Delete(log);
     }
 
-    [Fact]
+    [SkippableFact]
     public async Task A_data_directory_of_another_node_or_cluster()
     {
         using var bench = await Bench.StartAsync(3);
@@ -113,7 +116,7 @@ public class RefusalTests
             StringComparison.Ordinal);
     }
 
-    [Fact]
+    [SkippableFact]
     public async Task A_node_that_lost_its_data_does_not_take_part_under_its_old_name()
     {
         using var bench = await Bench.StartAsync(3);

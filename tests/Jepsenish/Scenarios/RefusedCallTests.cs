@@ -1,3 +1,4 @@
+using System.Runtime.Versioning;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Jepsenish.Nemesis;
 using Xunit;
@@ -10,6 +11,8 @@ namespace RaftKv.Tests.Jepsenish.Scenarios;
 /// written under the previous refusals. Linux only.
 /// </summary>
 [Collection(RealProcesses.Name)]
+[Trait(Tier.Name, Tier.Gate)]
+[SupportedOSPlatform("linux")]
 public class RefusedCallTests(ITestOutputHelper output)
 {
     private const int NotPermitted = 1, Invalid = 22, NoSuchCall = 38, NotSupported = 95;
@@ -36,7 +39,6 @@ public class RefusedCallTests(ITestOutputHelper output)
 
     private async Task RestartAsync(IReadOnlyList<(int Error, string[] Calls)> refusals, Func<RealNode, string[]> command)
     {
-        Skip.IfNot(OperatingSystem.IsLinux(), "the system is not Linux");
         var directory = Directory.CreateTempSubdirectory("raftkv-refused-").FullName;
         try
         {

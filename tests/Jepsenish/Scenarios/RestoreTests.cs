@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Globalization;
+using System.Runtime.Versioning;
 using System.Text.Json;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Engine;
@@ -11,6 +12,8 @@ namespace RaftKv.Tests.Jepsenish.Scenarios;
 
 /// <summary>Restores with real processes, of which some are killed meanwhile.</summary>
 [Collection(RealProcesses.Name)]
+[Trait(Tier.Name, Tier.Gate)]
+[SupportedOSPlatform("linux")]
 public class RestoreTests
 {
     private const int Keys = 40_000;
@@ -21,7 +24,7 @@ public class RestoreTests
     /// Any node but the one that restores may die. The tenants have the digest of the backup then. If the restoring node dies, the others
     /// remove the rest, and the same restore works at another node.
     /// </summary>
-    [Fact]
+    [SkippableFact]
     public async Task A_restore_is_complete_or_leaves_nothing_when_nodes_are_killed()
     {
         // The soak runs other seeds.

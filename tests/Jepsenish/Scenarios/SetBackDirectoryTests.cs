@@ -1,3 +1,5 @@
+using System.Runtime.Versioning;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Jepsenish.Nemesis;
 using RaftKv.Tests.Jepsenish.Workloads;
 using Xunit;
@@ -6,6 +8,8 @@ namespace RaftKv.Tests.Jepsenish.Scenarios;
 
 /// <summary>A node's data directory is replaced by an older copy, which lacks acknowledged writes.</summary>
 [Collection(RealProcesses.Name)]
+[Trait(Tier.Name, Tier.Gate)]
+[SupportedOSPlatform("linux")]
 public class SetBackDirectoryTests
 {
     private const string Balance = "balance";
@@ -17,7 +21,7 @@ public class SetBackDirectoryTests
     /// without the write. 4. n2 returns.
     /// Either n1 is refused, or n2 stops serving the group. Two nodes never return different values.
     /// </summary>
-    [Fact]
+    [SkippableFact]
     public async Task Replicas_that_differ_do_not_go_on()
     {
         using var bench = await Bench.StartAsync(3);

@@ -1,5 +1,7 @@
 using System.Collections.Concurrent;
 using System.Net;
+using System.Runtime.Versioning;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Jepsenish.Nemesis;
 using RaftKv.Tests.Jepsenish.Workloads;
 using Xunit;
@@ -11,6 +13,8 @@ namespace RaftKv.Tests.Jepsenish.Scenarios;
 /// because the starts of the processes take most of its time.
 /// </summary>
 [Collection(RealProcesses.Name)]
+[Trait(Tier.Name, Tier.Gate)]
+[SupportedOSPlatform("linux")]
 public sealed class ShopTests : IDisposable
 {
     private const long Tea = 300, Cake = 450;
@@ -29,7 +33,7 @@ public sealed class ShopTests : IDisposable
 
     private ShopInstance[] Running => [.. _all.Where(i => i.Process is { IsPaused: false, IsExpectedToEnd: false })];
 
-    [Fact]
+    [SkippableFact]
     public async Task The_ledger_is_exact_after_a_bad_order_and_killed_and_suspended_instances()
     {
         ShopInstance.Install(_directory);

@@ -1,4 +1,6 @@
 using System.Globalization;
+using System.Runtime.Versioning;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Jepsenish.Nemesis;
 using Xunit;
 
@@ -6,6 +8,8 @@ namespace RaftKv.Tests.Jepsenish.Scenarios;
 
 /// <summary>With more data than memory and a slow disk, only requests for data on the disk wait. Needs a C compiler.</summary>
 [Collection(RealProcesses.Name)]
+[Trait(Tier.Name, Tier.Gate)]
+[SupportedOSPlatform("linux")]
 public class SlowReadTests
 {
     private const int Keys = 2_600;

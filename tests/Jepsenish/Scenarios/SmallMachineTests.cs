@@ -1,3 +1,4 @@
+using System.Runtime.Versioning;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Jepsenish.Nemesis;
 using Xunit;
@@ -6,6 +7,8 @@ namespace RaftKv.Tests.Jepsenish.Scenarios;
 
 /// <summary>A node adapts its defaults to the memory of its process, or refuses to start.</summary>
 [Collection(RealProcesses.Name)]
+[Trait(Tier.Name, Tier.Gate)]
+[SupportedOSPlatform("linux")]
 public sealed class SmallMachineTests : IDisposable
 {
     private const int Clients = 4, ValuesOfEach = 80;
@@ -23,7 +26,7 @@ public sealed class SmallMachineTests : IDisposable
         ["serve", "--id", "n1", "--data", _node.DataDirectory, "--cluster", $"n1=127.0.0.1:{_node.PeerPort}", "--resp", $"127.0.0.1:{_node.RespPort}",
             "--http", "none"];
 
-    [Fact]
+    [SkippableFact]
     public async Task A_node_with_384_MiB_serves_values_of_1_MB()
     {
         using var process = Start(384);
@@ -41,7 +44,7 @@ public sealed class SmallMachineTests : IDisposable
         Assert.Equal(0, await process.TerminateAsync(Patience));
     }
 
-    [Fact]
+    [SkippableFact]
     public async Task A_new_node_with_too_little_memory_is_refused_in_one_sentence()
     {
         using var process = Start(192);
@@ -51,7 +54,6 @@ public sealed class SmallMachineTests : IDisposable
     [SkippableFact]
     public async Task Too_little_address_space_is_refused_in_one_sentence()
     {
-        Skip.IfNot(OperatingSystem.IsLinux(), "the system is not Linux");
         using var process = ServerProcess.Start("/bin/sh", ["-c", "ulimit -v 3145728; exec \"$0\" \"$@\"", RealCluster.BuiltServer(), .. Arguments],
             _node.LogFile);
         await AssertRefusedAsync(process, "the limit of address space is 3072 MiB, but a node needs 4352 MiB");

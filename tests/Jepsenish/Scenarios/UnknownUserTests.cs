@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using System.Runtime.Versioning;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Jepsenish.Nemesis;
 using Xunit;
@@ -7,6 +8,8 @@ namespace RaftKv.Tests.Jepsenish.Scenarios;
 
 /// <summary>A node runs as a user that has neither HOME nor an entry in /etc/passwd, as in some containers.</summary>
 [Collection(RealProcesses.Name)]
+[Trait(Tier.Name, Tier.Gate)]
+[SupportedOSPlatform("linux")]
 public sealed class UnknownUserTests : IDisposable
 {
     /// <summary>Runs a command with another number for the user of the test, so the command keeps its access to files.</summary>

@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Reflection;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Jepsenish.Mutants;
 using RaftKv.Tests.Jepsenish.Scenarios;
 using RaftKv.Tests.Jepsenish.Simulation.Clients;
@@ -22,7 +23,26 @@ public sealed class SimulationTests(ITestOutputHelper output)
         return [.. Directory.EnumerateFiles(folder, "*.json").Select(f => Path.GetFileName(f)!).Order(StringComparer.Ordinal)];
     }
 
+    /// <summary>Each workload checks its clients' history; that of the registers must be linearizable.</summary>
+    [Theory]
+    [InlineData(nameof(WorkloadKinds.All))]
+    [InlineData("Registers, Watches, Tenants")]
+    [InlineData("Hashes, Collections")]
+    public void Every_promise_holds_when_leaders_are_killed(string workloads)
+    {
+        var kills = Enumerable.Range(1, 2)
+            .Select(i => new PlannedFault(i * SimulatedTime.Second, FaultKind.Kill, Node: 0, Group: 1, 500 * SimulatedTime.Millisecond, (ulong)i));
+        var result = Simulation.Run(new SimulationOptions
+        {
+            Seed = 1, Workloads = Enum.Parse<WorkloadKinds>(workloads), Duration = 3 * SimulatedTime.Second, Faults = [.. kills],
+        });
+        Assert.Null(result.Failure);
+        Assert.Equal(2, result.Faults[FaultKind.Kill]);
+        Assert.InRange(result.Operations, 100, int.MaxValue);
+    }
+
     [Fact]
+    [Trait(Tier.Name, Tier.Gate)]
     public void Every_promise_holds_in_every_seed()
     {
         var from = (ulong)Number("RAFTKV_SEED_FROM", 1);
@@ -31,19 +51,23 @@ public sealed class SimulationTests(ITestOutputHelper output)
 
     /// <summary>Few seeds make cuts, so these are run in addition.</summary>
     [Fact]
+    [Trait(Tier.Name, Tier.Gate)]
     public void Every_cut_is_the_state_of_all_groups_at_one_moment() =>
         RunAll([.. SeedRun.With(WorkloadKinds.Cuts, (ulong)Number("RAFTKV_SEED_FROM", 1), (int)Number("RAFTKV_CUT_SEEDS", 10))]);
 
     /// <summary>Only a tenth of the seeds has collections.</summary>
     [Fact]
+    [Trait(Tier.Name, Tier.Gate)]
     public void Every_promise_holds_for_collections() =>
         RunAll([.. SeedRun.With(WorkloadKinds.Collections, (ulong)Number("RAFTKV_SEED_FROM", 1), 10)]);
 
     [Fact]
+    [Trait(Tier.Name, Tier.Gate)]
     public void Every_promise_holds_in_seeds_that_failed_once() => RunAll([.. SeedList.Read(SeedList.File).Select(s => s.Seed)]);
 
     [Theory]
     [MemberData(nameof(Scenarios))]
+    [Trait(Tier.Name, Tier.Gate)]
     public void What_failed_once_holds(string file)
     {
         var scenario = ScenarioFile.Read(Path.Combine(Repository.Root, "tests", "Jepsenish", "Simulation", "Scenarios", file));
@@ -51,6 +75,7 @@ public sealed class SimulationTests(ITestOutputHelper output)
     }
 
     [Fact]
+    [Trait(Tier.Name, Tier.Gate)]
     public async Task A_seed_tells_the_same_story_in_another_process()
     {
         ulong[] seeds = [3, 5, 11, 14];
@@ -63,6 +88,7 @@ public sealed class SimulationTests(ITestOutputHelper output)
     }
 
     [Fact]
+    [Trait(Tier.Name, Tier.Gate)]
     public void Clocks_that_drift_beyond_the_bound_are_seen_to_break_leases()
     {
         var failure = FirstFailure(BeyondTheBound);
@@ -70,6 +96,7 @@ public sealed class SimulationTests(ITestOutputHelper output)
     }
 
     [Fact]
+    [Trait(Tier.Name, Tier.Gate)]
     public void A_failure_is_made_smaller_and_kept_in_a_file_that_fails_the_same_way()
     {
         var failure = FirstFailure(BeyondTheBound);

@@ -1,3 +1,4 @@
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Jepsenish.Checkers;
 using RaftKv.Tests.Jepsenish.Histories;
 using RaftKv.Tests.Jepsenish.Nemesis;
@@ -6,6 +7,7 @@ using Xunit;
 namespace RaftKv.Tests.Jepsenish.Workloads;
 
 /// <summary>Each workload detects the faults that it is made for, shown with a server that has them on purpose.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public class WorkloadTests
 {
     private const int Workers = 6, OperationsPerWorker = 400;

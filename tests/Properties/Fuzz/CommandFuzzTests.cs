@@ -8,6 +8,7 @@ using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Machine;
 using RaftKv.Engine.Store;
 using RaftKv.Testing.Store;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.Fuzz;
 using RaftKv.Tests.Harness.State;
 using Xunit;
@@ -20,6 +21,7 @@ public class CommandFuzzTests
     private const ulong Session = 1;
 
     [Fact]
+    [Trait(Tier.Name, Tier.Gate)]
     public void Entries_and_queries_are_answered() => Fuzzer.Run(
         new FuzzTarget { Corpus = Commands(300), Read = Apply, FixedBytes = 32 << 20 },
         16_000);

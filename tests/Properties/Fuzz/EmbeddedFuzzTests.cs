@@ -10,6 +10,7 @@ namespace RaftKv.Tests.Properties.Fuzz;
 /// No call of an application ends its node or affects another caller. Random sequences of valid and invalid calls run on a real node beside
 /// a correct caller that counts.
 /// </summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class EmbeddedFuzzTests : IAsyncLifetime
 {
     private readonly string _directory = Directory.CreateTempSubdirectory("raftkv-fuzz-").FullName;

@@ -5,6 +5,7 @@ using RaftKv.Engine.Wal;
 using RaftKv.Engine.Wal.Format;
 using RaftKv.Engine.Wal.Log;
 using RaftKv.Engine.Wal.Write;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.Fuzz;
 using RaftKv.Tests.Harness.Io;
 using RaftKv.Tests.Harness.Wal;
@@ -23,6 +24,7 @@ public class LogFuzzTests
     private static readonly Lazy<SortedDictionary<string, byte[]>> Disk = new(Write);
 
     [Fact]
+    [Trait(Tier.Name, Tier.Gate)]
     public void Segments_are_replayed_or_refused() => Fuzzer.Run(Target(), 8_000);
 
     private static FuzzTarget Target()

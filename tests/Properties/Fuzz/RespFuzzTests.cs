@@ -28,6 +28,7 @@ public class RespFuzzTests
     public void The_parser_takes_any_stream() => Fuzzer.Run(new FuzzTarget { Corpus = Corpus(), Read = Parse, BytesPerByte = 32 }, 30_000);
 
     [Fact]
+    [Trait(Tier.Name, Tier.Gate)]
     public void A_connection_answers_any_stream_with_whole_replies() => Fuzzer.Run(
         new FuzzTarget { Corpus = Corpus(), Read = Serve, FixedBytes = 64 << 20, BytesPerByte = 4096 },
         10_000);

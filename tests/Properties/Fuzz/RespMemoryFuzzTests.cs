@@ -19,6 +19,7 @@ namespace RaftKv.Tests.Properties.Fuzz;
 /// The garbage collector measures the memory in use while nothing runs. Each connection still returns complete replies or was closed.
 /// </summary>
 [Collection(nameof(MeasuresMemory))]
+[Trait(Tier.Name, Tier.Gate)]
 public class RespMemoryFuzzTests
 {
     /// <summary>The measurement covers the whole process, so no other test may run meanwhile.</summary>

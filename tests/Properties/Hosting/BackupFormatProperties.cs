@@ -11,6 +11,7 @@ namespace RaftKv.Tests.Properties.Hosting;
 public class BackupFormatProperties
 {
     [SeededProperty(60)]
+    [Trait(Tier.Name, Tier.Gate)]
     public void A_backup_returns_the_records_that_were_written(Seed seed)
     {
         var random = new SeededRandom(seed);

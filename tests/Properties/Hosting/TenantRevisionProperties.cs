@@ -13,6 +13,7 @@ using RaftKv.Hosting.Tenants;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.Backup;
 using RaftKv.Tests.Harness.Io;
+using Xunit;
 
 namespace RaftKv.Tests.Properties.Hosting;
 
@@ -29,6 +30,7 @@ public sealed class TenantRevisionProperties
     private static readonly string[] Names = ["orders", "users"];
 
     [SeededProperty(60)]
+    [Trait(Tier.Name, Tier.Gate)]
     public void Fencing_tokens_grow_when_a_tenant_is_dropped_and_created_again(Seed seed)
     {
         using var groups = new SeparateGroups(Groups);

@@ -14,6 +14,7 @@ public sealed class FrameCodecProperties
     private const int MaxPayload = 200_000;
 
     [SeededProperty(500)]
+    [Trait(Tier.Name, Tier.Gate)]
     public void Frames_are_read_unchanged_from_any_pieces_of_the_stream(Seed seed)
     {
         var random = new Random(seed);
@@ -26,6 +27,7 @@ public sealed class FrameCodecProperties
     }
 
     [SeededProperty(500)]
+    [Trait(Tier.Name, Tier.Gate)]
     public void A_frame_with_a_flipped_bit_is_never_returned(Seed seed)
     {
         var random = new Random(seed);

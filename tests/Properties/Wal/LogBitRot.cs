@@ -19,6 +19,7 @@ public sealed class LogBitRot
     private const string Directory = "/node/wal";
 
     [Fact]
+    [Trait(Tier.Name, Tier.Gate)]
     public void Damage_to_a_sealed_log_is_found_or_harmless()
     {
         int found = 0, harmless = 0, leftOut = 0;

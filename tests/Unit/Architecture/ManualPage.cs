@@ -41,7 +41,8 @@ internal sealed partial class ManualPage
     /// <summary>Pages of the manual by path.</summary>
     public static IReadOnlyDictionary<string, ManualPage> All { get; } = new[] { "docs", "samples", "bench", "src" }
         .SelectMany(f => SourceTree.Files(f, ".md"))
-        .Append(new SourceTree.SourceFile("README.md", SourceTree.Read("README.md")))
+        .Concat(Directory.GetFiles(SourceTree.Root, "*.md")
+            .Select(p => new SourceTree.SourceFile(System.IO.Path.GetFileName(p), File.ReadAllText(p))))
         .ToDictionary(f => f.Path, f => new ManualPage(f.Path, f.Text), StringComparer.Ordinal);
 
     /// <summary>The path from the root of the repository.</summary>

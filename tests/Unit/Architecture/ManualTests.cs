@@ -2,11 +2,13 @@ using System.Globalization;
 using System.Reflection;
 using RaftKv.Redis.Commands;
 using RaftKv.Server.Cli;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Architecture;
 
 /// <summary>Checks README, docs and the pages of samples and measurements against the product.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public class ManualTests
 {
     private static readonly Func<ManualPage, IEnumerable<string>>[] Rules =

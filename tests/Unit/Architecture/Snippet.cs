@@ -118,7 +118,7 @@ internal sealed class Snippet(ManualPage page, ManualPage.CodeBlock block)
     {
         // Without a file of dependencies, .NET takes the assemblies beside the program.
         foreach (var assembly in Directory.EnumerateFiles(AppContext.BaseDirectory, "*.dll"))
-            File.CreateSymbolicLink(Path.Combine(directory, Path.GetFileName(assembly)), assembly);
+            File.Copy(assembly, Path.Combine(directory, Path.GetFileName(assembly)));
         File.Copy(Path.Combine(AppContext.BaseDirectory, "raftkv.runtimeconfig.json"), Path.Combine(directory, "snippet.runtimeconfig.json"));
         var program = Path.Combine(directory, "snippet.dll");
         using (var file = File.Create(program))

@@ -1,10 +1,12 @@
 using RaftKv.Hosting;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Unit.Hosting;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Architecture;
 
 /// <summary>Compiles the C# examples of the manual, and runs the examples that start a node.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class SnippetTests : IDisposable
 {
     private readonly string _directory = Directory.CreateTempSubdirectory("raftkv-test-").FullName;

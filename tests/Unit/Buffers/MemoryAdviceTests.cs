@@ -1,14 +1,18 @@
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
+using System.Runtime.Versioning;
 using RaftKv.Engine.Buffers;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Buffers;
 
 /// <summary>Memory of a large array that the system takes back and provides again.</summary>
+[Trait(Tier.Name, Tier.Gate)]
+[SupportedOSPlatform("linux")]
 public sealed unsafe partial class MemoryAdviceTests
 {
-    [Fact]
+    [SkippableFact]
     public void Released_memory_is_zero_and_returns_in_advance()
     {
         var array = GC.AllocateUninitializedArray<byte>(4 << 20, pinned: true);

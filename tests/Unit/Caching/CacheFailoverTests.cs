@@ -1,11 +1,13 @@
 using Microsoft.Extensions.Caching.Distributed;
 using RaftKv.Caching;
 using RaftKv.Testing;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Caching;
 
 /// <summary>The cache of an application with three instances, one of which ends.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class CacheFailoverTests
 {
     [Fact]

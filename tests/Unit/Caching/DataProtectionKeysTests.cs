@@ -15,6 +15,7 @@ using FakeExecutor = RaftKv.Tests.Unit.Hosting.FakeExecutor;
 namespace RaftKv.Tests.Unit.Caching;
 
 /// <summary>The key ring of Data Protection, as its key manager uses it.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class DataProtectionKeysTests : IAsyncLifetime
 {
     private TestCluster _cluster = null!;

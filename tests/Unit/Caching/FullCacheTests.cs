@@ -16,6 +16,7 @@ using FakeExecutor = RaftKv.Tests.Unit.Hosting.FakeExecutor;
 namespace RaftKv.Tests.Unit.Caching;
 
 /// <summary>A cache whose tenant has reached its quota.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class FullCacheTests : IAsyncLifetime
 {
     private const int MaxKeys = 400;

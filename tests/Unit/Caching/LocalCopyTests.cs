@@ -9,6 +9,7 @@ using Microsoft.Extensions.Options;
 using RaftKv.Caching;
 using RaftKv.Hosting;
 using RaftKv.Testing;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Unit.Hosting;
 using Xunit;
 using TestCluster = RaftKv.Testing.TestCluster;
@@ -16,6 +17,7 @@ using TestCluster = RaftKv.Testing.TestCluster;
 namespace RaftKv.Tests.Unit.Caching;
 
 /// <summary>Instances of an application with Microsoft's <c>HybridCache</c>. These tests also pin what the cache knows of that package.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class LocalCopyTests : IAsyncLifetime
 {
     private const int HistoryBytes = 1 << 20;

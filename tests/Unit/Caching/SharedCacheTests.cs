@@ -12,6 +12,7 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Caching;
 
 /// <summary>Two instances of an application, each with a node of one cluster.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class SharedCacheTests : IAsyncLifetime
 {
     private readonly string _directory = Directory.CreateTempSubdirectory("raftkv-cache-").FullName;

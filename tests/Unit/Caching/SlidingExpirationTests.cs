@@ -2,11 +2,13 @@ using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.DependencyInjection;
 using RaftKv.Caching;
 using RaftKv.Testing;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Caching;
 
 /// <summary>Sessions in a test cluster. Its clock also runs in real time, so the windows have hours and the margins a few minutes.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class SlidingExpirationTests
 {
     private static readonly TimeSpan Window = TimeSpan.FromHours(20), Margin = TimeSpan.FromMinutes(3);

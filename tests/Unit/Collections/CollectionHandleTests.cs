@@ -9,11 +9,13 @@ using RaftKv.Engine.Store;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Collections;
 using RaftKv.Testing;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Collections;
 
 /// <summary>Pages, data of Redis clients, bad arguments, and the programs of the manual.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed partial class CollectionHandleTests : IAsyncLifetime
 {
     private TestCluster _cluster = null!;

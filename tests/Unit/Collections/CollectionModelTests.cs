@@ -3,11 +3,13 @@ using RaftKv.Hosting.Collections;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Hosting.Transactions;
 using RaftKv.Testing;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Collections;
 
 /// <summary>Compares random calls on a list, a set, a sorted set and a stream with models, alone and in transactions over several groups.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class CollectionModelTests
 {
     // The long text makes a collection large.

@@ -4,11 +4,13 @@ using RaftKv.Hosting.Locks;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Hosting.Transactions;
 using RaftKv.Testing;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Collections;
 
 /// <summary>Lists, sets, sorted sets and streams in transactions that meet other writers.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class CollectionTransactionTests : IAsyncLifetime
 {
     private TestCluster _cluster = null!;

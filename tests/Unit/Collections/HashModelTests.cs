@@ -3,11 +3,13 @@ using RaftKv.Hosting;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Hosting.Transactions;
 using RaftKv.Testing;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Collections;
 
 /// <summary>Compares random calls on hashes and plain values with a model, alone and in transactions over several groups.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class HashModelTests
 {
     private const string Refused = "wrong value";

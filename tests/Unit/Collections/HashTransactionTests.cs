@@ -5,11 +5,13 @@ using RaftKv.Hosting.Collections;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Hosting.Transactions;
 using RaftKv.Testing;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Collections;
 
 /// <summary>Hashes in transactions that meet other writers.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class HashTransactionTests : IAsyncLifetime
 {
     private static readonly RequestOptions Patient = new() { Timeout = TimeSpan.FromMinutes(1) };

@@ -13,6 +13,7 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Collections;
 
 /// <summary>Work queues while nodes fail and partitions move. Only the clock of the test ends a lease.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class QueueFailureTests : IDisposable
 {
     private static readonly QueueOptions Options = new() { MaxAttempts = 99, RetryDelay = TimeSpan.Zero, LeaseTime = TimeSpan.FromHours(1) };

@@ -1,10 +1,12 @@
 using RaftKv.Hosting.Collections;
 using RaftKv.Testing;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Collections;
 
 /// <summary>What operators do with queues, in .NET. Delays and leases are so long that only the clock of the test ends them.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class QueuePeekTests
 {
     private static readonly TimeSpan Hour = TimeSpan.FromHours(1);

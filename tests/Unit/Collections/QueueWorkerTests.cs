@@ -11,6 +11,7 @@ using RaftKv.Hosting;
 using RaftKv.Hosting.Collections;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Testing;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Collections;
@@ -18,6 +19,7 @@ namespace RaftKv.Tests.Unit.Collections;
 /// <summary>
 /// A worker whose requests the test can hold. It has a clock of its own, whose advance renews no message and ends no lease in the group.
 /// </summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class QueueWorkerTests : IAsyncLifetime, IDisposable
 {
     private static readonly TimeSpan Lease = TimeSpan.FromHours(3);

@@ -6,11 +6,13 @@ using RaftKv.Engine.State.Streams;
 using RaftKv.Hosting.Collections;
 using RaftKv.Hosting.Watches;
 using RaftKv.Testing;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Collections;
 
 /// <summary>Readers that follow a stream.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class StreamWatchTests : IDisposable
 {
     private readonly CancellationTokenSource _patience = new(TimeSpan.FromMinutes(1));

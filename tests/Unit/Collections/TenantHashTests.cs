@@ -5,11 +5,13 @@ using RaftKv.Hosting;
 using RaftKv.Hosting.Locks;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Testing;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Collections;
 
 /// <summary>Hashes together with the other features of a tenant.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed partial class TenantHashTests
 {
     [Fact]

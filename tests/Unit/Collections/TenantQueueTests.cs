@@ -5,11 +5,13 @@ using RaftKv.Hosting;
 using RaftKv.Hosting.Collections;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Testing;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Collections;
 
 /// <summary>Work queues on one node. Delays and leases are so long that only the clock of the test ends them.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class TenantQueueTests : IAsyncLifetime, IDisposable
 {
     private static readonly TimeSpan Hour = TimeSpan.FromHours(1);

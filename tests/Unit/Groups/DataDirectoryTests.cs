@@ -1,3 +1,4 @@
+using System.Runtime.Versioning;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Node;
 using RaftKv.Hosting.Node;
@@ -353,7 +354,8 @@ public sealed class DataDirectoryTests
         Assert.Equal(1000UL, opened.Identity.Incarnation);
     }
 
-    [Fact]
+    [SkippableFact]
+    [SupportedOSPlatform("linux"), SupportedOSPlatform("macos")]
     public void A_lock_file_has_one_holder_also_after_it_was_deleted_or_opened_by_another_path()
     {
         var home = Directory.CreateTempSubdirectory("raftkv-lock-");

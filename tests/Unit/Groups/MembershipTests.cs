@@ -1,6 +1,7 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Node;
 using RaftKv.Consensus.Transport;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Unit.Hosting;
 using RaftKv.Tests.Unit.Transport;
 using Xunit;
@@ -8,6 +9,7 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Groups;
 
 /// <summary>The members of the cluster, and how a running node changes to another list of them.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class MembershipTests
 {
     private static readonly Membership Founders = Membership.CreateFirst([("b", "b:1"), ("a", "a:1"), ("c", "c:1")]);

@@ -1,8 +1,10 @@
 using RaftKv.Consensus.Groups.Clock;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Groups;
 
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class MonotonicClockTests
 {
     [Fact]

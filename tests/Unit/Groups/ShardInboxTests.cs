@@ -1,9 +1,11 @@
 using RaftKv.Consensus.Groups.Turns;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Groups;
 
 /// <summary>The queue of events between other threads and a shard.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public class ShardInboxTests
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);

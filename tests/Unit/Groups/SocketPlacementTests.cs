@@ -1,9 +1,11 @@
 using RaftKv.Consensus.Groups.Clock;
 using RaftKv.Consensus.Groups.Node;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Groups;
 
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class SocketPlacementTests : IDisposable
 {
     private const long Second = 1_000_000_000;

@@ -4,12 +4,14 @@ using RaftKv.Consensus.Groups.Node;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.Wal;
 using RaftKv.Engine.Wal.Log;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.Io;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Groups;
 
 /// <summary>The threads of a node, and how they are stopped.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class ThreadedDriverTests : IDisposable
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);

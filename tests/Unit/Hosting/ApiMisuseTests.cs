@@ -4,11 +4,13 @@ using RaftKv.Hosting;
 using RaftKv.Hosting.Locks;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Hosting.Transactions;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>Misuse of batches, locks, transactions and enumerators: the caller gets an exception, and other callers are not affected.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class ApiMisuseTests
 {
     [Fact]

@@ -12,6 +12,7 @@ using RaftKv.Hosting;
 using RaftKv.Hosting.AppSettings;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Testing;
+using RaftKv.Tests.Harness;
 using Xunit;
 using static RaftKv.Tests.Unit.Hosting.NodeWaits;
 using MemoryCluster = RaftKv.Testing.TestCluster;
@@ -19,6 +20,7 @@ using MemoryCluster = RaftKv.Testing.TestCluster;
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>Keys of the cluster as the configuration of an application.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class AppSettingsTests
 {
     private static readonly FirstReadTimes Patient = new(TimeSpan.FromMinutes(1), TimeSpan.FromMinutes(1));

@@ -8,6 +8,7 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>Mistakes at the first start of a cluster, and settings that can change later, on nodes with real files and sockets.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class ClusterFoundingTests : IDisposable
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);

@@ -1,8 +1,10 @@
 using RaftKv.Engine.State;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
+[Trait(Tier.Name, Tier.Gate)]
 public class ClusterTests
 {
     [Fact]

@@ -5,11 +5,13 @@ using RaftKv.Hosting;
 using RaftKv.Hosting.Backup;
 using RaftKv.Hosting.Cluster;
 using RaftKv.Hosting.Node;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>How a cluster raises its feature level, and which format its data directories have before and after.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class ClusterUpgradeTests
 {
     private const uint ReleasedFormat = 2;

@@ -3,11 +3,13 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Options;
 using RaftKv.Hosting;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>Options of a node in the configuration of an application.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class ConfigurationTests
 {
     [Fact]

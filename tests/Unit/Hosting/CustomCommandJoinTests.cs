@@ -7,6 +7,7 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>Custom commands while nodes join, on nodes with real files and sockets.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class CustomCommandJoinTests : IDisposable
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);

@@ -8,12 +8,14 @@ using RaftKv.Engine.Wal.Write;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Cluster;
 using RaftKv.Hosting.Node;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Unit.Transport;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>A node whose log has damaged frames that a start can leave out.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class DamagedLogStartTests
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);

@@ -8,12 +8,14 @@ using RaftKv.Engine.Store.Checkpoints;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Node;
 using RaftKv.Testing.Machines;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Unit.Groups;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>The files of a damaged store may have the only durable copy of a state.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class DamagedStoreFilesTests
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);

@@ -1,11 +1,13 @@
 using RaftKv.Hosting;
 using RaftKv.Hosting.Node;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.Io;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>A node whose store has a changed byte on its disk, while it is stopped and while it runs.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class DamagedStoreTests
 {
     private const int Keys = 300;

@@ -1,10 +1,12 @@
 using RaftKv.Hosting;
 using RaftKv.Hosting.Locks;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>Calls of a node that was disposed. A loop that repeats unavailable requests must end then.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class DisposedNodeTests
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);

@@ -1,10 +1,12 @@
 using RaftKv.Hosting;
 using RaftKv.Hosting.Tenants;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>Adds partitions to a tenant that is in use.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class DivisionTests
 {
     private const int Keys = 300;

@@ -1,10 +1,12 @@
 using RaftKv.Engine.Io;
 using RaftKv.Hosting.Node;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>The report on a data directory, and the directory afterwards.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class DoctorTests
 {
     [Fact]

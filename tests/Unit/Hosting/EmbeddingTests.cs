@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Net;
 using System.Net.Sockets;
+using System.Runtime.Versioning;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
@@ -21,6 +22,7 @@ namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>A node in an application, whose host and service provider create, start, stop and dispose the node in any order.</summary>
 [Collection(nameof(FailureExit))]
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class EmbeddingTests : IDisposable
 {
     /// <summary>Reasons for a lack of readiness which mean that the machine has stood still.</summary>
@@ -365,11 +367,10 @@ public sealed class EmbeddingTests : IDisposable
     /// Earlier versions created data directories that all users can read. The root of a volume is often readable while its subdirectories
     /// are not, which needs no warning.
     /// </summary>
-    [Fact]
+    [SkippableFact]
+    [SupportedOSPlatform("linux"), SupportedOSPlatform("macos")]
     public async Task The_log_warns_of_a_data_directory_that_other_users_can_read()
     {
-        if (OperatingSystem.IsWindows())
-            return;
         const UnixFileMode Closed = UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute;
         const UnixFileMode Open = Closed | UnixFileMode.OtherRead | UnixFileMode.OtherExecute;
         var directory = Options().DataDirectory;
@@ -388,14 +389,13 @@ public sealed class EmbeddingTests : IDisposable
         }
     }
 
-    [Theory]
+    [SkippableTheory]
+    [SupportedOSPlatform("linux"), SupportedOSPlatform("macos")]
     [InlineData(UnixFileMode.OtherWrite, 1)]
     [InlineData(UnixFileMode.OtherWrite | UnixFileMode.StickyBit, 0)]
     [InlineData(UnixFileMode.None, 0)]
     public async Task The_log_warns_of_a_data_directory_in_which_other_users_can_replace_files(UnixFileMode mode, int warnings)
     {
-        if (OperatingSystem.IsWindows())
-            return;
         var directory = Directory.CreateDirectory(Options().DataDirectory).FullName;
         File.SetUnixFileMode(directory, UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute | mode);
         var lines = new ConcurrentQueue<string>();

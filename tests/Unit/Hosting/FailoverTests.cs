@@ -9,6 +9,7 @@ using TestNode = RaftKv.Testing.TestNode;
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>Changes of leaders in a running cluster, and their records.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class FailoverTests
 {
     [Fact]

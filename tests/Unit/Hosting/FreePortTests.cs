@@ -1,9 +1,11 @@
 using RaftKv.Hosting;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>A single node whose address has port 0 takes a free port.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class FreePortTests : IDisposable
 {
     private readonly string _directory = Directory.CreateTempSubdirectory("raftkv-port-").FullName;

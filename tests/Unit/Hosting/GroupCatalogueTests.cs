@@ -1,11 +1,13 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Cluster;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>Adding, changing and removing data groups of a running cluster through <see cref="GroupCatalogue"/>.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class GroupCatalogueTests
 {
     [Fact]

@@ -11,6 +11,7 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>Guarded keys, in tenants with one partition and with several.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class GuardTests
 {
     private static readonly HashRing Ring = new([new(1), new(2), new(3)], virtualNodes: 16);

@@ -1,11 +1,13 @@
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using RaftKv.Hosting;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>The health check of an embedded node.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class HealthCheckTests
 {
     [Fact]

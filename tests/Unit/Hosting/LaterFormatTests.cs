@@ -5,12 +5,14 @@ using RaftKv.Consensus.Transport;
 using RaftKv.Engine.Encryption;
 using RaftKv.Engine.Io;
 using RaftKv.Hosting;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Unit.Architecture;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>Data directories with files of a later format version.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class LaterFormatTests : IDisposable
 {
     private readonly string _home = Directory.CreateTempSubdirectory("raftkv-formats-").FullName;

@@ -1,11 +1,13 @@
 using RaftKv.Hosting;
 using RaftKv.Hosting.Locks;
 using RaftKv.Hosting.Tenants;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>Leases and elections.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class LeaseTests
 {
     [Fact]

@@ -1,11 +1,13 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Locks;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>The commands that a lock acquisition sends, depending on the answers.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class LockAcquisitionTests : IDisposable
 {
     private static readonly LockState Held = new(true, false, 7, "a", null);

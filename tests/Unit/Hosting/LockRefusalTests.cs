@@ -2,11 +2,13 @@ using RaftKv.Consensus.Groups;
 using RaftKv.Engine.State;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Locks;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>Errors of lock requests that are invalid or get no answer.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class LockRefusalTests : IDisposable
 {
     private readonly FakeExecutor _executor = new();

@@ -2,11 +2,13 @@ using RaftKv.Consensus.Groups;
 using RaftKv.Engine.State;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Locks;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>Locks, on a single node or on <see cref="FakeExecutor"/>.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class LockTests
 {
     [Fact]

@@ -11,6 +11,7 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>Joining, draining and removing nodes of a running cluster.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class MemberDirectoryTests
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);

@@ -17,6 +17,7 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>Nodes with real files and sockets whose option Join is a list or a DNS name.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class NodeDiscoveryTests : IDisposable
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(120);

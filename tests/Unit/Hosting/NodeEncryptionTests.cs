@@ -2,11 +2,13 @@ using System.Text;
 using RaftKv.Engine.Encryption;
 using RaftKv.Hosting;
 using RaftKv.Server.Cli;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>A node with an encrypted data directory.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class NodeEncryptionTests : IDisposable
 {
     private const string Value = "a value that only the owner of the key may read";

@@ -1,11 +1,13 @@
 using System.Collections.Concurrent;
 using System.Text;
 using RaftKv.Consensus.Transport;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>Questions between real nodes.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class NodeQuestionTests
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);

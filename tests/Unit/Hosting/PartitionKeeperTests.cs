@@ -12,6 +12,7 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>The partition keeper moves partitions to the groups that the ring assigns, while other callers change tenants.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class PartitionKeeperTests : IDisposable
 {
     private static readonly HashRing Whole = new([new(1), new(2), new(3)], virtualNodes: 16);

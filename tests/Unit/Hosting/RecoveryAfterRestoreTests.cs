@@ -6,6 +6,7 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>A restored cluster, whose revisions begin at the date, loses its majority.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class RecoveryAfterRestoreTests
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);

@@ -15,6 +15,7 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>Restores while clients write, and while tenants and databases are created and dropped.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class RestoreWithClientsTests : IDisposable
 {
     private const int Groups = 3;

@@ -9,6 +9,7 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>Lengths of the pages of a scan.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class ScanPageTests : IDisposable
 {
     private const int Keys = 2_200;

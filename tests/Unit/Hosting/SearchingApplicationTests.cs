@@ -15,6 +15,7 @@ namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>An application with settings or a Redis port, whose new node searches a cluster that appears later or never.</summary>
 [Collection(nameof(FailureExit))]
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class SearchingApplicationTests : IDisposable
 {
     private const string AnyPort = "127.0.0.1:0";

@@ -4,12 +4,14 @@ using RaftKv.Engine.Io;
 using RaftKv.Engine.State;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Node;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Unit.Transport;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>Whole nodes with a cluster secret or certificates, and the rules for nodes without them.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class SecurePeersTests : IDisposable
 {
     private static readonly IPEndPoint Elsewhere = new(IPAddress.Parse("192.0.2.1"), 7001);

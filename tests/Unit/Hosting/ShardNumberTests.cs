@@ -6,12 +6,14 @@ using RaftKv.Engine.Store.HybridLog;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Node;
 using RaftKv.Hosting.Tenants;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.Io;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>A node that moves to another machine may get another number of shards.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class ShardNumberTests : IAsyncDisposable
 {
     private const int Partitions = 5, Keys = 200;

@@ -3,11 +3,13 @@ using System.Net;
 using System.Net.Sockets;
 using Microsoft.Extensions.Logging;
 using RaftKv.Hosting;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>A node whose options have neither a name nor members, and nodes that join it.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class SingleNodeTests : IDisposable
 {
     private readonly string _directory = Directory.CreateTempSubdirectory("raftkv-single-").FullName;

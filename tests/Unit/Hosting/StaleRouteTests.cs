@@ -4,11 +4,13 @@ using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Hosting;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>Requests of a node whose routes of a tenant are outdated.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class StaleRouteTests
 {
     [Fact]

@@ -5,12 +5,14 @@ using RaftKv.Consensus.Groups.Node;
 using RaftKv.Engine.Io;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Settings;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.Io;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>Mistakes of an application that starts a node: each has a clear error or does no harm.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class StartMisuseTests : IDisposable
 {
     private readonly string _directory = Directory.CreateTempSubdirectory("raftkv-start-").FullName;

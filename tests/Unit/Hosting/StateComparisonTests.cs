@@ -3,11 +3,13 @@ using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.Store;
 using RaftKv.Hosting;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>A replica whose state differs from the other replicas, in a running cluster.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class StateComparisonTests
 {
     private const uint Group = 1;

@@ -8,11 +8,13 @@ using RaftKv.Hosting.Cluster;
 using RaftKv.Hosting.Locks;
 using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Tenants;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>A cluster that has lost its majority for good is continued by one node.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class SurvivorRecoveryTests
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);

@@ -1,10 +1,12 @@
 using Medallion.Threading;
 using RaftKv.Hosting.Locks.Medallion;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>Locks through the interfaces of DistributedLock.Core.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class SynchronizationProviderTests
 {
     [Fact]

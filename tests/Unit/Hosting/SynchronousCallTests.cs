@@ -9,6 +9,7 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>Requests of a web server can block all threads of the pool at once. None of them may need another thread to go on.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class SynchronousCallTests : IDisposable
 {
     private readonly FakeExecutor _executor = new();

@@ -4,6 +4,7 @@ using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Requests;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 #pragma warning disable CA2012 // these tests misuse tasks on purpose
@@ -11,6 +12,7 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>Misuse of a tenant: the caller gets an exception, from the call itself if possible, and other callers are not affected.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class TenantMisuseTests : IDisposable
 {
     // A result that went to the wrong caller would never arrive.

@@ -1,11 +1,13 @@
 using System.Globalization;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Tenants;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>Batches whose keys are in several partitions and groups, on real nodes.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class TransactionTests
 {
     private const int Accounts = 6, Transfers = 40;

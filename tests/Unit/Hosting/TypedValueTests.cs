@@ -4,11 +4,13 @@ using System.Text.Json;
 using System.Text.Json.Serialization;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Locks;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>Typed values of a tenant, with generated JSON metadata and with a serializer of the application.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed partial class TypedValueTests
 {
     [Fact]

@@ -4,11 +4,13 @@ using RaftKv.Engine.State;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Hosting.Watches;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>Watches, on real nodes.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class WatchTests
 {
     [Fact]

@@ -1,11 +1,13 @@
 using System.Text;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Tenants;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>Exceptions for values that do not fit an operation or a limit.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class WrongValueTests
 {
     [Theory]

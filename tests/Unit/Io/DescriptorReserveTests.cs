@@ -1,8 +1,10 @@
 using RaftKv.Engine.Io;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Io;
 
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class DescriptorReserveTests
 {
     [Theory]

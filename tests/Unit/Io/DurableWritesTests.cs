@@ -2,11 +2,13 @@ using System.Runtime.InteropServices;
 using Microsoft.Win32.SafeHandles;
 using RaftKv.Engine.Io;
 using RaftKv.Engine.Sockets;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Io;
 
 /// <summary>Uses a real file, with direct writes if its file system allows them.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class DurableWritesTests : IDisposable
 {
     private const int Size = 1 << 20;

@@ -1,10 +1,12 @@
 using System.Diagnostics;
 using RaftKv.Engine.Io;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Io;
 
 /// <summary>Files that root creates in the directory of another user.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class FileOwnerTests : IDisposable
 {
     private const uint OtherUser = 12345;

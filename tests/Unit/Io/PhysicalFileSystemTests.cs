@@ -1,3 +1,4 @@
+using System.Runtime.Versioning;
 using RaftKv.Engine.Io;
 using Xunit;
 
@@ -62,11 +63,10 @@ public sealed class PhysicalFileSystemTests : IDisposable
         Assert.Empty(_files.List(_home.FullName));
     }
 
-    [Fact]
+    [SkippableFact]
+    [SupportedOSPlatform("linux"), SupportedOSPlatform("macos")]
     public void Other_users_cannot_read_new_files_and_directories()
     {
-        if (OperatingSystem.IsWindows())
-            return;
         File.SetUnixFileMode(_home.FullName, Everything);
         foreach (var (name, mode) in new[] { ("a", OpenMode.CreateNew), ("b", OpenMode.OpenOrCreate) })
         {
@@ -81,11 +81,10 @@ public sealed class PhysicalFileSystemTests : IDisposable
     }
 
     /// <summary>Like a Kubernetes volume with fsGroup: another container of the group may have to read the files.</summary>
-    [Fact]
+    [SkippableFact]
+    [SupportedOSPlatform("linux"), SupportedOSPlatform("macos")]
     public void New_files_in_a_directory_with_a_shared_group_are_readable_by_the_group()
     {
-        if (OperatingSystem.IsWindows())
-            return;
         File.SetUnixFileMode(_home.FullName, Everything | UnixFileMode.SetGroup);
         _files.CreateDirectory(PathOf("d"));
         _files.Open(PathOf("d/a"), OpenMode.CreateNew).Dispose();
@@ -95,11 +94,10 @@ public sealed class PhysicalFileSystemTests : IDisposable
             File.GetUnixFileMode(PathOf("d")) & (Others | UnixFileMode.GroupRead | UnixFileMode.GroupExecute));
     }
 
-    [Fact]
+    [SkippableFact]
+    [SupportedOSPlatform("linux"), SupportedOSPlatform("macos")]
     public void An_existing_file_keeps_its_mode()
     {
-        if (OperatingSystem.IsWindows())
-            return;
         File.WriteAllText(PathOf("a"), "");
         File.SetUnixFileMode(PathOf("a"), Everything);
         _files.Open(PathOf("a"), OpenMode.OpenOrCreate).Dispose();

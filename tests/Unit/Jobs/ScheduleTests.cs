@@ -6,11 +6,13 @@ using RaftKv.Engine.State;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Collections;
 using RaftKv.Hosting.Jobs;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Jobs;
 
 /// <summary>Times are those of March 2100 in UTC, as day and time. Each test begins on the first at 12:10.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class ScheduleTests
 {
     private const string Key = "{schedule:job}:planned", Nightly = "30 2 * * *";

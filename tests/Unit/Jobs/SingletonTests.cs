@@ -4,10 +4,12 @@ using Microsoft.Extensions.Hosting;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Jobs;
 using RaftKv.Hosting.Locks;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Jobs;
 
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class SingletonTests
 {
     private static readonly SingletonOptions Options = new() { LockTime = TimeSpan.FromHours(1) };

@@ -4,11 +4,13 @@ using RaftKv.Hosting;
 using RaftKv.Hosting.Backup;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Testing;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.RateLimits;
 
 /// <summary>Rate limiters on whole nodes. A call without an answer is refused here, but may have used up its permit.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class RateLimiterClusterTests
 {
     private static readonly TimeSpan Day = TimeSpan.FromDays(1);

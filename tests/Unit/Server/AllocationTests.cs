@@ -7,6 +7,7 @@ using RaftKv.Redis.Connections;
 using RaftKv.Redis.Execution;
 using RaftKv.Server.Http;
 using RaftKv.Server.Listeners;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Unit.Hosting;
 using Xunit;
 
@@ -18,6 +19,7 @@ namespace RaftKv.Tests.Unit.Server;
 /// <c>micro</c> measures the exact number.
 /// </summary>
 [Collection(nameof(MeasuresAllocation))]
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class AllocationTests
 {
     /// <summary>The process counts the allocations of all threads, so no other test may run at the same time.</summary>

@@ -8,6 +8,7 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Sockets;
 
 /// <summary>The behaviour is the same on a reactor and on the runtime's event loop.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public class AsyncSocketTests
 {
     [Theory(Timeout = 60_000)]

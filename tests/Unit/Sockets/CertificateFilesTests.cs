@@ -1,4 +1,5 @@
 using System.IO.Pipes;
+using System.Runtime.Versioning;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using System.Text;
@@ -10,6 +11,7 @@ using Xunit;
 
 namespace RaftKv.Tests.Unit.Sockets;
 
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class CertificateFilesTests : IDisposable
 {
     private readonly string _directory = Directory.CreateTempSubdirectory("raftkv-test-").FullName;
@@ -121,7 +123,8 @@ public sealed class CertificateFilesTests : IDisposable
     }
 
     /// <summary>The links of a Kubernetes secret: the files link to a directory, which is itself a link that is replaced.</summary>
-    [Fact]
+    [SkippableFact]
+    [SupportedOSPlatform("linux"), SupportedOSPlatform("macos")]
     public void A_new_pair_behind_symbolic_links_is_noticed()
     {
         var (old, current) = (Path.Combine(_directory, "1"), Path.Combine(_directory, "data"));

@@ -7,6 +7,7 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Sockets;
 
 /// <summary>Hosts with several addresses, of which some do not answer.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class HostDiallerTests
 {
     [Theory(Timeout = 60_000)]

@@ -2,10 +2,12 @@ using System.Diagnostics;
 using System.Net;
 using System.Net.Sockets;
 using RaftKv.Engine.Sockets;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Sockets;
 
+[Trait(Tier.Name, Tier.Gate)]
 public class ReactorTests
 {
     private const long Minute = 60_000_000_000;

@@ -8,6 +8,7 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Sockets;
 
 /// <summary>Batched and separate socket operations have the same results.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public class SocketBatchTests
 {
     private const int Clients = 40;

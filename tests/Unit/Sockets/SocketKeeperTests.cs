@@ -1,10 +1,12 @@
 using System.Net;
 using System.Net.Sockets;
 using RaftKv.Engine.Sockets;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Sockets;
 
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class SocketKeeperTests
 {
     /// <summary>When the process is killed, the kernel closes the descriptors of this thread first.</summary>

@@ -8,6 +8,7 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Sockets;
 
 /// <summary>An <see cref="AsyncSocket"/> with TLS behaves like one without, on a reactor and on the runtime's event loop.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class TlsSocketTests : IDisposable
 {
     private readonly string _directory = Directory.CreateTempSubdirectory("raftkv-test-").FullName;

@@ -12,6 +12,7 @@ using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Partitions;
 using RaftKv.Engine.State.Transactions;
 using RaftKv.Engine.Store;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.State;
 using Xunit;
 
@@ -140,6 +141,7 @@ public sealed class TransactionCommandTests : IDisposable
     [Theory]
     [InlineData(1)]
     [InlineData(100)]
+    [Trait(Tier.Name, Tier.Gate)]
     public void A_prepared_transaction_above_the_memory_limit_is_stored(int keys)
     {
         var value = new string('v', 200_000 / keys);
@@ -162,6 +164,7 @@ public sealed class TransactionCommandTests : IDisposable
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
+    [Trait(Tier.Name, Tier.Gate)]
     public void A_transaction_with_the_maximum_number_of_keys_can_end(bool existed)
     {
         _group.Apply(into => SetPartitionCommand.Encode(into, default));

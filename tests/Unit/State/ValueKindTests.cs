@@ -22,6 +22,7 @@ using MemoryCluster = RaftKv.Testing.TestCluster;
 namespace RaftKv.Tests.Unit.State;
 
 /// <summary>Code for any key keeps a kind of value that it does not know: the stack of <see cref="StackTables"/>.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class ValueKindTests : IDisposable
 {
     private const ValueKind Stack = StackTables.Kind;

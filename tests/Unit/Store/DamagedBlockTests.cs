@@ -3,6 +3,7 @@ using RaftKv.Engine.Io;
 using RaftKv.Engine.Store;
 using RaftKv.Engine.Store.Faster;
 using RaftKv.Engine.Store.HybridLog;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.Io;
 using Xunit;
 
@@ -21,6 +22,7 @@ public sealed class DamagedBlockTests
     [Theory]
     [InlineData(0)]
     [InlineData(1)]
+    [Trait(Tier.Name, Tier.Gate)]
     public void Unreadable_neighbours_cost_no_data(ulong keys)
     {
         using var fixture = Filled(keys);
@@ -38,6 +40,7 @@ public sealed class DamagedBlockTests
     }
 
     [Fact]
+    [Trait(Tier.Name, Tier.Gate)]
     public void Blocks_that_cannot_be_restored_cost_only_their_records()
     {
         using var fixture = Filled(0);

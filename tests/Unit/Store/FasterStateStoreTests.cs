@@ -7,6 +7,7 @@ using RaftKv.Engine.Store.Checkpoints;
 using RaftKv.Engine.Store.Faster;
 using RaftKv.Engine.Store.HybridLog;
 using RaftKv.Testing.Store;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.Io;
 using Xunit;
 
@@ -162,6 +163,7 @@ public class FasterStateStoreTests
     /// with its own copies.
     /// </summary>
     [Fact]
+    [Trait(Tier.Name, Tier.Gate)]
     public void The_log_of_large_values_is_about_twice_as_long_as_the_live_data()
     {
         var options = StoreFixture.Small with { PageBytes = 64 << 10, MemoryBytes = 256 << 10, SegmentBytes = 128 << 10, IsSynchronous = false };

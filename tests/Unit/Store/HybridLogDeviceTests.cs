@@ -3,11 +3,13 @@ using RaftKv.Engine.Io;
 using RaftKv.Engine.Store;
 using RaftKv.Engine.Store.Checkpoints;
 using RaftKv.Engine.Store.HybridLog;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.Io;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Store;
 
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class HybridLogDeviceTests
 {
     /// <summary>

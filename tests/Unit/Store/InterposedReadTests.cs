@@ -2,12 +2,14 @@ using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Store;
 using RaftKv.Engine.Store.Faster;
 using RaftKv.Testing.Store;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.Io;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Store;
 
 /// <summary>A reader waits for the disk while the shard's thread continues.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class InterposedReadTests
 {
     private static readonly TimeSpan Patience = TimeSpan.FromMinutes(1);

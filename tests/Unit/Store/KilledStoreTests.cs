@@ -1,6 +1,7 @@
 using RaftKv.Engine.Store;
 using RaftKv.Engine.Store.Faster;
 using RaftKv.Testing.Store;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.Io;
 using Xunit;
 
@@ -17,6 +18,7 @@ public sealed class KilledStoreTests
     private SimulatedFileSystem _files = new("/node");
 
     [Fact]
+    [Trait(Tier.Name, Tier.Gate)]
     public void The_recovered_state_of_the_FASTER_store_is_durable() =>
         What_was_recovered_is_durable(files => FasterStateStore.Open(files, Home, StoreFixture.Small));
 

@@ -1,11 +1,13 @@
 using System.Text;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Store;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Store;
 
 /// <summary>Threads read a store while another thread closes it.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public class ReaderPoolTests
 {
     [Fact]

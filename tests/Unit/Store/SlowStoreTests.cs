@@ -5,6 +5,7 @@ using RaftKv.Engine.Store.Faster;
 using RaftKv.Engine.Store.HybridLog;
 using RaftKv.Hosting.Node;
 using RaftKv.Testing.Store;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.Io;
 using Xunit;
 
@@ -14,6 +15,7 @@ namespace RaftKv.Tests.Unit.Store;
 /// A store whose disk is slower than the writes, or gets free space bit by bit. The tests hold the disk up at a sync. If the store
 /// reported too much room, a write would wait for the disk, and the test would hang.
 /// </summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class SlowStoreTests : IDisposable
 {
     /// <summary>The device syncs after each part of 1 MiB.</summary>

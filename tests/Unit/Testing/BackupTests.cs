@@ -6,11 +6,13 @@ using RaftKv.Hosting;
 using RaftKv.Hosting.Backup;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Testing;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Testing;
 
 /// <summary>Backups of a whole cluster, here in memory.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class BackupTests : IDisposable
 {
     private readonly string _home = Directory.CreateTempSubdirectory("raftkv-backups-").FullName;

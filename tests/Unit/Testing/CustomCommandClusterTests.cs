@@ -4,6 +4,7 @@ using RaftKv.Hosting;
 using RaftKv.Hosting.Commands;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Testing;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Unit.Hosting;
 using Xunit;
 using TestCluster = RaftKv.Testing.TestCluster;
@@ -11,6 +12,7 @@ using TestCluster = RaftKv.Testing.TestCluster;
 namespace RaftKv.Tests.Unit.Testing;
 
 /// <summary>Custom commands on whole nodes, as an application registers and calls them.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class CustomCommandClusterTests
 {
     private const string Reserve = "reserve-stock";

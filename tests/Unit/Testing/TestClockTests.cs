@@ -1,10 +1,12 @@
 using System.Collections.Concurrent;
 using RaftKv.Testing;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Testing;
 
 /// <summary>The clock of a test cluster as the <see cref="TimeProvider"/> of a service.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public class TestClockTests
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);

@@ -4,11 +4,13 @@ using RaftKv.Hosting;
 using RaftKv.Hosting.Locks;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Testing;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Testing;
 
 /// <summary>The cluster in memory that the tests of a service use.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public class TestClusterTests
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);

@@ -3,11 +3,13 @@ using System.Net;
 using RaftKv.Consensus.Transport;
 using RaftKv.Consensus.Transport.Liveness;
 using RaftKv.Engine.Sockets;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Transport;
 
 /// <summary>Liveness checks of a connection. Tests set the time.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class ConnectionLivenessTests : IDisposable
 {
     private static readonly byte[] KeepAlive = EncodeKeepAlive();

@@ -1,3 +1,4 @@
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Unit.Groups;
 using Xunit;
 
@@ -7,6 +8,7 @@ namespace RaftKv.Tests.Unit.Transport;
 /// Two processes with the same identity, or a data directory that was restored from an old copy. Only one of them
 /// exchanges frames, and the other one learns the reason.
 /// </summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class CopiedNodeTests
 {
     private const string WayOut = "start it with an empty directory and --join (Join), which makes it a new member";

@@ -1,10 +1,12 @@
 using RaftKv.Consensus.Transport;
 using RaftKv.Engine.Io;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Transport;
 
 /// <summary>Founding of a cluster: when identities become final, and that no frame passes before.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class FoundingTests
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(20);

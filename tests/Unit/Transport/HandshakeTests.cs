@@ -1,10 +1,12 @@
 using RaftKv.Consensus.Transport;
 using RaftKv.Consensus.Transport.Introductions;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Unit.Groups;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Transport;
 
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class HandshakeTests
 {
     [Fact]

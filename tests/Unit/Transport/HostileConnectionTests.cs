@@ -1,11 +1,13 @@
 using System.Net.Sockets;
 using RaftKv.Consensus.Transport;
+using RaftKv.Tests.Harness;
 using Xunit;
 using static RaftKv.Tests.Unit.Transport.RawPeer;
 
 namespace RaftKv.Tests.Unit.Transport;
 
 /// <summary>Connections of clients that are not nodes, and of broken nodes.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class HostileConnectionTests
 {
     [Fact]

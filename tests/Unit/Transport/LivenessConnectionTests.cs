@@ -1,5 +1,6 @@
 using System.Net.Sockets;
 using RaftKv.Consensus.Transport;
+using RaftKv.Tests.Harness;
 using Xunit;
 using static RaftKv.Tests.Unit.Transport.RawPeer;
 
@@ -9,6 +10,7 @@ namespace RaftKv.Tests.Unit.Transport;
 /// The liveness connection, which ends first when a process is killed:
 /// <see cref="Consensus.Transport.Liveness.LivenessConnection"/>.
 /// </summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class LivenessConnectionTests : IAsyncLifetime, IDisposable
 {
     private readonly TestNode _node = new(2);

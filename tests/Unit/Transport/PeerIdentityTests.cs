@@ -5,12 +5,14 @@ using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using RaftKv.Consensus.Transport;
 using RaftKv.Consensus.Transport.Security;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.Backup;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Transport;
 
 /// <summary>Nodes prove to each other that they are members, over real sockets: <see cref="PeerSecurity"/>.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class PeerIdentityTests : IDisposable
 {
     private const string Secret = "0123456789abcdef0123456789abcdef", OtherSecret = "fedcba9876543210fedcba9876543210";

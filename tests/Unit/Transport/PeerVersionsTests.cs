@@ -1,11 +1,13 @@
 using RaftKv.Consensus.Transport;
 using RaftKv.Consensus.Transport.Introductions;
 using RaftKv.Engine.Buffers;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Transport;
 
 /// <summary>Feature levels and program versions in the handshake.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class PeerVersionsTests
 {
     [Fact]

@@ -3,6 +3,7 @@ using System.Net.Sockets;
 using RaftKv.Consensus.Transport;
 using RaftKv.Consensus.Transport.Security;
 using RaftKv.Engine.Buffers;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Transport;
@@ -10,6 +11,7 @@ namespace RaftKv.Tests.Unit.Transport;
 /// <summary>
 /// The liveness connection over TLS: <see cref="Consensus.Transport.Liveness.LivenessConnection"/>. The kernel ends it without a message of TLS.
 /// </summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class SecureLivenessTests : IDisposable
 {
     private static readonly CancellationToken None = CancellationToken.None;

@@ -16,6 +16,7 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Transport;
 
 /// <summary>Any bytes at the port for peers, from a program that is no member, before and after a TLS handshake.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class StrangerTests : IDisposable
 {
     private const int MaxPending = 8;

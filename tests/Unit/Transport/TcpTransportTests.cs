@@ -1,10 +1,12 @@
 using System.Collections.Concurrent;
 using System.Net;
 using RaftKv.Engine.Buffers;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Transport;
 
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class TcpTransportTests
 {
     [Fact]

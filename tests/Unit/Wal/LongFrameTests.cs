@@ -3,11 +3,13 @@ using RaftKv.Engine.Io;
 using RaftKv.Engine.Sockets;
 using RaftKv.Engine.Wal.Log;
 using RaftKv.Engine.Wal.Write;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Wal;
 
 /// <summary>A frame of several parts on a real disk.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class LongFrameTests : WalFixture, IDisposable
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);

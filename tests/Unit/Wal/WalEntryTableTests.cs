@@ -1,5 +1,6 @@
 using RaftKv.Engine;
 using RaftKv.Engine.Wal.Index;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Wal;
@@ -11,6 +12,7 @@ public sealed class WalEntryTableTests
     [InlineData(1)]
     [InlineData(2)]
     [InlineData(3)]
+    [Trait(Tier.Name, Tier.Gate)]
     public void Behaves_like_a_sorted_list(ulong seed)
     {
         var random = new SeededRandom(seed);

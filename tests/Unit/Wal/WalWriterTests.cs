@@ -7,11 +7,13 @@ using RaftKv.Engine.Wal;
 using RaftKv.Engine.Wal.Format;
 using RaftKv.Engine.Wal.Log;
 using RaftKv.Engine.Wal.Write;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.Io;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Wal;
 
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class WalWriterTests : WalFixture
 {
     /// <summary>Maximum time for which a test blocks a thread.</summary>

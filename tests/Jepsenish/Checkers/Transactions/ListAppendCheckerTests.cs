@@ -1,4 +1,5 @@
 using System.Globalization;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Jepsenish.Histories;
 using Xunit;
 using Xunit.Abstractions;
@@ -28,6 +29,7 @@ public class ListAppendCheckerTests(ITestOutputHelper output)
         AgreesWithTheDefinition(IsolationModel.SnapshotIsolation, 5, ExhaustiveTransactions.IsSnapshotIsolated);
 
     [Fact]
+    [Trait(Tier.Name, Tier.Gate)]
     public void What_a_serializable_store_does_is_accepted_and_every_falsification_is_found()
     {
         var ways = new (string Name, Func<Random, List<Transaction>, List<Transaction>?> Falsify)[]
@@ -134,6 +136,7 @@ public class ListAppendCheckerTests(ITestOutputHelper output)
     Assert.Throws<InvalidDataException>(() => ListAppendChecker.Check(Parse("a x1 ; a x1")));
 
     [Fact]
+    [Trait(Tier.Name, Tier.Gate)]
     public void A_hundred_thousand_transactions_are_one_pass()
     {
         var history = RandomTransactions.Draw(new Random(7), new RandomTransactions.Shape(100_000, 10, 100, 4, 0.02, 0.02) { MostElements = 100 });

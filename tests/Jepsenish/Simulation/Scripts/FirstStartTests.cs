@@ -1,4 +1,5 @@
 using RaftKv.Consensus.Raft;
+using RaftKv.Tests.Harness;
 using Xunit;
 using static RaftKv.Tests.Jepsenish.Simulation.SimulatedTime;
 
@@ -17,6 +18,7 @@ public sealed class FirstStartTests
     [InlineData(3, false)]
     [InlineData(4, true)]
     [InlineData(5, true)]
+    [Trait(Tier.Name, Tier.Gate)]
     public void A_node_that_ended_anywhere_in_its_first_life_is_the_same_node_after_a_later_power_cut(int seed, bool powerCut)
     {
         var operation = 1;
@@ -36,6 +38,7 @@ public sealed class FirstStartTests
     [InlineData(2, 3)]
     [InlineData(3, 1)]
     [InlineData(3, 2)]
+    [Trait(Tier.Name, Tier.Gate)]
     public void A_cluster_whose_founding_was_interrupted_survives_the_loss_of_one_disk(int ended, int wiped)
     {
         for (var operation = 1; operation <= 50; operation++)

@@ -4,6 +4,7 @@ using RaftKv.Consensus.Groups.Turns;
 using RaftKv.Consensus.Raft;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Engine.State.Commands.Strings;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Jepsenish.Simulation.Machines;
 using RaftKv.Tests.Jepsenish.Workloads;
 using Xunit;
@@ -430,6 +431,7 @@ public sealed class GroupTests
     /// time.
     /// </summary>
     [Fact]
+    [Trait(Tier.Name, Tier.Gate)]
     public void A_node_without_a_replica_that_nobody_has_asked_for_long_knows_what_a_date_means() => Stage.Play(Stage.Nodes(4), stage =>
     {
         var outside = HoldElsewhere(stage);

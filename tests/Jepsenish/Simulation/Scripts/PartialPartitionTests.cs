@@ -3,6 +3,7 @@ using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Commands.Strings;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Jepsenish.Simulation.Clients;
 using RaftKv.Tests.Jepsenish.Simulation.Machines;
 using RaftKv.Tests.Jepsenish.Workloads;
@@ -32,6 +33,7 @@ public sealed class PartialPartitionTests
     [InlineData(0, 1)]
     [InlineData(0, 2)]
     [InlineData(1, 2)]
+    [Trait(Tier.Name, Tier.Gate)]
     public void No_key_stays_blocked_on_any_node_while_one_link_is_cut(int one, int other) =>
     Stage.Play(Stage.Nodes(3) with { Groups = 3, MovesPartitions = true }, stage =>
     {

@@ -75,6 +75,7 @@ public class HashRingProperties
         });
 
     [Fact]
+    [Trait(Tier.Name, Tier.Gate)]
     public void Of_200_rings_of_ten_groups_199_are_balanced_within_15_percent_and_197_move_9_to_11_percent()
     {
         var random = new Random(1);

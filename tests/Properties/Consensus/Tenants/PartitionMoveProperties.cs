@@ -12,6 +12,7 @@ using RaftKv.Engine.State.Encoding;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.Io;
 using RaftKv.Tests.Harness.State;
+using Xunit;
 
 namespace RaftKv.Tests.Properties.Consensus.Tenants;
 
@@ -25,6 +26,7 @@ public sealed class PartitionMoveProperties
     private const int Groups = 3;
 
     [SeededProperty(300)]
+    [Trait(Tier.Name, Tier.Gate)]
     public void A_partition_keeps_all_writes_while_it_moves(Seed seed)
     {
         var random = new SeededRandom(seed);

@@ -1,4 +1,5 @@
 using System.Globalization;
+using RaftKv.Tests.Harness;
 using Xunit;
 using Xunit.Abstractions;
 
@@ -24,6 +25,7 @@ public sealed class CommitProtocolTests(ITestOutputHelper output)
 
     [Theory]
     [MemberData(nameof(Small))]
+    [Trait(Tier.Name, Tier.Gate)]
     public void Every_reachable_state_is_correct(string scenario)
     {
         var exploration = Explore(CommitScenarios.Small.Single(s => s.Name == scenario), CommitFlaw.None, int.MaxValue);
@@ -33,6 +35,7 @@ public sealed class CommitProtocolTests(ITestOutputHelper output)
 
     [Theory]
     [MemberData(nameof(Large))]
+    [Trait(Tier.Name, Tier.Gate)]
     public void Large_scenarios_have_no_violation_near_the_start(string scenario)
     {
         var exploration = Explore(CommitScenarios.Large.Single(s => s.Name == scenario), CommitFlaw.None, LargeLimit);
@@ -42,6 +45,7 @@ public sealed class CommitProtocolTests(ITestOutputHelper output)
 
     [Theory]
     [MemberData(nameof(Flaws))]
+    [Trait(Tier.Name, Tier.Gate)]
     public void The_model_finds_each_flaw(string flaw)
     {
         var found = CommitScenarios.Small.Select(s => Explore(s, Enum.Parse<CommitFlaw>(flaw), int.MaxValue))

@@ -264,6 +264,7 @@ public sealed class PartitionMoverTests : IDisposable
 
     /// <summary>Clients change more small records in each round than a usual part may have.</summary>
     [Fact]
+    [Trait(Tier.Name, Tier.Gate)]
     public void A_partition_with_more_busy_keys_than_a_part_has_arrives()
     {
         var imports = 0;

@@ -1,12 +1,15 @@
+using System.Runtime.Versioning;
 using RaftKv.Engine.Encryption;
 using RaftKv.Engine.Io;
 using RaftKv.Hosting.Backup;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.Backup;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Hosting.Backup;
 
 /// <summary>Directories as people leave them.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class BackupDirectoryTests : IDisposable
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
@@ -14,7 +17,8 @@ public sealed class BackupDirectoryTests : IDisposable
     private readonly string _home = Directory.CreateTempSubdirectory("raftkv-backups-").FullName;
     private readonly SteppedTime _clock = new(DateTimeOffset.UnixEpoch.AddYears(56));
 
-    [Fact]
+    [SkippableFact]
+    [SupportedOSPlatform("linux"), SupportedOSPlatform("macos")]
     public async Task Renamed_copied_and_linked_files_are_found_by_their_content()
     {
         var first = await WriteAsync(1);

@@ -4,12 +4,14 @@ using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Backup;
+using RaftKv.Tests.Harness;
 using Xunit;
 using MemoryCluster = RaftKv.Testing.TestCluster;
 
 namespace RaftKv.Tests.Unit.Hosting.Backup;
 
 /// <summary>Backups through a node that knows of feature level 2, while the groups have that level or the next one.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class BackupDuringUpgradeTests
 {
     /// <summary>Position of the keyspace in a ReadCut for a first page.</summary>

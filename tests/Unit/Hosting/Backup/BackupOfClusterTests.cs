@@ -9,6 +9,7 @@ using MemoryCluster = RaftKv.Testing.TestCluster;
 namespace RaftKv.Tests.Unit.Hosting.Backup;
 
 /// <summary>Backups of whole clusters in memory, and restores of them.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class BackupOfClusterTests
 {
     [Fact]

@@ -20,6 +20,7 @@ using MemoryCluster = RaftKv.Testing.TestCluster;
 namespace RaftKv.Tests.Unit.Hosting.Backup;
 
 /// <summary>Hashes on their way from a cluster through a chain of backups into another cluster.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class BackupOfHashesTests
 {
     private const string Home = "/backups";

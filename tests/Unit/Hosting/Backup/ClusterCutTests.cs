@@ -8,12 +8,14 @@ using RaftKv.Hosting;
 using RaftKv.Hosting.Backup;
 using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Tenants;
+using RaftKv.Tests.Harness;
 using Xunit;
 using MemoryCluster = RaftKv.Testing.TestCluster;
 
 namespace RaftKv.Tests.Unit.Hosting.Backup;
 
 /// <summary>Cuts through all groups of clusters in memory.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class ClusterCutTests
 {
     [Fact]

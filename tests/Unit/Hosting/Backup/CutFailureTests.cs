@@ -1,12 +1,14 @@
 using RaftKv.Hosting;
 using RaftKv.Hosting.Backup;
 using RaftKv.Hosting.Tenants;
+using RaftKv.Tests.Harness;
 using Xunit;
 using MemoryCluster = RaftKv.Testing.TestCluster;
 
 namespace RaftKv.Tests.Unit.Hosting.Backup;
 
 /// <summary>Cuts while nodes stop, groups change and partitions move.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class CutFailureTests
 {
     private const int Keys = 200;

@@ -21,6 +21,7 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Server.Access;
 
 /// <summary>What each role may do: every Redis command and every HTTP route.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class RoleTests
 {
     /// <summary>

@@ -6,6 +6,7 @@ using RaftKv.Hosting.Tenants;
 using RaftKv.Redis.Access;
 using RaftKv.Redis.Audit;
 using RaftKv.Server.Http;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Unit.Server.Http;
 using RaftKv.Tests.Unit.Server.Resp;
 using RaftKv.Tests.Unit.Transport;
@@ -14,6 +15,7 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Server.Access;
 
 /// <summary>The life of tokens with names and roles, and what is left of their clients.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class TokenTests : IDisposable
 {
     private const string Harmful = "<img src=x>/ 'é%2F";

@@ -1,6 +1,7 @@
 using Microsoft.Extensions.Logging;
 using RaftKv.Consensus.Groups;
 using RaftKv.Redis.Audit;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Unit.Server.Http;
 using RaftKv.Tests.Unit.Server.Resp;
 using RaftKv.Tests.Unit.Transport;
@@ -9,6 +10,7 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Server.Audit;
 
 /// <summary>Log entries for administrative actions and wrong tokens.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public class AdministrationLogTests
 {
     [Fact]

@@ -15,6 +15,7 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Server.Audit;
 
 /// <summary>The replicated log of administrative actions.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class AuditTrailTests
 {
     [Fact]

@@ -9,6 +9,7 @@ using Xunit;
 
 namespace RaftKv.Tests.Unit.Server.Cli;
 
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class CommandLineTests
 {
     private const string Three = "n1=127.0.0.1:7001,n2=127.0.0.1:7002,n3=127.0.0.1:7003";

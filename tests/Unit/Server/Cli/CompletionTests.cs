@@ -1,10 +1,12 @@
 using RaftKv.Hosting.Tenants;
 using RaftKv.Server.Cli;
 using RaftKv.Server.Http;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Server.Cli;
 
+[Trait(Tier.Name, Tier.Gate)]
 public class CompletionTests
 {
     [Theory]

@@ -2,11 +2,13 @@ using System.Text;
 using RaftKv.Consensus.Groups.Node;
 using RaftKv.Consensus.Transport;
 using RaftKv.Server.Cli;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Server.Cli;
 
 /// <summary>Configuration files in the form that editors save and people write.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class ConfigurationFileTests : IDisposable
 {
     private const string Text = "{\n  \"id\": \"n1\", // this one\n  \"data\": \"d\",\n  \"cluster\": \"n1=a:1\",\n  \"groups\": 3,\n}\n";

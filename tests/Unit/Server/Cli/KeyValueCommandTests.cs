@@ -1,10 +1,12 @@
 using System.Text.Json;
 using RaftKv.Server.Cli;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Unit.Server.Http;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Server.Cli;
 
+[Trait(Tier.Name, Tier.Gate)]
 public class KeyValueCommandTests
 {
     /// <summary>A node ends a body that arrives slowly. The request can have a length only if the input has ended before it.</summary>

@@ -3,6 +3,7 @@ using System.Net;
 using System.Net.Sockets;
 using RaftKv.Server.Cli;
 using RaftKv.Server.Cli.Processes;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Server.Cli;
@@ -10,6 +11,7 @@ namespace RaftKv.Tests.Unit.Server.Cli;
 /// <summary>
 /// <c>raftkv lock run</c> as a process with a simulated node: signals, kills, and nodes that do not answer for a while.
 /// </summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class LockRunTests
 {
     private const string Held = """{"isHeld":true,"isWaiting":false,"fencingToken":7,"holder":"me","heldSince":null}""";

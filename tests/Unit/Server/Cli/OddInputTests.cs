@@ -12,6 +12,7 @@ namespace RaftKv.Tests.Unit.Server.Cli;
 /// Each command gets odd arguments and odd responses, one at a time, and accepts them or refuses them with a message.
 /// No exception may escape.
 /// </summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class OddInputTests : IDisposable
 {
     private static readonly string[] OddTexts =

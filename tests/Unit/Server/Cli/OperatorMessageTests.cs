@@ -9,6 +9,7 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Server.Cli;
 
 /// <summary>The program reports a problem in the form and at the place where its reader looks.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class OperatorMessageTests : IDisposable
 {
     private readonly string _directory = Directory.CreateTempSubdirectory("raftkv-test-").FullName;

@@ -1,8 +1,10 @@
 using RaftKv.Server.Cli.Processes;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Server.Cli;
 
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class PoolThreadsTests
 {
     [Fact]

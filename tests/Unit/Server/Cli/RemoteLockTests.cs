@@ -2,11 +2,13 @@ using System.Net;
 using System.Net.Sockets;
 using System.Text;
 using RaftKv.Server.Cli;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Server.Cli;
 
 /// <summary>The requests with which <c>raftkv lock run</c> waits for a lock. The test answers each of them.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class RemoteLockTests : IDisposable
 {
     private const string Held = """{"isHeld":true,"isWaiting":false,"fencingToken":7,"holder":"me","heldSince":null}""";

@@ -1,8 +1,10 @@
 using RaftKv.Server.Cli;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Server.Cli;
 
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class ResponseStreamTests
 {
     /// <summary>A backup can go to a program that asks its user for a password before it reads.</summary>

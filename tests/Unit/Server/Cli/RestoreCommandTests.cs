@@ -3,6 +3,7 @@ using Microsoft.Extensions.Logging.Abstractions;
 using RaftKv.Hosting.Backup;
 using RaftKv.Server.Cli;
 using RaftKv.Server.Http;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.Backup;
 using RaftKv.Tests.Unit.Server.Http;
 using Xunit;
@@ -10,6 +11,7 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Server.Cli;
 
 /// <summary>Which backup <c>raftkv restore</c> sends to the node.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class RestoreCommandTests : IDisposable
 {
     private readonly string _home = Directory.CreateTempSubdirectory("raftkv-backups-").FullName;

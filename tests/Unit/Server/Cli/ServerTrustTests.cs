@@ -12,6 +12,7 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Server.Cli;
 
 /// <summary>Commands with an https:// endpoint.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class ServerTrustTests : IDisposable
 {
     private readonly string _directory = Directory.CreateTempSubdirectory("raftkv-test-").FullName;

@@ -5,11 +5,13 @@ using RaftKv.Hosting.Cluster;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Server.Cli;
 using RaftKv.Server.Http;
+using RaftKv.Tests.Harness;
 using Spectre.Console;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Server.Cli;
 
+[Trait(Tier.Name, Tier.Gate)]
 public class TopTests
 {
     private static readonly ClusterDescription Cluster = new(

@@ -1,11 +1,13 @@
 using System.Net;
 using Microsoft.Extensions.Logging.Abstractions;
 using RaftKv.Server.Http;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Server.Http;
 
 /// <summary>Access with a tenant's token at a node that requires tokens.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class AccessGuardTests : IAsyncLifetime
 {
     private const string Page = "https://app.example.com";

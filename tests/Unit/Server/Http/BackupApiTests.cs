@@ -1,6 +1,7 @@
 using RaftKv.Hosting;
 using RaftKv.Hosting.Backup;
 using RaftKv.Server.Cli;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.Backup;
 using RaftKv.Tests.Unit.Server.Cli;
 using Xunit;
@@ -8,6 +9,7 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Server.Http;
 
 /// <summary>POST /v1/backup, <c>raftkv backup</c> and <c>raftkv backup verify</c>.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class BackupApiTests : IDisposable
 {
     private readonly string _home = Directory.CreateTempSubdirectory("raftkv-backups-").FullName;

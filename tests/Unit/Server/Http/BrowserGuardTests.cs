@@ -1,10 +1,12 @@
 using System.Net;
 using RaftKv.Server.Http;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Server.Http;
 
 /// <summary>Rules for web pages.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public class BrowserGuardTests
 {
     private const string Page = "http://page.example.com";

@@ -3,10 +3,12 @@ using RaftKv.Consensus.Groups;
 using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Watches;
 using RaftKv.Server.Http;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Server.Http;
 
+[Trait(Tier.Name, Tier.Gate)]
 public class ChangeFeedTests
 {
     /// <summary>A request disposes its feed after a gap in the history, and again if its client leaves before the next feed begins.</summary>

@@ -2,12 +2,14 @@ using RaftKv.Hosting.Cluster;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Server.Cli;
 using RaftKv.Server.Http;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Unit.Hosting;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Server.Http;
 
 /// <summary>Sentences on the state of the cluster.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public class ClusterSummaryTests
 {
     private static readonly ReadinessDescription Ready = new("n1", true, null, []);

@@ -1,11 +1,13 @@
 using Microsoft.Playwright;
 using RaftKv.Engine.State;
+using RaftKv.Tests.Harness;
 using Xunit;
 using static Microsoft.Playwright.Assertions;
 
 namespace RaftKv.Tests.Unit.Server.Http;
 
 /// <summary>The console's keys with busy clients, many tabs, lost connections and passing time.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class ConsoleKeysTests(Browser browser) : IClassFixture<Browser>
 {
     [BrowserFact]

@@ -19,6 +19,7 @@ using static Microsoft.Playwright.Assertions;
 namespace RaftKv.Tests.Unit.Server.Http;
 
 /// <summary>The console, without and with a browser.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class ConsoleTests(Browser browser) : IClassFixture<Browser>, IDisposable
 {
     private const string Harmful = "<img src=x onerror=document.title='harmed'>";

@@ -6,6 +6,7 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Server.Http;
 
 /// <summary>The routes about changes of leaders, and <c>raftkv slo</c>.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class FailoverApiTests
 {
     [Fact]

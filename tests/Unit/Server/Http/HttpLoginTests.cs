@@ -10,6 +10,7 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Server.Http;
 
 /// <summary>Limits for HTTP clients without a valid token, and the token of the console over HTTPS.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class HttpLoginTests : IDisposable
 {
     private readonly string _directory = Directory.CreateTempSubdirectory("raftkv-test-").FullName;

@@ -2,11 +2,13 @@ using System.Diagnostics;
 using System.Text;
 using RaftKv.Hosting.Metrics;
 using RaftKv.Server.Http;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Server.Http;
 
 /// <summary>The load of all nodes on the console of one.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class LoadExchangeTests : IDisposable
 {
     private readonly ManualClock _clock = new();

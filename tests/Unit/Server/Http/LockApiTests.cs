@@ -1,11 +1,13 @@
 using System.Net;
 using RaftKv.Hosting.Locks;
 using RaftKv.Server.Http;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Server.Http;
 
 /// <summary>The list of a tenant's locks over HTTP.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public class LockApiTests
 {
     [Fact]

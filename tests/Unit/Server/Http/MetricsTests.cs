@@ -21,6 +21,7 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Server.Http;
 
 /// <summary>GET /metrics of a whole node, and the dashboard and the alerts that use its metrics.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed partial class MetricsTests
 {
     [Fact]

@@ -9,6 +9,7 @@ using RaftKv.Redis.Connections;
 using RaftKv.Redis.Execution;
 using RaftKv.Server.Http;
 using RaftKv.Server.Listeners;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Unit.Architecture;
 using RaftKv.Tests.Unit.Hosting;
 using Xunit;
@@ -16,6 +17,7 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Server.Http;
 
 /// <summary>Compares the OpenAPI document of a whole node with its routes and answers.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class OpenApiDocumentTests : IAsyncLifetime
 {
     private static readonly HttpClient Client = new();

@@ -3,12 +3,14 @@ using System.Text.Json;
 using Microsoft.Extensions.Logging.Abstractions;
 using RaftKv.Consensus.Groups;
 using RaftKv.Server.Http;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Unit.Architecture;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Server.Http;
 
 /// <summary>Refusals and errors as application/problem+json.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class ProblemTests
 {
     private const string Tenant = "/v1/tenants/orders";

@@ -3,12 +3,14 @@ using RaftKv.Engine.State;
 using RaftKv.Hosting;
 using RaftKv.Server.Cli;
 using RaftKv.Server.Http;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Unit.Server.Cli;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Server.Http;
 
 /// <summary>Queues over HTTP and on the command line.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class QueueApiTests : IAsyncLifetime
 {
     private const string Queues = "/v1/tenants/orders/queues";

@@ -21,6 +21,7 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Server.Http;
 
 /// <summary>Spans of calls and requests, from the client to the leader.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class TracingTests
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);

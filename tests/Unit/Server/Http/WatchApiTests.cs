@@ -5,12 +5,14 @@ using RaftKv.Hosting;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Hosting.Watches;
 using RaftKv.Server.Http;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Unit.Server.Listeners;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Server.Http;
 
 /// <summary>Watches over HTTP.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public class WatchApiTests
 {
     private static readonly (string, string) ForEventSource = ("Accept", "text/event-stream");

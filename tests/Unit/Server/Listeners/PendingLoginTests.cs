@@ -13,6 +13,7 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Server.Listeners;
 
 /// <summary>Clients of a node whose connections are all in use.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class PendingLoginTests
 {
     [Fact]

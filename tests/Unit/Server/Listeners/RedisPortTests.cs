@@ -28,6 +28,7 @@ using TestCluster = RaftKv.Testing.TestCluster;
 namespace RaftKv.Tests.Unit.Server.Listeners;
 
 /// <summary>The Redis port of an embedded node, with real sockets on free loopback ports.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class RedisPortTests : IDisposable
 {
     private const string AnyPort = "127.0.0.1:0";

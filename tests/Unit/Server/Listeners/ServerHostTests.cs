@@ -21,6 +21,7 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Server.Listeners;
 
 /// <summary>The listeners with real sockets on free loopback ports.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class ServerHostTests
 {
     private static readonly ClusterDescription Cluster = new(

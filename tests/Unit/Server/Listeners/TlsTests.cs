@@ -20,6 +20,7 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Server.Listeners;
 
 /// <summary>The ports with TLS, with real sockets on free loopback ports.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class TlsTests : IDisposable
 {
     private static readonly ClusterDescription Cluster = new([new("n1", "127.0.0.1:7001", true)], 1, []);

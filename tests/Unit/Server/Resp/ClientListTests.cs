@@ -8,6 +8,7 @@ namespace RaftKv.Tests.Unit.Server.Resp;
 /// CLIENT INFO and CLIENT LIST. Libraries parse the fields without defaults, so all fields of Redis 7.0 must be present
 /// in their order.
 /// </summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class ClientListTests : IDisposable
 {
     private static readonly string[] Fields =

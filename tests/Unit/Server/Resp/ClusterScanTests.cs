@@ -1,8 +1,10 @@
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Server.Resp;
 
 /// <summary>A load balancer or a pool of connections sends each page of a SCAN to another node.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class ClusterScanTests : IDisposable
 {
     private const string Unknown = "-ERR the cursor is unknown to this node; begin again with cursor 0\r\n";

@@ -19,6 +19,7 @@ namespace RaftKv.Tests.Unit.Server.Resp;
 /// A defect in the code of a command costs the client's connection and one line in the log. The thread that has met it
 /// serves other clients, and on Linux also a shard.
 /// </summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class CommandDefectTests
 {
     private static readonly Exception s_defect = new InvariantViolationException("planted by the test");

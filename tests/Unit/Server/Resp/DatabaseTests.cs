@@ -12,6 +12,7 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Server.Resp;
 
 /// <summary>Databases 0 to 15 of a tenant.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class DatabaseTests : IDisposable
 {
     private readonly RespFixture _fixture = new();

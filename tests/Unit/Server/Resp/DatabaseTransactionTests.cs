@@ -2,6 +2,7 @@ using Microsoft.Extensions.Logging.Abstractions;
 using RaftKv.Consensus.Groups;
 using RaftKv.Redis.Connections;
 using RaftKv.Redis.Execution;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Unit.Hosting;
 using Xunit;
 
@@ -11,6 +12,7 @@ namespace RaftKv.Tests.Unit.Server.Resp;
 /// Transactions over databases of the default tenant on a node with two groups. Database 0 is in group 1, the others
 /// are in either group.
 /// </summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class DatabaseTransactionTests
 {
     [Fact]

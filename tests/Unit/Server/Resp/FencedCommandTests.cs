@@ -4,6 +4,7 @@ using RaftKv.Engine.State;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Redis.Commands;
 using RaftKv.Redis.Execution;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Server.Resp;
@@ -47,6 +48,7 @@ public sealed class FencedCommandTests
 
     [Theory]
     [MemberData(nameof(Writes))]
+    [Trait(Tier.Name, Tier.Gate)]
     public async Task Each_write_of_the_command_table_does_the_same_behind_LOCK_WITH(string name)
     {
         var samples = s_writes.Where(w => w.Split(' ')[0] == name).ToList();

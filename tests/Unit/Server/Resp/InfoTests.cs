@@ -1,10 +1,12 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Hosting.Tenants;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Server.Resp;
 
 /// <summary>INFO and CONFIG for monitors and test suites.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class InfoTests : IDisposable
 {
     private readonly RespFixture _fixture = new(schedule: static item => item.Execute());

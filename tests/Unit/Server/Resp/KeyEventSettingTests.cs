@@ -9,11 +9,13 @@ using RaftKv.Redis.Channels;
 using RaftKv.Redis.Connections;
 using RaftKv.Redis.Execution;
 using RaftKv.Server.Cli;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Server.Resp;
 
 /// <summary>The effects of <c>notify-keyspace-events</c>, and of its absence.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class KeyEventSettingTests : IDisposable
 {
     private const string Name = "notify-keyspace-events";

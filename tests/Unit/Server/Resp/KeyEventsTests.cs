@@ -19,6 +19,7 @@ namespace RaftKv.Tests.Unit.Server.Resp;
 /// Keyspace notifications while the group of the keys loses its leader again and again: its change feed ends and is
 /// resumed.
 /// </summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class KeyEventsTests : IDisposable
 {
     private const int Keys = 20;

@@ -261,6 +261,7 @@ public sealed class RespCommandTests
     }
 
     [Fact]
+    [Trait(Tier.Name, Tier.Gate)]
     public void Matching_time_is_linear_for_every_pattern()
     {
         // A backtracking matcher would compare half a billion pairs of bytes for each of these keys, on a thread that

@@ -17,6 +17,7 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Server.Resp;
 
 /// <summary>The parts of hashes that cannot be compared with Redis, and clients that need hashes.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class RespHashTests : IDisposable
 {
     private readonly RespFixture _fixture = new(limits: new RespLimits { MaxKeyBytes = 20 }, schedule: static item => item.Execute());

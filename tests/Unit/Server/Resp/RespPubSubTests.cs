@@ -2,6 +2,7 @@ using System.Text;
 using RaftKv.Engine.Buffers;
 using RaftKv.Redis.Channels;
 using RaftKv.Redis.Protocol;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Server.Resp;
@@ -9,6 +10,7 @@ namespace RaftKv.Tests.Unit.Server.Resp;
 /// <summary>
 /// Channels of one node. Messages are written at once on the test's thread. The expected bytes are those of Redis.
 /// </summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class RespPubSubTests : IDisposable
 {
     private readonly RespFixture _fixture = new(schedule: static item => item.Execute(), limits: new RespLimits { MaxMessageBytes = 20_000 });

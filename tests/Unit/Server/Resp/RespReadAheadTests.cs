@@ -3,12 +3,14 @@ using System.IO.Pipelines;
 using System.Text;
 using RaftKv.Redis.Connections;
 using RaftKv.Redis.Protocol;
+using RaftKv.Tests.Harness;
 using Xunit;
 using static RaftKv.Tests.Unit.Server.Resp.RespFixture.Client;
 
 namespace RaftKv.Tests.Unit.Server.Resp;
 
 /// <summary>Many client libraries send a whole pipeline before they read a reply.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class RespReadAheadTests
 {
     private const int Count = 20_000;

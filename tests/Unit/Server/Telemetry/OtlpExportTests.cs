@@ -16,6 +16,7 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Server.Telemetry;
 
 /// <summary><c>raftkv serve --otlp</c> with a collector of the test, and without one.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed partial class OtlpExportTests : IDisposable
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);

@@ -1,12 +1,14 @@
 using System.Globalization;
 using System.Text;
 using RaftKv.Consensus.Raft;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.DataDriven;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Consensus.Raft.Quorum;
 
 /// <summary>Checks quorums with the test scripts of etcd-io/raft.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public class QuorumScriptTests
 {
     [SkippableTheory]
