@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 
 namespace RaftKv.Consensus.Groups.Clock;
@@ -13,7 +14,8 @@ public sealed partial class MonotonicClock : IClock
 {
     private const int ClockBootTime = 7;
 
-    private static readonly bool HasBootTime = ProbeBootTime();
+    // The layout of TimeSpec is that of 64-bit systems.
+    private static readonly bool HasBootTime = OperatingSystem.IsLinux() && nint.Size == 8 && BootTime() >= 0;
 
     private MonotonicClock()
     {
@@ -41,21 +43,15 @@ public sealed partial class MonotonicClock : IClock
         }
     }
 
+    /// <summary>
+    /// Returns CLOCK_BOOTTIME, or -1 if the kernel lacks it. Linux only, and never inlined: the runtime loads the library of an import with
+    /// <see cref="SuppressGCTransitionAttribute"/> when it compiles the caller, before any check in that caller runs.
+    /// </summary>
+    [MethodImpl(MethodImplOptions.NoInlining)]
     private static unsafe long BootTime()
     {
         TimeSpec time;
-        var result = GetTime(ClockBootTime, &time);
-        Debug.Assert(result == 0, "the probe at start has shown that this clock exists");
-        return (time.Seconds * 1_000_000_000L) + time.Nanoseconds;
-    }
-
-    private static unsafe bool ProbeBootTime()
-    {
-        // The layout of timespec below is that of 64-bit systems.
-        if (!OperatingSystem.IsLinux() || nint.Size != 8)
-            return false;
-        TimeSpec time;
-        return GetTime(ClockBootTime, &time) == 0;
+        return GetTime(ClockBootTime, &time) == 0 ? (time.Seconds * 1_000_000_000L) + time.Nanoseconds : -1;
     }
 
     // The call never blocks and takes some tens of nanoseconds (vDSO). A transition to preemptive mode would double that.
