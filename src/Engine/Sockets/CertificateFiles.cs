@@ -165,13 +165,11 @@ public sealed class CertificateFiles
         if (chain.All(c => c.GetKeyAlgorithm() is not (Rsa or EllipticCurve)))
             throw new InvalidDataException($"{_certificateFile} has a key that is neither RSA nor ECDSA, which TLS does not support here");
         // Usually the first one. Some tools write the authorities first.
-        var own = chain.Select(c => TryJoin(c, key)).FirstOrDefault(c => c is not null)
+        using var own = chain.Select(c => TryJoin(c, key)).FirstOrDefault(c => c is not null)
             ?? throw new InvalidDataException($"the key in {_keyFile} is damaged, or does not belong to the certificate in {_certificateFile}");
         try
         {
-            // Offline: the node asks no authority for missing certificates or revocations.
-            var context = SslStreamCertificateContext.Create(own, chain, offline: true);
-            return new Pair(context, own.NotAfter.ToUniversalTime(), DigestOf(certificates, key));
+            return new Pair(TlsCertificate.CreateContext(own, chain), own.NotAfter.ToUniversalTime(), DigestOf(certificates, key));
         }
         catch (Exception e) when (e is CryptographicException or NotSupportedException)
         {

@@ -72,10 +72,6 @@ internal sealed class PeerCredentials
         name.AddCommonName(node);
         var request = new CertificateRequest(name.Build(), key, HashAlgorithmName.SHA256);
         using var certificate = request.CreateSelfSigned(DateTimeOffset.UnixEpoch, new DateTimeOffset(9999, 1, 1, 0, 0, 0, TimeSpan.Zero));
-        // Windows refuses keys that exist in memory only.
-        var usable = OperatingSystem.IsWindows()
-            ? X509CertificateLoader.LoadPkcs12(certificate.Export(X509ContentType.Pkcs12), password: null)
-            : new X509Certificate2(certificate);
-        return SslStreamCertificateContext.Create(usable, additionalCertificates: null, offline: true);
+        return TlsCertificate.CreateContext(certificate);
     }
 }
