@@ -133,7 +133,7 @@ public sealed class KeyRing
                 continue;
             try
             {
-                using var file = files.Open(path, OpenMode.Existing);
+                using var file = files.OpenForReading(path);
                 var number = new byte[sizeof(uint)];
                 if (FileFormat.TryRead(file, format.KeyOffset, number))
                     CollectionsMarshal.GetValueRefOrAddDefault(bytes, BinaryPrimitives.ReadUInt32LittleEndian(number), out _) += file.Length;

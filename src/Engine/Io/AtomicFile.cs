@@ -46,7 +46,7 @@ public static class AtomicFile
 
     private static byte[] ReadAll(IFileSystem files, string path, int maxBytes)
     {
-        using var file = files.Open(path, OpenMode.Existing);
+        using var file = files.OpenForReading(path);
         if (file.Length > maxBytes)
             throw new InvalidDataException($"{path} has {file.Length} bytes; at most {maxBytes} are expected");
         var content = new byte[file.Length];

@@ -64,7 +64,7 @@ public sealed class FileFormat(string name, string magic, uint oldest, uint newe
     /// <exception cref="IOException">The disk failed.</exception>
     public void CheckFile(IFileSystem files, string path)
     {
-        using var file = files.Open(path, OpenMode.Existing);
+        using var file = files.OpenForReading(path);
         Span<byte> head = stackalloc byte[HeadBytes];
         if (!TryRead(file, 0, head) || !head.StartsWith(_magic) || Reads(head))
             return;

@@ -2,7 +2,8 @@ namespace RaftKv.Engine.Io;
 
 /// <summary>
 /// All access to disks. Implemented by the real file system and by a simulation that loses unsynced data. Created, renamed and deleted
-/// names are durable only after <see cref="SyncDirectory"/>. Thread-safe.
+/// names are durable only after <see cref="SyncDirectory"/>. On Windows, a call throws <see cref="FileInUseException"/> if a handle of
+/// another program prevents it. Thread-safe.
 /// </summary>
 public interface IFileSystem
 {

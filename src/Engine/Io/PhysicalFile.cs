@@ -115,6 +115,10 @@ internal sealed class PhysicalFile(string path, SafeFileHandle handle) : IFile
         {
             RandomAccess.SetLength(handle, length);
         }
+        catch (IOException e) when (PhysicalFileSystem.IsInUse(e))
+        {
+            throw PhysicalFileSystem.InUse(path, e);
+        }
         catch (IOException e) when (PhysicalFileSystem.IsDiskFull(e))
         {
             throw PhysicalFileSystem.DiskFull(path, e);

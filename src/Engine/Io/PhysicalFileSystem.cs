@@ -30,11 +30,11 @@ public sealed class PhysicalFileSystem : IFileSystem
         if (DescriptorReserve.IsShort && mode == OpenMode.OpenOrCreate && !path.EndsWith(AtomicFile.TemporarySuffix, StringComparison.Ordinal))
             throw DiskFull(path, new IOException("The last file descriptors are reserved for the .NET runtime.", TooManyOpenFiles));
         // Shared, because segments are renamed while readers have them open.
-        return Translate(path, () => new PhysicalFile(path,
+        return TranslateForFile(path, () => new PhysicalFile(path,
             PrivateAccess.OpenHandle(path, how, FileAccess.ReadWrite, FileShare.ReadWrite | FileShare.Delete)));
     }
 
-    public IFile OpenForReading(string path) => Translate(path, () => NativeMethods.IsSpecialFile(path)
+    public IFile OpenForReading(string path) => TranslateForFile(path, () => NativeMethods.IsSpecialFile(path)
         ? throw new IOException($"{path} is a pipe, a device or a socket, and not a regular file")
         : new PhysicalFile(path, File.OpenHandle(path, FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete)));
 
@@ -59,7 +59,7 @@ public sealed class PhysicalFileSystem : IFileSystem
     {
         if (!Directory.Exists(Path.GetDirectoryName(Path.GetFullPath(path))))
             return;
-        Translate(path, () =>
+        TranslateForFile(path, () =>
         {
             File.Delete(path);
             return true;
@@ -70,14 +70,14 @@ public sealed class PhysicalFileSystem : IFileSystem
     {
         if (!Directory.Exists(path))
             return;
-        Translate(path, () =>
+        TranslateForFile(path, () =>
         {
             Directory.Delete(path, recursive: true);
             return true;
         });
     }
 
-    public void Rename(string from, string to) => Translate(to, () =>
+    public void Rename(string from, string to) => TranslateForFile(to, () =>
     {
         File.Move(from, to, overwrite: true);
         return true;
@@ -118,6 +118,22 @@ public sealed class PhysicalFileSystem : IFileSystem
             throw new IOException($"The directory {path} could not be synced: {Marshal.GetPInvokeErrorMessage(error)}.", error);
     }
 
+    /// <summary>
+    /// Windows also reports "access denied" if the target of a rename is open, or if a deleted file is still open. The error does not tell
+    /// these cases from missing rights.
+    /// </summary>
+    private static T TranslateForFile<T>(string path, Func<T> call)
+    {
+        try
+        {
+            return Translate(path, call);
+        }
+        catch (AccessDeniedException e) when (OperatingSystem.IsWindows())
+        {
+            throw new FileInUseException($"{path} is open in another program, or this process lacks the rights for it.", e);
+        }
+    }
+
     private static T Translate<T>(string path, Func<T> call)
     {
         try
@@ -128,11 +144,25 @@ public sealed class PhysicalFileSystem : IFileSystem
         {
             throw DiskFull(path, e);
         }
+        catch (IOException e) when (IsInUse(e))
+        {
+            throw InUse(path, e);
+        }
         catch (UnauthorizedAccessException e)
         {
             throw new AccessDeniedException(e.Message, e);
         }
     }
+
+    /// <summary>True for the errors of Windows that a handle of another program causes. No error number of Unix has these values.</summary>
+    internal static bool IsInUse(IOException e)
+    {
+        const uint SharingViolation = 0x80070020, LockViolation = 0x80070021, DirectoryNotEmpty = 0x80070091;
+        const uint DeletePending = 0x8007012F, UserMappedFile = 0x800704C8;
+        return unchecked((uint)e.HResult) is SharingViolation or LockViolation or DirectoryNotEmpty or DeletePending or UserMappedFile;
+    }
+
+    internal static FileInUseException InUse(string path, IOException e) => new($"{path} is open in another program.", e);
 
     /// <summary>True if the error means that disk space, quota or file descriptors are exhausted, which may change.</summary>
     internal static bool IsDiskFull(IOException e)

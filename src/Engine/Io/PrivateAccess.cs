@@ -65,6 +65,9 @@ public static class PrivateAccess
     /// </summary>
     internal static SafeFileHandle OpenHandle(string path, FileMode mode, FileAccess access, FileShare share)
     {
+        // Windows has no modes, and another program could take the file between the two calls.
+        if (OperatingSystem.IsWindows())
+            return File.OpenHandle(path, mode, access, share);
         if (mode != FileMode.Open)
             OpenFile(path, mode, access, share).Dispose();
         return File.OpenHandle(path, FileMode.Open, access, share);

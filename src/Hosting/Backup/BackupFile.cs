@@ -38,6 +38,7 @@ internal static class BackupFile
     public static async Task<(string Path, long Length)> CreateAsync(
         IFileSystem files, string directory, string writer, long minFreeBytes, Func<Stream, Task<BackupHeader>> write)
     {
+        files = new RetryingFileSystem(files);
         var written = Path.Combine(directory, $"{writer}{BackupFormat.Extension}{AtomicFile.TemporarySuffix}");
         try
         {

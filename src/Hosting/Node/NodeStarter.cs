@@ -57,7 +57,7 @@ internal static class NodeStarter
     /// </summary>
     public static async Task<OpenNode> StartAsync(
         RaftKvOptions options,
-        IFileSystem files,
+        IFileSystem disk,
         ILoggerFactory loggers,
         bool isAlone,
         bool canMove,
@@ -65,6 +65,7 @@ internal static class NodeStarter
         NodeDiscovery? discovery,
         CancellationToken cancellationToken)
     {
+        var files = new RetryingFileSystem(disk);
         // An existing node may continue, as it could in earlier versions. The log has a warning of low memory then.
         if ((MemoryBudget.Refuse(MemoryBudget.Available) ?? RefuseWithoutValue(options)) is { } problem
             && DataDirectory.Identify(files, options.DataDirectory) is null)
@@ -132,6 +133,7 @@ internal static class NodeStarter
         try
         {
             node = Open(options, environment, loggers) with { Security = security };
+            files.StopWaiting();
             node.Runtime.Start();
             transport?.Start();
             return node;

@@ -23,7 +23,15 @@ public sealed class InterposedFileSystem(IFileSystem files) : IFileSystem
     /// <summary>Called with the path before the look for a file. Its exceptions reach the caller.</summary>
     public Action<string>? BeforeFileExists { get; set; }
 
-    public IFile Open(string path, OpenMode mode) => new File(this, path, files.Open(path, mode));
+    /// <summary>
+    /// Returns true for the path of a file that another program reads. As on Windows, the file then cannot be deleted, renamed, replaced or
+    /// opened for writing. Existing handles continue to work.
+    /// </summary>
+    public Func<string, bool>? IsInUse { get; set; }
+
+    public IFile Open(string path, OpenMode mode) => new File(this, path, files.Open(RequireUnused(path), mode));
+
+    public IFile OpenForReading(string path) => new File(this, path, files.OpenForReading(path));
 
     public bool FileExists(string path)
     {
@@ -40,12 +48,12 @@ public sealed class InterposedFileSystem(IFileSystem files) : IFileSystem
     public void DeleteFile(string path)
     {
         BeforeDelete?.Invoke(path);
-        files.DeleteFile(path);
+        files.DeleteFile(RequireUnused(path));
     }
 
     public void DeleteDirectory(string path) => files.DeleteDirectory(path);
 
-    public void Rename(string from, string to) => files.Rename(from, to);
+    public void Rename(string from, string to) => files.Rename(RequireUnused(from), RequireUnused(to));
 
     public long FreeBytes(string directory) => files.FreeBytes(directory);
 
@@ -54,6 +62,11 @@ public sealed class InterposedFileSystem(IFileSystem files) : IFileSystem
         BeforeSyncDirectory?.Invoke(path);
         files.SyncDirectory(path);
     }
+
+    private string RequireUnused(string path) =>
+        IsInUse is { } isInUse && files.FileExists(path) && isInUse(path)
+            ? throw new FileInUseException($"{path} is open in another program.")
+            : path;
 
     private sealed class File(InterposedFileSystem owner, string path, IFile file) : IFile
     {

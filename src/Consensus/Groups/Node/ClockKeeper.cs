@@ -25,7 +25,7 @@ internal sealed class ClockKeeper(ClockFile file, ClockMemory memory, IShardHost
         {
             if (failure is null)
                 memory.OnWritten(record);
-            // A full disk is no failure: the next call, a second later, tries again.
+            // A full disk or a file in use is no failure: the next call, a second later, tries again.
             else if (failure is not DiskFullException)
                 host.OnFailure(failure);
             _isWriting = false;

@@ -22,6 +22,7 @@ internal sealed class DiskHealth(Action<bool> onLogRefuses, Action onMayLeadChan
     private const string StoreFull = "the disk under this node's store is full";
     private const string LogFull = "this node's disk is full";
     private const string NoFiles = "this node can open no more files";
+    private const string LogInUse = "a file of this node's log is open in another program";
     private const string LogSilent = "this node's disk does not answer";
 
     /// <summary>
@@ -94,7 +95,14 @@ internal sealed class DiskHealth(Action<bool> onLogRefuses, Action onMayLeadChan
     /// <param name="hangs">True if the log does not answer.</param>
     public void SetLog(DiskFullException? refusal, bool hangs)
     {
-        (_logRefusal, _logHangs) = (refusal is null ? null : refusal.IsOutOfFiles ? NoFiles : LogFull, hangs);
+        _logRefusal = refusal switch
+        {
+            null => null,
+            FileInUseException => LogInUse,
+            { IsOutOfFiles: true } => NoFiles,
+            _ => LogFull,
+        };
+        _logHangs = hangs;
         onLogRefuses(IsLogUnavailable);
         Update();
     }

@@ -90,7 +90,8 @@ internal sealed class StoreCheckpointer(
         if (outcome.Error is DiskFullException full)
         {
             // Makes room for the next attempt: the log is written already, and a manifest is small.
-            reserve.Release();
+            if (full is not FileInUseException)
+                reserve.Release();
             throw full;
         }
 
@@ -150,7 +151,7 @@ internal sealed class StoreCheckpointer(
             foreach (var sequence in StoreManifest.List(files, directory, withCopies: true))
             {
                 if (sequence + 1 < manifest.Sequence)
-                    StoreManifest.Delete(files, directory, sequence);
+                    DeleteObsolete(sequence);
             }
             device.RemoveBelow(_last.Begin);
             // Last, because the checkpoint needs the disk's space more.
@@ -160,6 +161,18 @@ internal sealed class StoreCheckpointer(
         catch (IOException exception)
         {
             return new Outcome(manifest, exception);
+        }
+    }
+
+    private void DeleteObsolete(ulong sequence)
+    {
+        try
+        {
+            StoreManifest.Delete(files, directory, sequence);
+        }
+        catch (FileInUseException)
+        {
+            // The next checkpoint lists the manifest again.
         }
     }
 

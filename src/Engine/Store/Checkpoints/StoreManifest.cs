@@ -141,7 +141,7 @@ internal sealed record StoreManifest
     /// <summary>Returns the content of a file; null if a sector cannot be read.</summary>
     private static byte[]? TryRead(IFileSystem files, string path)
     {
-        using var file = files.Open(path, OpenMode.Existing);
+        using var file = files.OpenForReading(path);
         var content = new byte[file.Length];
         try
         {

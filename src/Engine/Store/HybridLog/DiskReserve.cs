@@ -29,7 +29,7 @@ internal sealed class DiskReserve
         Bytes = SizeFor(files.FreeBytes(directory));
         if (files.FileExists(FullPath))
         {
-            using var file = files.Open(FullPath, OpenMode.Existing);
+            using var file = files.OpenForReading(FullPath);
             // An empty file is left if the process ended during the allocation.
             (Bytes, _isHeld) = file.Length > 0 ? (file.Length, true) : (Bytes, false);
         }

@@ -139,7 +139,7 @@ internal sealed class HybridLogParity(IFileSystem files, string directory, long 
             {
                 if (!files.FileExists(path))
                     return false;
-                using var file = files.Open(path, OpenMode.Existing);
+                using var file = files.OpenForReading(path);
                 return file.Read(offset, into) == into.Length;
             }
             catch (IOException)

@@ -13,6 +13,7 @@ internal sealed class HybridLogSegments : IDisposable
     private const string Prefix = "log.";
 
     private readonly IFileSystem _files;
+    private readonly ObsoleteFiles _obsolete;
     private readonly string _directory;
     private readonly Lock _gate = new();
     private readonly SortedDictionary<int, HybridLogSegment> _segments = [];
@@ -26,6 +27,7 @@ internal sealed class HybridLogSegments : IDisposable
     public HybridLogSegments(IFileSystem files, string directory, long segmentBytes, KeyRing? keys, long keptFreeBytes)
     {
         (_files, _directory, _segmentBytes, _keys) = (files, directory, segmentBytes, keys);
+        _obsolete = new ObsoleteFiles(files);
         Parity = new HybridLogParity(files, directory, segmentBytes, HybridLogBlocks.StoredBlock(keys is not null), keptFreeBytes);
         foreach (var number in List(files, directory))
             _segments.Add(number, HybridLogSegment.Open(files.Open(PathOf(number), OpenMode.Existing), number, keys, Parity));
@@ -107,8 +109,9 @@ internal sealed class HybridLogSegments : IDisposable
         {
             foreach (var (number, segment) in _segments.ToList())
             {
+                // Never postponed: the log will use these names again.
                 if (number * _segmentBytes >= end || (IsEncrypted && segment.Cipher is null))
-                    Remove(number);
+                    Remove(number, _files.DeleteFile);
             }
 
             Parity.CutAt(tail / HybridLogBlocks.BlockSize);
@@ -173,8 +176,9 @@ internal sealed class HybridLogSegments : IDisposable
         {
             // First, because a reader that misses its record checks this value.
             Volatile.Write(ref _reclaimedEnd, Math.Max(_reclaimedEnd, address));
+            _obsolete.DeletePostponed();
             foreach (var number in _segments.Keys.Where(number => (number + 1) * _segmentBytes <= address).ToList())
-                Remove(number);
+                Remove(number, _obsolete.Delete);
             if (_segments.TryGetValue((int)(address / _segmentBytes), out var first))
                 first.File.Deallocate(IsEncrypted ? HybridLogSegment.HeaderBytes : 0, HoleBelow(address));
         }
@@ -216,16 +220,16 @@ internal sealed class HybridLogSegments : IDisposable
     private static string NameOf(int segment) => Prefix + segment.ToString(CultureInfo.InvariantCulture);
 
     /// <summary>Deletes a segment. Its last user closes it. The caller holds the lock.</summary>
-    private void Remove(int number)
+    private void Remove(int number, Action<string> delete)
     {
         // First, so that the next checkpoint repeats a deletion that failed for lack of space.
-        _files.DeleteFile(PathOf(number));
+        delete(PathOf(number));
         _hasUnsyncedNames = true;
         _segments.Remove(number, out var segment);
         segment!.IsRemoved = true;
         if (segment.Users == 0)
             segment.File.Dispose();
         // Last, because closing the segment frees space. The next start deletes a parity that is left.
-        _files.DeleteFile(Path.Combine(_directory, HybridLogParity.NameOf(number)));
+        delete(Path.Combine(_directory, HybridLogParity.NameOf(number)));
     }
 }

@@ -57,7 +57,7 @@ internal static class WalSegmentHeader
     /// <summary>True if a file has the header of an encrypted segment.</summary>
     public static bool IsEncrypted(IFileSystem files, string path)
     {
-        using var file = files.Open(path, OpenMode.Existing);
+        using var file = files.OpenForReading(path);
         Span<byte> head = stackalloc byte[FileFormat.HeadBytes];
         return file.Read(0, head) == head.Length && head.SequenceEqual(Format.Head(Encrypted));
     }

@@ -27,6 +27,7 @@ internal sealed class WalSegmentAllocator : IDisposable
     private const int MaxKept = 4;
 
     private readonly IFileSystem _files;
+    private readonly ObsoleteFiles _obsolete;
     private readonly string _directory;
     private readonly WalOptions _options;
     private readonly WalIdentity _identity;
@@ -52,6 +53,7 @@ internal sealed class WalSegmentAllocator : IDisposable
         IFileSystem files, string directory, WalOptions options, WalIdentity identity, ulong next, IEnumerable<WalSegment> ready, Lock indexGate)
     {
         (_files, _directory, _options, _identity, _next, _queues) = (files, directory, options, identity, next, indexGate);
+        _obsolete = new ObsoleteFiles(files);
         _freeBytes = files.FreeBytes(directory);
         _zeros = Aligned(Math.Max(WalSegmentHeader.Size, Math.Min(options.StepBytes, options.SegmentSize)));
         foreach (var segment in ready)
@@ -189,6 +191,8 @@ internal sealed class WalSegmentAllocator : IDisposable
         OnWorkAvailable?.Invoke();
         // The other thread may have found space meanwhile.
         var refusal = _diskFull;
+        if (refusal is FileInUseException)
+            return new FileInUseException(refusal.Message, refusal);
         return new DiskFullException(refusal?.Message ?? "No segment is ready.", refusal) { IsOutOfFiles = refusal is { IsOutOfFiles: true } };
     }
 
@@ -287,8 +291,9 @@ internal sealed class WalSegmentAllocator : IDisposable
         IFile file;
         if ((TryTake(_kept, size) ?? TryTake(_retired, size)) is { } old)
         {
+            if (!TryRecycle(old, unfinished))
+                return;
             file = old.File;
-            _files.Rename(old.Path, unfinished);
         }
         else
         {
@@ -296,8 +301,16 @@ internal sealed class WalSegmentAllocator : IDisposable
             // but it is given to a new file: on disk, the old file may still be a finished segment.
             var fresh = Path.Combine(_directory, WalSegmentHeader.FreshName);
             file = _files.Open(fresh, OpenMode.OpenOrCreate);
-            file.SetLength(0);
-            _files.Rename(fresh, unfinished);
+            try
+            {
+                file.SetLength(0);
+                _files.Rename(fresh, unfinished);
+            }
+            catch (IOException)
+            {
+                file.Dispose();
+                throw;
+            }
         }
 
         try
@@ -339,20 +352,37 @@ internal sealed class WalSegmentAllocator : IDisposable
         if (_kept.Count == MaxKept || IsDiskTight || TryTake(_retired, _options.SegmentSize) is not { } segment)
             return false;
         var path = Path.Combine(_directory, WalSegmentHeader.KeptName(segment.Number));
-        _files.Rename(segment.Path, path);
+        if (!TryRecycle(segment, path))
+            return true;
         var kept = new WalSegment(segment.Number, path, segment.File, segment.Size, segment.Seed);
         lock (_queues)
             _kept.Add(kept);
         return true;
     }
 
+    /// <summary>Renames a dropped segment for reuse. If another program has the file open, gives the segment up and returns false.</summary>
+    private bool TryRecycle(WalSegment segment, string path)
+    {
+        try
+        {
+            _files.Rename(segment.Path, path);
+            return true;
+        }
+        catch (FileInUseException)
+        {
+            segment.File.Dispose();
+            _obsolete.Delete(segment.Path);
+            return false;
+        }
+    }
+
     private bool DeleteSurplus()
     {
         if ((TryTake(_retired, 0) ?? (IsDiskTight ? TryTake(_kept, 0) : null)) is not { } segment)
-            return false;
+            return _obsolete.DeletePostponed();
         try
         {
-            _files.DeleteFile(segment.Path);
+            _obsolete.Delete(segment.Path);
         }
         catch (DiskFullException)
         {
