@@ -37,7 +37,7 @@ public interface IFileSystem
     long FreeBytes(string directory);
 
     /// <summary>Makes created, renamed and deleted names in the directory durable.</summary>
-    /// <exception cref="AccessDeniedException">The process may not read the directory.</exception>
+    /// <exception cref="AccessDeniedException">The process may not read the directory, or on Windows may not write it.</exception>
     /// <exception cref="IOException">The disk failed.</exception>
     void SyncDirectory(string path);
 }

@@ -31,9 +31,23 @@ internal static partial class NativeMethods
     private const int TypeMask = 1, ModeAt = 28, FileTypes = 0xF000, RegularFile = 0x8000, DirectoryFile = 0x4000;
 
     /// <summary>Syncs the data of a file. Returns 0 or the error number.</summary>
-    public static int SyncData(SafeFileHandle file)
+    public static int SyncData(SafeFileHandle file) => OperatingSystem.IsMacOS() ? SyncOnMac(file) : Call(fdatasync, file);
+
+    /// <summary>
+    /// On macOS, fsync leaves the data in the drive's cache, and F_FULLFSYNC does not. File systems without it, such as network shares, get
+    /// fsync. No other error leads there, because a second sync can succeed although the data is lost.
+    /// </summary>
+    private static int SyncOnMac(SafeFileHandle file)
     {
-        while (fdatasync(file) != 0)
+        const int FullSync = 51, InvalidArgument = 22, NoSuchControl = 25, NotSupportedOnMac = 45;
+        var error = Call(static handle => fcntl(handle, FullSync), file);
+        return error is InvalidArgument or NoSuchControl or NotSupportedOnMac ? Call(fsync, file) : error;
+    }
+
+    /// <summary>Calls a function until no signal interrupts it. Returns 0 or the error number.</summary>
+    private static int Call(Func<SafeFileHandle, int> function, SafeFileHandle file)
+    {
+        while (function(file) == -1)
         {
             var error = Marshal.GetLastPInvokeError();
             if (error != Interrupted)
@@ -81,22 +95,8 @@ internal static partial class NativeMethods
         var descriptor = open(path, OperatingSystem.IsLinux() ? ReadOnlyCloseOnExec : 0);
         if (descriptor < 0)
             return Marshal.GetLastPInvokeError();
-        try
-        {
-            while (fsync(descriptor) != 0)
-            {
-                var error = Marshal.GetLastPInvokeError();
-                if (error != Interrupted)
-                    return error;
-            }
-
-            return 0;
-        }
-        finally
-        {
-            // The directory was only read, so closing it cannot lose data.
-            _ = close(descriptor);
-        }
+        using var directory = new SafeFileHandle(descriptor, ownsHandle: true);
+        return OperatingSystem.IsMacOS() ? SyncOnMac(directory) : Call(fsync, directory);
     }
 
     /// <summary>
@@ -226,15 +226,15 @@ internal static partial class NativeMethods
     [LibraryImport("libc", SetLastError = true)]
     private static partial int fallocate(SafeFileHandle descriptor, int mode, long offset, long length);
 
-
     [LibraryImport("libc", SetLastError = true)]
-    private static partial int fsync(int descriptor);
+    private static partial int fsync(SafeFileHandle descriptor);
 
     [LibraryImport("libc", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
     private static partial int open(string path, int flags);
 
+    // Only the two fixed parameters. A third one would be variadic, which Apple's Arm processors expect on the stack.
     [LibraryImport("libc", SetLastError = true)]
-    private static partial int close(int descriptor);
+    private static partial int fcntl(SafeFileHandle descriptor, int command);
 
     [LibraryImport("libc", SetLastError = true)]
     private static partial int flock(int descriptor, int operation);

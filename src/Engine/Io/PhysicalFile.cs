@@ -82,19 +82,7 @@ internal sealed class PhysicalFile(string path, SafeFileHandle handle) : IFile
         }
     }
 
-    public void SyncData()
-    {
-        // On other systems the runtime's flush is right. On macOS it also flushes the device's cache, which fdatasync does not.
-        if (!OperatingSystem.IsLinux())
-        {
-            RandomAccess.FlushToDisk(handle);
-            return;
-        }
-
-        var error = NativeMethods.SyncData(handle);
-        if (error != 0)
-            throw new IOException($"The file {path} could not be synced: {Marshal.GetPInvokeErrorMessage(error)}.", error);
-    }
+    public void SyncData() => DiskSync.SyncFile(handle, path);
 
     public void WriteDurably(long offset, ReadOnlySpan<byte> data)
     {

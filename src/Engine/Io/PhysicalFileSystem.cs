@@ -97,10 +97,10 @@ public sealed class PhysicalFileSystem : IFileSystem
 
     public void SyncDirectory(string path)
     {
-        // Windows has no such call; NTFS journals names by itself.
-        if (OperatingSystem.IsWindows())
-            return;
-        CheckSyncOfDirectory(path, NativeMethods.SyncDirectory(path));
+        if (!OperatingSystem.IsWindows())
+            CheckSyncOfDirectory(path, NativeMethods.SyncDirectory(path));
+        else if (!Translate(path, () => DiskSync.TrySyncWindowsDirectory(path)))
+            CheckSyncOfDirectory(path, InvalidArgument);
     }
 
     /// <summary>Throws the exception for the error number of a directory's sync, unless that is 0.</summary>

@@ -1,4 +1,5 @@
 using System.Security.Cryptography;
+using System.Text;
 using RaftKv.Engine.Io;
 
 namespace RaftKv.Server.Cli;
@@ -26,9 +27,7 @@ internal static class DevClusterName
                 throw new CommandLineException(ExitCode.CannotStart, $"{directory} has the data of a single node; choose another --data");
             PrivateAccess.CreateDirectory(directory);
             var name = $"dev-{RandomNumberGenerator.GetHexString(12, lowercase: true)}";
-            // Written to a temporary file first: an incomplete name would be permanent.
-            File.WriteAllText(path + ".tmp", name + "\n");
-            File.Move(path + ".tmp", path, overwrite: true);
+            AtomicFile.Replace(new RetryingFileSystem(new PhysicalFileSystem()), Path.GetFullPath(path), Encoding.ASCII.GetBytes(name + "\n"));
             return name;
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException or ArgumentException)

@@ -32,8 +32,7 @@ internal static class KeyCommand
             try
             {
                 using var stream = PrivateAccess.OpenFile(path, FileMode.CreateNew, FileAccess.Write, FileShare.None);
-                stream.Write(Encoding.ASCII.GetBytes(MasterKey.CreateText() + "\n"));
-                stream.Flush(flushToDisk: true);
+                DiskSync.WriteNewFile(stream, Encoding.ASCII.GetBytes(MasterKey.CreateText() + "\n"));
             }
             catch (Exception e) when (e is IOException or UnauthorizedAccessException)
             {
