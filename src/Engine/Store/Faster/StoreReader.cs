@@ -37,9 +37,12 @@ internal sealed unsafe class StoreReader : IDisposable
         while (true)
         {
             var result = Prepare(value, skipsImmutable);
-            var status = _session.Read(ref stored, ref input, ref result);
-            if (status.IsPending)
-                Wait();
+            using (new EpochScope(this))
+            {
+                if (_session.UnsafeContext.Read(ref stored, ref input, ref result).IsPending)
+                    Wait();
+            }
+
             if (_result.IsFound)
                 break;
 
@@ -83,9 +86,12 @@ internal sealed unsafe class StoreReader : IDisposable
         SetStartAddress(ref options, address);
         var input = default(Empty);
         var result = Prepare(value);
-        var status = _session.ReadAtAddress(ref input, ref result, ref options);
-        if (status.IsPending)
-            Wait();
+        using (new EpochScope(this))
+        {
+            if (_session.UnsafeContext.ReadAtAddress(ref input, ref result, ref options).IsPending)
+                Wait();
+        }
+
         _device.ThrowIfFailed();
         Invariant.That(_result.IsFound, $"no record at {address} of the store's log");
         return _result.Header;
@@ -110,7 +116,7 @@ internal sealed unsafe class StoreReader : IDisposable
 
     private void Wait()
     {
-        _session.CompletePending(wait: true);
+        _session.UnsafeContext.CompletePending(wait: true);
         _device.ThrowIfFailed();
         if (HybridLogDevice.TakeDamage() is { } damage)
             throw new UnreadableRecordException(damage.Message, damage);
@@ -123,6 +129,28 @@ internal sealed unsafe class StoreReader : IDisposable
         space.Write(_key);
         key.CopyTo(_key.AsSpan(Incarnation.Size));
         return (byte*)Unsafe.AsPointer(ref _key[0]);
+    }
+
+    /// <summary>
+    /// Holds FASTER's epoch, which prevents the reuse of pages. FASTER enters and leaves it with ordinary stores. Without the barriers, the
+    /// processor could load a record before the first store is visible, or on Arm after the second one.
+    /// </summary>
+    private readonly ref struct EpochScope
+    {
+        private readonly StoreReader _reader;
+
+        public EpochScope(StoreReader reader)
+        {
+            _reader = reader;
+            reader._session.UnsafeContext.BeginUnsafe();
+            MemoryOrder.FullBarrier();
+        }
+
+        public void Dispose()
+        {
+            Volatile.ReadBarrier();
+            _reader._session.UnsafeContext.EndUnsafe();
+        }
     }
 
     /// <summary>

@@ -303,6 +303,8 @@ internal sealed unsafe class HybridLogDevice : StorageDeviceBase
             (s_isReporting, s_next) = (false, null);
             if (isInEpoch)
                 epoch!.Resume();
+            // Other threads must see this one in the epoch before it reads pages again.
+            Interlocked.MemoryBarrier();
         }
     }
 

@@ -39,6 +39,8 @@ internal sealed class StoreFunctions : FunctionsBase<SpanByte, SpanByte, Empty, 
 
     public override bool SingleReader(ref SpanByte key, ref Empty input, ref SpanByte value, ref ReadResult dst, ref ReadInfo readInfo)
     {
+        // No lock is held. Arm must not load the bytes before the address that shows them to be immutable.
+        Volatile.ReadBarrier();
         // The device returns zeros for a damaged block. A read by address compares no key, so FASTER takes them for the record.
         if (value.Length < RecordHeader.Size)
             return false;
@@ -70,6 +72,8 @@ internal sealed class StoreFunctions : FunctionsBase<SpanByte, SpanByte, Empty, 
             || RecordHeader.Read(src.AsReadOnlySpan()).Kind != RecordHeader.Read(dst.AsReadOnlySpan()).Kind)
             return false;
         src.AsReadOnlySpan().CopyTo(dst.AsSpan());
+        // FASTER releases the record lock with an ordinary store, which Arm may show to a reader before the bytes.
+        Volatile.WriteBarrier();
         return true;
     }
 
