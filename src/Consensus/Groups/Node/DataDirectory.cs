@@ -427,9 +427,10 @@ public sealed class DataDirectory : IDisposable
         {
             files.SyncDirectory(parent);
         }
-        catch (AccessDeniedException) when (isThere)
+        catch (AccessDeniedException) when (isThere || OperatingSystem.IsWindows())
         {
             // The process may not read the parent, so it did not create this directory there.
+            // Windows lets users create directories in C:\ but not sync it. There, the first sync of the new directory includes its parents.
         }
     }
 
