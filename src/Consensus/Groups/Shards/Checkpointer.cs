@@ -175,7 +175,7 @@ internal sealed partial class Checkpointer(ReplicaTable replicas, ShardTime time
         _covered.Clear();
     }
 
-    [LoggerMessage(20, LogLevel.Warning, "no space for a checkpoint ({reason}); the previous one stays valid, and another "
+    [LoggerMessage(20, LogLevel.Warning, "a checkpoint was not written ({reason}); the previous one stays valid, and another "
         + "attempt follows")]
     private partial void LogRefused(string reason);
 }
