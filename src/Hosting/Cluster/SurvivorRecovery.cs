@@ -44,7 +44,7 @@ internal sealed class SurvivorRecovery
 
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(20);
 
-    private readonly IFileSystem _files = new RetryingFileSystem(new PhysicalFileSystem());
+    private readonly RetryingFileSystem _files = new(new PhysicalFileSystem());
     private readonly string _directory;
     private readonly NodeIdentity _identity;
     private readonly RaftKvOptions _keys;

@@ -175,7 +175,7 @@ internal sealed partial class HostRun(ClientEndpoints endpoints, IReadOnlyList<R
     private WebApplication Build(RaftKvNode node, CertificateFiles? certificate, ILogger logger, AdministrationLog administration)
     {
         var options = node.Options;
-        var administrators = settings.RequireToken ? new AdministratorToken(options.DataDirectory, logger) : null;
+        var administrators = settings.RequireToken ? OpenToken(options.DataDirectory, logger) : null;
         var server = new RespServerBuilder(node, logger, administration)
         {
             MaxClients = DescriptorBudget.OfProcess(nodes.Count).MaxClients,
@@ -203,6 +203,23 @@ internal sealed partial class HostRun(ClientEndpoints endpoints, IReadOnlyList<R
             Load = load.Read,
         };
         return ServerHost.Build(server, view, endpoints, certificate, settings.MinimumLevel, settings.LogsJson);
+    }
+
+    /// <summary>Opens the administrator's token, and syncs a new one. After a power cut, an empty file would lock all administrators out.</summary>
+    private static AdministratorToken OpenToken(string directory, ILogger logger)
+    {
+        var files = new RetryingFileSystem(new PhysicalFileSystem());
+        var path = Path.Combine(directory, AdministratorToken.FileName);
+        var isNew = !files.FileExists(path);
+        var token = new AdministratorToken(directory, logger);
+        if (isNew)
+        {
+            using var file = files.Open(path, OpenMode.Existing);
+            file.SyncData();
+            files.SyncDirectory(directory);
+        }
+
+        return token;
     }
 
     private static async Task StartAsync(WebApplication app, CancellationToken cancellation)

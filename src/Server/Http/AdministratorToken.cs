@@ -3,7 +3,6 @@ using System.Security.Cryptography;
 using System.Text;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Engine;
-using RaftKv.Engine.Io;
 using RaftKv.Redis.Access;
 
 namespace RaftKv.Server.Http;
@@ -51,9 +50,9 @@ internal sealed partial class AdministratorToken : IAdministratorToken
         var options = new FileStreamOptions { Mode = FileMode.CreateNew, Access = FileAccess.Write };
         if (!OperatingSystem.IsWindows())
             options.UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite;
-        using var file = new FileStream(_path, options);
+        using var file = new StreamWriter(_path, Encoding.ASCII, options);
         var token = Base64Url.EncodeToString(RandomNumberGenerator.GetBytes(TokenBytes));
-        DiskSync.WriteNewFile(file, Encoding.ASCII.GetBytes(token + Environment.NewLine));
+        file.WriteLine(token);
         _hash = HashOf(Encoding.UTF8.GetBytes(token));
     }
 
