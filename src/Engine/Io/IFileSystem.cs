@@ -2,7 +2,8 @@ namespace RaftKv.Engine.Io;
 
 /// <summary>
 /// All access to disks. Implemented by the real file system and by a simulation that loses unsynced data. Created, renamed and deleted
-/// names are durable only after <see cref="SyncDirectory"/>. Thread-safe.
+/// names are durable only after <see cref="SyncDirectory"/>. On Windows, a call throws <see cref="FileInUseException"/> if a handle of
+/// another program prevents it. Thread-safe.
 /// </summary>
 public interface IFileSystem
 {
@@ -36,7 +37,7 @@ public interface IFileSystem
     long FreeBytes(string directory);
 
     /// <summary>Makes created, renamed and deleted names in the directory durable.</summary>
-    /// <exception cref="AccessDeniedException">The process may not read the directory.</exception>
+    /// <exception cref="AccessDeniedException">The process may not read the directory, or on Windows may not write it.</exception>
     /// <exception cref="IOException">The disk failed.</exception>
     void SyncDirectory(string path);
 }
