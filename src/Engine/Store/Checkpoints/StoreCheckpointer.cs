@@ -46,6 +46,7 @@ internal sealed class StoreCheckpointer(
     public void Begin(IReadOnlyList<ManifestGroup> groups, long serial, long keys, long indexBytes, uint nextIncarnation)
     {
         var tail = kv.Log.TailAddress;
+        using var slot = EpochSlot.Hold();
         Guid token;
         // FASTER completes the previous checkpoint on the last thread that leaves it. That can be a reader's thread
         // that waits for a processor.
@@ -104,6 +105,7 @@ internal sealed class StoreCheckpointer(
 
     private void StartSavingWhenFlushed(StoreManifest current)
     {
+        using var slot = EpochSlot.Hold();
         session.Refresh();
         // FASTER waits for nothing if a snapshot has made the log read-only up to its tail before. That part may still be in memory.
         if (written.End < current.Tail || metadata.TakeMetadata() is not { } bytes)

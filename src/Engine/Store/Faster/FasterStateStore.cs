@@ -88,6 +88,7 @@ public sealed class FasterStateStore : IStateStore
         _indexBytes = Math.Max(options.IndexBytes, manifest.IndexBytes);
         while (_indexBytes < manifest.Keys * 16 && _indexBytes < MaxIndexBytes)
             _indexBytes *= 2;
+        using var slot = EpochSlot.Hold();
         _kv = CreateKv();
         _written = new WrittenLog(_kv, options);
         _pages = _maintenance is null ? null : PageSupply.Create(_kv, _maintenance, options);
@@ -266,6 +267,7 @@ public sealed class FasterStateStore : IStateStore
         _maintenance?.Dispose();
         // Before everything that readers use: other threads may still be reading, and none may read afterwards.
         _readers.Dispose();
+        using var slot = EpochSlot.Hold();
         _session.Dispose();
         _compactor.Dispose();
         foreach (var group in _groups.Values)
@@ -342,6 +344,7 @@ public sealed class FasterStateStore : IStateStore
     {
         ThrowIfFailed();
         var stored = PinRecord(space.Incarnation, key, default, default, out _);
+        using var slot = EpochSlot.Hold();
         var status = _session.Delete(ref stored, default, ++_serial);
         Invariant.That(!status.IsPending && !status.IsFaulted, $"a delete ended with {status}");
         space.Remove(key);
@@ -357,6 +360,7 @@ public sealed class FasterStateStore : IStateStore
             $"a record of {key.Length} and {value.Length} bytes is too long for pages of {Options.PageBytes}");
         var storedKey = PinRecord(space, key, header, value, out var storedValue);
         var input = default(Empty);
+        using var slot = EpochSlot.Hold();
         var status = _session.Upsert(ref storedKey, ref input, ref storedValue, ref _noResult, out var metadata, default, ++_serial);
         Invariant.That(!status.IsPending && !status.IsFaulted && metadata.Address > 0, $"an upsert ended with {status} at {metadata.Address}");
         inPlace = status.Record.InPlaceUpdated;
@@ -429,6 +433,7 @@ public sealed class FasterStateStore : IStateStore
     {
         ThrowIfFailed();
 
+        using var slot = EpochSlot.Hold();
         // From now on, no record below the tail is overwritten in place.
         // This starts a flush but does not wait for it.
         _kv.Log.ShiftReadOnlyAddress(_kv.Log.TailAddress, wait: false);
@@ -439,6 +444,7 @@ public sealed class FasterStateStore : IStateStore
     internal FasterFrozenState Freeze(AppliedPosition position, IEnumerable<StoreSpace> spaces)
     {
         ThrowIfFailed();
+        using var slot = EpochSlot.Hold();
         _kv.Log.ShiftReadOnlyAddress(_kv.Log.TailAddress, wait: false);
         var found = spaces.Where(space => space.Keys.Count > 0).ToList();
         return new FasterFrozenState(position, this, _tickets.Open(), [.. found.Select(s => new FrozenSpace(s.Name, s.Keys.Count, s.DataBytes))],
@@ -482,6 +488,7 @@ public sealed class FasterStateStore : IStateStore
         new(new FasterKVSettings<SpanByte, SpanByte>
         {
             IndexSize = _indexBytes,
+            EqualityComparer = new StoreKeyComparer(),
             LogDevice = _device,
             PageSize = Options.PageBytes,
             MemorySize = Options.MemoryBytes,

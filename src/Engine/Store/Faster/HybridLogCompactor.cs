@@ -186,6 +186,7 @@ internal sealed class HybridLogCompactor(
         if (_truncateAt == 0 || isUnwritten || store.IsCheckpointRunning || store.IsDiskFull || tickets.HasOpenBefore(_truncateTicket))
             return;
         Sometimes.Reached(Sometimes.StoreLogCut);
+        using var slot = EpochSlot.Hold();
         log.ShiftBeginAddress(_truncateAt);
         _truncateAt = 0;
     }
@@ -247,12 +248,25 @@ internal sealed class HybridLogCompactor(
     /// </summary>
     private void ReadRecords(long from, long to, long enough)
     {
+        using var slot = EpochSlot.Hold();
         try
         {
             _scan ??= log.Scan(from, to, ScanBufferingMode.SinglePageBuffering);
             while (_records.Length < enough)
             {
-                if (!_scan.GetNext(out var info))
+                var inMemoryFrom = Math.Max(_scan.NextAddress, log.HeadAddress);
+                var next = _scan.NextAddress;
+                var hasRecord = _scan.GetNext(out var info);
+                // A scan enters the epoch without a barrier, so a page that left the memory meanwhile may have been read as zeros.
+                Volatile.ReadBarrier();
+                if (inMemoryFrom < Math.Min(_scan.NextAddress, log.HeadAddress))
+                {
+                    _scan.Dispose();
+                    _scan = log.Scan(next, to, ScanBufferingMode.SinglePageBuffering);
+                    continue;
+                }
+
+                if (!hasRecord)
                 {
                     _scan.Dispose();
                     _scan = null;
@@ -296,8 +310,8 @@ internal sealed class HybridLogCompactor(
             if (_nextPage == _end && _scan is null)
                 break;
             ReadNextRecords();
-            // The read may have ended already, and found damage: the log's begin must stay before it.
-            if (_isReading || _isStopped)
+            // The read may have ended already, and failed or found damage: the log's begin must stay before it.
+            if (_isReading || _isStopped || Volatile.Read(ref _error) is not null)
                 return;
         }
         _truncateAt = _end;

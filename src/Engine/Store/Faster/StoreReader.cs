@@ -76,6 +76,8 @@ internal sealed unsafe class StoreReader : IDisposable
     public bool IsInMemory(Incarnation space, ReadOnlySpan<byte> key)
     {
         var stored = SpanByte.FromPointer(PinKey(space, key), Incarnation.Size + key.Length);
+        using var slot = EpochSlot.Hold();
+        StoreKeyComparer.RequestBarrier();
         return SessionAccess<SpanByte, SpanByte, Empty, ReadResult, Empty, StoreFunctions>.ContainsKeyInMemory(_session, ref stored, out _, -1).Found;
     }
 
@@ -97,7 +99,11 @@ internal sealed unsafe class StoreReader : IDisposable
         return _result.Header;
     }
 
-    public void Dispose() => _session.Dispose();
+    public void Dispose()
+    {
+        using var slot = EpochSlot.Hold();
+        _session.Dispose();
+    }
 
     /// <summary>FASTER 2.6.5 has a public read at an address, but the setter that it needs is internal.</summary>
     [UnsafeAccessor(UnsafeAccessorKind.Method, Name = "set_StartAddress")]
@@ -138,10 +144,12 @@ internal sealed unsafe class StoreReader : IDisposable
     private readonly ref struct EpochScope
     {
         private readonly StoreReader _reader;
+        private readonly EpochSlot _slot;
 
         public EpochScope(StoreReader reader)
         {
             _reader = reader;
+            _slot = EpochSlot.Hold();
             reader._session.UnsafeContext.BeginUnsafe();
             MemoryOrder.FullBarrier();
         }
@@ -150,6 +158,7 @@ internal sealed unsafe class StoreReader : IDisposable
         {
             Volatile.ReadBarrier();
             _reader._session.UnsafeContext.EndUnsafe();
+            _slot.Dispose();
         }
     }
 

@@ -289,6 +289,7 @@ internal sealed unsafe class HybridLogDevice : StorageDeviceBase
         var isInEpoch = epoch?.ThisInstanceProtected() is true;
         if (isInEpoch)
             epoch!.Suspend();
+        var hadSlot = EpochSlot.TryRelease();
         try
         {
             for (RecordRead? next = first; next is { } read; next = s_next)
@@ -301,6 +302,8 @@ internal sealed unsafe class HybridLogDevice : StorageDeviceBase
         finally
         {
             (s_isReporting, s_next) = (false, null);
+            if (hadSlot)
+                EpochSlot.TryAcquire();
             if (isInEpoch)
                 epoch!.Resume();
             // Other threads must see this one in the epoch before it reads pages again.
