@@ -40,12 +40,13 @@ public sealed class KeyRing
     private readonly Func<long> _clock;
     private readonly Lock _gate = new();
     private List<Entry> _keys = [];
+    private volatile string _masterKeyId = "";
 
     private KeyRing(IFileSystem files, string directory, MasterKey master, ulong owner, Func<long> clock) =>
         (_files, _path, _master, _owner, _clock) = (files, Path.Combine(directory, Format.Name), master, owner, clock);
 
-    /// <summary>Id of the master key: <see cref="MasterKey.Id"/>.</summary>
-    public string MasterKeyId => _master.Id;
+    /// <summary>The <see cref="MasterKey.Id"/> of the key that encrypts the file on disk. The next start needs that key.</summary>
+    public string MasterKeyId => _masterKeyId;
 
     /// <summary>Number of the key that new files get.</summary>
     public uint Newest
@@ -104,7 +105,8 @@ public sealed class KeyRing
     {
         ArgumentNullException.ThrowIfNull(master);
         var ring = new KeyRing(files, directory, master, owner, clock);
-        if (ring.Load() == master.Id)
+        ring._masterKeyId = ring.Load();
+        if (ring._masterKeyId == master.Id)
             return ring;
         try
         {
@@ -266,6 +268,7 @@ public sealed class KeyRing
 
         BinaryPrimitives.WriteUInt32LittleEndian(content.AsSpan(content.Length - 4), Crc32C.Compute(content.AsSpan(0, content.Length - 4)));
         AtomicFile.Replace(_files, _path, content);
+        _masterKeyId = _master.Id;
     }
 
     private byte[] Associated(uint number, long created)

@@ -115,6 +115,26 @@ public sealed class KeyRingTests
         }
     }
 
+    /// <summary>An operator discards the old master key when the node shows the id of the new one.</summary>
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void The_new_master_key_is_shown_only_after_it_has_encrypted_the_file(bool isInUse)
+    {
+        Assert.Equal(IdOf(First), Create().MasterKeyId);
+        var (files, capacity) = (new InterposedFileSystem(_files) { IsInUse = _ => isInUse }, _files.Capacity);
+        if (!isInUse)
+            _files.Capacity = _files.Used;
+        var ring = KeyRing.Open(files, Directory, MasterKey.Parse($"{Second}\n{First}", "k"), Owner, () => _now);
+        Assert.Throws<MasterKeyException>(() => Open(Second));
+        Assert.Equal(IdOf(First), ring.MasterKeyId);
+
+        (files.IsInUse, _files.Capacity) = (null, capacity);
+        ring.Rotate();
+        Assert.Equal(IdOf(Second), ring.MasterKeyId);
+        Assert.Equal(IdOf(Second), Open(Second).MasterKeyId);
+    }
+
     [Fact]
     public void The_file_of_another_directory_and_a_damaged_one_have_their_own_messages()
     {
