@@ -10,17 +10,22 @@ namespace RaftKv.Engine.Io;
 /// </summary>
 public static class DiskSync
 {
+    // ERROR_INVALID_FUNCTION
+    private const int InvalidFunction = unchecked((int)0x80070001);
+
     /// <summary>Makes the content and the name of a new file durable. Closes and deletes the file if that fails.</summary>
+    /// <returns>False if only the file was synced, because the rights or the file system allow no sync of its directory.</returns>
     /// <exception cref="IOException">The disk is full or has failed.</exception>
-    public static void WriteNewFile(FileStream file, ReadOnlySpan<byte> content)
+    public static bool WriteNewFile(IFileSystem files, FileStream file, ReadOnlySpan<byte> content)
     {
         ArgumentNullException.ThrowIfNull(file);
-        var (files, path) = (new RetryingFileSystem(new PhysicalFileSystem()), file.Name);
+        ArgumentNullException.ThrowIfNull(files);
+        var path = file.Name;
         try
         {
             RandomAccess.Write(file.SafeFileHandle, content, 0);
             SyncFile(file.SafeFileHandle, path);
-            files.SyncDirectory(Path.GetDirectoryName(path)!);
+            return TrySyncDirectory(files, Path.GetDirectoryName(path)!);
         }
         catch (IOException)
         {
@@ -31,6 +36,9 @@ public static class DiskSync
         }
     }
 
+    /// <summary>True if the error of a directory's sync means that Windows has no such sync there, as on a network share.</summary>
+    public static bool IsUnsupportedByWindows(IOException error) => error is { HResult: InvalidFunction };
+
     internal static void SyncFile(SafeFileHandle file, string path)
     {
         if (OperatingSystem.IsWindows())
@@ -40,28 +48,41 @@ public static class DiskSync
     }
 
     /// <summary>
-    /// Calls FlushFileBuffers for a directory, which stores its names (MS-FSA, "Server Requests Flushing Cached Data"). Returns false if the
-    /// file system does not support that.
+    /// Calls FlushFileBuffers for a directory, which stores its names (MS-FSA, "Server Requests Flushing Cached Data").
     /// </summary>
-    internal static bool TrySyncWindowsDirectory(string path)
+    internal static void SyncWindowsDirectory(string path)
     {
         // FILE_FLAG_BACKUP_SEMANTICS opens a directory. The runtime passes the flag on, and handles long paths.
         const FileOptions BackupSemantics = (FileOptions)0x02000000;
-        const uint InvalidFunction = 0x80070001, NotSupported = 0x80070032, InvalidParameter = 0x80070057;
+        const int NotSupported = unchecked((int)0x80070032), InvalidParameter = unchecked((int)0x80070057);
         using var directory = File.OpenHandle(path, FileMode.Open, FileAccess.Write, FileShare.ReadWrite | FileShare.Delete, BackupSemantics);
         try
         {
             RandomAccess.FlushToDisk(directory);
-            return true;
         }
-        catch (IOException e) when (unchecked((uint)e.HResult) is InvalidFunction or NotSupported or InvalidParameter)
+        catch (IOException e) when (e.HResult is InvalidFunction or NotSupported or InvalidParameter)
         {
-            return false;
+            throw new IOException(
+                $"The file system of {path} cannot sync directories, so a crash could lose files. Choose a directory on a local disk.",
+                InvalidFunction);
         }
         catch (IOException e)
         {
             // Without the error code: a failed sync must not be repeated like a call that a full disk has refused.
             throw new IOException($"The directory {path} could not be synced: {e.Message}", e);
+        }
+    }
+
+    private static bool TrySyncDirectory(IFileSystem files, string directory)
+    {
+        try
+        {
+            files.SyncDirectory(directory);
+            return true;
+        }
+        catch (IOException e) when (e is AccessDeniedException or { HResult: PhysicalFileSystem.InvalidArgument or InvalidFunction })
+        {
+            return false;
         }
     }
 }

@@ -14,7 +14,7 @@ public sealed class PhysicalFileSystem : IFileSystem
     private const int AccessDenied = 13;
 
     // EINVAL
-    private const int InvalidArgument = 22;
+    internal const int InvalidArgument = 22;
 
     public IFile Open(string path, OpenMode mode)
     {
@@ -98,9 +98,16 @@ public sealed class PhysicalFileSystem : IFileSystem
     public void SyncDirectory(string path)
     {
         if (!OperatingSystem.IsWindows())
+        {
             CheckSyncOfDirectory(path, NativeMethods.SyncDirectory(path));
-        else if (!Translate(path, () => DiskSync.TrySyncWindowsDirectory(path)))
-            CheckSyncOfDirectory(path, InvalidArgument);
+            return;
+        }
+
+        Translate(path, () =>
+        {
+            DiskSync.SyncWindowsDirectory(path);
+            return true;
+        });
     }
 
     /// <summary>Throws the exception for the error number of a directory's sync, unless that is 0.</summary>

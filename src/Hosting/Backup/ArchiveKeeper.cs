@@ -187,7 +187,7 @@ internal sealed partial class ArchiveKeeper(ArchiveOptions options, IFileSystem 
                 throw new InvalidDataException($"older backups are kept, because {problem}");
             foreach (var moment in old)
                 files.DeleteFile(moment.Backup.Path);
-            files.SyncDirectory(options.Directory);
+            BackupFile.TrySyncDirectory(files, options.Directory);
         }
 
         State = State with { Bytes = own.Except(old).Sum(m => m.Backup.Length) };

@@ -16,11 +16,32 @@ internal static class BackupFile
         $"{header.Time.UtcDateTime:yyyy-MM-dd'T'HH-mm-ss'Z'}-{(header.Previous is null ? "full" : "changes")}-{header.Id.ToString("N")[..8]}")
         + BackupFormat.Extension;
 
-    /// <summary>Creates a missing directory, which is durable when the call returns.</summary>
+    /// <summary>Creates a missing directory, which is durable when the call returns, except on a network share of Windows.</summary>
     public static void CreateDirectory(IFileSystem files, string directory)
     {
-        if (!files.DirectoryExists(directory))
-            DataDirectory.CreateDurably(files, Path.GetFullPath(directory));
+        try
+        {
+            if (!files.DirectoryExists(directory))
+                DataDirectory.CreateDurably(files, Path.GetFullPath(directory));
+        }
+        catch (IOException e) when (DiskSync.IsUnsupportedByWindows(e))
+        {
+            files.CreateDirectory(directory);
+        }
+    }
+
+    /// <summary>Syncs a directory of backups. Returns false on a network share of Windows, which has no such sync.</summary>
+    public static bool TrySyncDirectory(IFileSystem files, string directory)
+    {
+        try
+        {
+            files.SyncDirectory(directory);
+            return true;
+        }
+        catch (IOException e) when (DiskSync.IsUnsupportedByWindows(e))
+        {
+            return false;
+        }
     }
 
     /// <summary>
@@ -57,7 +78,13 @@ internal static class BackupFile
 
             files.Rename(written, path);
             written = path;
-            files.SyncDirectory(directory);
+            if (!TrySyncDirectory(files, directory))
+            {
+                // Windows syncs a file together with its metadata.
+                using var renamed = files.Open(path, OpenMode.Existing);
+                renamed.SyncData();
+            }
+
             return (path, length);
         }
         catch

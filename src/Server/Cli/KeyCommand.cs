@@ -32,7 +32,9 @@ internal static class KeyCommand
             try
             {
                 using var stream = PrivateAccess.OpenFile(path, FileMode.CreateNew, FileAccess.Write, FileShare.None);
-                DiskSync.WriteNewFile(stream, Encoding.ASCII.GetBytes(MasterKey.CreateText() + "\n"));
+                var files = new RetryingFileSystem(new PhysicalFileSystem());
+                if (!DiskSync.WriteNewFile(files, stream, Encoding.ASCII.GetBytes(MasterKey.CreateText() + "\n")))
+                    Console.Error.WriteLine($"raftkv: the directory of {path} cannot be synced, so a power cut could lose the new file");
             }
             catch (Exception e) when (e is IOException or UnauthorizedAccessException)
             {

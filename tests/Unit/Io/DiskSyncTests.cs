@@ -1,6 +1,7 @@
 using System.IO.Pipes;
 using Microsoft.Win32.SafeHandles;
 using RaftKv.Engine.Io;
+using RaftKv.Tests.Harness.Io;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Io;
@@ -14,5 +15,32 @@ public class DiskSyncTests
         using var pipe = new AnonymousPipeServerStream(PipeDirection.In);
         using var handle = new SafeFileHandle(pipe.SafePipeHandle.DangerousGetHandle(), ownsHandle: false);
         Assert.True(Record.Exception(() => DiskSync.SyncFile(handle, "pipe")) is IOException or UnauthorizedAccessException);
+    }
+
+    /// <summary>The errors are EACCES, EINVAL and EIO.</summary>
+    [Theory]
+    [InlineData(13, true)]
+    [InlineData(22, true)]
+    [InlineData(5, false)]
+    public void A_new_file_stays_in_a_directory_without_a_sync_unless_the_disk_failed(int error, bool isKept)
+    {
+        var path = Path.GetTempFileName();
+        var files = new InterposedFileSystem(new PhysicalFileSystem())
+        {
+            BeforeSyncDirectory = directory => PhysicalFileSystem.CheckSyncOfDirectory(directory, error),
+        };
+        try
+        {
+            using var file = File.OpenWrite(path);
+            if (isKept)
+                Assert.False(DiskSync.WriteNewFile(files, file, [1]));
+            else
+                Assert.Throws<IOException>(() => DiskSync.WriteNewFile(files, file, [1]));
+            Assert.Equal(isKept, File.Exists(path));
+        }
+        finally
+        {
+            File.Delete(path);
+        }
     }
 }

@@ -153,6 +153,28 @@ public sealed class ArchiveKeeperTests
         Assert.Equal(4, (await OpenAsync()).Moments.Count);
     }
 
+    [Fact]
+    public async Task A_network_share_of_Windows_gets_backups_that_are_synced_under_their_names()
+    {
+        const string Share = Home + "/new/share";
+        var synced = new List<string>();
+        var files = new InterposedFileSystem(_files)
+        {
+            BeforeSync = synced.Add,
+            BeforeSyncDirectory = _ => throw new IOException("Incorrect function.", unchecked((int)0x80070001)),
+        };
+        BackupFile.CreateDirectory(files, Share);
+        for (var run = 0; run < 4; run++)
+        {
+            _clock.Advance(TimeSpan.FromHours(1));
+            await AddAsync(new ArchiveKeeper(new(Share, TimeSpan.FromMinutes(1), TimeSpan.FromMinutes(1)), files, "n1", Backup(1), _log));
+        }
+
+        Assert.Empty(_log.Lines);
+        Assert.InRange(_files.List(Share).Count, 1, 3);
+        Assert.All(_files.List(Share), name => Assert.Contains(Path.Combine(Share, name), synced));
+    }
+
     /// <summary>Some network disks cannot sync a directory. Without the removal, each attempt would leave a whole backup there.</summary>
     [Fact]
     public async Task A_backup_that_may_not_be_durable_is_removed()
