@@ -205,21 +205,23 @@ internal sealed partial class HostRun(ClientEndpoints endpoints, IReadOnlyList<R
         return ServerHost.Build(server, view, endpoints, certificate, settings.MinimumLevel, settings.LogsJson);
     }
 
-    /// <summary>Opens the administrator's token, and syncs a new one. After a power cut, an empty file would lock all administrators out.</summary>
+    /// <summary>Opens the administrator's token. A new one appears whole, because an empty file would lock all administrators out.</summary>
     private static AdministratorToken OpenToken(string directory, ILogger logger)
     {
         var files = new RetryingFileSystem(new PhysicalFileSystem());
         var path = Path.Combine(directory, AdministratorToken.FileName);
-        var isNew = !files.FileExists(path);
-        var token = new AdministratorToken(directory, logger);
-        if (isNew)
+        if (!files.FileExists(path))
         {
-            using var file = files.Open(path, OpenMode.Existing);
-            file.SyncData();
+            var temporary = path + AtomicFile.TemporarySuffix;
+            files.DeleteFile(temporary);
+            AdministratorToken.CreateFile(temporary);
+            using (var file = files.Open(temporary, OpenMode.Existing))
+                file.SyncData();
+            files.Rename(temporary, path);
             files.SyncDirectory(directory);
         }
 
-        return token;
+        return new AdministratorToken(directory, logger);
     }
 
     private static async Task StartAsync(WebApplication app, CancellationToken cancellation)

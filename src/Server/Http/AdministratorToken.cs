@@ -46,14 +46,20 @@ internal sealed partial class AdministratorToken : IAdministratorToken
             return;
         }
 
+        _hash = HashOf(Encoding.UTF8.GetBytes(CreateFile(_path)));
+    }
+
+    /// <summary>Creates a file with a random token, and returns the token.</summary>
+    public static string CreateFile(string path)
+    {
         // Created with these permissions, so that other users can never read it.
         var options = new FileStreamOptions { Mode = FileMode.CreateNew, Access = FileAccess.Write };
         if (!OperatingSystem.IsWindows())
             options.UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite;
-        using var file = new StreamWriter(_path, Encoding.ASCII, options);
+        using var file = new StreamWriter(path, Encoding.ASCII, options);
         var token = Base64Url.EncodeToString(RandomNumberGenerator.GetBytes(TokenBytes));
         file.WriteLine(token);
-        _hash = HashOf(Encoding.UTF8.GetBytes(token));
+        return token;
     }
 
     /// <summary>Returns the token in an <c>Authorization</c> header; null if there is none.</summary>
