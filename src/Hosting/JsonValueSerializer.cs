@@ -15,13 +15,7 @@ internal sealed class JsonValueSerializer<T> : IValueSerializer<T>
         _type = type;
     }
 
-    public void Write(T value, IBufferWriter<byte> output)
-    {
-        // Only a type such as int? tells its readers to expect null.
-        if (value is null && !typeof(T).IsValueType)
-            throw new ArgumentNullException(nameof(value), "A value cannot be null. To remove the value, delete its key.");
-        output.Write(JsonSerializer.SerializeToUtf8Bytes(value, _type));
-    }
+    public void Write(T value, IBufferWriter<byte> output) => output.Write(JsonSerializer.SerializeToUtf8Bytes(value, _type));
 
     public T Read(ReadOnlyMemory<byte> bytes) => JsonSerializer.Deserialize(bytes.Span, _type)!;
 }

@@ -14,7 +14,7 @@ public sealed partial class Tenant
 {
     /// <summary>Writes a value as JSON. <c>AppJson.Default.User</c> of a <c>JsonSerializerContext</c> is such a type.</summary>
     /// <returns>Whether <see cref="WriteOptions.Condition"/> held and the value was written, and the revision of the record.</returns>
-    /// <exception cref="ArgumentNullException">The value is null, and its type is no <see cref="Nullable{T}"/>.</exception>
+    /// <remarks>Null is stored as the JSON <c>null</c>. A read then returns an entry whose value is null.</remarks>
     [OverloadResolutionPriority(-1)]
     public ValueTask<PutResult> PutAsync<T>(
         string key, T value, JsonTypeInfo<T> type, WriteOptions options = default, CancellationToken cancellationToken = default) =>

@@ -3,6 +3,7 @@ using System.Buffers.Binary;
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using RaftKv.Hosting;
+using RaftKv.Hosting.Collections;
 using RaftKv.Hosting.Locks;
 using Xunit;
 
@@ -117,20 +118,54 @@ public sealed partial class TypedValueTests
     }
 
     [Fact]
-    public async Task Null_is_refused_unless_the_type_is_a_nullable_value_type()
+    public async Task Every_typed_write_of_a_key_stores_null()
     {
         await using var cluster = new TestCluster(1);
         var kv = (await cluster.StartAsync(0)).DefaultTenant;
         var users = kv.View("user:", Json.Default.User);
-        await Assert.ThrowsAsync<ArgumentNullException>("value", () => kv.PutAsync("user:7", null!, Json.Default.User).AsTask());
-        await Assert.ThrowsAsync<ArgumentNullException>("value", () => users.PutAsync("7", null!).AsTask());
-        await Assert.ThrowsAsync<ArgumentNullException>("value", () => users.CompareAndSetAsync("7", 0, null!).AsTask());
-        Assert.Null(await kv.GetAsync("user:7"));
+        await kv.PutAsync("user:1", null!, Json.Default.User);
+        await users.PutAsync("2", null!);
+        await users.CompareAndSetAsync("3", 0, null!);
+        Assert.Equal(["null", "null", "null"], await kv.ScanAsync("user:").Select(e => e.Entry.Text).ToListAsync());
+        Assert.Null((await kv.GetAsync("user:1", Json.Default.User))!.Value);
+        Assert.Null((await users.GetAsync("2"))!.Value);
+        Assert.Equal(3, await users.ScanAsync().CountAsync(u => u.Value.Value is null));
 
         await kv.PutAsync("age", null, Json.Default.NullableInt32);
         Assert.Null((await kv.GetAsync("age", Json.Default.NullableInt32))!.Value);
-        // Earlier versions have stored null for any type.
-        Assert.Null((await kv.GetAsync("age", Json.Default.User))!.Value);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Typed_collections_and_queues_store_null(bool isInTransaction)
+    {
+        await using var cluster = new TestCluster(1);
+        var kv = (await cluster.StartAsync(0)).DefaultTenant;
+        var hash = kv.Hash("hash", Json.Default.User);
+        var list = kv.List("list", Json.Default.User);
+        var stream = kv.Stream("stream", Json.Default.User);
+        var queue = kv.Queue("queue", Json.Default.User);
+        await (isInTransaction
+            ? kv.TransactAsync(tx => WriteAsync(hash.In(tx), list.In(tx), stream.In(tx), queue.In(tx)))
+            : WriteAsync(hash, list, stream, queue));
+
+        Assert.Null((await hash.GetAsync("put"))!.Value);
+        Assert.Equal(2, await hash.ScanAsync().CountAsync(f => f.Value is null));
+        Assert.Null(Assert.Single(await list.ScanAsync().ToListAsync()));
+        Assert.Null((await list.RemoveFirstAsync())!.Value);
+        Assert.Null(Assert.Single(await stream.ScanAsync().ToListAsync()).Value);
+        await using var message = await queue.DequeueAsync();
+        Assert.Null(message.Value);
+
+        static async Task WriteAsync(TenantHash<User> hash, TenantList<User> list, TenantStream<User> stream, TenantQueue<User> queue)
+        {
+            await hash.PutAsync("put", null!);
+            await hash.UpdateAsync("updated", _ => null!);
+            await list.AddLastAsync(null!);
+            await stream.AppendAsync(null!);
+            await queue.EnqueueAsync(null!);
+        }
     }
 
     internal sealed record User(string Name, int Age);
