@@ -12,6 +12,12 @@ public static class FeatureLevel
     /// <summary>Level of the first released version. Its nodes announce no level.</summary>
     public const int First = 0;
 
+    /// <summary>
+    /// Highest level of a released version. It is frozen, like all below it: a change of replicated behaviour or of a format needs a
+    /// <see cref="Current"/> level above it (<c>FrozenLevelTests</c>).
+    /// </summary>
+    public const int Released = 3;
+
     /// <summary>Highest level that this program understands.</summary>
     public const int Current = 3;
 

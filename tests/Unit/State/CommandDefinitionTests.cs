@@ -127,15 +127,6 @@ public class CommandDefinitionTests
         Assert.Equal(RecordsOf(alone), RecordsOf(group));
     }
 
-    /// <summary>Nodes of the released versions know these kinds and no others.</summary>
-    [Fact]
-    public void A_new_kind_needs_a_feature_level_that_is_not_released()
-    {
-        const int ReleasedLevel = 2, ReleasedKinds = 57;
-        var released = Enum.GetValues<CommandKind>().Where(kind => FeatureLevel.Of(kind) <= ReleasedLevel);
-        Assert.True(released.Count() == ReleasedKinds, $"give the new kind the attribute [SinceLevel({ReleasedLevel + 1})]");
-    }
-
     [Fact]
     public void An_unknown_kind_has_no_definition_and_no_traits()
     {

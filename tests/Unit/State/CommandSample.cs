@@ -48,7 +48,7 @@ internal sealed record CommandSample(Action<PooledBuffer> Encode)
     /// <summary>A value that costs much more than the bytes of the commands.</summary>
     private static readonly byte[] Text = new byte[10_000];
 
-    /// <summary>One sample for each kind. Add yours here.</summary>
+    /// <summary>One sample for each kind. Add yours here. <see cref="FrozenLevelTests"/> has recorded those of released kinds.</summary>
     public static IReadOnlyDictionary<CommandKind, CommandSample> All { get; } = new Dictionary<CommandKind, CommandSample>
     {
         [CommandKind.Put] = new(into => PutCommand.Encode(into, "text"u8, "new"u8)),
@@ -160,7 +160,7 @@ internal sealed record CommandSample(Action<PooledBuffer> Encode)
         [CommandKind.ResolveOutcome] = new(into => ResolveOutcomeCommand.Encode(into, Session, 100)) { Address = 0 },
         [CommandKind.SkipEntry] = new(into => SkipEntryCommand.Encode(into, SkippedEntry)) { Address = 0 },
         [CommandKind.CompareStates] = new(into => CompareStatesCommand.Encode(into, default)) { Address = 0 },
-        [CommandKind.SetFeatureLevel] = new(into => SetFeatureLevelCommand.Encode(into, FeatureLevel.Current)) { Address = 0 },
+        [CommandKind.SetFeatureLevel] = new(into => SetFeatureLevelCommand.Encode(into, 3)) { Address = 0 },
         [CommandKind.SetPartition] = new(into => SetPartitionCommand.Encode(into, new PartitionQuota(0, 100))),
         [CommandKind.DropPartition] = new(DropPartitionCommand.Encode),
         [CommandKind.BeginExport] = new(into => BeginExportCommand.Encode(into, OtherGroup, 1)),
@@ -207,10 +207,10 @@ internal sealed record CommandSample(Action<PooledBuffer> Encode)
     /// <summary>
     /// Returns a group with two partitions, a session, a long text, a number, a key that expires, a lock and a skipped entry.
     /// </summary>
-    public static CommandDriver CreateGroup(Func<IGroupState, IGroupState>? interpose = null)
+    public static CommandDriver CreateGroup(Func<IGroupState, IGroupState>? interpose = null, int level = FeatureLevel.Current)
     {
         var group = new CommandDriver(Group, interpose);
-        group.Apply(into => SetFeatureLevelCommand.Encode(into, FeatureLevel.Current));
+        group.Apply(into => SetFeatureLevelCommand.Encode(into, level));
         group.OpenSession();
         using (var result = new PooledBuffer())
             group.Machine.ApplySkipped(new AppliedPosition(SkippedEntry, 1, 0), group.Time, result);

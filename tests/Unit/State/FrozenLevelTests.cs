@@ -1,0 +1,163 @@
+using System.IO.Compression;
+using System.Reflection;
+using System.Security.Cryptography;
+using RaftKv.Consensus.Transport.Introductions;
+using RaftKv.Engine.Buffers;
+using RaftKv.Engine.Io;
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Control;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.Store.Snapshots;
+using RaftKv.Hosting;
+using RaftKv.Tests.Harness.DataDriven;
+using RaftKv.Tests.Harness.State;
+using Xunit;
+
+namespace RaftKv.Tests.Unit.State;
+
+/// <summary>
+/// At a released feature level, the code does exactly what the release did. Otherwise the replicas of a cluster would differ during an
+/// upgrade. RAFTKV_REWRITE=1 records a newly released level in <c>testdata</c>, and never replaces a recording. After renaming a type or a
+/// member, rename it there too.
+/// </summary>
+public class FrozenLevelTests
+{
+    private const int FirstRecorded = 3, Logs = 20, EntriesPerLog = 500;
+    private const BindingFlags Statics = BindingFlags.Static | BindingFlags.Public | BindingFlags.NonPublic;
+
+    /// <summary>Types whose constants are stored, are sent to other nodes, or decide results.</summary>
+    private static readonly string[] NumberTypes =
+    [
+        "CeilingKind", "ChangeKind", "CollectionGarbage", "CollectionHead", "CollectionWriter", "CombineOperation", "CommandKind", "CommandLimits",
+        "CutEnd", "ElementCondition", "EntryKind", "ExpireCondition", "ExpiryMode", "ForwardAnswer", "FrameKind", "FrameType", "GroupChange",
+        "HyperLogLogProblem", "IdSource", "KeyEvent", "Keyspace", "ListEnd", "LockClaimStatus", "LockMismatch", "LockRenewal", "MessageKind",
+        "OutcomeBody", "PartitionPhase", "PlaceOrder", "PutCondition", "QuotaKind", "RefusalCode", "RequestOutcome", "ResultStatus",
+        "ScoreAggregate", "SessionLimits", "SetOperator", "Settlement", "SortedSetAddOptions", "StreamDetail", "StreamProblem", "TransactionEnding",
+        "TransactionOutcome", "ValueKind", "WalRecordType",
+    ];
+
+    public static TheoryData<int> Levels => [.. Enumerable.Range(FirstRecorded, FeatureLevel.Released - FirstRecorded + 1)];
+
+    private static string Advice => $"a released level is frozen, so make the change only from level {FeatureLevel.Released + 1} on";
+
+    [Theory]
+    [MemberData(nameof(Levels))]
+    public void A_released_level_keeps_its_commands_and_gets_no_new_one(int level) => Compare($"level-{level}-commands.txt", canGrow: false,
+        [.. Enum.GetValues<CommandKind>().Where(kind => FeatureLevel.Of(kind) <= level).Select(kind => DescribeSample(kind, level))]);
+
+    [Theory]
+    [MemberData(nameof(Levels))]
+    public void Numbers_and_versions_of_formats_stay_and_new_ones_need_a_new_level(int level) =>
+        Compare($"level-{level}-formats.txt", canGrow: level < FeatureLevel.Current, [.. DescribeFormats(level)]);
+
+    [Theory]
+    [MemberData(nameof(Levels))]
+    public void Recorded_logs_give_the_same_results_and_states(int level)
+    {
+        var path = FindRecording($"level-{level}-logs.gz", missing => RecordLogs(missing, level));
+        using var file = new BinaryReader(new GZipStream(File.OpenRead(path), CompressionMode.Decompress));
+        for (var log = 0; log < Logs; log++)
+        {
+            using var group = CreateEmptyGroup(level);
+            for (var entry = 0; entry < EntriesPerLog; entry++)
+            {
+                group.Time = file.ReadInt64();
+                var command = file.ReadBytes(file.ReadInt32());
+                var recorded = file.ReadString();
+                var actual = DescribeEffect(group.ApplyRaw(command), group);
+                Assert.True(recorded == actual, $"log {log}, entry {entry}, {CommandEnvelope.Kind(command)}: {actual}, not {recorded}; {Advice}");
+            }
+        }
+    }
+
+    private static void Compare(string name, bool canGrow, List<string> actual)
+    {
+        var recorded = File.ReadAllLines(FindRecording(name, missing => File.WriteAllLines(missing, actual)));
+        var differences = recorded.Except(actual).Select(line => $"- {line}").ToList();
+        if (!canGrow)
+            differences.AddRange(actual.Except(recorded).Select(line => $"+ {line}"));
+        Assert.True(differences.Count == 0, $"{name}: {Advice}\n{string.Join('\n', differences)}");
+    }
+
+    private static string FindRecording(string name, Action<string> record)
+    {
+        var path = Path.Combine(DataDrivenFile.FindInRepository("tests/Unit/State/testdata"), name);
+        if (!File.Exists(path) && Environment.GetEnvironmentVariable("RAFTKV_REWRITE") == "1")
+            record(path);
+        return path;
+    }
+
+    /// <summary>The file contains the commands themselves, so the generator is free to change.</summary>
+    private static void RecordLogs(string path, int level)
+    {
+        using var file = new BinaryWriter(new GZipStream(File.Create(path), CompressionLevel.SmallestSize));
+        for (var log = 0; log < Logs; log++)
+        {
+            var generator = new CommandGenerator(log) { UsesCurrentLevel = true };
+            using var group = CreateEmptyGroup(level);
+            for (var entry = 0; entry < EntriesPerLog; entry++)
+            {
+                group.Time += generator.Random.Next(5);
+                generator.Time = group.Time;
+                generator.Revision = group.Index;
+                using var command = new PooledBuffer();
+                generator.Encode(command);
+                file.Write(group.Time);
+                file.Write(command.Length);
+                file.Write(command.Span);
+                file.Write(DescribeEffect(group.ApplyRaw(command.Span), group));
+            }
+        }
+    }
+
+    private static CommandDriver CreateEmptyGroup(int level)
+    {
+        var group = new CommandDriver();
+        group.Apply(into => SetFeatureLevelCommand.Encode(into, level));
+        return group;
+    }
+
+    private static string DescribeSample(CommandKind kind, int level)
+    {
+        if (!CommandSample.All.TryGetValue(kind, out var sample))
+            return $"{kind} has no sample";
+        using var group = CommandSample.CreateGroup(level: level);
+        return $"{kind} from level {FeatureLevel.Of(kind)}: command {Digest(sample.Encoded())}, {DescribeEffect(sample.Run(group), group)}";
+    }
+
+    /// <summary>Returns digests of a result and of a snapshot, which has the bytes of all records.</summary>
+    private static string DescribeEffect(byte[] result, CommandDriver group)
+    {
+        group.Machine.Save();
+        using var reader = group.State.OpenSnapshot();
+        using var snapshot = new PooledBuffer();
+        using var chunk = new PooledBuffer();
+        for (; reader.ReadChunk(chunk, 1 << 20); chunk.Clear())
+            snapshot.Write(chunk.Span);
+        return $"result {Digest(result)}, state {Digest(snapshot.Span)}";
+    }
+
+    private static IEnumerable<string> DescribeFormats(int level)
+    {
+        Type[] types = [.. typeof(CommandKind).Assembly.GetTypes(), .. typeof(Introduction).Assembly.GetTypes()];
+        foreach (var name in NumberTypes)
+        {
+            foreach (var field in types.Single(t => t.Name == name).GetFields(Statics).Where(f => f.IsLiteral))
+                yield return $"{name}.{field.Name} = {field.GetRawConstantValue()}";
+        }
+
+        var formats = types.Concat(typeof(Tenant).Assembly.GetTypes()).SelectMany(t => t.GetFields(Statics))
+            .Where(f => f.FieldType == typeof(FileFormat)).Select(f => (FileFormat)f.GetValue(null)!);
+        foreach (var format in formats)
+        {
+            foreach (var version in Enumerable.Range(0, 100).Where(v => format.Reads(format.Head((uint)v))))
+                yield return $"file {format.Name}, version {version}: {Convert.ToHexStringLower(format.Head((uint)version))}";
+        }
+
+        yield return $"snapshot, version {SnapshotVersions.Known.VersionAt(level)}";
+        for (var version = 1; version <= Introduction.Version; version++)
+            yield return $"protocol, version {version}";
+    }
+
+    private static string Digest(ReadOnlySpan<byte> bytes) => Convert.ToHexStringLower(SHA256.HashData(bytes), 0, 4);
+}
