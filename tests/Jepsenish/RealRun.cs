@@ -92,6 +92,9 @@ internal sealed class RealRun
     /// <summary>Number of acknowledged ledger writes.</summary>
     public long Acknowledged => _acknowledged;
 
+    /// <summary>True if the clients have also used all five kinds of collections.</summary>
+    public bool HasUsedCollections => _queue is not null;
+
     /// <summary>Longest time without an acknowledged write.</summary>
     public TimeSpan LongestUnavailability => _recorder.LongestUnavailability;
 

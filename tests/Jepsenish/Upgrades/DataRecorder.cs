@@ -51,16 +51,16 @@ internal sealed class DataRecorder(string host, string release, string folder)
         try
         {
             using var cluster = new RealCluster(directory, host, config, nodes);
-            if (isEncrypted)
+            var key = isEncrypted ? Path.Combine(folder, name + KeySuffix) : null;
+            if (key is not null)
             {
-                var key = Path.Combine(folder, name + KeySuffix);
                 await File.WriteAllTextAsync(key, MasterKey.CreateText());
                 cluster.Nodes[0].MoreArguments = ["--key-file", key];
             }
 
             await cluster.StartAsync();
             // Encrypted data cannot be compressed, so there is less of it.
-            using var content = new StoredContent(cluster.Nodes[0], isEncrypted ? ["default"] : AllTenants, release != ReleasedHost.First);
+            using var content = new StoredContent(cluster, isEncrypted ? ["default"] : AllTenants, release, key);
             await content.WriteAsync();
             var questions = await AskAsync(cluster.Nodes[0], content.Questions, content.Tenants);
             questions.AddRange(await end(cluster, content));
@@ -85,7 +85,7 @@ internal sealed class DataRecorder(string host, string release, string folder)
             using var cluster = new RealCluster(Path.Combine(directory, "cluster"), host, SmallFiles, nodes: 1);
             cluster.Nodes[0].MoreArguments = ["--archive", archive, "--archive-interval", "1s"];
             await cluster.StartAsync();
-            using var content = new StoredContent(cluster.Nodes[0], AllTenants, hasDatabases: true);
+            using var content = new StoredContent(cluster, AllTenants, release);
             await content.WriteAsync();
             // The second one after the last write has begun after it.
             var backups = Directory.GetFiles(archive).Length;

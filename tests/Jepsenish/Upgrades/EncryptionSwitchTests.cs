@@ -3,6 +3,7 @@ using System.IO.Compression;
 using System.Text;
 using System.Text.Json;
 using RaftKv.Engine.Encryption;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Jepsenish.Nemesis;
 using RaftKv.Tests.Jepsenish.Scenarios;
 using Xunit;
@@ -15,6 +16,7 @@ namespace RaftKv.Tests.Jepsenish.Upgrades;
 /// with an empty directory and a key. No data is lost, and no file contains it as plain text.
 /// </summary>
 [Collection(RealProcesses.Name)]
+[Trait(Tier.Name, Tier.Gate)]
 public class EncryptionSwitchTests(ITestOutputHelper output)
 {
     private const string Prefix = "switched-";

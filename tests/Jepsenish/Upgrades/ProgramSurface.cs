@@ -1,6 +1,5 @@
 using System.CommandLine;
 using System.Reflection;
-using System.Runtime.Loader;
 using RaftKv.Hosting;
 using RaftKv.Server.Cli;
 
@@ -18,10 +17,7 @@ internal static class ProgramSurface
     /// <summary>Returns the surface of a program in another folder.</summary>
     public static IEnumerable<string> Of(string folder)
     {
-        // Other libraries are taken from the tests, so that both programs use the same types.
-        var context = new AssemblyLoadContext("released");
-        context.Resolving += (_, name) => name.Name!.StartsWith("RaftKv.", StringComparison.Ordinal)
-            ? context.LoadFromAssemblyPath(Path.Combine(folder, $"{name.Name}.dll")) : null;
+        var context = new ReleasedAssemblies(folder);
         return Of(context.LoadFromAssemblyPath(Path.Combine(folder, "raftkv.dll")),
             context.LoadFromAssemblyPath(Path.Combine(folder, "RaftKv.Hosting.dll")));
     }

@@ -15,7 +15,7 @@ namespace RaftKv.Tests.Jepsenish.Upgrades;
 /// </summary>
 internal sealed record Question(string Text, string Answer)
 {
-    private const int LongText = 120;
+    private const int LongText = 120, LongList = 20;
 
     /// <summary>
     /// Tolerance for dates in seconds. Killed nodes know the length of their outage only as exactly as they had recorded their clocks.
@@ -27,7 +27,7 @@ internal sealed record Question(string Text, string Answer)
     /// <summary>Fields of HTTP answers that depend on the time or the machine.</summary>
     private static readonly HashSet<string> Volatile =
         ["address", "alive", "applied", "bytes", "clockAheadMs", "commit", "expiresAt", "groups", "keys", "leader", "leads", "load", "since", "term",
-            "timeAheadMs", "version", "voters", "votes", "waiting"];
+            "timeAheadMs", "version", "voters", "votes", "waiting", "dueAt", "enqueuedAt", "oldestWaitMs"];
 
     /// <summary>Formats a question.</summary>
     public static string Write(params string[] words) =>
@@ -107,17 +107,19 @@ internal sealed record Question(string Text, string Answer)
             + $"{(answer.Content.Headers.ContentType?.MediaType == "application/json" ? body : JsonSerializer.Serialize(body, Plain))}";
     }
 
-    /// <summary>Formats a reply: only the code of an error, and a digest of a long text.</summary>
+    /// <summary>Formats a reply: only the code of an error, and a digest of a long text or list.</summary>
     private static string Render(RespReply reply) => reply switch
     {
         { IsError: true } => $"error {reply.ErrorCode}",
         { IsNil: true } => "nil",
+        { Items: { Count: > LongList } items } => $"{items.Count} items, {Digest(string.Join(", ", items.Select(Render)))}",
         { Items: { } items } => $"[{string.Join(", ", items.Select(Render))}]",
         { Kind: ':' } => reply.Text!,
-        { Text.Length: > LongText } =>
-            $"{reply.Text.Length} characters, sha256 {Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(reply.Text)))}",
+        { Text.Length: > LongText } => $"{reply.Text.Length} characters, {Digest(reply.Text)}",
         _ => JsonSerializer.Serialize(reply.Text, Plain),
     };
+
+    private static string Digest(string text) => $"sha256 {Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(text)))}";
 
     private static List<string> Split(string question)
     {

@@ -2,6 +2,7 @@ using System.Formats.Tar;
 using System.IO.Compression;
 using RaftKv.Consensus.Groups.Clock;
 using RaftKv.Consensus.Groups.Node;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Jepsenish.Nemesis;
 using RaftKv.Tests.Jepsenish.Scenarios;
 using Xunit;
@@ -13,54 +14,41 @@ namespace RaftKv.Tests.Jepsenish.Upgrades;
 /// released program when it opens them again.
 /// </summary>
 [Collection(RealProcesses.Name)]
+[Trait(Tier.Name, Tier.Gate)]
 public class ReleasedDataTests
 {
     /// <summary>Simulated age of the directories, if the machine has a C compiler.</summary>
     private static readonly TimeSpan Age = TimeSpan.FromDays(400);
 
     /// <summary>The data directories of all releases.</summary>
-    public static IEnumerable<object[]> Clusters =>
-        Recorded().Where(r => r.Name != DataRecorder.Archive).Select(r => new object[] { r.Release, r.Name });
+    public static IEnumerable<object[]> Clusters => ClustersOf(_ => true);
+
+    public static IEnumerable<object[]> LatestClusters => ClustersOf(release => release == ReleasedHost.Latest);
+
+    public static IEnumerable<object[]> EarlierClusters => ClustersOf(release => release != ReleasedHost.Latest);
+
+    public static IEnumerable<object[]> ClustersWithQueues => ClustersOf(ReleasedHost.HasCollections);
 
     /// <summary>The releases with an archive.</summary>
     public static IEnumerable<object[]> Archives => Recorded().Where(r => r.Name == DataRecorder.Archive).Select(r => new object[] { r.Release });
 
-    [SkippableTheory]
+    [Theory]
     [MemberData(nameof(Clusters))]
-    public async Task A_directory_of_a_released_version_opens_whole(string release, string name)
-    {
-        var path = Path.Combine(ReleaseCommand.Folder, release, name);
-        var directory = Directory.CreateTempSubdirectory("raftkv-released-").FullName;
-        try
-        {
-            await UnpackAsync(path, directory);
-            string[] key = File.Exists(path + DataRecorder.KeySuffix) ? ["--key-file", path + DataRecorder.KeySuffix] : [];
-            using var cluster = new RealCluster(directory, RealCluster.BuiltServer(), seams: new ClusterSeams { Machine = true },
-                names: [.. Directory.GetDirectories(directory).Select(d => Path.GetFileName(d)!).Order(StringComparer.Ordinal)]);
-            foreach (var node in cluster.Nodes)
-            {
-                if (!IsOfThisBoot(node))
-                    node.Machine?.SetClock(Age);
-                node.MoreArguments = ["--manual-upgrade", .. key];
-            }
+    public Task A_directory_of_a_released_version_opens_whole(string release, string name) => OpenAsync(release, name, null);
 
-            await cluster.StartAsync();
-            await Bench.AwaitWritesAsync(cluster.Nodes[0]);
-            Assert.Equal([], await DifferencesAsync(cluster, $"{path}.txt"));
+    [SkippableTheory]
+    [MemberData(nameof(LatestClusters))]
+    public Task The_latest_release_opens_its_directory_again(string release, string name) => GoBackAsync(release, name);
 
-            // The cluster still has the release's feature level, so the released program can open data written by the current one.
-            var released = await ReleasedHost.FindAsync(release);
-            foreach (var node in cluster.Nodes)
-                await cluster.ReplaceProgramAsync(node, released ?? RealCluster.BuiltServer(), key);
-            Assert.Equal([], await DifferencesAsync(cluster, $"{path}.txt"));
-            Assert.Empty(cluster.Findings);
-            Skip.If(released is null, $"the history does not have commit {release}: only the current program has opened the directories");
-        }
-        finally
-        {
-            Directory.Delete(directory, recursive: true);
-        }
-    }
+    [SkippableTheory]
+    [Trait(Tier.Name, Tier.Soak)]
+    [MemberData(nameof(EarlierClusters))]
+    public Task An_earlier_release_opens_its_directory_again(string release, string name) => GoBackAsync(release, name);
+
+    [Theory]
+    [MemberData(nameof(ClustersWithQueues))]
+    public Task A_service_continues_the_queues_schedules_and_rate_limits_of_a_released_version(string release, string name) =>
+        UseClusterAsync(release, name, null, (cluster, keyFile) => ServiceContent.CheckAsync(cluster, cluster.Nodes, keyFile));
 
     /// <summary>A restore of today gives what the released program's own restore gave.</summary>
     [Theory]
@@ -73,7 +61,70 @@ public class ReleasedDataTests
         await UnpackAsync(path, unpacked);
         await DataRecorder.RestoreAsync(RealCluster.BuiltServer(), Path.Combine(unpacked, DataRecorder.Archive), bench.Cluster.Nodes[0]);
         Assert.Equal([], await DifferencesAsync(bench.Cluster, $"{path}.txt"));
+        if (!ReleasedHost.HasCollections(release))
+            return;
+        var node = bench.Cluster.Nodes[0];
+        Assert.Equal(0, await node.Process!.TerminateAsync(TimeSpan.FromSeconds(30)));
+        await ServiceContent.CheckAsync(bench.Cluster, [node], keyFile: null);
     }
+
+    private static async Task GoBackAsync(string release, string name)
+    {
+        var released = await ReleasedHost.FindAsync(release);
+        Skip.If(released is null, $"the history does not have commit {release}");
+        await OpenAsync(release, name, released);
+    }
+
+    /// <summary>Asks the current program the recorded questions, and then the released program unless that is null.</summary>
+    private static Task OpenAsync(string release, string name, string? released) =>
+        UseClusterAsync(release, name, new ClusterSeams { Machine = true }, async (cluster, keyFile) =>
+        {
+            var questions = Path.Combine(ReleaseCommand.Folder, release, $"{name}.txt");
+            string[] key = keyFile is null ? [] : ["--key-file", keyFile];
+            foreach (var node in cluster.Nodes)
+            {
+                if (!IsOfThisBoot(node))
+                    node.Machine?.SetClock(Age);
+                node.MoreArguments = ["--manual-upgrade", .. key];
+            }
+
+            await cluster.StartAsync();
+            await Bench.AwaitWritesAsync(cluster.Nodes[0]);
+            Assert.Equal([], await DifferencesAsync(cluster, questions));
+            if (released is null)
+            {
+                Assert.All(await Task.WhenAll(cluster.Nodes.Select(n => n.Process!.TerminateAsync(TimeSpan.FromSeconds(30)))),
+                    exitCode => Assert.Equal(0, exitCode));
+                return;
+            }
+
+            // The cluster still has the release's feature level, so the released program can open data written by the current one.
+            foreach (var node in cluster.Nodes)
+                await cluster.ReplaceProgramAsync(node, released, key);
+            Assert.Equal([], await DifferencesAsync(cluster, questions));
+            Assert.Empty(cluster.Findings);
+        });
+
+    /// <summary>Unpacks a recorded cluster. <paramref name="use"/> gets it before its start, with its key file or null.</summary>
+    private static async Task UseClusterAsync(string release, string name, ClusterSeams? seams, Func<RealCluster, string?, Task> use)
+    {
+        var path = Path.Combine(ReleaseCommand.Folder, release, name);
+        var directory = Directory.CreateTempSubdirectory("raftkv-released-").FullName;
+        try
+        {
+            await UnpackAsync(path, directory);
+            using var cluster = new RealCluster(directory, RealCluster.BuiltServer(), seams: seams,
+                names: [.. Directory.GetDirectories(directory).Select(d => Path.GetFileName(d)!).Order(StringComparer.Ordinal)]);
+            await use(cluster, File.Exists(path + DataRecorder.KeySuffix) ? path + DataRecorder.KeySuffix : null);
+        }
+        finally
+        {
+            Directory.Delete(directory, recursive: true);
+        }
+    }
+
+    private static IEnumerable<object[]> ClustersOf(Func<string, bool> isWanted) =>
+        Recorded().Where(r => r.Name != DataRecorder.Archive && isWanted(r.Release)).Select(r => new object[] { r.Release, r.Name });
 
     /// <summary>True on the machine that has just recorded the data: its monotonic clock shows that no days have passed.</summary>
     private static bool IsOfThisBoot(RealNode node) =>

@@ -8,10 +8,16 @@ namespace RaftKv.Tests.Jepsenish.Upgrades;
 /// </summary>
 internal static class ReleasedHost
 {
-    /// <summary>Commit of the first release.</summary>
-    public const string First = "e7eee23";
+    /// <summary>Commits of the releases 0.1 and 0.2.</summary>
+    public const string First = "e7eee23", Second = "032d0659";
+
+    /// <summary>Commit of the latest release, the only one that the gate builds.</summary>
+    public const string Latest = "884940f6";
 
     private static readonly TimeSpan BuildTime = TimeSpan.FromMinutes(8);
+
+    /// <summary>True if a release has collections, queues, schedules and rate limits.</summary>
+    public static bool HasCollections(string commit) => commit is not (First or Second);
 
     /// <summary>
     /// Returns the path of the program, or null if the history lacks the commit, as in a shallow clone or a source archive.

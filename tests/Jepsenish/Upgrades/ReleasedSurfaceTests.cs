@@ -1,3 +1,4 @@
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Jepsenish.Nemesis;
 using RaftKv.Tests.Jepsenish.Scenarios;
 using Xunit;
@@ -9,6 +10,7 @@ namespace RaftKv.Tests.Jepsenish.Upgrades;
 /// ones offered.
 /// </summary>
 [Collection(RealProcesses.Name)]
+[Trait(Tier.Name, Tier.Gate)]
 public class ReleasedSurfaceTests
 {
     [Fact]

@@ -1,4 +1,5 @@
 using System.Text.Json;
+using RaftKv.Engine.State;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Jepsenish.Nemesis;
 using RaftKv.Tests.Jepsenish.Scenarios;
@@ -9,10 +10,11 @@ using Xunit.Abstractions;
 namespace RaftKv.Tests.Jepsenish.Upgrades;
 
 /// <summary>
-/// A cluster of the first release is upgraded node by node under load, downgraded, and upgraded again. Then its feature level is raised,
-/// and the released program is refused. No request fails twice in a row, and all checks of <see cref="RealRun"/> pass.
+/// A cluster of a released version is upgraded node by node under load, downgraded, and upgraded again. If that raises its feature level,
+/// the released program is then refused. No request fails twice in a row, and all checks of <see cref="RealRun"/> pass.
 /// </summary>
 [Collection(RealProcesses.Name)]
+[Trait(Tier.Name, Tier.Gate)]
 public class RollingUpgradeTests(ITestOutputHelper output)
 {
     private const string Prefix = "retried-";
@@ -20,24 +22,35 @@ public class RollingUpgradeTests(ITestOutputHelper output)
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
     private static readonly string Today = RealCluster.BuiltServer();
 
+    public static TheoryData<string> EarlierReleases =>
+        [.. Directory.GetDirectories(ReleaseCommand.Folder).Select(d => Path.GetFileName(d)!).Where(r => r != ReleasedHost.Latest)];
+
     [SkippableFact]
-    public async Task A_cluster_is_upgraded_node_by_node_and_no_request_that_retries_once_is_lost()
+    public Task A_cluster_is_upgraded_node_by_node_and_no_request_that_retries_once_is_lost() => UpgradeAsync(ReleasedHost.Latest);
+
+    [SkippableTheory]
+    [Trait(Tier.Name, Tier.Soak)]
+    [MemberData(nameof(EarlierReleases))]
+    public Task A_cluster_of_an_earlier_release_is_upgraded_in_the_same_way(string release) => UpgradeAsync(release);
+
+    private async Task UpgradeAsync(string release)
     {
-        var released = await ReleasedHost.FindAsync(ReleasedHost.First);
-        Skip.If(released is null, $"the history does not have commit {ReleasedHost.First}");
+        var released = await ReleasedHost.FindAsync(release);
+        Skip.If(released is null, $"the history does not have commit {release}");
 
         var run = await RealRun.RunAsync(
             new RealRunOptions
             {
                 Seed = 1, Duration = TimeSpan.Zero, Server = released, ClientsPerNode = 2,
-                Course = (cluster, login) => UnderLoadAsync(cluster, login, released)
+                Course = (cluster, login) => UnderLoadAsync(cluster, login, released, release)
             });
         output.WriteLine(run.ToString());
         Assert.True(run.Passed, run.ToString());
+        Assert.Equal(ReleasedHost.HasCollections(release), run.HasUsedCollections);
     }
 
     /// <summary>Replaces the programs while clients watch changes and repeat failed writes once.</summary>
-    private async Task<IReadOnlyList<string>> UnderLoadAsync(RealCluster cluster, Login? login, string released)
+    private async Task<IReadOnlyList<string>> UnderLoadAsync(RealCluster cluster, Login? login, string released, string release)
     {
         using var end = new CancellationTokenSource();
         using var watch = new ChangeFollower(cluster, login?.Tenant ?? "default", Prefix);
@@ -50,11 +63,13 @@ public class RollingUpgradeTests(ITestOutputHelper output)
         try
         {
             await ReplaceAllAsync(cluster, watch, Today, "--manual-upgrade");
+            var level = await LevelAsync(cluster.Nodes[0]);
             problems.AddRange(await AskWithAsync(released, cluster.Nodes[0]));
             await ReplaceAllAsync(cluster, watch, released);
             problems.AddRange(await AskWithAsync(Today, cluster.Nodes[0]));
             await ReplaceAllAsync(cluster, watch, Today);
-            problems.AddRange(await RefuseReleasedAsync(cluster, watch, released));
+            if (level < FeatureLevel.Current)
+                problems.AddRange(await RefuseReleasedAsync(cluster, watch, released, release));
         }
         finally
         {
@@ -99,10 +114,13 @@ public class RollingUpgradeTests(ITestOutputHelper output)
     /// <summary>
     /// After the feature level was raised, the released program can neither open a data directory of the cluster nor join it.
     /// </summary>
-    private static async Task<IReadOnlyList<string>> RefuseReleasedAsync(RealCluster cluster, ChangeFollower watch, string released)
+    private static async Task<IReadOnlyList<string>> RefuseReleasedAsync(RealCluster cluster, ChangeFollower watch, string released, string release)
     {
+        // The first release knows no levels, and does not announce its version.
+        var directoryRefusal = release == ReleasedHost.First ? "has format version" : "this program knows levels up to";
+        var joinRefusal = release == ReleasedHost.First ? "node old runs an older RaftKv" : "node old runs RaftKv ";
         var problems = new List<string>();
-        if (!await RealTime.Until(async () => (await Task.WhenAll(cluster.Nodes.Select(LevelAsync))).All(l => l > 0), Patience))
+        if (!await RealTime.Until(async () => (await Task.WhenAll(cluster.Nodes.Select(LevelAsync))).All(l => l == FeatureLevel.Current), Patience))
             return [$"the cluster's feature level is not raised {Patience.TotalSeconds} s after all nodes run today's program"];
         var node = cluster.Nodes[0];
         watch.Avoid(node);
@@ -110,7 +128,7 @@ public class RollingUpgradeTests(ITestOutputHelper output)
         (node.Executable, node.MoreArguments) = (released, []);
         var old = cluster.Start(node);
         old.ExpectEnd(true);
-        if (!await old.WaitAsync(Patience) || old.ExitCode != 3 || !old.LastError.Contains("has format version", StringComparison.Ordinal))
+        if (!await old.WaitAsync(Patience) || old.ExitCode != 3 || !old.LastError.Contains(directoryRefusal, StringComparison.Ordinal))
             problems.Add($"the released program does not refuse a data directory of a later feature level by its format: {old.LastError}");
         node.Executable = Today;
         await cluster.HealAsync();
@@ -120,7 +138,7 @@ public class RollingUpgradeTests(ITestOutputHelper output)
             "--join", $"127.0.0.1:{cluster.Nodes[1].ListenPort}", "--resp", "none", "--http", "none"];
         using var joining = ServerProcess.Start(released, arguments, node.LogFile);
         if (!await joining.WaitAsync(Patience) || joining.ExitCode == 0
-            || !joining.LastError.Contains("node old runs an older RaftKv", StringComparison.Ordinal))
+            || !joining.LastError.Contains(joinRefusal, StringComparison.Ordinal))
             problems.Add($"a node of the released version is not refused by name: {joining.LastError}");
         return problems;
     }

@@ -9,16 +9,18 @@ namespace RaftKv.Tests.Jepsenish.Upgrades;
 /// Writes one record of every kind that a cluster stores, and lists questions whose answers show them. Expiry dates are far in the future
 /// and locks live as long as possible, so the answers stay valid.
 /// </summary>
-/// <param name="node">Node that gets the requests.</param>
+/// <param name="cluster">Cluster of the released program. Its first node gets the requests.</param>
 /// <param name="tenants">Tenants that get keys of all kinds.</param>
-/// <param name="hasDatabases">False for the first release, which has neither databases nor tokens with a name.</param>
-internal sealed class StoredContent(RealNode node, IReadOnlyList<string> tenants, bool hasDatabases) : IDisposable
+/// <param name="release">Commit of the release, which decides what can be stored.</param>
+/// <param name="keyFile">File with the master key; null without encryption.</param>
+internal sealed class StoredContent(RealCluster cluster, IReadOnlyList<string> tenants, string release, string? keyFile = null) : IDisposable
 {
     /// <summary>First second of the year 2100.</summary>
-    private const string Far = "4102444800";
+    public const string Far = "4102444800";
 
     private const string Day = "86400000";
 
+    private readonly RealNode _node = cluster.Nodes[0];
     private readonly HttpClient _http = new() { Timeout = TimeSpan.FromSeconds(30) };
 
     /// <summary>Created tenants with a token of each.</summary>
@@ -30,12 +32,20 @@ internal sealed class StoredContent(RealNode node, IReadOnlyList<string> tenants
     /// <summary>Writes the content.</summary>
     public async Task WriteAsync()
     {
-        await Bench.AwaitWritesAsync(node);
+        await Bench.AwaitWritesAsync(_node);
         await WriteTenantsAsync();
         foreach (var tenant in tenants)
             await WriteKeysAsync(tenant);
-        if (hasDatabases)
+        if (release != ReleasedHost.First)
             await WriteDatabasesAsync();
+        if (ReleasedHost.HasCollections(release))
+        {
+            await ServiceContent.WriteWithReleaseAsync(cluster, keyFile);
+            Questions.AddRange(ServiceContent.Questions);
+            foreach (var place in tenants.Append("default:2"))
+                await WriteCollectionsAsync(place);
+        }
+
         await WriteLocksAsync();
         await WriteQuotasAsync();
         // Its partitions are divided while the other tenants are written.
@@ -101,6 +111,14 @@ internal sealed class StoredContent(RealNode node, IReadOnlyList<string> tenants
             $"{tenant} AUTH {tenant} wrong"]);
     }
 
+    private async Task WriteCollectionsAsync(string place)
+    {
+        using var client = await ConnectAsync(place);
+        foreach (var write in CollectionContent.Writes)
+            await RequireAsync(client, write.Split(' '));
+        Questions.AddRange(CollectionContent.Reads.Select(read => $"{place} {read}"));
+    }
+
     private async Task WriteDatabasesAsync()
     {
         foreach (var database in new[] { "default:3", "default:15", "orders:1" })
@@ -146,12 +164,12 @@ internal sealed class StoredContent(RealNode node, IReadOnlyList<string> tenants
         await client.AskAsync(words) is { IsError: false } reply
         ? reply : throw new InvalidOperationException($"{string.Join(' ', words)} was refused");
 
-    private Task<RespClient> ConnectAsync(string tenant) => Question.ConnectAsync(node, Tenants, tenant);
+    private Task<RespClient> ConnectAsync(string tenant) => Question.ConnectAsync(_node, Tenants, tenant);
 
     private async Task<string> HttpAsync(string method, string path, string? body = null)
     {
         using var request = new HttpRequestMessage(new HttpMethod(method),
-            new Uri($"http://127.0.0.1:{node.HttpPort}{path}"))
+            new Uri($"http://127.0.0.1:{_node.HttpPort}{path}"))
         { Content = body is null ? null : new StringContent(body) };
         using var answer = await _http.SendAsync(request);
         var text = await answer.Content.ReadAsStringAsync();

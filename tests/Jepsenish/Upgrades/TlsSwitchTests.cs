@@ -1,3 +1,4 @@
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Jepsenish.Nemesis;
 using RaftKv.Tests.Jepsenish.Scenarios;
 using RaftKv.Tests.Jepsenish.Workloads;
@@ -7,10 +8,11 @@ using Xunit.Abstractions;
 namespace RaftKv.Tests.Jepsenish.Upgrades;
 
 /// <summary>
-/// A cluster of the first release, whose nodes know no TLS, switches to it node by node under load: first with <c>--peer-tls allow</c>, then
+/// A cluster of a released version without TLS switches to it node by node under load: first with <c>--peer-tls allow</c>, then
 /// with <c>require</c>. No request fails twice in a row, and no acknowledged write is lost.
 /// </summary>
 [Collection(RealProcesses.Name)]
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class TlsSwitchTests(ITestOutputHelper output) : IDisposable
 {
     private readonly string _directory = Directory.CreateTempSubdirectory("raftkv-tls-").FullName;
@@ -18,10 +20,16 @@ public sealed class TlsSwitchTests(ITestOutputHelper output) : IDisposable
     public void Dispose() => Directory.Delete(_directory, recursive: true);
 
     [SkippableFact]
-    public async Task A_running_cluster_switches_to_TLS_node_by_node()
+    public Task A_running_cluster_switches_to_TLS_node_by_node() => SwitchAsync(ReleasedHost.Latest);
+
+    [SkippableFact]
+    [Trait(Tier.Name, Tier.Soak)]
+    public Task A_cluster_whose_version_knows_no_TLS_switches_to_it_node_by_node() => SwitchAsync(ReleasedHost.First);
+
+    private async Task SwitchAsync(string release)
     {
-        var released = await ReleasedHost.FindAsync(ReleasedHost.First);
-        Skip.If(released is null, $"the history does not have commit {ReleasedHost.First}");
+        var released = await ReleasedHost.FindAsync(release);
+        Skip.If(released is null, $"the history does not have commit {release}");
 
         var secret = Path.Combine(_directory, "cluster.secret");
         await File.WriteAllTextAsync(secret, "a secret for one test, which has enough characters\n");
