@@ -56,7 +56,9 @@ internal static class CompletionCommand
         command.SetAction(parsed =>
         {
             var name = parsed.GetValue(shell)!;
-            Console.Out.WriteLine(Scripts.GetValueOrDefault(name) ?? throw CommandLineException.Usage($"SHELL is '{name}'; allowed: {shells}"));
+            var script = Scripts.GetValueOrDefault(name) ?? throw CommandLineException.Usage($"SHELL is '{name}'; allowed: {shells}");
+            // Shells need LF, also on Windows, and also if this source file has CRLF.
+            Console.Out.Write(script.ReplaceLineEndings("\n") + "\n");
             return ExitCode.Ok;
         });
         return command;

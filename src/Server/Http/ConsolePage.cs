@@ -69,7 +69,8 @@ internal sealed class ConsolePage
     private static string Read(string file)
     {
         using var text = new StreamReader(typeof(ConsolePage).Assembly.GetManifestResourceStream(file)!);
-        return text.ReadToEnd();
+        // A browser turns CRLF into LF before it compares the hash of a script.
+        return text.ReadToEnd().Replace("\r\n", "\n", StringComparison.Ordinal);
     }
 
     /// <summary>Returns the source of the Content-Security-Policy that allows a script or style.</summary>
