@@ -66,13 +66,26 @@ public sealed class InodeLock : IDisposable
         throw new IOException($"{path} was replaced repeatedly while it was being locked");
     }
 
-    /// <summary>True if a process holds the lock of a directory. Changes nothing. False if the system cannot tell.</summary>
-    public static bool IsHeld(string directory)
+    /// <summary>True if a process holds the lock for a file's path. Changes nothing. False if the system cannot tell.</summary>
+    public static bool IsHeld(string path)
     {
-        if (OperatingSystem.IsWindows())
+        path = Path.GetFullPath(path);
+        if (!OperatingSystem.IsWindows())
+        {
+            using var directory = NativeMethods.TryLockDirectory(Path.GetDirectoryName(path)!, out var error);
+            if (directory is not null || error == 0)
+                return directory is null;
+        }
+
+        try
+        {
+            File.OpenHandle(path, FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete).Dispose();
             return false;
-        using var held = NativeMethods.TryLockDirectory(Path.GetFullPath(directory), out var error);
-        return held is null && error == 0;
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            return IsLockConflict(e);
+        }
     }
 
     public void Dispose()
@@ -81,13 +94,15 @@ public sealed class InodeLock : IDisposable
         _directory?.Dispose();
     }
 
+    private static bool IsLockConflict(Exception e) => e.HResult is WouldBlock or WouldBlockOnMac or SharingViolation;
+
     private static FileStream? TryLockFile(string path)
     {
         try
         {
             return PrivateAccess.OpenFile(path, FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.None);
         }
-        catch (IOException e) when (e.HResult is WouldBlock or WouldBlockOnMac or SharingViolation)
+        catch (IOException e) when (IsLockConflict(e))
         {
             return null;
         }

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.Text.Json;
 using System.Text.Json.Serialization;
+using RaftKv.Consensus.Groups.Node;
 using RaftKv.Engine;
 using RaftKv.Engine.Encryption;
 using RaftKv.Engine.Io;
@@ -60,7 +61,7 @@ internal static class DoctorCommand
                 throw new CommandLineException(ExitCode.CannotStart, Directory.Exists(path)
                     ? $"{path} holds no data of a RaftKv node; give the directory of --data"
                     : $"the directory {path} does not exist");
-            if (!inUse && directories.FirstOrDefault(InodeLock.IsHeld) is { } used)
+            if (!inUse && directories.FirstOrDefault(d => InodeLock.IsHeld(Path.Combine(d, DataDirectory.LockName))) is { } used)
                 throw new CommandLineException(ExitCode.CannotStart,
                     $"{used} is in use by a running node; stop the node, copy the directory, or add --in-use");
             var master = options.ReadMasterKey();

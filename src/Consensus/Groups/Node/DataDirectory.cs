@@ -37,7 +37,7 @@ public sealed class DataDirectory : IDisposable
     /// </summary>
     public const int DefaultGroups = 8;
 
-    private const string LockName = "lock";
+    public const string LockName = "lock";
 
     /// <summary>Directory at the root of a new ext4 file system.</summary>
     private const string LostAndFound = "lost+found";
