@@ -102,6 +102,7 @@ internal static class LockCommand
             unreachable for too long, the command is killed and the exit code is 1.
             The environment variable RAFTKV_FENCING_TOKEN contains the fencing token. SIGINT, SIGTERM and SIGHUP are
             forwarded to the command. If raftkv is killed by SIGKILL, the command and its child processes are killed, too.
+            On Windows, the command gets Ctrl-C from the console, and is killed when raftkv is terminated.
             --endpoint can contain several nodes, separated by commas; if one does not answer, the next one is used. The
             wait for the lock continues while no node answers or the cluster has no majority. Without --wait, a node must
             answer within the first 30 s.
@@ -144,7 +145,7 @@ internal static class LockCommand
         var start = new ProcessStartInfo(ProgramPath.Find(words[0]), words.Skip(1)) { UseShellExecute = false };
         start.Environment["RAFTKV_FENCING_TOKEN"] = token.ToString(CultureInfo.InvariantCulture);
         start.Environment[Watchdog.Marker] = held.Owner;
-        using var watchdog = new Watchdog(held.Owner);
+        using var watchdog = new Watchdog(held.Owner, Console.Error);
         using var process = signals.Start(() => Start(start));
         watchdog.Watch(process);
         using var ended = new CancellationTokenSource();

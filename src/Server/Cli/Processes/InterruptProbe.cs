@@ -30,7 +30,7 @@ internal sealed class InterruptProbe : IDisposable
     public void Dispose()
     {
         // The shell ends with its input.
-        _shell?.StandardInput.Close();
+        Shell.CloseInput(_shell);
         _shell?.Dispose();
     }
 

@@ -9,7 +9,10 @@ internal static class Shell
     /// <summary>Starts a script; <paramref name="name"/> is its <c>$0</c>. Returns null on a machine without a shell.</summary>
     public static Process? TryStart(string script, string name)
     {
-        var start = new ProcessStartInfo("/bin/sh", ["-c", script, name])
+        if (OperatingSystem.IsWindows())
+            return null;
+        // A raw string has the line ends of its source file, and a shell rejects CRLF.
+        var start = new ProcessStartInfo("/bin/sh", ["-c", script.ReplaceLineEndings("\n"), name])
         {
             UseShellExecute = false,
             RedirectStandardInput = true,
@@ -22,6 +25,19 @@ internal static class Shell
         catch (Win32Exception)
         {
             return null;
+        }
+    }
+
+    /// <summary>Ends the input of a shell, which may have ended already.</summary>
+    public static void CloseInput(Process? shell)
+    {
+        try
+        {
+            shell?.StandardInput.Close();
+        }
+        catch (IOException)
+        {
+            // The shell was killed.
         }
     }
 }

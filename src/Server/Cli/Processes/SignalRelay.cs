@@ -69,6 +69,8 @@ internal sealed partial class SignalRelay : IDisposable
         {
             if (_command is null)
                 _ended.Cancel();
+            else if (OperatingSystem.IsWindows())
+                return; // Windows sends these events to every process of the console, so the command has received this one.
             else if (number == Interrupt)
                 _interrupting = _interrupting.IsCompleted ? InterruptAsync(_probe!) : _interrupting;
             else

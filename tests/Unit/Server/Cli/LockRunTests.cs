@@ -157,7 +157,7 @@ public sealed class LockRunTests
         Assert.True(Stopwatch.GetElapsedTime(began) < TimeSpan.FromSeconds(50));
     }
 
-    private static FakeNode Granting() => new(Answer);
+    internal static FakeNode Granting() => new(Answer);
 
     private static string Answer(string request) =>
         request.StartsWith("DELETE", StringComparison.Ordinal) ? "HTTP/1.1 204 No Content\r\nConnection: close\r\n\r\n"
