@@ -1,8 +1,6 @@
 using System.IO.Compression;
-using System.Text.RegularExpressions;
 using System.Xml.Linq;
 using RaftKv.Tests.Harness;
-using RaftKv.Tests.Harness.DataDriven;
 using RaftKv.Tests.Jepsenish.Mutants;
 using RaftKv.Tests.Jepsenish.Nemesis;
 using RaftKv.Tests.Jepsenish.Scenarios;
@@ -14,8 +12,9 @@ namespace RaftKv.Tests.Jepsenish.Newcomers;
 /// Uses RaftKv outside the repository: by package, as a .NET tool, and by project reference. The program uses .NET's asynchronous LINQ, which
 /// our dependencies must not make ambiguous, and an older Microsoft.Extensions package than the latest.
 /// </summary>
-[Collection(RealProcesses.Name)]
-public sealed partial class OutsideProjectTests : IDisposable
+[Collection(PackageUsers.Name)]
+[Trait(Tier.Name, Tier.Gate)]
+public sealed class OutsideProjectTests(Packages packages)
 {
     /// <summary>A single node with default options. The type of the request's id is defined in RaftKv.Consensus.</summary>
     private const string Program = """
@@ -55,42 +54,28 @@ public sealed partial class OutsideProjectTests : IDisposable
 
     private static readonly TimeSpan Patience = TimeSpan.FromMinutes(4);
 
-    private readonly string _directory = Directory.CreateTempSubdirectory("raftkv-outside-").FullName;
+    private readonly string _directory = packages.CreateDirectory();
 
-    /// <summary>Configuration of the test's own build.</summary>
-    private static string Configuration => new DirectoryInfo(AppContext.BaseDirectory).Name;
-
-    private static string Repository => DataDrivenFile.FindInRepository("");
-
-    private string Feed => Path.Combine(_directory, "feed");
-
-    [Fact]
+    [SkippableFact]
     public async Task The_packages_are_complete_and_work_in_a_program_and_as_a_tool()
     {
-        await RunAsync(Repository, "pack", "RaftKv.sln", "-c", Configuration, "--no-build", "-o", Feed);
-        var packages = Directory.GetFiles(Feed).ToDictionary(f => Version().Replace(Path.GetFileName(f), ""), StringComparer.Ordinal);
-        Assert.Empty(packages.Keys.Except(["RaftKv", "RaftKv.Caching", "RaftKv.Redis", "RaftKv.Testing", "RaftKv.Tool"]));
-        foreach (var (name, file) in packages)
+        Assert.Empty(packages.Files.Keys.Except(["RaftKv", "RaftKv.Caching", "RaftKv.Redis", "RaftKv.Testing", "RaftKv.Tool"]));
+        foreach (var (name, file) in packages.Files)
             CheckContent(name, file);
 
-        // Added to the package sources of the machine.
-        await File.WriteAllTextAsync(Path.Combine(_directory, "nuget.config"),
-            """<configuration><packageSources><add key="raftkv" value="feed" /></packageSources></configuration>""");
-        var output = await BuildAndRunAsync("""
-            <PackageReference Include="RaftKv" Version="*" />
-            <PackageReference Include="RaftKv.Redis" Version="*" />
+        var output = await BuildAndRunAsync($"""
+            <PackageReference Include="RaftKv" Version="[{packages.Version}]" />
+            <PackageReference Include="RaftKv.Redis" Version="[{packages.Version}]" />
             <Using Include="Microsoft.Extensions.DependencyInjection;Microsoft.Extensions.Hosting;RaftKv.Redis" />
             """, Program + RedisPort);
         Assert.Contains("+PONG", output.Lines);
+        Skip.If(OperatingSystem.IsWindows(), "the tool is stopped by a signal");
         await RunToolAsync();
     }
 
     [Fact]
-    public Task A_program_builds_and_runs_with_the_project() =>
-        BuildAndRunAsync($"""<ProjectReference Include="{Path.Combine(Repository, "src", "Hosting", "RaftKv.Hosting.csproj")}" />""", Program);
-
-    /// <inheritdoc/>
-    public void Dispose() => Directory.Delete(_directory, recursive: true);
+    public Task A_program_builds_and_runs_with_the_project() => BuildAndRunAsync(
+        $"""<ProjectReference Include="{Path.Combine(Packages.Repository, "src", "Hosting", "RaftKv.Hosting.csproj")}" />""", Program);
 
     /// <summary>Other packages of ours depend on the package RaftKv, which has the assemblies of three projects.</summary>
     private static void CheckContent(string name, string file)
@@ -120,7 +105,7 @@ public sealed partial class OutsideProjectTests : IDisposable
     private async Task RunToolAsync()
     {
         var tools = Path.Combine(_directory, "tools");
-        await RunAsync(_directory, "tool", "install", "RaftKv.Tool", "--tool-path", tools, "--source", Feed);
+        await Packages.RunDotnetAsync(_directory, "tool", "install", "RaftKv.Tool", "--tool-path", tools, "--source", packages.Feed);
         var node = new RealNode("n1", Path.Combine(_directory, "dev"), Path.Combine(_directory, "log"), 0, FreePorts.Take(), FreePorts.Take());
         using var process = ServerProcess.Start(
             Path.Combine(tools, "raftkv"),
@@ -136,7 +121,6 @@ public sealed partial class OutsideProjectTests : IDisposable
 
     private async Task<ChildProcess.Result> BuildAndRunAsync(string reference, string program)
     {
-        // Two builds of our packages have the same version, so the machine's package folder is not used.
         await File.WriteAllTextAsync(Path.Combine(_directory, "outside.csproj"), $"""
             <Project Sdk="Microsoft.NET.Sdk">
               <PropertyGroup>
@@ -146,10 +130,8 @@ public sealed partial class OutsideProjectTests : IDisposable
                 <TreatWarningsAsErrors>true</TreatWarningsAsErrors>
                 <!-- RaftKv.Redis brings ASP.NET Core, which makes the older package needless. -->
                 <NoWarn>$(NoWarn);NU1510</NoWarn>
-                <NuGetAudit>false</NuGetAudit>
                 <OutputPath>out</OutputPath>
                 <AppendTargetFrameworkToOutputPath>false</AppendTargetFrameworkToOutputPath>
-                <RestorePackagesPath>packages</RestorePackagesPath>
               </PropertyGroup>
               <ItemGroup>
                 {reference}
@@ -158,20 +140,10 @@ public sealed partial class OutsideProjectTests : IDisposable
             </Project>
             """);
         await File.WriteAllTextAsync(Path.Combine(_directory, "Program.cs"), program);
-        await RunAsync(_directory, "build", "-c", Configuration, "-p:BuildProjectReferences=false");
-        var output = await RunAsync(_directory, Path.Combine("out", "outside.dll"));
+        await packages.BuildAsync(_directory, "-p:BuildProjectReferences=false");
+        var output = await Packages.RunDotnetAsync(_directory, Path.Combine("out", "outside.dll"));
         Assert.Contains("1 key: hello", output.Lines);
         Assert.True(File.Exists(Path.Combine(_directory, "raftkv-data", "identity")));
         return output;
     }
-
-    private static async Task<ChildProcess.Result> RunAsync(string directory, params string[] arguments)
-    {
-        var result = await ChildProcess.RunDotnetAsync(directory, arguments, Patience, CancellationToken.None);
-        Assert.True(result.ExitCode == 0, $"dotnet {string.Join(' ', arguments)} ended with code {result.ExitCode}:\n{result.Tail}");
-        return result;
-    }
-
-    [GeneratedRegex(@"\.\d+\.\d+\.\d+.*$")]
-    private static partial Regex Version();
 }

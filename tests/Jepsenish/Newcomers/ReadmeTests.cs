@@ -14,6 +14,7 @@ namespace RaftKv.Tests.Jepsenish.Newcomers;
 /// ones may be in use.
 /// </summary>
 [Collection(RealProcesses.Name)]
+[Trait(Tier.Name, Tier.Gate)]
 public sealed partial class ReadmeTests(ITestOutputHelper output) : IDisposable
 {
     private const int NotInstalled = 127;
@@ -33,11 +34,10 @@ public sealed partial class ReadmeTests(ITestOutputHelper output) : IDisposable
     [SkippableFact]
     public async Task Every_shell_line_runs()
     {
+        Skip.If(OperatingSystem.IsWindows(), "the lines need sh");
         var repository = DataDrivenFile.FindInRepository("");
         CopySources(repository, Sources);
-        // The build of these tests has analyzed and documented the same sources.
-        await File.WriteAllTextAsync(Path.Combine(_directory, "Directory.Build.rsp"),
-            "-p:RunAnalyzers=false -p:GenerateDocumentationFile=false -p:DebugType=none");
+        AvoidRepeatedWork(repository);
         var page = await File.ReadAllTextAsync(Path.Combine(repository, "README.md"));
         var ports = UsualPort().Matches(page).Select(m => m.Value).Distinct().ToDictionary(p => p, _ => $"{FreePorts.Take()}");
         page = UsualPort().Replace(page, m => ports[m.Value]);
@@ -52,7 +52,7 @@ public sealed partial class ReadmeTests(ITestOutputHelper output) : IDisposable
             else
                 await RunAsync(line);
             if (line.StartsWith("dotnet new", StringComparison.Ordinal))
-                await File.WriteAllTextAsync(Path.Combine(_directory, "hello", "Program.cs"), Program().Match(page).Groups["code"].Value);
+                await File.WriteAllTextAsync(Path.Combine(_directory, "hello", "Program.cs"), FindFirstExample(page));
         }
 
         Assert.Equal(2, _servers.Count);
@@ -67,6 +67,31 @@ public sealed partial class ReadmeTests(ITestOutputHelper output) : IDisposable
         Task.WhenAll(_servers).ContinueWith(_ => { }, TaskScheduler.Default).Wait();
         _end.Dispose();
         Directory.Delete(_directory, recursive: true);
+    }
+
+    internal static string FindFirstExample(string page) => Program().Match(page).Groups["code"].Value;
+
+    /// <summary>
+    /// The build of these tests has compiled the same sources. In its configuration, its assemblies replace the call of the compiler. All other
+    /// steps of the build run, and the other configuration is compiled.
+    /// </summary>
+    private void AvoidRepeatedWork(string repository)
+    {
+        var targets = Path.Combine(_directory, "compiled.targets");
+        File.WriteAllText(Path.Combine(_directory, "Directory.Build.rsp"),
+            $"-p:RunAnalyzers=false -p:GenerateDocumentationFile=false -p:DebugType=none -p:CustomAfterMicrosoftCommonTargets=\"{targets}\"");
+        File.WriteAllText(targets, $"""
+            <Project>
+              <PropertyGroup Condition="'$(Configuration)' == '{Packages.Configuration}' and '$(MSBuildProjectName)' != 'hello'">
+                <Compiled>{repository}/artifacts/obj/$(MSBuildProjectName)/{Packages.Configuration}</Compiled>
+                <SkipCompilerExecution>true</SkipCompilerExecution>
+              </PropertyGroup>
+              <Target Name="CopyCompiled" AfterTargets="CoreCompile" Condition="'$(Compiled)' != ''">
+                <Copy SourceFiles="$(Compiled)/$(TargetFileName)" DestinationFiles="@(IntermediateAssembly)" />
+                <Copy SourceFiles="$(Compiled)/refint/$(TargetFileName)" DestinationFiles="@(IntermediateRefAssembly)" />
+              </Target>
+            </Project>
+            """);
     }
 
     private void StartServer(string line) =>
@@ -107,7 +132,7 @@ public sealed partial class ReadmeTests(ITestOutputHelper output) : IDisposable
     [GeneratedRegex(@"\b(?:6379|8080|7001|5000)\b")]
     private static partial Regex UsualPort();
 
-    /// <summary>Indented lines with a command. The command that runs all tests is left out: this test is one of them.</summary>
+    /// <summary>Indented lines with a command. The commands that run tests are left out: this test is one of them.</summary>
     [GeneratedRegex(@"^    (?<line>(?:dotnet (?!test)|redis-cli |curl ).*)$", RegexOptions.Multiline)]
     private static partial Regex ShellLine();
 
