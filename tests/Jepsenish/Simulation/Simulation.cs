@@ -35,6 +35,7 @@ internal sealed class Simulation
             (WorkloadKinds.Notifications, () => new NotificationWorkload(_cluster)), (WorkloadKinds.Tenants, () => new TenantWorkload(_cluster)),
             (WorkloadKinds.Cuts, () => new CutWorkload(_cluster)), (WorkloadKinds.Restores, () => new RestoreWorkload(_cluster, backup)),
             (WorkloadKinds.Hashes, () => new HashWorkload(_cluster)), (WorkloadKinds.Collections, () => new CollectionWorkload(_cluster)),
+            (WorkloadKinds.Queues, () => new WorkQueueWorkload(_cluster)),
         ];
         _workloads = [.. all.Where(w => options.Workloads.HasFlag(w.Kind)).Select(w => w.Make())];
     }

@@ -18,6 +18,9 @@ internal sealed record SimulationOptions
     /// <summary>Number of a stream that gives hashes to none of the seeds that were kept before the workload existed.</summary>
     private const ulong HashStream = 4386;
 
+    /// <summary>The same for work queues.</summary>
+    private const ulong QueueStream = 9;
+
     /// <summary>Seed of all random choices.</summary>
     public required ulong Seed { get; init; }
 
@@ -256,7 +259,11 @@ internal sealed record SimulationOptions
         options = DrawCuts(options, Randomness.Fork(seed, "cuts"));
         if (options.Workloads.HasFlag(WorkloadKinds.Cuts) && Randomness.Fork(seed, "restores").Chance(500))
             options = WithRestores(options);
-        options = DrawHashes(options, Randomness.Fork(seed, "hashes", HashStream));
+        var (hashes, queues) = (Randomness.Fork(seed, "hashes", HashStream), Randomness.Fork(seed, "queues", QueueStream));
+        if (hashes.Chance(100))
+            options = WithDataTypes(options, WorkloadKinds.Hashes | WorkloadKinds.Collections, hashes);
+        else if (queues.Chance(50))
+            options = WithDataTypes(options, WorkloadKinds.Queues, queues);
         options = options with { UsesCustomCommands = Randomness.Fork(seed, "custom commands").Chance(300) };
         options = options with { EncryptedPerMille = Randomness.Fork(seed, "encryption").Pick([0, 0, 0, 500, 1000]) };
         options = options with { HasTlsRoundTrips = Randomness.Fork(seed, "TLS").Chance(200) };
@@ -338,17 +345,14 @@ internal sealed record SimulationOptions
         };
 
     /// <summary>
-    /// Makes a run with hashes and the other collections in the place of the other workloads. In most of them partitions move, and some have
-    /// backups.
+    /// Makes a run with collections or queues in the place of the other workloads. In most of them partitions move, and some have backups.
     /// </summary>
-    private static SimulationOptions DrawHashes(SimulationOptions options, SeededRandom random)
+    private static SimulationOptions WithDataTypes(SimulationOptions options, WorkloadKinds workloads, SeededRandom random)
     {
-        if (!random.Chance(100))
-            return options;
         var share = random.Below(1000);
         options = options with
         {
-            Workloads = WorkloadKinds.Hashes | WorkloadKinds.Collections,
+            Workloads = workloads,
             Clients = Math.Max(options.Clients, 4),
             UpgradedAt = random.Pick([0, 0, 0, Second]),
         };

@@ -40,6 +40,9 @@ public sealed class SimulationTests(ITestOutputHelper output)
         RunAll([.. SeedRun.With(WorkloadKinds.Collections, (ulong)Number("RAFTKV_SEED_FROM", 1), 10)]);
 
     [Fact]
+    public void Every_promise_holds_for_work_queues() => RunAll([.. SeedRun.With(WorkloadKinds.Queues, (ulong)Number("RAFTKV_SEED_FROM", 1), 4)]);
+
+    [Fact]
     public void Every_promise_holds_in_seeds_that_failed_once() => RunAll([.. SeedList.Read(SeedList.File).Select(s => s.Seed)]);
 
     [Theory]

@@ -42,6 +42,9 @@ internal enum WorkloadKinds
     /// <summary>Small and large lists, sets, sorted sets and streams.</summary>
     Collections = 2048,
 
-    /// <summary>All workloads except watches, notifications, tenants, cuts, restores, hashes and collections, which are chosen separately.</summary>
+    /// <summary>Work queues with leases and dead letters.</summary>
+    Queues = 4096,
+
+    /// <summary>The workloads that share most runs. The others are chosen separately.</summary>
     All = Registers | Bank | Lists | Expiry | Locks,
 }
