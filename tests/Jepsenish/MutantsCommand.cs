@@ -40,6 +40,8 @@ internal static class MutantsCommand
     {
         var (seeds, from) = SeedOptions();
         var only = new Option<string?>("--only") { Description = "Numbers of mutants, with commas; default: all that the suite can see." };
+        var sample = new Option<int?>("--sample") { Description = "Runs only this many of the mutants, and prints their numbers." };
+        var draw = new Option<ulong>("--draw") { Description = "The seed that draws the sample.", DefaultValueFactory = _ => 1 };
         var suite = new Option<string>(
             "--suite")
         {
@@ -58,13 +60,25 @@ internal static class MutantsCommand
             "Builds each wrong line of the catalogue and runs seeds until one fails: exit code 0 if every mutant is noticed, 1 if one survives, "
             + "2 if nothing can be said.")
         {
-            only, seeds, from, suite, seconds, workers, json,
+            only, sample, draw, seeds, from, suite, seconds, workers, json,
         };
         command.SetAction(async (parsed, cancellation) =>
         {
             var name = parsed.GetRequiredValue(suite);
             if (Select(parsed.GetValue(only), name) is not { } mutants)
                 return Unknown;
+            if (parsed.GetValue(sample) is { } count)
+            {
+                if (count < 1)
+                {
+                    await Console.Error.WriteLineAsync($"--sample {count}: the minimum is 1");
+                    return Unknown;
+                }
+
+                mutants = Catalogue.Sample(mutants, count, parsed.GetValue(draw));
+                await Console.Error.WriteLineAsync($"draw {parsed.GetValue(draw)}: --only {string.Join(',', mutants.Select(m => m.Number))}");
+            }
+
             Suite[] suites = [.. Suites.Where(s => name == "all" || s.Name == name)];
             var options = new MutantRunOptions(suites, parsed.GetValue(seeds), parsed.GetValue(from), TimeSpan.FromSeconds(parsed.GetValue(seconds)),
                 Math.Max(1, parsed.GetValue(workers)));

@@ -20,6 +20,8 @@ internal sealed class MutantRun(MutantRunOptions options, Action<string> onProgr
 {
     private static readonly Mutant Unchanged = new(0, "the program as it is, which must survive");
 
+    // Tests that have passed without a mistake. Many mutants name the same ones.
+    private readonly ConcurrentDictionary<PatchSuite, bool> _passed = new();
     private IReadOnlyList<Suite> _suites = options.Suites;
 
     /// <summary>Runs all mutants. Returns the outcomes by number.</summary>
@@ -31,7 +33,7 @@ internal sealed class MutantRun(MutantRunOptions options, Action<string> onProgr
         {
             onProgress("building the program as it is");
             var unchanged = await Workshop.BuildUnchangedAsync(Path.Combine(directory, "unchanged"),
-                [.. mutants.Select(m => m.Patch?.Suite).Where(s => s is { IsTests: true }).Select(s => s!.Project).Distinct()], cancellation);
+                [.. mutants.Select(m => m.Patch!.Suite.Program).Distinct()], cancellation);
             // The unchanged program only needs to run the suites of the chosen mutants.
             _suites = [.. options.Suites.Where(s => mutants.Any(s.Tries))];
             var left = new ConcurrentQueue<Mutant>([Unchanged, .. mutants]);
@@ -40,7 +42,7 @@ internal sealed class MutantRun(MutantRunOptions options, Action<string> onProgr
             await Task.WhenAll(Enumerable.Range(1, Math.Min(options.Workers, total)).Select(worker => Task.Run(
                 async () =>
                 {
-                    var workshop = Workshop.Create(Path.Combine(directory, $"worker-{worker}"), unchanged);
+                    var workshop = new Workshop(Path.Combine(directory, $"worker-{worker}"), unchanged);
                     while (left.TryDequeue(out var mutant))
                     {
                         onProgress($"{outcomes.Count} of {total}: {mutant.Number} {mutant.What}");
@@ -94,9 +96,14 @@ internal sealed class MutantRun(MutantRunOptions options, Action<string> onProgr
     private async Task<Outcome> JudgeByTestsAsync(Mutant mutant, PatchSuite suite, Workshop.Build build, Workshop.Build unchanged,
         CancellationToken cancellation)
     {
-        var (before, whyBefore) = await TestRun.OfAsync(unchanged.Assembly(suite.Project), suite.Filter, options.Limit, cancellation);
-        if (JudgeUnchanged(mutant, suite, before, whyBefore) is { } broken)
-            return broken;
+        if (!_passed.ContainsKey(suite))
+        {
+            var (before, whyBefore) = await TestRun.OfAsync(unchanged.Assembly(suite.Project), suite.Filter, options.Limit, cancellation);
+            if (JudgeUnchanged(mutant, suite, before, whyBefore) is { } broken)
+                return broken;
+            _passed[suite] = true;
+        }
+
         var (with, why) = await TestRun.OfAsync(build.Assembly(suite.Project), suite.Filter, options.Limit, cancellation);
         return Judge(mutant, with, why);
     }

@@ -14,6 +14,9 @@ internal sealed record PatchSuite(string Name, string Project = "", string Filte
     /// <summary>True for tests instead of seeds.</summary>
     public bool IsTests => Name == Tests;
 
+    /// <summary>The project that runs the seeds or tests, by its folder below <c>tests</c>.</summary>
+    public string Program => IsTests ? Project : "Jepsenish";
+
     /// <summary>True if the name includes a suite.</summary>
     public bool Includes(string suite) => Name.Split(' ').Contains(suite);
 

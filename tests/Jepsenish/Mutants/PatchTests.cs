@@ -1,4 +1,5 @@
 using System.Xml.Linq;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Jepsenish.Mutants;
@@ -24,6 +25,7 @@ public class PatchTests
         """;
 
     [Fact]
+    [Trait(Tier.Name, Tier.Soak)]
     public void Every_patch_of_the_catalogue_fits_the_sources()
     {
         Assert.NotEmpty(Catalogue.All);
@@ -35,6 +37,16 @@ public class PatchTests
                 Assert.NotEqual(source, mutant.Patch.Apply(file, source));
             }
         }
+    }
+
+    [Fact]
+    public void A_seed_determines_its_sample_and_the_seeds_reach_every_mutant()
+    {
+        List<Mutant> all = [.. Enumerable.Range(1, 20).Select(number => new Mutant(number, "a mistake"))];
+        Assert.Equal(5, Catalogue.Sample(all, 5, 7).Distinct().Count());
+        Assert.Equal(Catalogue.Sample(all, 5, 7), Catalogue.Sample(all, 5, 7));
+        Assert.Equal(all, Catalogue.Sample(all, 21, 7));
+        Assert.Empty(all.Except(Enumerable.Range(1, 40).SelectMany(seed => Catalogue.Sample(all, 5, (ulong)seed))));
     }
 
     [Fact]

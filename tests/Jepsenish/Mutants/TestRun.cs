@@ -11,8 +11,9 @@ internal sealed record TestRun(int Total, IReadOnlyList<string> Failed)
     public static async Task<(TestRun? Run, string Why)> OfAsync(string assembly, string filter, TimeSpan limit, CancellationToken cancellation)
     {
         var report = Path.Combine(Path.GetDirectoryName(assembly)!, $"{Guid.NewGuid():n}.trx");
+        // By default, xUnit computes the rows of all theories before it applies the filter.
         string[] arguments = ["test", assembly, "--filter", filter, "--logger", $"trx;LogFileName={report}", "--results-directory",
-            Path.GetDirectoryName(assembly)!];
+            Path.GetDirectoryName(assembly)!, "--", "xUnit.PreEnumerateTheories=false"];
         var ended = await ChildProcess.RunDotnetAsync(Repository.Root, arguments, limit, cancellation);
         if (ended.ExitCode is null)
             return (null, $"the tests ran for more than {limit.TotalSeconds:F0} s");

@@ -5,7 +5,7 @@ namespace RaftKv.Tests.Jepsenish.Mutants;
 /// <summary>
 /// A directory in which mutants are built and run, separate from the repository's own build. Only the project with the mistake is compiled,
 /// against the existing build, and its assembly replaces the one in a copy of the test program. This takes a few seconds per mutant.
-/// Invariant: a workshop contains one mutant at a time and otherwise the unchanged program. It only reads the repository's sources and
+/// Invariant: a workshop contains one mutant at a time and otherwise the unchanged program. No mutant reaches the repository's sources or
 /// build.
 /// </summary>
 internal sealed class Workshop
@@ -17,7 +17,8 @@ internal sealed class Workshop
     private readonly string _patched;
     private readonly Build _template;
 
-    private Workshop(string directory, Build template)
+    /// <summary>Creates a workshop from a build of the unchanged program.</summary>
+    public Workshop(string directory, Build template)
     {
         _artifacts = Path.Combine(directory, "artifacts");
         _run = Path.Combine(directory, "run");
@@ -41,36 +42,26 @@ internal sealed class Workshop
 
     private static string Configuration => Repository.Configuration == "Debug" ? "debug" : "release";
 
-    /// <summary>Builds the unchanged program from the repository's own build. All mutants start from it.</summary>
+    /// <summary>Brings the repository's own build up to date and copies it. All mutants start from the copy.</summary>
     /// <param name="directory">The new folder.</param>
-    /// <param name="testProjects">Additional test projects, by folder below <c>tests</c>.</param>
+    /// <param name="testProjects">The test projects that run, by folder below <c>tests</c>.</param>
     /// <param name="cancellation">Cancels the build.</param>
     /// <exception cref="InvalidOperationException">The build failed.</exception>
     public static async Task<Build> BuildUnchangedAsync(string directory, IReadOnlyList<string> testProjects, CancellationToken cancellation)
     {
-        var artifacts = Path.Combine(directory, "artifacts");
-        foreach (var folder in new[] { "bin", "obj" })
+        var build = new Build(Path.Combine(directory, "artifacts", "bin"));
+        foreach (var project in testProjects)
         {
-            foreach (var project in Directory.EnumerateDirectories(Path.Combine(Repository.Artifacts, folder)).Where(IsNeeded))
-                CopyDirectory(project, Path.Combine(artifacts, folder, Path.GetFileName(project)));
-        }
-
-        foreach (var project in testProjects.Prepend("Jepsenish").Distinct())
-        {
-            var built = await BuildAsync(Path.Combine("tests", project), artifacts, [], cancellation);
+            // A build in another folder would compile all projects again.
+            var built = await BuildAsync(Path.Combine("tests", project), [], cancellation);
             if (built.ExitCode != 0)
                 throw new InvalidOperationException($"the program as it is cannot be built:\n{built.Tail}");
+            var program = $"RaftKv.Tests.{project}";
+            CopyDirectory(Path.Combine(Repository.Artifacts, "bin", program, Configuration), build.FolderOf(program));
         }
 
-        return new Build(Path.Combine(artifacts, "bin"));
-    }
-
-    /// <summary>Creates a workshop from a build of the unchanged program.</summary>
-    public static Workshop Create(string directory, Build unchanged)
-    {
-        var workshop = new Workshop(directory, unchanged);
-        CopyDirectory(Path.GetDirectoryName(unchanged.Directory)!, workshop._artifacts);
-        return workshop;
+        CopyProduct(Repository.Artifacts, Path.Combine(directory, "artifacts"));
+        return build;
     }
 
     /// <summary>Builds a mutant and returns the changed program.</summary>
@@ -79,15 +70,18 @@ internal sealed class Workshop
     public async Task<Build> BuildAsync(Mutant mutant, Patch patch, CancellationToken cancellation)
     {
         var build = new Build(_run);
-        if (Directory.Exists(_run))
-            Directory.Delete(_run, recursive: true);
-        List<string> programs = ["RaftKv.Server", $"RaftKv.Tests.{(patch.Suite.IsTests ? patch.Suite.Project : "Jepsenish")}"];
+        // The assemblies of the previous mutant go too: the compiler would copy their constants into this one.
+        foreach (var folder in new[] { _run, _artifacts }.Where(Directory.Exists))
+            Directory.Delete(folder, recursive: true);
+        CopyProduct(Path.GetDirectoryName(_template.Directory)!, _artifacts);
+        List<string> programs = ["RaftKv.Server", $"RaftKv.Tests.{patch.Suite.Program}"];
         foreach (var program in programs)
             CopyDirectory(_template.FolderOf(program), build.FolderOf(program));
-        string[] options = ["-p:TreatWarningsAsErrors=false", $"-p:CustomAfterMicrosoftCommonTargets={WritePatched(patch)}"];
+        string[] options = [$"-p:ArtifactsPath={_artifacts}", "-p:TreatWarningsAsErrors=false",
+            $"-p:CustomAfterMicrosoftCommonTargets={WritePatched(patch)}"];
         foreach (var project in mutant.Projects)
         {
-            var built = await BuildAsync(Path.Combine("src", project), _artifacts,
+            var built = await BuildAsync(Path.Combine("src", project),
                 ["--no-restore", .. options, "-p:BuildProjectReferences=false", "-p:RunAnalyzers=false"], cancellation);
             if (built.ExitCode != 0)
                 throw new InvalidOperationException($"mutant {mutant.Number} cannot be built:\n{built.Tail}");
@@ -125,23 +119,32 @@ internal sealed class Workshop
         return path;
     }
 
-    private static Task<ChildProcess.Result> BuildAsync(string project, string artifacts, string[] options, CancellationToken cancellation) =>
+    private static Task<ChildProcess.Result> BuildAsync(string project, string[] options, CancellationToken cancellation) =>
         ChildProcess.RunDotnetAsync(
             Repository.Root,
-            ["build", project, "-c", Repository.Configuration, "-m:1", "-nologo", "-clp:ErrorsOnly", $"-p:ArtifactsPath={artifacts}", .. options],
+            ["build", project, "-c", Repository.Configuration, "-m:1", "-nologo", "-clp:ErrorsOnly", .. options],
             BuildLimit,
             cancellation);
 
-    // The benchmark is half of the build's size, and contains no tests.
-    private static bool IsNeeded(string project) => Path.GetFileName(project) != "RaftKv.Bench";
+    /// <summary>Copies the builds of the projects below <c>src</c> from one folder of artifacts to another.</summary>
+    private static void CopyProduct(string from, string to)
+    {
+        foreach (var project in Directory.EnumerateDirectories(Path.Combine(Repository.Root, "src")).Select(p => $"RaftKv.{Path.GetFileName(p)}"))
+        {
+            string[] folders = [Path.Combine("bin", project, Configuration), Path.Combine("obj", project)];
+            foreach (var folder in folders.Where(f => Directory.Exists(Path.Combine(from, f))))
+                CopyDirectory(Path.Combine(from, folder), Path.Combine(to, folder));
+        }
+    }
 
     // Keep the file times, so that the build recognizes unchanged files.
     private static void CopyDirectory(string from, string to)
     {
         Directory.CreateDirectory(to);
-        foreach (var directory in Directory.EnumerateDirectories(from, "*", SearchOption.AllDirectories))
-            Directory.CreateDirectory(Path.Combine(to, Path.GetRelativePath(from, directory)));
-        foreach (var file in Directory.EnumerateFiles(from, "*", SearchOption.AllDirectories))
-            File.Copy(file, Path.Combine(to, Path.GetRelativePath(from, file)), overwrite: true);
+        // The driver of the browser is most of a test program's size, and no mutant needs it.
+        foreach (var directory in Directory.EnumerateDirectories(from).Where(d => Path.GetFileName(d) != ".playwright"))
+            CopyDirectory(directory, Path.Combine(to, Path.GetFileName(directory)));
+        foreach (var file in Directory.EnumerateFiles(from))
+            File.Copy(file, Path.Combine(to, Path.GetFileName(file)), overwrite: true);
     }
 }
