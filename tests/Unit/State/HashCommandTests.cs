@@ -96,6 +96,15 @@ public sealed class HashCommandTests : IDisposable
             _group.Run(into => ElementPutCommand.Encode(into, ValueKind.Hash, "h"u8, Bytes(field), "x"u8, condition)).Status;
     }
 
+    [Fact]
+    public void An_increment_leaves_a_field_that_is_too_long_for_a_number()
+    {
+        var field = $"long={new string('1', 30)}";
+        _group.Run(Put("h", field));
+        Assert.Equal(ResultStatus.NotAnInteger, _group.Run(into => HashIncrementCommand.Encode(into, "h"u8, "long"u8, 1)).Status);
+        Assert.Equal(field, Assert.Single(_group.ReadHash("h")));
+    }
+
     [Theory]
     [InlineData(5)]
     [InlineData(2000)]

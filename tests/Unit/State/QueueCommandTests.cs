@@ -280,6 +280,15 @@ public sealed class QueueCommandTests : IDisposable
     }
 
     [Fact]
+    public void A_moved_message_does_not_replace_one_with_the_same_number()
+    {
+        // The first messages that one entry adds to two queues have the same number.
+        _group.Run(into => CommandSample.EncodeBatch(into, [Add("waiting"), d => QueueAddCommand.Encode(d, QueueKeys.Encode("d"u8), "dead"u8)]));
+        _group.Run(Revive(1));
+        Assert.Equal(["waiting", "dead"], TakeNow(9).Select(m => Text(m.Value)));
+    }
+
+    [Fact]
     public void Delayed_messages_cost_a_take_nothing()
     {
         _group.Apply(into =>

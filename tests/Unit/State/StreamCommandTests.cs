@@ -35,6 +35,15 @@ public sealed class StreamCommandTests : IDisposable
 
     public void Dispose() => _group.Dispose();
 
+    [Theory]
+    [MemberData(nameof(Sizes))]
+    public void The_last_id_cannot_be_added_again(int size)
+    {
+        _group.AddEntries("s", size);
+        Assert.Equal(ResultStatus.StreamRefused, _group.Run(Add("s", (ulong)size)).Status);
+        Assert.Equal(ResultStatus.Ok, _group.Run(Add("s", (ulong)size + 1)).Status);
+    }
+
     [Fact]
     public void Ids_do_not_go_back_with_the_wall_clocks()
     {
