@@ -63,6 +63,10 @@ public sealed class SimulationTests(ITestOutputHelper output)
 
     [Fact]
     [Trait(Tier.Name, Tier.Gate)]
+    public void Every_promise_holds_for_work_queues() => RunAll([.. SeedRun.With(WorkloadKinds.Queues, (ulong)Number("RAFTKV_SEED_FROM", 1), 4)]);
+
+    [Fact]
+    [Trait(Tier.Name, Tier.Gate)]
     public void Every_promise_holds_in_seeds_that_failed_once() => RunAll([.. SeedList.Read(SeedList.File).Select(s => s.Seed)]);
 
     [Theory]
