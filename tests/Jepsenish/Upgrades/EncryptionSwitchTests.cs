@@ -1,5 +1,6 @@
 using System.Formats.Tar;
 using System.IO.Compression;
+using System.Runtime.Versioning;
 using System.Text;
 using System.Text.Json;
 using RaftKv.Engine.Encryption;
@@ -17,13 +18,14 @@ namespace RaftKv.Tests.Jepsenish.Upgrades;
 /// </summary>
 [Collection(RealProcesses.Name)]
 [Trait(Tier.Name, Tier.Gate)]
+[SupportedOSPlatform("linux")]
 public class EncryptionSwitchTests(ITestOutputHelper output)
 {
     private const string Prefix = "switched-";
 
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
 
-    [Fact]
+    [SkippableFact]
     public async Task A_cluster_becomes_encrypted_node_by_node_and_then_gets_another_master_key()
     {
         var recorded = Path.Combine(ReleaseCommand.Folder, ReleasedHost.First, "three-nodes-stopped");

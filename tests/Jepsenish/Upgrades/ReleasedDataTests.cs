@@ -1,5 +1,6 @@
 using System.Formats.Tar;
 using System.IO.Compression;
+using System.Runtime.Versioning;
 using RaftKv.Consensus.Groups.Clock;
 using RaftKv.Consensus.Groups.Node;
 using RaftKv.Tests.Harness;
@@ -15,6 +16,7 @@ namespace RaftKv.Tests.Jepsenish.Upgrades;
 /// </summary>
 [Collection(RealProcesses.Name)]
 [Trait(Tier.Name, Tier.Gate)]
+[SupportedOSPlatform("linux")]
 public class ReleasedDataTests
 {
     /// <summary>Simulated age of the directories, if the machine has a C compiler.</summary>
@@ -32,7 +34,7 @@ public class ReleasedDataTests
     /// <summary>The releases with an archive.</summary>
     public static IEnumerable<object[]> Archives => Recorded().Where(r => r.Name == DataRecorder.Archive).Select(r => new object[] { r.Release });
 
-    [Theory]
+    [SkippableTheory]
     [MemberData(nameof(Clusters))]
     public Task A_directory_of_a_released_version_opens_whole(string release, string name) => OpenAsync(release, name, null);
 
@@ -45,13 +47,13 @@ public class ReleasedDataTests
     [MemberData(nameof(EarlierClusters))]
     public Task An_earlier_release_opens_its_directory_again(string release, string name) => GoBackAsync(release, name);
 
-    [Theory]
+    [SkippableTheory]
     [MemberData(nameof(ClustersWithQueues))]
     public Task A_service_continues_the_queues_schedules_and_rate_limits_of_a_released_version(string release, string name) =>
         UseClusterAsync(release, name, null, (cluster, keyFile) => ServiceContent.CheckAsync(cluster, cluster.Nodes, keyFile));
 
     /// <summary>A restore of today gives what the released program's own restore gave.</summary>
-    [Theory]
+    [SkippableTheory]
     [MemberData(nameof(Archives))]
     public async Task An_archive_of_a_released_version_is_restored_whole(string release)
     {

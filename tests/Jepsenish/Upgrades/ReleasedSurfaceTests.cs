@@ -1,3 +1,4 @@
+using System.Runtime.Versioning;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Jepsenish.Nemesis;
 using RaftKv.Tests.Jepsenish.Scenarios;
@@ -11,9 +12,10 @@ namespace RaftKv.Tests.Jepsenish.Upgrades;
 /// </summary>
 [Collection(RealProcesses.Name)]
 [Trait(Tier.Name, Tier.Gate)]
+[SupportedOSPlatform("linux")]
 public class ReleasedSurfaceTests
 {
-    [Fact]
+    [SkippableFact]
     public async Task Nothing_that_was_released_is_removed()
     {
         HashSet<string> today = [.. ProgramSurface.OfToday(), .. await NodeSurface.OfAsync(RealCluster.BuiltServer())];
@@ -26,7 +28,7 @@ public class ReleasedSurfaceTests
         }
     }
 
-    [Fact]
+    [SkippableFact]
     public void A_command_may_take_more_arguments_than_before_and_not_fewer()
     {
         Assert.Empty(Missing(["Redis get: 2", "Redis del: -2"], ["Redis get: -2", "Redis del: -2", "Redis new: 1"]));

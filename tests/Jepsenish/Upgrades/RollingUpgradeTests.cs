@@ -1,3 +1,4 @@
+using System.Runtime.Versioning;
 using System.Text.Json;
 using RaftKv.Engine.State;
 using RaftKv.Tests.Harness;
@@ -15,6 +16,7 @@ namespace RaftKv.Tests.Jepsenish.Upgrades;
 /// </summary>
 [Collection(RealProcesses.Name)]
 [Trait(Tier.Name, Tier.Gate)]
+[SupportedOSPlatform("linux")]
 public class RollingUpgradeTests(ITestOutputHelper output)
 {
     private const string Prefix = "retried-";

@@ -1,3 +1,4 @@
+using System.Runtime.Versioning;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Jepsenish.Nemesis;
 using RaftKv.Tests.Jepsenish.Scenarios;
@@ -13,6 +14,7 @@ namespace RaftKv.Tests.Jepsenish.Upgrades;
 /// </summary>
 [Collection(RealProcesses.Name)]
 [Trait(Tier.Name, Tier.Gate)]
+[SupportedOSPlatform("linux")]
 public sealed class TlsSwitchTests(ITestOutputHelper output) : IDisposable
 {
     private readonly string _directory = Directory.CreateTempSubdirectory("raftkv-tls-").FullName;

@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using Xunit;
 
 namespace RaftKv.Tests.Unit.Server.Cli;
 
@@ -40,6 +41,7 @@ internal static class BuiltProgram
     /// </summary>
     public static Process Start(string script, params (string Name, string Value)[] environment)
     {
+        Skip.IfNot(OperatingSystem.IsLinux(), "the shell scripts of the tests need Linux");
         var start = new ProcessStartInfo("env", ["--default-signal=HUP,INT,TERM", "/bin/sh", "-c", $"exec 2>&1; {script}", Path])
         {
             RedirectStandardInput = true,

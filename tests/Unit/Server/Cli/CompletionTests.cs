@@ -9,7 +9,7 @@ namespace RaftKv.Tests.Unit.Server.Cli;
 [Trait(Tier.Name, Tier.Gate)]
 public class CompletionTests
 {
-    [Theory]
+    [SkippableTheory]
     [InlineData("ten", "tenant")]
     [InlineData("tenant sh", "show")]
     [InlineData("tenant create --max-b", "--max-bytes")]
@@ -23,7 +23,7 @@ public class CompletionTests
         Assert.Equal((ExitCode.Ok, expected), (exit, text.TrimEnd()));
     }
 
-    [Fact]
+    [SkippableFact]
     public async Task Names_come_from_the_running_node()
     {
         await using var node = new FakeNode(request => FakeNode.Answer("200 OK", request.StartsWith("GET /v1/tenants", StringComparison.Ordinal)
@@ -39,7 +39,7 @@ public class CompletionTests
     private static TenantDescription Tenant(string name) => new(name, new TenantSettings(), 0, 0, 0, [1]);
 
     /// <summary>Bash passes the program, the word and the word before as arguments.</summary>
-    [Theory]
+    [SkippableTheory]
     [InlineData("raftkv tenant s", "show")]
     [InlineData("raftkv node dr", "drain")]
     [InlineData("raftkv node drain --endpoint 127.0.0.1:1 ", "")]

@@ -17,7 +17,7 @@ public sealed class ConfigurationFileTests : IDisposable
 
     public void Dispose() => File.Delete(_path);
 
-    [Fact]
+    [SkippableFact]
     public void Every_encoding_and_line_end_is_read_with_correct_line_numbers()
     {
         Encoding[] encodings = [new UTF8Encoding(false), new UTF8Encoding(true), new UnicodeEncoding(false, true), new UnicodeEncoding(true, true),
@@ -36,7 +36,7 @@ public sealed class ConfigurationFileTests : IDisposable
         }
     }
 
-    [Theory]
+    [SkippableTheory]
     [InlineData("\"storeMemoryBytes\": \"1GB\"", "storeMemoryBytes", 1_000_000_000L)]
     [InlineData("\"store_memory_bytes\": \"1 gib\"", "storeMemoryBytes", 1L << 30)]
     [InlineData("\"StoreMemoryBytes\": \"1.5GiB\"", "storeMemoryBytes", 3L << 29)]
@@ -62,7 +62,7 @@ public sealed class ConfigurationFileTests : IDisposable
     }
 
     /// <summary>G may mean 1000 or 1024 to the power of three, and 1m30 may mean minutes or seconds.</summary>
-    [Theory]
+    [SkippableTheory]
     [InlineData("\"storeMemoryBytes\": \"1G\"",
         "the field 'storeMemoryBytes' is '1G'; allowed: a number of bytes, or one with a unit, such as 64KiB, 64MiB or 1GB")]
     [InlineData("\"storeMemoryBytes\": \"1,5GB\"",
@@ -87,7 +87,7 @@ public sealed class ConfigurationFileTests : IDisposable
         Assert.Equal(($"{_path}, line 2: {problem}", ExitCode.Usage), (refusal.Message, refusal.ExitCode));
     }
 
-    [Theory]
+    [SkippableTheory]
     [InlineData("", "is empty")]
     [InlineData(" \r\n", "is empty")]
     [InlineData("[]", "the file must hold one JSON object")]
@@ -99,7 +99,7 @@ public sealed class ConfigurationFileTests : IDisposable
     }
 
     /// <summary>A pipe has no length and cannot be read twice.</summary>
-    [Theory]
+    [SkippableTheory]
     [InlineData("cat {0} | \"$0\" config check /dev/stdin")]
     [InlineData("cat {0} | \"$0\" config check -")]
     public async Task A_pipe_is_read_like_a_file(string script)
@@ -110,7 +110,7 @@ public sealed class ConfigurationFileTests : IDisposable
         Assert.Equal(ExitCode.Ok, exitCode);
     }
 
-    [Fact]
+    [SkippableFact]
     public async Task Config_check_shows_each_value_with_its_source()
     {
         await File.WriteAllTextAsync(_path, "{ \"cluster\": \"n1=a:1,n2=b:2\",\n\"requestTimeoutMs\": \"1m\", \"http\": \"None\" }");
@@ -121,7 +121,7 @@ public sealed class ConfigurationFileTests : IDisposable
         Assert.Equal(Setting.All.Count + 1, text.Count(c => c == '\n'));
     }
 
-    [Fact]
+    [SkippableFact]
     public async Task A_variable_wins_over_the_file()
     {
         await File.WriteAllTextAsync(_path, "{ \"retainedLogBytes\": \"1MiB\", \"shards\": 2 }");
@@ -130,7 +130,7 @@ public sealed class ConfigurationFileTests : IDisposable
         Assert.Contains("\nshards\t2\tline 1\n", text, StringComparison.Ordinal);
     }
 
-    [Theory]
+    [SkippableTheory]
     [InlineData("\"electionTimeoutMs\": 1", "electionTimeoutMs is '1 ms'; allowed: 50 ms to 1 min.")]
     [InlineData("\"clusterName\": \"a b\"", "clusterName is 'a b'; allowed: 1 to 64 characters of A-Z a-z 0-9 _ . -, but not . or .. alone.")]
     [InlineData("\"resp\": \"6379\"", "resp: '6379' is no address of the form HOST:PORT (or none)")]
@@ -148,7 +148,7 @@ public sealed class ConfigurationFileTests : IDisposable
         }
     }
 
-    [Fact]
+    [SkippableFact]
     public async Task Config_check_refuses_a_port_that_is_used_twice()
     {
         await File.WriteAllTextAsync(_path, """{ "cluster": "n1=127.0.0.1:7001", "resp": "0.0.0.0:7001" }""");
@@ -158,7 +158,7 @@ public sealed class ConfigurationFileTests : IDisposable
             error.ToString());
     }
 
-    [Fact]
+    [SkippableFact]
     public void Help_contains_the_limits_of_the_code() =>
         Assert.All([$"1 to {NodeIdentity.MaxGroups}", $"{DataDirectory.DefaultGroups} in a new one"],
         text => Assert.Contains(text, Setting.Find("groups")!.CreateFlag().Description, StringComparison.Ordinal));

@@ -9,7 +9,7 @@ namespace RaftKv.Tests.Unit.Server.Cli;
 [Trait(Tier.Name, Tier.Gate)]
 public class ConfirmationTests
 {
-    [Theory]
+    [SkippableTheory]
     [InlineData("orders\n", true)]
     [InlineData(" yes \n", true)]
     [InlineData("YES", true)]
@@ -29,7 +29,7 @@ public class ConfirmationTests
                 (Assert.IsType<CommandLineException>(problem).ExitCode, problem.Message));
     }
 
-    [Theory]
+    [SkippableTheory]
     [InlineData("tenant drop orders")]
     [InlineData("tenant revoke orders")]
     [InlineData("tenant alter orders --partitions 2")]
@@ -57,7 +57,7 @@ public class ConfirmationTests
         }
     }
 
-    [Theory]
+    [SkippableTheory]
     [InlineData(1, "--partitions 2", true)]
     [InlineData(1, "--partitions 1", false)]
     [InlineData(1, "--max-keys 5", false)]

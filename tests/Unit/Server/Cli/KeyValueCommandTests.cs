@@ -10,7 +10,7 @@ namespace RaftKv.Tests.Unit.Server.Cli;
 public class KeyValueCommandTests
 {
     /// <summary>A node ends a body that arrives slowly. The request can have a length only if the input has ended before it.</summary>
-    [Fact]
+    [SkippableFact]
     public async Task Put_reads_standard_input_before_it_sends_the_request()
     {
         await using var node = new FakeNode(_ => FakeNode.Answer("200 OK", ""));
@@ -18,7 +18,7 @@ public class KeyValueCommandTests
         Assert.Contains("Content-Length: 5\r\n", Assert.Single(node.Requests), StringComparison.Ordinal);
     }
 
-    [Fact]
+    [SkippableFact]
     public async Task Get_prints_all_pages_of_a_collection_and_scan_its_kind()
     {
         await using var node = await HttpNode.StartAsync();
@@ -40,7 +40,7 @@ public class KeyValueCommandTests
         Assert.Equal("""{"kind":"string","value":"1"}""", printed[^1].GetRawText());
     }
 
-    [Fact]
+    [SkippableFact]
     public async Task Get_fails_if_a_hash_is_deleted_between_its_pages()
     {
         await using var node = new FakeNode(request =>
@@ -52,7 +52,7 @@ public class KeyValueCommandTests
         Assert.Equal($"raftkv: gone{Environment.NewLine}", error.ToString());
     }
 
-    [Fact]
+    [SkippableFact]
     public async Task Get_warns_once_if_a_collection_changes_between_its_pages()
     {
         var pages = 0;
@@ -65,7 +65,7 @@ public class KeyValueCommandTests
     }
 
     /// <summary>A node of an earlier version refuses a tenant's token at a path that it does not know.</summary>
-    [Fact]
+    [SkippableFact]
     public async Task Get_does_not_ask_for_the_elements_of_a_lock()
     {
         await using var node = new FakeNode(request => request.Contains("/keys/", StringComparison.Ordinal)
@@ -75,7 +75,7 @@ public class KeyValueCommandTests
         Assert.Equal(($"raftkv: another kind{Environment.NewLine}", 1), (error.ToString(), node.Requests.Count));
     }
 
-    [Fact]
+    [SkippableFact]
     public async Task Put_refuses_an_endless_input()
     {
         await using var node = new FakeNode(_ => FakeNode.Answer("400 Bad Request", "refused"));

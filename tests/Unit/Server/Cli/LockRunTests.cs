@@ -20,7 +20,7 @@ public sealed class LockRunTests
 
     private static readonly string Unanswered = "";
 
-    [Theory]
+    [SkippableTheory]
     [InlineData("INT")]
     [InlineData("TERM")]
     [InlineData("HUP")]
@@ -39,7 +39,7 @@ public sealed class LockRunTests
     }
 
     /// <summary>Like Ctrl-C in a terminal. A second signal would prevent the command's cleanup.</summary>
-    [Fact]
+    [SkippableFact]
     public async Task An_interrupt_of_the_process_group_reaches_the_command_once()
     {
         await using var node = Granting();
@@ -59,7 +59,7 @@ public sealed class LockRunTests
     /// The command kills raftkv at its first step, or raftkv is killed when the command has just ended. When all
     /// processes have ended, the test's pipe ends too.
     /// </summary>
-    [Theory]
+    [SkippableTheory]
     [InlineData("kill -9 $PPID; sleep 1000 & exec sleep 1000")]
     [InlineData("sleep 1000 & sleep 0.3; kill -9 $PPID; exec sleep 1000")]
     [InlineData("run=$PPID; command=$$; (while kill -0 $command; do :; done; kill -9 $run) >/dev/null 2>&1 &")]
@@ -78,7 +78,7 @@ public sealed class LockRunTests
     /// The input of the watchdog's shell ends when <c>lock run</c> is killed: before it has sent the process id, after
     /// that, or after the command's end.
     /// </summary>
-    [Theory]
+    [SkippableTheory]
     [InlineData("", true)]
     [InlineData("$command\n", true)]
     [InlineData("$command\ndone\n", false)]
@@ -93,7 +93,7 @@ public sealed class LockRunTests
         Assert.Equal(isEnded ? 128 + 9 : 128 + 15, exitCode);
     }
 
-    [Fact]
+    [SkippableFact]
     public async Task The_wait_continues_while_nodes_restart_or_have_no_majority()
     {
         string[] answers = [Unanswered, FakeNode.Answer("503 Service Unavailable", "There is no leader."),
@@ -106,7 +106,7 @@ public sealed class LockRunTests
         Assert.Equal(answers.Length + 1, node.Requests.Count(r => r.StartsWith("DELETE", StringComparison.Ordinal)));
     }
 
-    [Theory]
+    [SkippableTheory]
     [InlineData("503 Service Unavailable", ExitCode.Failed)]
     [InlineData("400 Bad Request", ExitCode.Failed)]
     [InlineData(null, ExitCode.Unreachable)]
@@ -122,7 +122,7 @@ public sealed class LockRunTests
     /// As in a shell, a file of the working directory is not found by its name alone, and the working directory need
     /// not exist.
     /// </summary>
-    [Theory]
+    [SkippableTheory]
     [InlineData("echo 'echo wrong' > printenv; chmod +x printenv")]
     [InlineData("mkdir gone; cd gone; rmdir ../gone")]
     public async Task A_command_is_found_in_PATH(string surroundings)
@@ -135,7 +135,7 @@ public sealed class LockRunTests
         directory.Delete(recursive: true);
     }
 
-    [Fact]
+    [SkippableFact]
     public async Task The_next_node_is_used_when_one_does_not_answer()
     {
         using var gone = new TcpListener(IPAddress.Loopback, 0);
@@ -148,7 +148,7 @@ public sealed class LockRunTests
             TextWriter.Null));
     }
 
-    [Fact]
+    [SkippableFact]
     public async Task The_command_is_killed_when_the_lock_is_lost()
     {
         await using var node = new FakeNode(r => r.StartsWith("PUT", StringComparison.Ordinal) ? FakeNode.Answer("410 Gone", Lost) : Answer(r));

@@ -16,7 +16,7 @@ public sealed class OperatorMessageTests : IDisposable
 
     public void Dispose() => Directory.Delete(_directory, recursive: true);
 
-    [Theory]
+    [SkippableTheory]
     [InlineData("--log-format json", "", "text")]
     [InlineData("--log-format json --log-level none", "text", "text")]
     [InlineData("", "json", "text")]
@@ -32,7 +32,7 @@ public sealed class OperatorMessageTests : IDisposable
         AssertEndsWithJson(result, ExitCode.CannotStart, $"cannot listen on {taken.LocalEndpoint}");
     }
 
-    [Theory]
+    [SkippableTheory]
     [InlineData("serve --log-format json --config /dev/null/node.json", "", "/dev/null/node.json")]
     [InlineData("serve --log-format json --groups many", "", "--groups")]
     [InlineData("dev --ports 1", "json", "--ports")]
@@ -40,7 +40,7 @@ public sealed class OperatorMessageTests : IDisposable
         AssertEndsWithJson(await BuiltProgram.RunAsync($"\"$0\" {arguments}", ("RAFTKV_LOG_FORMAT", variable)), ExitCode.Usage, expected);
 
     /// <summary>Another process can take the port after the check at the start.</summary>
-    [Fact]
+    [SkippableFact]
     public async Task A_port_for_clients_that_cannot_be_opened_is_named()
     {
         using var taken = new TcpListener(IPAddress.Loopback, 0);
@@ -50,7 +50,7 @@ public sealed class OperatorMessageTests : IDisposable
         Assert.Contains($"{taken.LocalEndpoint}", failure.Message, StringComparison.Ordinal);
     }
 
-    [Fact]
+    [SkippableFact]
     public async Task Warnings_of_the_start_of_dev_follow_its_summary_and_appear_once()
     {
         // Each of the three nodes warns of its directory.
@@ -75,7 +75,7 @@ public sealed class OperatorMessageTests : IDisposable
         Assert.Contains("2 more", warning, StringComparison.Ordinal);
     }
 
-    [Theory]
+    [SkippableTheory]
     [InlineData("status")]
     [InlineData("tenant list")]
     [InlineData("backup -")]

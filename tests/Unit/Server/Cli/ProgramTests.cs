@@ -17,7 +17,7 @@ public sealed class ProgramTests : IDisposable
     public void Dispose() => Directory.Delete(_directory, recursive: true);
 
     /// <summary>Only the node may get the administrator's token.</summary>
-    [Theory]
+    [SkippableTheory]
     [InlineData("tenant list")]
     [InlineData("status")]
     [InlineData("kv watch")]
@@ -36,7 +36,7 @@ public sealed class ProgramTests : IDisposable
         Assert.DoesNotContain("proxied", text, StringComparison.Ordinal);
     }
 
-    [Fact]
+    [SkippableFact]
     public async Task A_token_can_come_from_a_file_of_Windows()
     {
         await using var node = new FakeNode(_ => FakeNode.Answer("400 Bad Request", "refused"));
@@ -46,7 +46,7 @@ public sealed class ProgramTests : IDisposable
             await BuiltProgram.RunAsync($"\"$0\" status --endpoint {node.Endpoint}", ("RAFTKV_TOKEN", "geheimer Schlüssel")));
     }
 
-    [Fact]
+    [SkippableFact]
     public async Task A_token_whose_role_is_not_sufficient_is_named()
     {
         await using var node = new FakeNode(_ => FakeNode.Answer("403 Forbidden", "refused"));
@@ -55,7 +55,7 @@ public sealed class ProgramTests : IDisposable
         Assert.Contains("refuses this command to the role of the token in RAFTKV_TOKEN", text, StringComparison.Ordinal);
     }
 
-    [Theory]
+    [SkippableTheory]
     [InlineData("tenant list")]
     [InlineData("status")]
     [InlineData("kv watch")]
@@ -72,7 +72,7 @@ public sealed class ProgramTests : IDisposable
     }
 
     /// <summary>Files and variables that other web hosts of .NET read.</summary>
-    [Theory]
+    [SkippableTheory]
     [InlineData("echo '{' > appsettings.json")]
     [InlineData("echo '{' > appsettings.Production.json")]
     [InlineData("mkdir gone; cd gone; rmdir ../gone")]
@@ -94,7 +94,7 @@ public sealed class ProgramTests : IDisposable
     }
 
     /// <summary>The node may have another key, so the command opens the backup itself.</summary>
-    [Fact]
+    [SkippableFact]
     public async Task A_restore_from_standard_input_uses_its_key_file()
     {
         await using var node = new FakeNode(_ => FakeNode.Answer("400 Bad Request", "refused"));
@@ -105,7 +105,7 @@ public sealed class ProgramTests : IDisposable
         Assert.Empty(node.Requests);
     }
 
-    [Fact]
+    [SkippableFact]
     public async Task Arguments_are_passed_literally()
     {
         await using var node = new FakeNode(_ => FakeNode.Answer("400 Bad Request", "refused"));
@@ -123,7 +123,7 @@ public sealed class ProgramTests : IDisposable
     }
 
     /// <summary>An operator watches a restart. If no node has ever answered, the command fails.</summary>
-    [Fact]
+    [SkippableFact]
     public async Task Status_with_watch_continues_while_the_node_restarts()
     {
         var asked = 0;
@@ -139,7 +139,7 @@ public sealed class ProgramTests : IDisposable
             l => Assert.StartsWith(node.Endpoint, l, StringComparison.Ordinal), l => Assert.StartsWith("{", l, StringComparison.Ordinal));
     }
 
-    [Theory]
+    [SkippableTheory]
     [InlineData("--ttl 90x", "--ttl is '90x'; allowed: a number of seconds, or one with a unit, such as 30s or 5m")]
     [InlineData("--ttl 500ms", "--ttl is '500ms'; allowed: a number of seconds, or one with a unit, such as 30s or 5m")]
     [InlineData("--ttl 2s", "--ttl is 2; allowed: 3 to 86400 seconds")]
@@ -151,7 +151,7 @@ public sealed class ProgramTests : IDisposable
     }
 
     /// <summary>Paths that the shell does not expand.</summary>
-    [Theory]
+    [SkippableTheory]
     [InlineData("--data=~/kv")]
     [InlineData("--data '$HOME/kv'")]
     [InlineData("--config {0}/n1.json")]
@@ -173,7 +173,7 @@ public sealed class ProgramTests : IDisposable
     }
 
     /// <summary>As after <c>RAFTKV_KEY=$(cat missing)</c>. The data would be unencrypted for good.</summary>
-    [Fact]
+    [SkippableFact]
     public async Task An_empty_master_key_creates_no_data_directory()
     {
         var (exitCode, text) = await BuiltProgram.RunAsync(
@@ -183,7 +183,7 @@ public sealed class ProgramTests : IDisposable
         Assert.False(Directory.Exists($"{_directory}/kv"));
     }
 
-    [Fact]
+    [SkippableFact]
     public async Task The_log_can_consist_of_JSON_objects()
     {
         // The node logs its start, and then finds that it cannot create the directory.
@@ -196,7 +196,7 @@ public sealed class ProgramTests : IDisposable
         Assert.DoesNotContain("{\"", (await BuiltProgram.RunAsync(serve)).Text, StringComparison.Ordinal);
     }
 
-    [Fact]
+    [SkippableFact]
     public async Task Help_fits_the_narrowest_terminal()
     {
         foreach (var columns in new[] { 0, 1, 2, 3, 5, 10 })

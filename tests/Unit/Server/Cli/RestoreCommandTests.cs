@@ -29,7 +29,7 @@ public sealed class RestoreCommandTests : IDisposable
     public void Dispose() => Directory.Delete(_home, recursive: true);
 
     /// <summary>After a disaster, the new cluster has the same archive, and writes to it before the old data is restored.</summary>
-    [Fact]
+    [SkippableFact]
     public async Task The_newest_backup_of_a_new_cluster_does_not_hide_those_of_the_lost_one()
     {
         await using var node = await StartAsync();
@@ -44,7 +44,7 @@ public sealed class RestoreCommandTests : IDisposable
         Assert.Contains("--from-cluster is 'c3'; ", (await RunAsync(node, "--from-cluster", "c3")).Error, StringComparison.Ordinal);
     }
 
-    [Fact]
+    [SkippableFact]
     public async Task A_rate_without_its_unit_is_refused()
     {
         await using var node = await HttpNode.StartAsync();
@@ -52,7 +52,7 @@ public sealed class RestoreCommandTests : IDisposable
     }
 
     /// <summary>A node's clock is a day ahead for one backup, and is set right.</summary>
-    [Fact]
+    [SkippableFact]
     public async Task The_last_state_is_restored_also_if_a_clock_was_ahead()
     {
         await using var node = await StartAsync();
@@ -68,7 +68,7 @@ public sealed class RestoreCommandTests : IDisposable
     }
 
     /// <summary>Times are printed without the fraction of the second.</summary>
-    [Fact]
+    [SkippableFact]
     public async Task A_time_that_backup_verify_prints_chooses_its_moment()
     {
         await using var node = await StartAsync();
@@ -80,7 +80,7 @@ public sealed class RestoreCommandTests : IDisposable
     }
 
     /// <summary>Times are printed in whole seconds, so each moment is a little later than its printed time.</summary>
-    [Fact]
+    [SkippableFact]
     public async Task A_time_as_it_is_printed_restores_that_moment()
     {
         await using var node = await StartAsync();
@@ -98,7 +98,7 @@ public sealed class RestoreCommandTests : IDisposable
         Assert.Equal([.. times, times[1]], _restored.Select(h => h.Time));
     }
 
-    [Fact]
+    [SkippableFact]
     public async Task The_last_backup_with_a_dropped_tenant_is_named()
     {
         await using var node = await StartAsync();
@@ -114,7 +114,7 @@ public sealed class RestoreCommandTests : IDisposable
         Assert.Equal(last, Assert.Single(_restored).Time);
     }
 
-    [Fact]
+    [SkippableFact]
     public async Task Verify_lists_the_last_moment_of_each_tenant()
     {
         var first = await WriteAsync(0xa1, number: 1);
@@ -128,7 +128,7 @@ public sealed class RestoreCommandTests : IDisposable
     }
 
     /// <summary>Like a backup of some tenants beside one of all tenants.</summary>
-    [Fact]
+    [SkippableFact]
     public async Task A_newer_backup_of_other_tenants_does_not_hide_the_chosen_one()
     {
         await using var node = await StartAsync();
@@ -141,7 +141,7 @@ public sealed class RestoreCommandTests : IDisposable
     }
 
     /// <summary>The node does not read the backup of a caller without a right to restore, and ends the connection.</summary>
-    [Fact]
+    [SkippableFact]
     public async Task A_refusal_is_reported_however_long_the_backup_is()
     {
         await using var node = await HttpNode.StartAsync(view => view with { Administrators = new AdministratorToken(_home, NullLogger.Instance) });

@@ -26,7 +26,7 @@ public sealed class ServerTrustTests : IDisposable
         Directory.Delete(_directory, recursive: true);
     }
 
-    [Theory]
+    [SkippableTheory]
     [InlineData("status", "127.0.0.1", 90, false, "its authority is not trusted; name the authority's file with --ca or RAFTKV_CA")]
     [InlineData("kv watch", "kv.example.com", 90, true, "it is not for 127.0.0.1, but for kv.example.com")]
     [InlineData("tenant list", "localhost", -1, true, "it has expired at ")]
@@ -42,7 +42,7 @@ public sealed class ServerTrustTests : IDisposable
         Assert.Empty(node.Requests);
     }
 
-    [Theory]
+    [SkippableTheory]
     [InlineData("status")]
     [InlineData("kv watch")]
     [InlineData("top --once")]
@@ -60,7 +60,7 @@ public sealed class ServerTrustTests : IDisposable
         Assert.Contains("Authorization: Bearer secret\r\n", node.Requests.First(), StringComparison.Ordinal);
     }
 
-    [Fact]
+    [SkippableFact]
     public async Task A_server_without_TLS_and_a_wrong_file_get_one_sentence()
     {
         await using var plain = new FakeNode(_ => FakeNode.Answer("400 Bad Request", "refused"));
@@ -72,7 +72,7 @@ public sealed class ServerTrustTests : IDisposable
         Assert.StartsWith($"--ca: {AuthorityFile} is not a PEM file; ", error, StringComparison.Ordinal);
     }
 
-    [Fact]
+    [SkippableFact]
     public async Task A_token_in_clear_text_is_reported_once_and_only_beyond_this_machine()
     {
         var error = new StringWriter();

@@ -23,7 +23,7 @@ public class TopTests
         new ClusterLoad(["n1"], 7, [0, 5, 1_234], [null, 0.25, null], [null, 12], [new("orders", 17)]),
         new LiveDetails([Tenant("default", 3, 1_500, 1), Tenant("orders", 9, 90, 2, 3)], false, [], false, [], [], 0));
 
-    [Fact]
+    [SkippableFact]
     public void The_view_shows_leaders_of_all_groups_and_the_busiest_tenant_first()
     {
         var view = new TopView(Status);
@@ -39,13 +39,13 @@ public class TopTests
         Assert.Equal(["n1 is away (last status: 2026-01-02 03:04:05Z)", .. lines], Render(view with { Problem = "n1 is away" }));
     }
 
-    [Theory]
+    [SkippableTheory]
     [InlineData(new long[] { 0, 1, 50, 100 }, " ▁▄█")]
     [InlineData(new long[] { 0, 0 }, "  ")]
     [InlineData(new long[0], "")]
     public void Bars_are_relative_to_the_largest_value(long[] values, string expected) => Assert.Equal(expected, TopView.Draw(values));
 
-    [Fact]
+    [SkippableFact]
     public async Task Q_ends_the_live_view_and_restores_the_terminal()
     {
         var data = $"data: {ClusterJson.ToText(Status)}\n\n";
@@ -60,7 +60,7 @@ public class TopTests
     }
 
     /// <summary>The key q cancels a later token than the one with which the reader has connected.</summary>
-    [Fact]
+    [SkippableFact]
     public async Task A_cancelled_read_does_not_wait_for_the_next_event()
     {
         using var listener = new TcpListener(IPAddress.Loopback, 0);

@@ -26,7 +26,7 @@ public sealed class BackupApiTests : IDisposable
 
     private ClusterBackup Backup => new(_cuts, 7, null, TimeProvider.System);
 
-    [Fact]
+    [SkippableFact]
     public async Task The_command_writes_a_file_that_can_be_verified()
     {
         await using var node = await StartAsync();
@@ -48,7 +48,7 @@ public sealed class BackupApiTests : IDisposable
     }
 
     /// <summary>Like <c>raftkv backup - > >(ssh host 'cat > f')</c> whose connection ends: .NET drops output to such a pipe silently.</summary>
-    [Theory]
+    [SkippableTheory]
     [InlineData("cat", "code 0")]
     [InlineData("true", "cannot write to standard output: the pipe has no reader")]
     [InlineData("head -c 10", "cannot write to standard output: the pipe has no reader")]
@@ -62,7 +62,7 @@ public sealed class BackupApiTests : IDisposable
     }
 
     /// <summary>The reader ends within the last piece, so all writes to the pipe have succeeded.</summary>
-    [Fact]
+    [SkippableFact]
     public async Task A_backup_fails_if_its_last_bytes_stay_in_the_pipe()
     {
         await using var node = await StartAsync();
@@ -73,7 +73,7 @@ public sealed class BackupApiTests : IDisposable
         Assert.EndsWith($"code {ExitCode.Failed}\n", text, StringComparison.Ordinal);
     }
 
-    [Fact]
+    [SkippableFact]
     public async Task A_backup_that_fails_on_the_way_leaves_no_file_and_tells_the_reason()
     {
         await using var node = await StartAsync();
@@ -91,7 +91,7 @@ public sealed class BackupApiTests : IDisposable
         }
     }
 
-    [Fact]
+    [SkippableFact]
     public async Task Wrong_requests_are_refused_before_the_backup_begins()
     {
         await using var node = await StartAsync();

@@ -27,7 +27,7 @@ public sealed class QueueApiTests : IAsyncLifetime
 
     public async Task DisposeAsync() => await _node.DisposeAsync();
 
-    [Theory]
+    [SkippableTheory]
     [InlineData(1)]
     [InlineData(1_000)]
     public async Task Pages_have_each_queue_once_and_no_keys_that_only_look_like_one(int limit)
@@ -49,7 +49,7 @@ public sealed class QueueApiTests : IAsyncLifetime
         Assert.All(pages, page => Assert.InRange(page.Queues.Count, 0, limit));
     }
 
-    [Fact]
+    [SkippableFact]
     public async Task The_wait_grows_in_a_group_without_writes()
     {
         // Each partition gets a queue, also the one that is asked before the routes are known.
@@ -59,7 +59,7 @@ public sealed class QueueApiTests : IAsyncLifetime
         Assert.All((await ListAsync(100)).SelectMany(page => page.Queues), queue => Assert.InRange(queue.OldestWaitMs, 3_600_000, 7_200_000));
     }
 
-    [Fact]
+    [SkippableFact]
     public async Task A_page_ends_among_other_keys_and_the_first_one_has_the_queues_without_a_tag()
     {
         // Such keys end a query after 32, and others after 10,000.
@@ -70,7 +70,7 @@ public sealed class QueueApiTests : IAsyncLifetime
         Assert.Equal(["mail", "eu{1}"], (await ListAsync(100)).Select(page => Assert.Single(page.Queues).Name));
     }
 
-    [Fact]
+    [SkippableFact]
     public async Task Pages_have_each_message_once_with_the_beginning_of_its_value()
     {
         var (queue, huge) = (Orders.Queue("a/b%2F"), new string('€', 400_000));
@@ -88,7 +88,7 @@ public sealed class QueueApiTests : IAsyncLifetime
         Assert.Equal(["", "m0"], (await ReadAsync<MessageList>("GET", $"/a%2Fb%252F?limit=2&after={first.Next}")).Messages.Select(m => m.Value));
     }
 
-    [Fact]
+    [SkippableFact]
     public async Task A_number_without_a_value_is_left_out_and_damaged_messages_can_be_seen_and_discarded()
     {
         await _node.PutHashAsync("{q}:dead:messages", ("value:a", "\xFF"), ("state:a", "junk"), ("value:z", "z"));
@@ -100,7 +100,7 @@ public sealed class QueueApiTests : IAsyncLifetime
         Assert.Equal(2, Assert.Single((await ReadAsync<QueueList>("GET", "?after=")).Queues).Dead);
     }
 
-    [Fact]
+    [SkippableFact]
     public async Task Wrong_requests_change_nothing()
     {
         await Orders.Queue("q").DeadLetters.EnqueueAsync("d");
@@ -114,7 +114,7 @@ public sealed class QueueApiTests : IAsyncLifetime
         Assert.Equal(1, (await ReadAsync<RetryResponse>("POST", "/q/retry")).Retried);
     }
 
-    [Fact]
+    [SkippableFact]
     public async Task Below_the_feature_level_each_route_says_so()
     {
         await using var old = await HttpNode.StartAsync();
@@ -125,7 +125,7 @@ public sealed class QueueApiTests : IAsyncLifetime
         }
     }
 
-    [Fact]
+    [SkippableFact]
     public async Task The_commands_list_peek_and_retry()
     {
         foreach (var value in new[] { "a\tb", "second" })

@@ -36,7 +36,7 @@ public sealed partial class OtlpExportTests : IDisposable
         Directory.Delete(_directory, recursive: true);
     }
 
-    [Fact]
+    [SkippableFact]
     public async Task A_collector_gets_metrics_and_traces_as_the_standard_variables_say()
     {
         await using var collector = await FakeCollector.StartAsync();
@@ -64,7 +64,7 @@ public sealed partial class OtlpExportTests : IDisposable
     }
 
     /// <summary>Many collectors take either metrics or traces. Then one of them succeeds each time, and the other one fails.</summary>
-    [Fact]
+    [SkippableFact]
     public async Task A_collector_that_takes_metrics_alone_causes_one_warning()
     {
         await using var collector = await FakeCollector.StartAsync(refused: "/v1/traces");
@@ -86,7 +86,7 @@ public sealed partial class OtlpExportTests : IDisposable
         Assert.Contains("/v1/traces: ", message, StringComparison.Ordinal);
     }
 
-    [Theory]
+    [SkippableTheory]
     [InlineData("grpc")]
     [InlineData("http/protobuf")]
     public async Task A_collector_that_rejects_a_part_of_the_data_causes_one_warning(string protocol)
@@ -111,7 +111,7 @@ public sealed partial class OtlpExportTests : IDisposable
     }
 
     /// <summary>The default of OpenTelemetry is 2,000 series for a metric.</summary>
-    [Fact]
+    [SkippableFact]
     public async Task A_hundred_tenants_with_twenty_commands_and_their_errors_keep_their_series()
     {
         await using var collector = await FakeCollector.StartAsync();
@@ -134,7 +134,7 @@ public sealed partial class OtlpExportTests : IDisposable
         Assert.InRange(body.Length / (100 * 40) * OtlpExport.MaxSeries, 0, 4 << 20);
     }
 
-    [Fact]
+    [SkippableFact]
     public async Task The_warning_says_why_a_connection_with_TLS_failed()
     {
         await using var collector = await FakeCollector.StartAsync();
@@ -144,7 +144,7 @@ public sealed partial class OtlpExportTests : IDisposable
         await StopAsync(node);
     }
 
-    [Fact]
+    [SkippableFact]
     public async Task A_node_without_its_collector_warns_once_and_works()
     {
         var node = Start($"http://127.0.0.1:{FreePorts.Take()}", ("OTEL_METRIC_EXPORT_INTERVAL", "20"),
