@@ -41,7 +41,7 @@ internal sealed class Watchdog : IDisposable
 
     private static readonly TimeSpan EndTime = TimeSpan.FromSeconds(1);
 
-    private readonly IDisposable? _job;
+    private readonly JobObject? _job;
     private readonly Process? _shell;
 
     /// <summary>Null after the warning, and after the command's end.</summary>
@@ -77,7 +77,8 @@ internal sealed class Watchdog : IDisposable
     public void Dispose()
     {
         Volatile.Write(ref _warnings, null);
-        _job?.Dispose();
+        if (OperatingSystem.IsWindows())
+            _job?.Dispose();
         WriteLine("done");
         Shell.CloseInput(_shell);
         _shell?.WaitForExit(EndTime);
