@@ -339,6 +339,9 @@ public sealed class FasterStateStore : IStateStore
     /// <inheritdoc cref="IGroupState.PrefetchQueued"/>
     internal void PrefetchQueued() => _prefetcher?.PrefetchQueued();
 
+    /// <summary>Begins to read an immutable range of the log.</summary>
+    internal LogScan Scan(long from, long to) => new(_kv.Log, _device.Epoch, from, to);
+
     /// <summary>Removes an existing record.</summary>
     internal unsafe void Delete(StoreSpace space, ReadOnlySpan<byte> key)
     {

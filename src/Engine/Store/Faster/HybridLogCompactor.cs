@@ -65,7 +65,7 @@ internal sealed class HybridLogCompactor(
     private volatile bool _isStopped;
 
     // Scans consecutive pages that contain live records. Null between two scans. Used by the reading thread during a read.
-    private IFasterScanIterator<SpanByte, SpanByte>? _scan;
+    private LogScan? _scan;
     private HashSet<Incarnation> _spaces = [];
     private bool _hasMuchNewGarbage;
     private Exception? _error;
@@ -248,37 +248,24 @@ internal sealed class HybridLogCompactor(
     /// </summary>
     private void ReadRecords(long from, long to, long enough)
     {
-        using var slot = EpochSlot.Hold();
         try
         {
-            _scan ??= log.Scan(from, to, ScanBufferingMode.SinglePageBuffering);
+            _scan ??= store.Scan(from, to);
             while (_records.Length < enough)
             {
-                var inMemoryFrom = Math.Max(_scan.NextAddress, log.HeadAddress);
-                var next = _scan.NextAddress;
-                var hasRecord = _scan.GetNext(out var info);
-                // A scan enters the epoch without a barrier, so a page that left the memory meanwhile may have been read as zeros.
-                Volatile.ReadBarrier();
-                if (inMemoryFrom < Math.Min(_scan.NextAddress, log.HeadAddress))
-                {
-                    _scan.Dispose();
-                    _scan = log.Scan(next, to, ScanBufferingMode.SinglePageBuffering);
-                    continue;
-                }
-
-                if (!hasRecord)
+                if (!_scan.MoveNext(out var info))
                 {
                     _scan.Dispose();
                     _scan = null;
                     break;
                 }
 
-                var key = _scan.GetKey().AsReadOnlySpan();
+                var key = _scan.Key;
                 if (info.Tombstone || !_spaces.Contains(Incarnation.Read(key)))
                     continue;
-                var value = _scan.GetValue().AsReadOnlySpan();
+                var value = _scan.Value;
                 var head = _records.GetSpan(RecordHead);
-                BinaryPrimitives.WriteInt64LittleEndian(head, _scan.CurrentAddress);
+                BinaryPrimitives.WriteInt64LittleEndian(head, _scan.Address);
                 BinaryPrimitives.WriteInt32LittleEndian(head[8..], key.Length);
                 BinaryPrimitives.WriteInt32LittleEndian(head[12..], value.Length);
                 _records.Advance(RecordHead);

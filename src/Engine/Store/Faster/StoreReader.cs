@@ -37,6 +37,7 @@ internal sealed unsafe class StoreReader : IDisposable
         while (true)
         {
             var result = Prepare(value, skipsImmutable);
+            using (EpochSlot.Hold())
             using (new EpochScope(this))
             {
                 if (_session.UnsafeContext.Read(ref stored, ref input, ref result).IsPending)
@@ -88,6 +89,7 @@ internal sealed unsafe class StoreReader : IDisposable
         SetStartAddress(ref options, address);
         var input = default(Empty);
         var result = Prepare(value);
+        using (EpochSlot.Hold())
         using (new EpochScope(this))
         {
             if (_session.UnsafeContext.ReadAtAddress(ref input, ref result, ref options).IsPending)
@@ -144,12 +146,10 @@ internal sealed unsafe class StoreReader : IDisposable
     private readonly ref struct EpochScope
     {
         private readonly StoreReader _reader;
-        private readonly EpochSlot _slot;
 
         public EpochScope(StoreReader reader)
         {
             _reader = reader;
-            _slot = EpochSlot.Hold();
             reader._session.UnsafeContext.BeginUnsafe();
             MemoryOrder.FullBarrier();
         }
@@ -158,7 +158,6 @@ internal sealed unsafe class StoreReader : IDisposable
         {
             Volatile.ReadBarrier();
             _reader._session.UnsafeContext.EndUnsafe();
-            _slot.Dispose();
         }
     }
 

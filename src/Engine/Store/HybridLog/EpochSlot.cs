@@ -31,7 +31,7 @@ internal readonly ref struct EpochSlot(bool isOutermost)
         return true;
     }
 
-    /// <summary>Frees the slot, for example before a wait: a process has only 128. False if the thread had none.</summary>
+    /// <summary>Frees the slot, for example before a wait: the table is small. False if the thread had none.</summary>
     public static bool TryRelease()
     {
         if (X86Base.IsSupported || !s_isHeld)

@@ -122,6 +122,9 @@ internal sealed unsafe class HybridLogDevice : StorageDeviceBase
     /// <summary>Damage that a scan has met; null if there is none. FASTER takes the page for an empty one.</summary>
     public StoreDamagedException? ScanDamage => Volatile.Read(ref _scanDamage);
 
+    /// <summary>The epoch of the FASTER instance that uses this device.</summary>
+    public LightEpoch Epoch => epoch;
+
     /// <summary>
     /// Returns the damage that reads of records by this thread have met since the last call; null if there was none. FASTER finds no record
     /// behind a damaged block.
