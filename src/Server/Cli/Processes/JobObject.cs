@@ -13,7 +13,7 @@ namespace RaftKv.Server.Cli.Processes;
 internal sealed partial class JobObject : IDisposable
 {
     private const int ExtendedLimitInformation = 9;
-    private const uint KillOnJobClose = 0x2000;
+    private const uint KillOnJobClose = 0x2000, AllowBreakaway = 0x800;
     private const nint CurrentProcess = -1;
 
     private readonly SafeWaitHandle _job = Create(0, 0);
@@ -36,7 +36,7 @@ internal sealed partial class JobObject : IDisposable
     public void Dispose()
     {
         // Closing a job that still has its limit would kill this process.
-        if (TrySetLimits(0))
+        if (TrySetLimits(AllowBreakaway))
             _job.Dispose();
         else
             _job.SetHandleAsInvalid();

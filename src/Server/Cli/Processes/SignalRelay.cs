@@ -9,11 +9,17 @@ namespace RaftKv.Server.Cli.Processes;
 /// </summary>
 internal sealed partial class SignalRelay : IDisposable
 {
-    private const int Interrupt = 2, HangUp = 1, Terminate = 15, StopProcess = 19;
+    private const int Interrupt = 2, HangUp = 1, Terminate = 15;
+
+    private static readonly int StopProcess = OperatingSystem.IsLinux() ? 19 : 17;
+
+    /// <summary>Windows ends a process five seconds after its console was closed, or as soon as the handler of that event returns.</summary>
+    private static readonly TimeSpan TimeToClose = TimeSpan.FromSeconds(4);
 
     private readonly Lock _gate = new();
     private readonly CancellationTokenSource _ended;
     private readonly PosixSignalRegistration[] _registrations;
+    private readonly TaskCompletionSource _disposed = new();
     private Process? _command;
     private InterruptProbe? _probe;
     private Task _interrupting = Task.CompletedTask;
@@ -28,6 +34,9 @@ internal sealed partial class SignalRelay : IDisposable
             PosixSignalRegistration.Create(PosixSignal.SIGTERM, signal => OnSignal(signal, Terminate)),
             PosixSignalRegistration.Create(PosixSignal.SIGHUP, signal => OnSignal(signal, HangUp)),
         ];
+        // Ctrl-Break.
+        if (OperatingSystem.IsWindows())
+            _registrations = [.. _registrations, PosixSignalRegistration.Create(PosixSignal.SIGQUIT, signal => OnSignal(signal, Interrupt))];
     }
 
     /// <summary>Cancelled by a signal before the command's start.</summary>
@@ -54,6 +63,7 @@ internal sealed partial class SignalRelay : IDisposable
 
     public void Dispose()
     {
+        _disposed.TrySetResult();
         Array.ForEach(_registrations, r => r.Dispose());
         _probe?.Dispose();
         _ended.Dispose();
@@ -65,6 +75,13 @@ internal sealed partial class SignalRelay : IDisposable
     private void OnSignal(PosixSignalContext signal, int number)
     {
         signal.Cancel = true;
+        Forward(number);
+        if (OperatingSystem.IsWindows() && number != Interrupt)
+            _disposed.Task.Wait(TimeToClose);
+    }
+
+    private void Forward(int number)
+    {
         lock (_gate)
         {
             if (_command is null)
