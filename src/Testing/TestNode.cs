@@ -20,7 +20,7 @@ namespace RaftKv.Testing;
 /// <summary>A node of a <see cref="TestCluster"/>, with a disk in memory that survives the node.</summary>
 public sealed class TestNode
 {
-    /// <summary>Maximum time for entries of the test cluster itself, whatever timeout the test has chosen for requests.</summary>
+    /// <summary>Time for entries of the test cluster itself, if the test has chosen a shorter timeout for requests.</summary>
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
 
     private readonly RaftKvOptions _options;
@@ -167,7 +167,7 @@ public sealed class TestNode
         Node.Executor,
         new PartitionRoute(group, 0),
         OperationKind.Write,
-        Patience,
+        _options.RequestTimeout > Patience ? _options.RequestTimeout : Patience,
         RenewLocksCommand.EncodeEmpty,
         static operation =>
         {
