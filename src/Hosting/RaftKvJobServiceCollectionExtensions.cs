@@ -138,7 +138,8 @@ public static class RaftKvJobServiceCollectionExtensions
         ArgumentNullException.ThrowIfNull(timeZone);
         if (!TimeZoneInfo.TryFindSystemTimeZoneById(timeZone, out var zone))
             throw new ArgumentException(
-                $"This machine has no time zone '{timeZone}'. Use an id such as Europe/Berlin or UTC; a container may need the package tzdata.",
+                $"This machine has no time zone '{timeZone}'. Use an id such as Europe/Berlin or UTC; a container may need the package tzdata."
+                + (OperatingSystem.IsWindows() ? " With InvariantGlobalization, use an id of Windows, such as W. Europe Standard Time." : ""),
                 nameof(timeZone));
         try
         {
