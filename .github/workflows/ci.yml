@@ -31,7 +31,9 @@ jobs:
           global-json-file: global.json
       - run: dotnet test RaftKv.sln -c Release
       - name: Programs built from the packages
-        run: dotnet test tests/Jepsenish -c Release --no-build --filter "FullyQualifiedName~Platforms.NativeTests"
+        run: >-
+          dotnet test tests/Jepsenish -c Release --no-build --filter "FullyQualifiedName~Platforms.NativeTests"
+          -- RunConfiguration.TreatNoTestsAsError=true
 
   # The gate for each change, and the soak at night or on request. Both install Debian's packages as root.
   full:

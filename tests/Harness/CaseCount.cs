@@ -10,9 +10,10 @@ public static class CaseCount
         int.TryParse(Environment.GetEnvironmentVariable("RAFTKV_CASES"), NumberStyles.None, CultureInfo.InvariantCulture, out var cases)
         ? cases : byDefault;
 
-    /// <summary>Returns the seeds of a test that judges all cases together: 1, 2 and so on, or the one in RAFTKV_SEED.</summary>
+    /// <summary>Returns the seeds of a test that judges all cases together: from 1 or RAFTKV_SEED_FROM on, or the one in RAFTKV_SEED.</summary>
     public static IEnumerable<ulong> Seeds(int byDefault) =>
-        ulong.TryParse(Environment.GetEnvironmentVariable("RAFTKV_SEED"), NumberStyles.None, CultureInfo.InvariantCulture, out var seed)
-            ? [seed]
-            : Enumerable.Range(1, Or(byDefault)).Select(i => (ulong)i);
+        Read("RAFTKV_SEED") is { } seed ? [seed] : Enumerable.Range(0, Or(byDefault)).Select(i => (Read("RAFTKV_SEED_FROM") ?? 1) + (ulong)i);
+
+    private static ulong? Read(string variable) =>
+        ulong.TryParse(Environment.GetEnvironmentVariable(variable), NumberStyles.None, CultureInfo.InvariantCulture, out var seed) ? seed : null;
 }
