@@ -27,6 +27,7 @@ public sealed class MemoryExecutor : IOperationExecutor, IDisposable
     private readonly List<Operation> _parked = [];
     private readonly Thread? _thread;
     private readonly bool _manual;
+    private readonly long _createdAt = Environment.TickCount64;
     private volatile bool _stopping;
     private ulong _index;
 
@@ -98,7 +99,8 @@ public sealed class MemoryExecutor : IOperationExecutor, IDisposable
     public GroupTime TimeOf(uint group) => group == PartitionRoute.Unknown.Group ? default
         : new(Math.Max(_machine.Time, Time == 0 ? DateTimeOffset.UtcNow.ToUnixTimeMilliseconds() : Time), WallLead);
 
-    public long Now => Environment.TickCount64 * 1_000_000;
+    /// <summary>Stands still in manual mode, where no time may pass between the steps of a test.</summary>
+    public long Now => (_manual ? _createdAt : Environment.TickCount64) * 1_000_000;
 
     public void Submit(Operation operation)
     {

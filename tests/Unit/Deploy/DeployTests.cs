@@ -49,7 +49,7 @@ public class DeployTests
             Assert.Equal($"{name}", options.NodeName);
             Assert.Equal(nodes.Select(s => $"{s.Key}={s.Key}:7001"), options.Members.Select(m => $"{m.Name}={m.Address}"));
             Assert.Equal($"{name}:{options.DataDirectory}", $"{service["volumes"][0]}");
-            Assert.Equal($"secret:{Path.GetDirectoryName(options.ClusterSecretFile)}:ro", $"{service["volumes"][1]}");
+            Assert.Equal($"secret:{Path.GetDirectoryName(options.ClusterSecretFile)!.Replace('\\', '/')}:ro", $"{service["volumes"][1]}");
             Assert.Contains($"> {options.ClusterSecretFile}", $"{file["services"]["secret"]["command"][2]}", StringComparison.Ordinal);
             Assert.True(((YamlMappingNode)file["volumes"]).Children.ContainsKey(name));
         }
@@ -88,7 +88,7 @@ public class DeployTests
         Assert.Equal(($"dns:{peers}:{ports["peers"]}", $"{set["spec"]["replicas"]}"), (options.Join, $"{options.ExpectedNodes}"));
         Assert.Equal(($"*:{ports["peers"]}", $"*:{ports["resp"]}", $"*:{ports["http"]}"), (options.ListenAddress, host.Resp, host.Http));
         Assert.Equal(options.DataDirectory, $"{container["volumeMounts"][0]["mountPath"]}");
-        Assert.Equal(Path.GetDirectoryName(options.ClusterSecretFile), $"{container["volumeMounts"][1]["mountPath"]}");
+        Assert.Equal(Path.GetDirectoryName(options.ClusterSecretFile)!.Replace('\\', '/'), $"{container["volumeMounts"][1]["mountPath"]}");
 
         // Together: no node is ready before all of them have met.
         Assert.Equal("Parallel", $"{set["spec"]["podManagementPolicy"]}");

@@ -143,8 +143,8 @@ public sealed class KeyRingTests
         _files.FlipBit(Directory + "/keys", 500);
         var damaged = Assert.Throws<MasterKeyException>(() => Open(First));
 
-        Assert.StartsWith("/data/keys belongs to another data directory; ", other.Message, StringComparison.Ordinal);
-        Assert.StartsWith("/data/keys is damaged, ", damaged.Message, StringComparison.Ordinal);
+        Assert.StartsWith($"{Path.Combine(Directory, "keys")} belongs to another data directory; ", other.Message, StringComparison.Ordinal);
+        Assert.StartsWith($"{Path.Combine(Directory, "keys")} is damaged, ", damaged.Message, StringComparison.Ordinal);
     }
 
     private byte[] FileWithKeys(int count)

@@ -8,6 +8,8 @@ namespace RaftKv.Tests.Unit.Groups;
 
 public sealed class DataDirectoryTests
 {
+    private static readonly string Home = Path.GetFullPath("/data/n1");
+
     private readonly MemoryFiles _files = new();
     private readonly MemoryLocks _locks = new();
 
@@ -19,7 +21,7 @@ public sealed class DataDirectoryTests
             Assert.True(created.IsNew);
             Assert.Equal((77UL, 1UL, "n1", 1000UL, false),
                 (created.Identity.Cluster, created.Identity.Number, created.Identity.Name, created.Identity.Incarnation, created.Identity.IsFinal));
-            Assert.Equal("/data/n1/store-3", created.StorePath(3));
+            Assert.Equal(PathOf("store-3"), created.StorePath(3));
             created.MakeFinal(created.Identity with { IsFinal = true, Cluster = 78 });
         }
 
@@ -38,11 +40,11 @@ public sealed class DataDirectoryTests
     public void A_directory_without_a_final_identity_is_emptied_and_used_by_the_next_start()
     {
         Open(Request() with { Groups = 16, ClusterName = "typo" }).Dispose();
-        _files.CreateDirectory("/data/n1/wal");
-        _files.CreateDirectory("/data/n1/store-0");
-        _files["/data/n1/wal/1.log"] = [1];
-        _files["/data/n1/store-0/manifest"] = [1];
-        _files["/data/n1/peers"] = [1];
+        _files.CreateDirectory(PathOf("wal"));
+        _files.CreateDirectory(PathOf("store-0"));
+        _files[PathOf("wal/1.log")] = [1];
+        _files[PathOf("store-0/manifest")] = [1];
+        _files[PathOf("peers")] = [1];
         using var opened = Open(Request() with
         {
             Name = "n2",
@@ -57,7 +59,7 @@ public sealed class DataDirectoryTests
             (opened.Identity.Name, opened.Identity.Number, opened.Identity.Founders, opened.Identity.Cluster, opened.Identity.Groups,
             opened.Identity.ClusterName, opened.Identity.Incarnation));
         Assert.Equal(2, opened.Stores);
-        Assert.Equal(["identity"], _files.List("/data/n1"));
+        Assert.Equal(["identity"], _files.List(Home));
     }
 
     /// <summary>With the starts of its former peers, the node would make the members of a new cluster take themselves for old copies.</summary>
@@ -72,10 +74,10 @@ public sealed class DataDirectoryTests
         }
 
         foreach (var name in "peers groups clocks keys starts.tmp".Split(' '))
-            _files[$"/data/n1/{name}"] = [1];
+            _files[PathOf(name)] = [1];
         using var opened = Open();
         Assert.Equal((true, 2000UL), (opened.IsNew, opened.Identity.Incarnation));
-        Assert.Equal(["identity"], _files.List("/data/n1"));
+        Assert.Equal(["identity"], _files.List(Home));
     }
 
     [Fact]
@@ -98,9 +100,9 @@ public sealed class DataDirectoryTests
         else
             Open().Dispose();
         var steps = _files.Steps;
-        Assert.Equal(isFinal ? "n1" : null, DataDirectory.Identify(_files, "/data/n1")?.Name);
-        Assert.Equal(isFinal, DataDirectory.IsFounded(_files, "/data/n1"));
-        Assert.Equal(isFinal ? "n1:7001" : "127.0.0.1:0", NodeStarter.LastAddress(_files, "/data/n1", "n1"));
+        Assert.Equal(isFinal ? "n1" : null, DataDirectory.Identify(_files, Home)?.Name);
+        Assert.Equal(isFinal, DataDirectory.IsFounded(_files, Home));
+        Assert.Equal(isFinal ? "n1:7001" : "127.0.0.1:0", NodeStarter.LastAddress(_files, Home, "n1"));
         Assert.Equal(steps, _files.Steps);
     }
 
@@ -124,7 +126,7 @@ public sealed class DataDirectoryTests
     public void Another_nodes_directory_is_refused_by_name_also_with_another_list_of_nodes()
     {
         Found();
-        AssertRefused("data directory /data/n1 belongs to node n1, not to node n2", Request() with { Name = "n2" });
+        AssertRefused($"data directory {Home} belongs to node n1, not to node n2", Request() with { Name = "n2" });
         AssertRefused("belongs to node n1, not to node n7", Request() with { Name = "n7", Members = Nodes("n7") });
     }
 
@@ -215,22 +217,22 @@ public sealed class DataDirectoryTests
     public void A_directory_whose_list_of_members_is_missing_or_damaged_is_refused()
     {
         Found();
-        var good = _files["/data/n1/members"];
+        var good = _files[PathOf("members")];
         for (var bit = 0; bit < good.Length * 8; bit++)
         {
             var bad = good.ToArray();
             bad[bit / 8] ^= (byte)(1 << (bit % 8));
-            _files["/data/n1/members"] = bad;
-            AssertRefused("the file 'members' of data directory /data/n1 is damaged");
+            _files[PathOf("members")] = bad;
+            AssertRefused($"the file 'members' of data directory {Home} is damaged");
         }
 
         for (var length = 0; length < good.Length; length++)
         {
-            _files["/data/n1/members"] = good[..length];
+            _files[PathOf("members")] = good[..length];
             AssertRefused("is damaged");
         }
 
-        _files.DeleteFile("/data/n1/members");
+        _files.DeleteFile(PathOf("members"));
         AssertRefused("it is gone");
     }
 
@@ -247,10 +249,10 @@ public sealed class DataDirectoryTests
     [Fact]
     public void The_lost_and_found_directory_of_a_new_file_system_is_ignored()
     {
-        _files.CreateDirectory("/data/n1/lost+found");
+        _files.CreateDirectory(PathOf("lost+found"));
         Found(Request());
         Found(Request());
-        Assert.Contains("lost+found", _files.List("/data/n1"));
+        Assert.Contains("lost+found", _files.List(Home));
     }
 
     [Fact]
@@ -260,8 +262,8 @@ public sealed class DataDirectoryTests
         AssertRefused("belongs to the cluster named 'blue', not to one named 'green'",
             Request() with { ClusterName = "green" });
         Found(Request() with { ClusterName = null });
-        _files.DeleteFile("/data/n1/identity");
-        _files.DeleteFile("/data/n1/members");
+        _files.DeleteFile(PathOf("identity"));
+        _files.DeleteFile(PathOf("members"));
         Found();
         AssertRefused("belongs to a cluster without a name, not to one named 'green'",
             Request() with { ClusterName = "green" });
@@ -270,10 +272,10 @@ public sealed class DataDirectoryTests
     [Fact]
     public void A_directory_with_foreign_files_is_refused_and_not_changed()
     {
-        _files.CreateDirectory("/data/n1");
-        _files["/data/n1/holiday.jpg"] = [1, 2, 3];
+        _files.CreateDirectory(Home);
+        _files[PathOf("holiday.jpg")] = [1, 2, 3];
         AssertRefused("holds 'holiday.jpg'");
-        Assert.Equal(["holiday.jpg"], _files.List("/data/n1"));
+        Assert.Equal(["holiday.jpg"], _files.List(Home));
         Assert.Empty(_locks.Taken);
     }
 
@@ -281,22 +283,22 @@ public sealed class DataDirectoryTests
     public void Each_flipped_bit_of_the_identity_is_reported_as_damage_not_as_a_later_version()
     {
         Found();
-        var good = _files["/data/n1/identity"];
+        var good = _files[PathOf("identity")];
         for (var bit = 0; bit < good.Length * 8; bit++)
         {
             var bad = good.ToArray();
             bad[bit / 8] ^= (byte)(1 << (bit % 8));
-            _files["/data/n1/identity"] = bad;
+            _files[PathOf("identity")] = bad;
             AssertRefused("is damaged");
         }
 
         for (var length = 0; length < good.Length; length++)
         {
-            _files["/data/n1/identity"] = good[..length];
+            _files[PathOf("identity")] = good[..length];
             AssertRefused("is damaged");
         }
 
-        _files["/data/n1/identity"] = new byte[1 << 20];
+        _files[PathOf("identity")] = new byte[1 << 20];
         AssertRefused("is damaged");
     }
 
@@ -304,10 +306,10 @@ public sealed class DataDirectoryTests
     public void A_later_format_is_refused_as_such()
     {
         Found();
-        var bytes = _files["/data/n1/identity"];
+        var bytes = _files[PathOf("identity")];
         bytes[8] = 4;
         BitConverter.TryWriteBytes(bytes.AsSpan(bytes.Length - 4), RaftKv.Engine.Io.Crc32C.Compute(bytes.AsSpan(..^4)));
-        AssertRefused("/data/n1/identity has format version 4; "
+        AssertRefused($"{PathOf("identity")} has format version 4; "
             + "this program reads versions 2 to 3: start the version of RaftKv that wrote the file, or a later one");
     }
 
@@ -320,10 +322,10 @@ public sealed class DataDirectoryTests
         for (var failAt = 1; failAt <= steps; failAt++)
         {
             var files = new MemoryFiles { FailAtStep = failAt };
-            Assert.Throws<IOException>(() => DataDirectory.Open(files, new MemoryLocks(), "/data/n1", Request()));
+            Assert.Throws<IOException>(() => DataDirectory.Open(files, new MemoryLocks(), Home, Request()));
             files.CutPower();
-            var isClaimed = files.FileExists("/data/n1/identity");
-            using var opened = DataDirectory.Open(files, new MemoryLocks(), "/data/n1", Request() with { FreshIncarnation = 2000 });
+            var isClaimed = files.FileExists(PathOf("identity"));
+            using var opened = DataDirectory.Open(files, new MemoryLocks(), Home, Request() with { FreshIncarnation = 2000 });
             Assert.True(opened.IsNew);
             Assert.Equal(isClaimed ? 1000UL : 2000UL, opened.Identity.Incarnation);
         }
@@ -335,11 +337,11 @@ public sealed class DataDirectoryTests
         for (var (failAt, failed) = (1, true); failed; failAt++)
         {
             var files = new MemoryFiles();
-            using var claimed = DataDirectory.Open(files, new MemoryLocks(), "/data/n1", Request());
+            using var claimed = DataDirectory.Open(files, new MemoryLocks(), Home, Request());
             files.FailAtStep = files.Steps + failAt;
             failed = Record.Exception(() => claimed.MakeFinal(claimed.Identity with { IsFinal = true })) is IOException;
             files.CutPower();
-            using var opened = DataDirectory.Open(files, new MemoryLocks(), "/data/n1", Request() with { FreshIncarnation = 2000 });
+            using var opened = DataDirectory.Open(files, new MemoryLocks(), Home, Request() with { FreshIncarnation = 2000 });
             Assert.Equal(1000UL, opened.Identity.Incarnation);
             Assert.True(failed || !opened.IsNew);
         }
@@ -403,7 +405,9 @@ public sealed class DataDirectoryTests
         return directory.Identity.Groups;
     }
 
-    private DataDirectory Open(DataDirectoryRequest? request = null) => DataDirectory.Open(_files, _locks, "/data/n1", request ?? Request());
+    private static string PathOf(string name) => Path.GetFullPath(name, Home);
+
+    private DataDirectory Open(DataDirectoryRequest? request = null) => DataDirectory.Open(_files, _locks, Home, request ?? Request());
 
     private void AssertRefused(string sentence, DataDirectoryRequest? request = null)
     {

@@ -11,7 +11,7 @@ namespace RaftKv.Tests.Unit.Groups;
 /// <summary>A data directory and the master keys with which a node is started.</summary>
 public sealed class EncryptedDirectoryTests
 {
-    private const string Home = "/data";
+    private static readonly string Home = Path.GetFullPath("/data");
 
     private static readonly MasterKey Key = MasterKey.Parse(MasterKey.CreateText(), "key file k");
     private static readonly WalIdentity Log = new(Guid.Empty, 1);
@@ -24,7 +24,7 @@ public sealed class EncryptedDirectoryTests
         Found(Key);
         var before = Content();
 
-        AssertRefused(null, "data directory /data is encrypted: start the node with its master key, by --key-file FILE or the variable RAFTKV_KEY");
+        AssertRefused(null, $"data directory {Home} is encrypted: start the node with its master key, by --key-file FILE or the variable RAFTKV_KEY");
         AssertRefused(MasterKey.Parse(MasterKey.CreateText(), "the variable RAFTKV_KEY"), "and the variable RAFTKV_KEY has ");
         Assert.Equal(before, Content());
         Assert.NotNull(Open(Key));
@@ -35,7 +35,7 @@ public sealed class EncryptedDirectoryTests
     {
         Found(null);
 
-        AssertRefused(Key, "data directory /data is not encrypted, and the node was started with key file k: ");
+        AssertRefused(Key, $"data directory {Home} is not encrypted, and the node was started with key file k: ");
         Assert.Null(Open(null));
     }
 
@@ -45,13 +45,13 @@ public sealed class EncryptedDirectoryTests
         Found(Key);
         var keys = _files.ReadAll(Home + "/keys");
         _files.FlipBit(Home + "/keys", 500);
-        AssertRefused(Key, "/data/keys is damaged, ");
+        AssertRefused(Key, $"{Path.Combine(Home, "keys")} is damaged, ");
         _files.Drop(Home + "/keys");
-        AssertRefused(Key, "data directory /data is encrypted, and its file 'keys' is missing: ");
-        AssertRefused(null, "data directory /data is encrypted, and its file 'keys' is missing: ");
+        AssertRefused(Key, $"data directory {Home} is encrypted, and its file 'keys' is missing: ");
+        AssertRefused(null, $"data directory {Home} is encrypted, and its file 'keys' is missing: ");
 
         KeyRing.Create(_files, Home, Key, owner: 5, () => 0);
-        AssertRefused(Key, "/data/keys belongs to another data directory; ");
+        AssertRefused(Key, $"{Path.Combine(Home, "keys")} belongs to another data directory; ");
         using (var file = _files.Open(Home + "/keys", Engine.Io.OpenMode.Existing))
             file.Write(0, keys);
         Assert.NotNull(Open(Key));

@@ -12,8 +12,8 @@ namespace RaftKv.Tests.Unit.Groups;
 /// </summary>
 public sealed class KilledNodeTests
 {
-    private const string Home = "/data/n1";
-    private const string Peers = Home + "/peers";
+    private static readonly string Home = Path.GetFullPath("/data/n1");
+    private static readonly string Peers = Path.Combine(Home, "peers");
 
     private SimulatedFileSystem _files = new();
 
@@ -63,7 +63,7 @@ public sealed class KilledNodeTests
         {
             _files.FailAtOperation(i, (kind, path) =>
             {
-                renamed |= kind == DeviceOperation.Name && path == $"{Home}/{file}";
+                renamed |= kind == DeviceOperation.Name && path == Path.Combine(Home, file);
                 return renamed && kind == DeviceOperation.Sync ? new IOException($"killed while syncing {path}") : null;
             });
         }

@@ -44,7 +44,7 @@ internal sealed class MemoryFiles : IFileSystem
 
     public bool FileExists(string path) => _names.ContainsKey(path);
 
-    public bool DirectoryExists(string path) => path == "/" || _directories.Contains(path);
+    public bool DirectoryExists(string path) => path == Path.GetPathRoot(path) || _directories.Contains(path);
 
     public void CreateDirectory(string path)
     {
@@ -60,7 +60,7 @@ internal sealed class MemoryFiles : IFileSystem
 
     public void DeleteDirectory(string path)
     {
-        bool IsIn(string name) => name == path || name.StartsWith(path + "/", StringComparison.Ordinal);
+        bool IsIn(string name) => name == path || name.StartsWith(path + Path.DirectorySeparatorChar, StringComparison.Ordinal);
         _directories.RemoveWhere(IsIn);
         foreach (var name in _names.Keys.Where(IsIn).ToList())
             _names.Remove(name);

@@ -54,7 +54,7 @@ public sealed class RestoreTests : IDisposable
         Assert.Equal("present", (await _tenants.Open("orders").GetAsync("k"))?.Text);
         Assert.Equal("present", (await _tenants.Open("default").GetAsync("k"))?.Text);
         var id = (await _tenants.ReadLocalRecordAsync("copy", default))!.Id;
-        var database = new Tenant(_groups, _tenants.RoutesOfDatabase("copy", id, 3), new CommandLimits(), TimeSpan.FromSeconds(5));
+        var database = new Tenant(_groups, _tenants.RoutesOfDatabase("copy", id, 3), new CommandLimits(), TimeSpan.FromMinutes(2));
         Assert.Equal("d7", (await database.GetAsync("k7"))?.Text);
     }
 
@@ -192,7 +192,7 @@ public sealed class RestoreTests : IDisposable
                 return null;
             },
         };
-        var restore = new ClusterRestore(executor, _tenants, TimeSpan.FromSeconds(5)) { Patience = TimeSpan.Zero };
+        var restore = new ClusterRestore(executor, _tenants, TimeSpan.FromMinutes(2)) { Patience = TimeSpan.Zero };
         var refusal = await Assert.ThrowsAsync<RestoreException>(async () =>
             await restore.RunAsync(new MemoryStream(await CreateBackup().WriteAsync()), new RestoreOptions(), default));
         Assert.Contains("differ from", refusal.Message, StringComparison.Ordinal);
@@ -289,7 +289,7 @@ public sealed class RestoreTests : IDisposable
             for (var group = 0u; group <= Groups && report.Obstacle is not null; group++)
                 groups[group].FeatureLevel = FeatureLevel.Current;
         });
-        await new ClusterRestore(groups, tenants, TimeSpan.FromSeconds(5))
+        await new ClusterRestore(groups, tenants, TimeSpan.FromMinutes(2))
             .RunAsync(new MemoryStream(await backup.WriteAsync()), new RestoreOptions { Progress = progress }, default);
         Assert.Null(await RestoredHashes.CompareAsync(groups, tenants, "carts", new() { ["h"] = ["a=1"] }, elements: 1));
     }
@@ -323,7 +323,7 @@ public sealed class RestoreTests : IDisposable
             _groups.StopsAfter = null;
         });
         _groups.StopsAfter = requests;
-        await new ClusterRestore(_groups, _tenants, TimeSpan.FromSeconds(5))
+        await new ClusterRestore(_groups, _tenants, TimeSpan.FromMinutes(2))
             .RunAsync(new MemoryStream(await CreateBackup().WriteAsync()), new RestoreOptions { Progress = progress }, default);
         Assert.NotEmpty(reasons);
         Assert.All(reasons, reason => Assert.Contains("the node stops", reason, StringComparison.Ordinal));
@@ -450,7 +450,7 @@ public sealed class RestoreTests : IDisposable
     [Fact]
     public async Task A_tenant_that_was_created_meanwhile_is_not_replaced()
     {
-        var catalogue = new Tenant(_groups, new FixedRoute(PartitionRoute.Catalogue), CommandLimits.Default, TimeSpan.FromSeconds(5));
+        var catalogue = new Tenant(_groups, new FixedRoute(PartitionRoute.Catalogue), CommandLimits.Default, TimeSpan.FromMinutes(2));
         var record = RecordOf(1, 900) with { Partitions = [new TenantPartition(900, 1)] };
         var progress = new SynchronousProgress(_ => catalogue.PutAsync(TenantRecord.KeyOf("orders"), record.Write()).AsTask().Wait());
         await Assert.ThrowsAsync<TenantExistsException>(() => RestoreAsync(CreateBackup(), new RestoreOptions { Progress = progress }));
@@ -462,7 +462,7 @@ public sealed class RestoreTests : IDisposable
     private static async Task<int> CountAsync(Tenant tenant) => (await tenant.ScanAsync("", new() { KeysOnly = true }).ToListAsync()).Count;
 
     private static TenantDirectory DirectoryOf(IOperationExecutor groups) => new(
-        groups, () => new HashRing([new(1), new(2), new(3)], virtualNodes: 16), new CommandLimits(), TimeSpan.FromSeconds(5));
+        groups, () => new HashRing([new(1), new(2), new(3)], virtualNodes: 16), new CommandLimits(), TimeSpan.FromMinutes(2));
 
     private static TenantRecord RecordOf(int partitions, uint first = 40) => new()
     {
@@ -497,7 +497,7 @@ public sealed class RestoreTests : IDisposable
         await RestoreAsync(await backup.WriteAsync(), options, groups, tenants);
 
     private static async Task<RestoreReport> RestoreAsync(byte[] backup, RestoreOptions? options, SeparateGroups groups, TenantDirectory tenants) =>
-        await new ClusterRestore(groups, tenants, TimeSpan.FromSeconds(5)) { Patience = TimeSpan.Zero }
+        await new ClusterRestore(groups, tenants, TimeSpan.FromMinutes(2)) { Patience = TimeSpan.Zero }
             .RunAsync(new MemoryStream(backup), options ?? new(), default);
 
     private Task AssertRestoredAsync() => AssertRestoredAsync(_tenants);

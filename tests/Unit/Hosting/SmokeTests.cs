@@ -65,5 +65,9 @@ public sealed class SmokeTests : IDisposable
         Assert.Equal("ada", (await survivor.Queue("orders").TryDequeueAsync())?.Value);
     }
 
-    private static void MakePatient(RaftKvOptions options) => options.RequestTimeout = TimeSpan.FromMinutes(5);
+    private static void MakePatient(RaftKvOptions options)
+    {
+        options.RequestTimeout = TimeSpan.FromMinutes(5);
+        options.ElectionTimeout = TimeSpan.FromSeconds(2);
+    }
 }

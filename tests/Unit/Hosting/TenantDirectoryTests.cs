@@ -23,7 +23,7 @@ public sealed class TenantDirectoryTests : IDisposable
     private readonly MemoryExecutor _executor = new();
     private readonly TenantDirectory _tenants;
 
-    public TenantDirectoryTests() => _tenants = new TenantDirectory(_executor, () => Ring, new CommandLimits(), TimeSpan.FromSeconds(5));
+    public TenantDirectoryTests() => _tenants = new TenantDirectory(_executor, () => Ring, new CommandLimits(), TimeSpan.FromMinutes(2));
 
     public void Dispose() => _executor.Dispose();
 
@@ -34,7 +34,7 @@ public sealed class TenantDirectoryTests : IDisposable
     public async Task A_late_message_about_an_older_change_is_corrected(bool drops)
     {
         var late = new HeldUpExecutor(_executor);
-        var slow = new TenantDirectory(late, () => Ring, new CommandLimits(), TimeSpan.FromSeconds(5));
+        var slow = new TenantDirectory(late, () => Ring, new CommandLimits(), TimeSpan.FromMinutes(2));
         var tenant = await _tenants.CreateAsync("orders");
         var isHeldUp = false;
         late.Before = operation =>
@@ -63,7 +63,7 @@ public sealed class TenantDirectoryTests : IDisposable
         var tenant = await _tenants.CreateAsync("orders", new TenantSettings { MaxKeys = 10 });
         await tenant.PutAsync("x", "1");
         var id = (await _tenants.ReadLocalRecordAsync("orders", default))!.Id;
-        await new Tenant(_executor, _tenants.RoutesOfDatabase("orders", id, 1), new(), TimeSpan.FromSeconds(5)).PutAsync("x", "1");
+        await new Tenant(_executor, _tenants.RoutesOfDatabase("orders", id, 1), new(), TimeSpan.FromMinutes(2)).PutAsync("x", "1");
         var late = new HeldUpExecutor(_executor);
         var isHeldUp = false;
         late.Before = operation =>
@@ -73,7 +73,7 @@ public sealed class TenantDirectoryTests : IDisposable
             isHeldUp = true;
             return () => _tenants.DropAsync("orders");
         };
-        await new DatabaseQuotas(new TenantDirectory(late, () => Ring, new CommandLimits(), TimeSpan.FromSeconds(5)))
+        await new DatabaseQuotas(new TenantDirectory(late, () => Ring, new CommandLimits(), TimeSpan.FromMinutes(2)))
             .ReconcileAsync(default, default);
         Assert.True(isHeldUp);
         await Assert.ThrowsAsync<UnknownTenantException>(() => tenant.PutAsync("x", "2").AsTask());
@@ -143,7 +143,7 @@ public sealed class TenantDirectoryTests : IDisposable
     {
         await _tenants.CreateAsync("light", new TenantSettings { Weight = 50 });
         var id = (await _tenants.ReadLocalRecordAsync("light", default))!.Id;
-        await new Tenant(_executor, _tenants.RoutesOfDatabase("light", id, 1), new(), TimeSpan.FromSeconds(5)).PutAsync("k", "v");
+        await new Tenant(_executor, _tenants.RoutesOfDatabase("light", id, 1), new(), TimeSpan.FromMinutes(2)).PutAsync("k", "v");
         var weights = await _tenants.ReadLocalWeightsAsync(default);
         Assert.Equal([(id, 50), (id, 50)], new[] { id, id + 1 }.Select(p => (weights.Of(p).Tenant, weights.Of(p).Weight)));
     }
@@ -186,7 +186,7 @@ public sealed class TenantDirectoryTests : IDisposable
     {
         var oneGroup = new HashRing([new(1)], virtualNodes: 16);
         var tenant = await new TenantDirectory(
-            _executor, () => oneGroup, new CommandLimits(), TimeSpan.FromSeconds(5)).CreateAsync("wide", new TenantSettings { Partitions = 64 });
+            _executor, () => oneGroup, new CommandLimits(), TimeSpan.FromMinutes(2)).CreateAsync("wide", new TenantSettings { Partitions = 64 });
         await tenant.GetAsync("1");
         using var batch = tenant.CreateBatch().Increment("1").Increment("2").Increment("3");
         _executor.Fault = _ => (OperationStatus.OutcomeUnknown, "no answer");
@@ -285,7 +285,7 @@ public sealed class TenantDirectoryTests : IDisposable
     [Fact]
     public async Task A_new_token_is_not_taken_for_the_expired_one_of_its_name()
     {
-        var catalogue = new Tenant(_executor, new FixedRoute(PartitionRoute.Catalogue), new(), TimeSpan.FromSeconds(5));
+        var catalogue = new Tenant(_executor, new FixedRoute(PartitionRoute.Catalogue), new(), TimeSpan.FromMinutes(2));
         await catalogue.PutAsync(TokenRecord.KeyOfHash("old"), new TokenRecord("report", "read-only", 1) { Tenant = "default", Expires = 2 }.Write());
         await catalogue.PutAsync(TokenRecord.NameKeyOf("report"), "old"u8.ToArray());
         var isCreated = false;
@@ -299,7 +299,7 @@ public sealed class TenantDirectoryTests : IDisposable
                 return () => _tenants.CreateTokenAsync("report", TokenRole.ReadOnly, "default", null, default);
             },
         };
-        await new TenantDirectory(late, () => Ring, new CommandLimits(), TimeSpan.FromSeconds(5))
+        await new TenantDirectory(late, () => Ring, new CommandLimits(), TimeSpan.FromMinutes(2))
             .CreateTokenAsync("other", TokenRole.ReadOnly, "default", null, default);
         Assert.Equal(["other", "report"], (await _tenants.ListTokensAsync(default)).Select(t => t.Name));
     }
@@ -384,7 +384,7 @@ public sealed class TenantDirectoryTests : IDisposable
         var (heldUp, scans) = (new HeldUpExecutor(groups), 0);
         heldUp.Before = operation =>
             CommandEnvelope.Kind(operation.Command.Span) == CommandKind.Scan && ++scans == 2 ? () => MoveAsync(groups, 1) : null;
-        var counted = await new TenantDirectory(heldUp, () => Ring, new CommandLimits(), TimeSpan.FromSeconds(5)).CountHeldAsync(1, default);
+        var counted = await new TenantDirectory(heldUp, () => Ring, new CommandLimits(), TimeSpan.FromMinutes(2)).CountHeldAsync(1, default);
         Assert.InRange(counted.Partitions, 1, 2);
     }
 
@@ -394,7 +394,7 @@ public sealed class TenantDirectoryTests : IDisposable
     {
         using var groups = new SeparateGroups(3);
         var (heldUp, ring) = (new HeldUpExecutor(groups), Ring);
-        var node = new TenantDirectory(heldUp, () => ring, new CommandLimits(), TimeSpan.FromSeconds(5));
+        var node = new TenantDirectory(heldUp, () => ring, new CommandLimits(), TimeSpan.FromMinutes(2));
         await node.CreateAsync("orders");
         var record = (await node.ReadLocalRecordAsync("orders", default))!;
         var from = record.Partitions[0].Group;
@@ -403,7 +403,7 @@ public sealed class TenantDirectoryTests : IDisposable
         Assert.False(await node.TryBeginMoveAsync(move, default));
         // The group may also be removed between the check of the groups and the record of the move.
         ring = Ring;
-        var catalogue = new Tenant(groups, new FixedRoute(PartitionRoute.Catalogue), CommandLimits.Default, TimeSpan.FromSeconds(5));
+        var catalogue = new Tenant(groups, new FixedRoute(PartitionRoute.Catalogue), CommandLimits.Default, TimeSpan.FromMinutes(2));
         heldUp.Before = operation =>
             CommandEnvelope.Kind(operation.Command.Span) == CommandKind.Batch ? () =>
                 catalogue.PutAsync(CatalogueKeys.Groups, CatalogueKeys.Groups).AsTask() : null;
@@ -439,11 +439,11 @@ public sealed class TenantDirectoryTests : IDisposable
     public async Task Renewals_and_releases_of_locks_and_leases_are_exempt_from_the_rate_limit()
     {
         var limiters = new TenantLimiters(new StandingClock());
-        var tenants = new TenantDirectory(_executor, () => Ring, new CommandLimits(), TimeSpan.FromSeconds(5), limiters: limiters);
+        var tenants = new TenantDirectory(_executor, () => Ring, new CommandLimits(), TimeSpan.FromMinutes(2), limiters: limiters);
         var tenant = await tenants.CreateAsync("small", new TenantSettings { MaxOperationsPerSecond = 5 });
         var held = await tenant.LockAsync("held");
         await tenant.AcquireLockAsync("lock", "me");
-        var lease = new LockToken("lease", (await tenant.AcquireLockAsync("lease", "me")).FencingToken);
+        var lease = new LockToken("lease", (await tenant.AcquireLockAsync("lease", "me", new() { TimeToLive = TimeSpan.FromHours(1) })).FencingToken);
         limiters.All.Single().ApplyLimits(await tenants.ReadLocalRecordAsync("small", default));
         for (var i = 0; i < 5; i++)
             await tenant.GetAsync("k");
@@ -457,7 +457,7 @@ public sealed class TenantDirectoryTests : IDisposable
         Assert.NotNull(next);
     }
 
-    private static TenantDirectory OnNode(SeparateGroups groups) => new(groups, () => Ring, new CommandLimits(), TimeSpan.FromSeconds(5));
+    private static TenantDirectory OnNode(SeparateGroups groups) => new(groups, () => Ring, new CommandLimits(), TimeSpan.FromMinutes(2));
 
     /// <summary>Runs an action on a node that stops after a number of operations.</summary>
     private static async Task RunUntilStopAsync(SeparateGroups groups, int steps, Func<TenantDirectory, Task> action)

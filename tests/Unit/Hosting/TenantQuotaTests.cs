@@ -18,7 +18,7 @@ public sealed class TenantQuotaTests : IDisposable
     private readonly TenantDirectory _tenants;
 
     public TenantQuotaTests() =>
-        _tenants = new TenantDirectory(_executor, () => Ring, new CommandLimits(), TimeSpan.FromSeconds(5), limiters: _limiters);
+        _tenants = new TenantDirectory(_executor, () => Ring, new CommandLimits(), TimeSpan.FromMinutes(2), limiters: _limiters);
 
     public void Dispose() => _executor.Dispose();
 

@@ -309,7 +309,8 @@ public sealed class TenantTransactionTests : IDisposable
     public async Task A_transaction_can_write_keys_that_live_as_long_as_a_lease()
     {
         var tenant = await CreateAsync();
-        var lease = new LockToken("{a}lease", (await tenant.AcquireLockAsync("{a}lease", "me")).FencingToken);
+        var lease = new LockToken("{a}lease",
+            (await tenant.AcquireLockAsync("{a}lease", "me", new() { TimeToLive = TimeSpan.FromHours(1) })).FencingToken);
         await tenant.TransactAsync(
             tx =>
             {

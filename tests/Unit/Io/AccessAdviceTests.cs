@@ -1,3 +1,4 @@
+using System.Runtime.Versioning;
 using RaftKv.Engine.Io;
 using Xunit;
 
@@ -10,7 +11,8 @@ public sealed class AccessAdviceTests : IDisposable
 
     public void Dispose() => Directory.Delete(_path);
 
-    [Fact]
+    [SkippableFact]
+    [SupportedOSPlatform("linux")]
     public void A_node_that_does_not_own_a_file_becomes_its_owner_before_others_lose_access()
     {
         var user = NativeMethods.OwnerOf(_path)!.Value.User + 1;
@@ -19,7 +21,8 @@ public sealed class AccessAdviceTests : IDisposable
         Assert.Equal($"chown -R {user} {_path} && chmod -R o= {_path}", advice.CommandToRestrict(_path, "o=", isRecursive: true));
     }
 
-    [Fact]
+    [SkippableFact]
+    [SupportedOSPlatform("linux")]
     public void The_owner_and_root_only_change_the_mode() => Assert.All(
         [new AccessAdvice(NativeMethods.OwnerOf(_path)!.Value.User), new AccessAdvice(0), AccessAdvice.ForThisProcess],
         advice => Assert.Equal($"chmod o= {_path}", advice.CommandToRestrict(_path, "o=")));

@@ -1,4 +1,5 @@
 using System.IO.Pipes;
+using System.Runtime.Versioning;
 using Microsoft.Win32.SafeHandles;
 using RaftKv.Engine.Io;
 using RaftKv.Tests.Harness.Io;
@@ -9,7 +10,8 @@ namespace RaftKv.Tests.Unit.Io;
 public class DiskSyncTests
 {
     /// <summary>No system syncs the reading end of a pipe. On Linux, the runtime's own flush reports success for it.</summary>
-    [Fact]
+    [SkippableFact]
+    [SupportedOSPlatform("linux"), SupportedOSPlatform("macos")]
     public void A_failed_sync_is_reported()
     {
         using var pipe = new AnonymousPipeServerStream(PipeDirection.In);
@@ -18,7 +20,8 @@ public class DiskSyncTests
     }
 
     /// <summary>The errors are EACCES, EINVAL and EIO.</summary>
-    [Theory]
+    [SkippableTheory]
+    [SupportedOSPlatform("linux"), SupportedOSPlatform("macos")]
     [InlineData(13, true)]
     [InlineData(22, true)]
     [InlineData(5, false)]

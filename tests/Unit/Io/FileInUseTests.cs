@@ -92,10 +92,10 @@ public class FileInUseTests : WalFixture
     [Fact]
     public void A_replaced_file_keeps_its_content_and_can_be_read()
     {
-        AtomicFile.Replace(_files, "/node/file", [1]);
+        AtomicFile.Replace(_files, Path.Combine("/node", "file"), [1]);
         HoldAll("/node");
-        Assert.Throws<FileInUseException>(() => AtomicFile.Replace(_files, "/node/file", [2]));
-        Assert.Equal([1], AtomicFile.ReadDurable(_files, "/node/file", 1)!);
+        Assert.Throws<FileInUseException>(() => AtomicFile.Replace(_files, Path.Combine("/node", "file"), [2]));
+        Assert.Equal([1], AtomicFile.ReadDurable(_files, Path.Combine("/node", "file"), 1)!);
     }
 
     [Fact]

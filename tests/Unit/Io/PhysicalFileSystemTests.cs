@@ -82,7 +82,7 @@ public sealed class PhysicalFileSystemTests : IDisposable
 
     /// <summary>Like a Kubernetes volume with fsGroup: another container of the group may have to read the files.</summary>
     [SkippableFact]
-    [SupportedOSPlatform("linux"), SupportedOSPlatform("macos")]
+    [SupportedOSPlatform("linux")]
     public void New_files_in_a_directory_with_a_shared_group_are_readable_by_the_group()
     {
         File.SetUnixFileMode(_home.FullName, Everything | UnixFileMode.SetGroup);

@@ -12,7 +12,7 @@ public sealed class CronScheduleTests
 {
     private static readonly string[] Zones = ["Europe/Berlin", "America/New_York", "America/Havana", "Australia/Lord_Howe", "America/Santiago"];
 
-    [Theory]
+    [SkippableTheory]
     [InlineData("30 2 * * *", "2027-03-27T12:00+01", "03-28 03:00+02, 03-29 02:30+02")]
     [InlineData("30 2 * * *", "2027-10-30T12:00+02", "10-31 02:30+02, 11-01 02:30+01")]
     [InlineData("30 2 * * *", "2027-10-31T02:10+01", "11-01 02:30+01")]
@@ -26,7 +26,7 @@ public sealed class CronScheduleTests
     [InlineData("0 0 29 FEB */7", "2089-01-01T00:00+01", "02-29 00:00+01")]
     public void An_expression_occurs_in_Berlin(string expression, string after, string expected)
     {
-        var cron = new CronSchedule(expression, TimeZoneInfo.FindSystemTimeZoneById("Europe/Berlin"));
+        var cron = new CronSchedule(expression, FindZone("Europe/Berlin"));
         var time = DateTimeOffset.Parse($"{after}:00", CultureInfo.InvariantCulture);
         foreach (var next in expected.Split(", "))
         {
@@ -89,13 +89,13 @@ public sealed class CronScheduleTests
     /// <summary>
     /// Cronos repeats an hour for every range or step, so it gets lists. It also makes up for a skipped time of an hourly expression.
     /// </summary>
-    [Fact]
+    [SkippableFact]
     public void Daylight_saving_is_the_same_as_in_Cronos()
     {
         foreach (var seed in CaseCount.Seeds(500))
         {
             var random = new Random((int)seed);
-            var zone = TimeZoneInfo.FindSystemTimeZoneById(Zones[random.Next(Zones.Length)]);
+            var zone = FindZone(Zones[random.Next(Zones.Length)]);
             int[] minutes = [random.Next(4) * 15, random.Next(60)];
             var hours = random.Next(3) == 0 ? "*" : $"{random.Next(4)},{(random.Next(5) + 23) % 24}";
             var cron = new CronSchedule($"{minutes[0]},{minutes[1]} {hours} * * *", zone);
@@ -148,4 +148,7 @@ public sealed class CronScheduleTests
 
     private static void Register(string cron, string zone) =>
         new ServiceCollection().AddRaftKvSchedule("job", cron, zone, (_, _, _) => Task.CompletedTask);
+
+    private static TimeZoneInfo FindZone(string id) =>
+        TimeZoneInfo.TryFindSystemTimeZoneById(id, out var zone) ? zone : throw new SkipException($"the system has no time zone {id}");
 }

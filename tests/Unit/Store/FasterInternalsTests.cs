@@ -1,3 +1,4 @@
+using System.Runtime.Versioning;
 using FASTER.core;
 using RaftKv.Engine.Store.Faster;
 using RaftKv.Engine.Store.HybridLog;
@@ -46,9 +47,11 @@ public sealed class FasterInternalsTests
     }
 
     /// <summary>Released memory is zero. Bytes that FASTER would not have written show which part was released.</summary>
-    [Fact]
+    [SkippableFact]
+    [SupportedOSPlatform("linux")]
     public void An_empty_store_needs_no_memory_behind_its_tail()
     {
+        Skip.If(Environment.SystemPageSize > HybridLogDevice.BlockSize, "the system releases memory in larger pages");
         using var kv = Open();
         using var worker = new WorkerThread("pages");
         var pages = Assert.IsType<byte[][]>(FasterInternals.Get(FasterInternals.Get(kv, "hlog"), "values"));

@@ -41,10 +41,10 @@ public sealed class KilledStoreTests
         }
 
         MemoryStateStore.Open(_files, Home).Dispose();
-        Assert.Equal([Path.GetDirectoryName(Home)!, Home], synced);
+        Assert.Equal([Path.GetFullPath("/node"), Home], synced);
         synced.Clear();
         FasterStateStore.Open(_files, Home, StoreFixture.Small).Dispose();
-        Assert.Equal([Path.GetDirectoryName(Home)!, Home], synced.Take(2));
+        Assert.Equal([Path.GetFullPath("/node"), Home], synced.Take(2));
     }
 
     private void What_was_recovered_is_durable(Func<SimulatedFileSystem, IStateStore> open)

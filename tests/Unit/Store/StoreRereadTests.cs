@@ -55,7 +55,7 @@ public sealed class StoreRereadTests
                     Assert.DoesNotContain(store.Reread(), part => part.Damage is not null);
             });
             // Segments are deleted, and holes grow in others.
-            Overwrite(store, () => store.ReclaimedEnd >= 512 << 10 && Volatile.Read(ref passes) >= 20);
+            Overwrite(store, () => reading.IsCompleted || (store.ReclaimedEnd >= 512 << 10 && Volatile.Read(ref passes) >= 20));
             await stop.CancelAsync();
             await reading;
         }

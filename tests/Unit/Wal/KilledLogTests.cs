@@ -102,7 +102,7 @@ public class KilledLogTests : WalFixture
 
         Open();
         Assert.Contains(Home, synced);
-        Assert.Contains(Path.GetDirectoryName(Home)!, synced);
+        Assert.Contains(Path.GetFullPath("/node"), synced);
     }
 
     /// <summary>Writes large entries and moves the start of the log, so that segments are added and dropped.</summary>

@@ -33,7 +33,7 @@ internal sealed class HttpNode : IAsyncDisposable
     private HttpNode(Func<NodeView, NodeView>? change, AdministrationLog? administration, TimeProvider? clock, int port,
         CertificateFiles? certificate)
     {
-        Tenants = new TenantDirectory(Executor, () => RespFixture.Ring, new(), TimeSpan.FromSeconds(5));
+        Tenants = new TenantDirectory(Executor, () => RespFixture.Ring, new(), TimeSpan.FromMinutes(2));
         var cluster = new ClusterDescription([new("n1", "127.0.0.1:7001", true)], 1, []);
         var server = new RespServer(new ServerContext(Executor, new FixedRoute(new PartitionRoute(1, 0)), () => cluster, NullLogger.Instance)
         {

@@ -196,7 +196,7 @@ public sealed class TransactionApiTests : IAsyncLifetime, IDisposable
         var error = new StringWriter();
         Assert.Equal(ExitCode.Failed, await CommandLineRoot.RunAsync(info, error));
         Assert.Equal($"raftkv: Lock '{name}' is free.{Environment.NewLine}", error.ToString());
-        await _node.Tenants.Open("orders").AcquireLockAsync(name, "me");
+        await _node.Tenants.Open("orders").AcquireLockAsync(name, "me", new() { TimeToLive = TimeSpan.FromHours(1) });
         Assert.Equal(ExitCode.Ok, await CommandLineRoot.RunAsync(info, error));
         Assert.Equal(ExitCode.Ok, await CommandLineRoot.RunAsync([.. info, "--json"], error));
     }
@@ -243,7 +243,7 @@ public sealed class TransactionApiTests : IAsyncLifetime, IDisposable
     [InlineData("POST", "/v1/cluster", null, HttpStatusCode.MethodNotAllowed, "the path does not support POST; allowed methods: GET, HEAD")]
     public async Task Every_refusal_is_one_line_with_a_reason(string method, string path, string? body, HttpStatusCode status, string sentence)
     {
-        await _node.Tenants.Open("orders").AcquireLockAsync("held", "me");
+        await _node.Tenants.Open("orders").AcquireLockAsync("held", "me", new() { TimeToLive = TimeSpan.FromHours(1) });
         using var request = new HttpRequestMessage(new HttpMethod(method), new Uri(_node.Address, path))
         {
             Content = body is null ? null : new StringContent(body),

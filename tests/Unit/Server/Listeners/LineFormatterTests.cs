@@ -27,7 +27,7 @@ public class LineFormatterTests
     [InlineData(1965361440, "")]
     public void An_entry_is_one_line(int id, string shown)
     {
-        using var written = new StringWriter();
+        using var written = new StringWriter { NewLine = "\n" };
         var entry = new LogEntry<string>(LogLevel.Warning, "Category", new EventId(id), "name\r\n2026-01-01 fake\u2028line\u001b[2J",
             new InvalidOperationException("a\nb"), static (state, _) => state);
         new LineFormatter().Write(entry, null, written);

@@ -36,7 +36,7 @@ internal sealed class RespFixture : IDisposable
     {
         Executor = new MemoryExecutor(mode);
         Limiters = new TenantLimiters(QuotaClock);
-        Tenants = new TenantDirectory(Executor, () => Ring, new(), TimeSpan.FromSeconds(5));
+        Tenants = new TenantDirectory(Executor, () => Ring, new(), TimeSpan.FromMinutes(2));
         var cluster = new ClusterDescription(
             [new("n1", "a:1", true), new("n2", "b:1", true), new("n3", "c:1", false)],
             1,

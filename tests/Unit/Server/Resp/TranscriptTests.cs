@@ -92,7 +92,9 @@ public sealed class TranscriptTests
     }
 
     /// <summary>Slow commands also run on the test's thread.</summary>
-    private static RespFixture NewFixture() => new(schedule: static item => item.Execute());
+    // The time stands still, because the transcripts have exact times to live.
+    private static RespFixture NewFixture() =>
+        new(schedule: static item => item.Execute()) { Executor = { Time = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds() } };
 
     private static void Replay(string name, RespFixture fixture)
     {
