@@ -1,6 +1,7 @@
 using System.IO.Compression;
 using System.Reflection;
 using System.Security.Cryptography;
+using RaftKv.Consensus.Tenants;
 using RaftKv.Consensus.Transport.Introductions;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Io;
@@ -31,9 +32,9 @@ public class FrozenLevelTests
         "CeilingKind", "ChangeKind", "CollectionGarbage", "CollectionHead", "CollectionWriter", "CombineOperation", "CommandKind", "CommandLimits",
         "CutEnd", "ElementCondition", "EntryKind", "ExpireCondition", "ExpiryMode", "ForwardAnswer", "FrameKind", "FrameType", "GroupChange",
         "HyperLogLogProblem", "IdSource", "KeyEvent", "Keyspace", "ListEnd", "LockClaimStatus", "LockMismatch", "LockRenewal", "MessageKind",
-        "OutcomeBody", "PartitionPhase", "PlaceOrder", "PutCondition", "QuotaKind", "RefusalCode", "RequestOutcome", "ResultStatus",
-        "ScoreAggregate", "SessionLimits", "SetOperator", "Settlement", "SortedSetAddOptions", "StreamDetail", "StreamProblem", "TransactionEnding",
-        "TransactionOutcome", "ValueKind", "WalRecordType",
+        "OutcomeBody", "PartitionPhase", "PieceFlags", "PieceKind", "PlaceOrder", "PutCondition", "QuotaKind", "RefusalCode", "RequestOutcome",
+        "ResultStatus", "ScoreAggregate", "SessionLimits", "SetOperator", "Settlement", "SortedSetAddOptions", "StateRequest", "StreamDetail",
+        "StreamProblem", "Tag", "TransactionEnding", "TransactionOutcome", "ValueKind", "WalRecordType",
     ];
 
     public static TheoryData<int> Levels => [.. Enumerable.Range(FirstRecorded, FeatureLevel.Released - FirstRecorded + 1)];
@@ -139,14 +140,18 @@ public class FrozenLevelTests
 
     private static IEnumerable<string> DescribeFormats(int level)
     {
-        Type[] types = [.. typeof(CommandKind).Assembly.GetTypes(), .. typeof(Introduction).Assembly.GetTypes()];
+        Type[] types =
+            [.. typeof(CommandKind).Assembly.GetTypes(), .. typeof(Introduction).Assembly.GetTypes(), .. typeof(Tenant).Assembly.GetTypes()];
         foreach (var name in NumberTypes)
         {
             foreach (var field in types.Single(t => t.Name == name).GetFields(Statics).Where(f => f.IsLiteral))
                 yield return $"{name}.{field.Name} = {field.GetRawConstantValue()}";
         }
 
-        var formats = types.Concat(typeof(Tenant).Assembly.GetTypes()).SelectMany(t => t.GetFields(Statics))
+        foreach (var role in Enum.GetValues<TokenRole>())
+            yield return $"TokenRole.{role} = {TokenRoles.NameOf(role)}";
+
+        var formats = types.SelectMany(t => t.GetFields(Statics))
             .Where(f => f.FieldType == typeof(FileFormat)).Select(f => (FileFormat)f.GetValue(null)!);
         foreach (var format in formats)
         {
