@@ -3,6 +3,7 @@ using System.IO.Compression;
 using System.Runtime.Versioning;
 using RaftKv.Consensus.Groups.Clock;
 using RaftKv.Consensus.Groups.Node;
+using RaftKv.Engine.State;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Jepsenish.Nemesis;
 using RaftKv.Tests.Jepsenish.Scenarios;
@@ -52,6 +53,26 @@ public class ReleasedDataTests
     public Task A_service_continues_the_queues_schedules_and_rate_limits_of_a_released_version(string release, string name) =>
         UseClusterAsync(release, name, null, (cluster, keyFile) => ServiceContent.CheckAsync(cluster, cluster.Nodes, keyFile));
 
+    [SkippableFact]
+    public async Task A_service_of_the_latest_release_continues_the_queues_schedules_and_rate_limits_of_the_current_version()
+    {
+        var released = await ReleasedHost.FindAsync(ReleasedHost.Latest);
+        Skip.If(released is null, $"the history does not have commit {ReleasedHost.Latest}");
+        var directory = Directory.CreateTempSubdirectory("raftkv-released-").FullName;
+        try
+        {
+            using var cluster = new RealCluster(directory, released, nodes: 1);
+            await cluster.StartAsync();
+            await Bench.AwaitWritesAsync(cluster.Nodes[0]);
+            Assert.True(await ClusterLevel.AwaitAsync(cluster, FeatureLevel.Released), "the new cluster does not get the level of its release");
+            await ServiceContent.WriteAndCheckWithReleaseAsync(cluster);
+        }
+        finally
+        {
+            Directory.Delete(directory, recursive: true);
+        }
+    }
+
     /// <summary>A restore of today gives what the released program's own restore gave.</summary>
     [SkippableTheory]
     [MemberData(nameof(Archives))]
@@ -77,7 +98,7 @@ public class ReleasedDataTests
         await OpenAsync(release, name, released);
     }
 
-    /// <summary>Asks the current program the recorded questions, and then the released program unless that is null.</summary>
+    /// <summary>Asks the current program the recorded questions. Then asks the released one, or without it asks at the current level.</summary>
     private static Task OpenAsync(string release, string name, string? released) =>
         UseClusterAsync(release, name, new ClusterSeams { Machine = true }, async (cluster, keyFile) =>
         {
@@ -95,8 +116,14 @@ public class ReleasedDataTests
             Assert.Equal([], await DifferencesAsync(cluster, questions));
             if (released is null)
             {
-                Assert.All(await Task.WhenAll(cluster.Nodes.Select(n => n.Process!.TerminateAsync(TimeSpan.FromSeconds(30)))),
-                    exitCode => Assert.Equal(0, exitCode));
+                // After its recovery, a killed directory would show nothing new here.
+                if (name.EndsWith("-stopped", StringComparison.Ordinal) && await ClusterLevel.ReadAsync(cluster.Nodes[0]) < FeatureLevel.Current)
+                {
+                    await RaiseLevelAsync(cluster, key);
+                    Assert.Equal([], await DifferencesAsync(cluster, questions));
+                }
+
+                await StopAsync(cluster);
                 return;
             }
 
@@ -106,6 +133,20 @@ public class ReleasedDataTests
             Assert.Equal([], await DifferencesAsync(cluster, questions));
             Assert.Empty(cluster.Findings);
         });
+
+    /// <summary>Restarts all nodes at once, without <c>--manual-upgrade</c>.</summary>
+    private static async Task RaiseLevelAsync(RealCluster cluster, string[] arguments)
+    {
+        await StopAsync(cluster);
+        foreach (var node in cluster.Nodes)
+            node.MoreArguments = arguments;
+        await cluster.StartAsync();
+        await Bench.AwaitWritesAsync(cluster.Nodes[0]);
+        Assert.True(await ClusterLevel.AwaitAsync(cluster, FeatureLevel.Current), "the cluster's feature level is not raised");
+    }
+
+    private static async Task StopAsync(RealCluster cluster) =>
+        Assert.All(await Task.WhenAll(cluster.Nodes.Select(n => n.Process!.TerminateAsync(TimeSpan.FromSeconds(30)))), code => Assert.Equal(0, code));
 
     /// <summary>Unpacks a recorded cluster. <paramref name="use"/> gets it before its start, with its key file or null.</summary>
     private static async Task UseClusterAsync(string release, string name, ClusterSeams? seams, Func<RealCluster, string?, Task> use)

@@ -1,5 +1,4 @@
 using System.Runtime.Versioning;
-using System.Text.Json;
 using RaftKv.Engine.State;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Jepsenish.Nemesis;
@@ -65,7 +64,7 @@ public class RollingUpgradeTests(ITestOutputHelper output)
         try
         {
             await ReplaceAllAsync(cluster, watch, Today, "--manual-upgrade");
-            var level = await LevelAsync(cluster.Nodes[0]);
+            var level = await ClusterLevel.ReadAsync(cluster.Nodes[0]);
             problems.AddRange(await AskWithAsync(released, cluster.Nodes[0]));
             await ReplaceAllAsync(cluster, watch, released);
             problems.AddRange(await AskWithAsync(Today, cluster.Nodes[0]));
@@ -122,8 +121,8 @@ public class RollingUpgradeTests(ITestOutputHelper output)
         var directoryRefusal = release == ReleasedHost.First ? "has format version" : "this program knows levels up to";
         var joinRefusal = release == ReleasedHost.First ? "node old runs an older RaftKv" : "node old runs RaftKv ";
         var problems = new List<string>();
-        if (!await RealTime.Until(async () => (await Task.WhenAll(cluster.Nodes.Select(LevelAsync))).All(l => l == FeatureLevel.Current), Patience))
-            return [$"the cluster's feature level is not raised {Patience.TotalSeconds} s after all nodes run today's program"];
+        if (!await ClusterLevel.AwaitAsync(cluster, FeatureLevel.Current))
+            return [$"the cluster's feature level is not raised {ClusterLevel.Patience.TotalSeconds} s after all nodes run today's program"];
         var node = cluster.Nodes[0];
         watch.Avoid(node);
         await node.Process!.TerminateAsync(Patience);
@@ -143,12 +142,5 @@ public class RollingUpgradeTests(ITestOutputHelper output)
             || !joining.LastError.Contains(joinRefusal, StringComparison.Ordinal))
             problems.Add($"a node of the released version is not refused by name: {joining.LastError}");
         return problems;
-    }
-
-    private static async Task<int> LevelAsync(RealNode node)
-    {
-        using var http = new HttpClient { Timeout = Patience };
-        using var json = JsonDocument.Parse(await http.GetStringAsync(new Uri($"http://127.0.0.1:{node.HttpPort}/v1/cluster")));
-        return json.RootElement.GetProperty("featureLevel").GetInt32();
     }
 }

@@ -12,12 +12,15 @@ namespace RaftKv.Tests.Jepsenish.Upgrades;
 
 /// <summary>
 /// Data that only the .NET API writes: queues, a schedule and rate limits. A service in this process takes the place of a node. It writes
-/// with the assemblies of a release, and checks with the current ones. Delays last for decades, so the checks stay valid.
+/// with the assemblies of one version, and checks with those of another. Delays last for decades, so the checks stay valid.
 /// </summary>
 internal static class ServiceContent
 {
     private const string Cron = "30 2 29 2 *", PlanKey = "{schedule:leap}:planned", InterruptedKey = "interrupted-run";
     private const int LongQueue = 200;
+
+    /// <summary>A fourth line for the plan. The planner ignores and removes it, which shows that it has read the other three.</summary>
+    private const string UnreadMark = "\nunread";
 
     private static readonly string[] Tenants = ["default", "split"];
     private static readonly TimeSpan Decades = TimeSpan.FromDays(20_000);
@@ -32,21 +35,40 @@ internal static class ServiceContent
     public static async Task WriteWithReleaseAsync(RealCluster cluster, string? keyFile)
     {
         var node = cluster.Nodes[0];
-        var folder = Path.GetDirectoryName(cluster.Executable)!;
         Assert.Equal(0, await node.Process!.TerminateAsync(Patience));
-        // A second copy of this class binds to the release. Only types of .NET can be passed to it.
-        var write = new ReleasedAssemblies(folder).LoadFromAssemblyPath(typeof(ServiceContent).Assembly.Location)
-            .GetType(typeof(ServiceContent).FullName!)!.GetMethod(nameof(WriteAsync), BindingFlags.NonPublic | BindingFlags.Static)!;
-        await (Task)write.Invoke(null, [folder, node.DataDirectory, MembersOf(cluster), keyFile])!;
+        await CallInReleaseAsync(cluster, nameof(WriteAsync), node.DataDirectory, MembersOf(cluster), keyFile);
         await cluster.HealAsync();
         await Bench.AwaitWritesAsync(node);
     }
 
-    /// <summary>Runs services in place of stopped nodes. They use up the messages, the permits and the run of the schedule.</summary>
-    public static async Task CheckAsync(RealCluster cluster, IEnumerable<RealNode> stopped, string? keyFile)
+    /// <summary>Stops the only node, writes with the current assemblies, and checks with those of the cluster's program.</summary>
+    public static async Task WriteAndCheckWithReleaseAsync(RealCluster cluster)
     {
-        var run = new TaskCompletionSource<string>(TaskCreationOptions.RunContinuationsAsynchronously);
-        await RunServicesAsync([.. stopped.Select(n => CreateService(n.DataDirectory, MembersOf(cluster), keyFile, run))], async node =>
+        var node = Assert.Single(cluster.Nodes);
+        Assert.Equal(0, await node.Process!.TerminateAsync(Patience));
+        await RunServicesAsync([CreateService(node.DataDirectory, MembersOf(cluster), keyFile: null, run: null, keepsLevel: true)],
+            async service => await service.Tenants.CreateAsync(Tenants[1]));
+        await WriteAsync(node.DataDirectory, MembersOf(cluster), keyFile: null);
+        await CallInReleaseAsync(cluster, nameof(CheckDirectoriesAsync), new[] { node.DataDirectory }, MembersOf(cluster), null);
+    }
+
+    /// <summary>Runs services in place of stopped nodes. They use up the messages, the permits and the run of the schedule.</summary>
+    public static Task CheckAsync(RealCluster cluster, IEnumerable<RealNode> stopped, string? keyFile) =>
+        CheckDirectoriesAsync([.. stopped.Select(n => n.DataDirectory)], MembersOf(cluster), keyFile);
+
+    /// <summary>Calls a second copy of this class, which binds to the cluster's program. Only types of .NET can be passed to it.</summary>
+    private static async Task CallInReleaseAsync(RealCluster cluster, string method, params object?[] arguments)
+    {
+        var folder = Path.GetDirectoryName(cluster.Executable)!;
+        var context = new ReleasedAssemblies(folder);
+        await (Task)context.LoadFromAssemblyPath(typeof(ServiceContent).Assembly.Location).GetType(typeof(ServiceContent).FullName!)!
+            .GetMethod(method, BindingFlags.NonPublic | BindingFlags.Static)!.Invoke(null, arguments)!;
+        Assert.Contains(Path.Combine(folder, "RaftKv.Hosting.dll"), context.Assemblies.Select(a => a.Location));
+    }
+
+    private static async Task CheckDirectoriesAsync(string[] directories, Dictionary<string, string> members, string? keyFile)
+    {
+        await RunServicesAsync([.. directories.Select(d => CreateService(d, members, keyFile, run: null))], async node =>
         {
             foreach (var tenant in Tenants)
             {
@@ -59,20 +81,28 @@ internal static class ServiceContent
                 Assert.False(refused.IsAcquired);
             }
 
+            await node.DefaultTenant.PutAsync(PlanKey, await ReadPlanAsync(node) + UnreadMark);
+        });
+        var run = new TaskCompletionSource<string>(TaskCreationOptions.RunContinuationsAsynchronously);
+        await RunServicesAsync([.. directories.Select(d => CreateService(d, members, keyFile, run))], async node =>
+        {
             Assert.Equal((await node.DefaultTenant.GetAsync(InterruptedKey))?.Text, await run.Task);
+            Assert.True(await RealTime.Until(async () => !(await ReadPlanAsync(node)).EndsWith(UnreadMark, StringComparison.Ordinal), Patience),
+                "the planner has not written its plan");
             // A planner that cannot read the plan replaces its time by the present.
-            Assert.Contains("-02-29T02:30", (await node.DefaultTenant.GetAsync(PlanKey))?.Text, StringComparison.Ordinal);
+            Assert.Contains("-02-29T02:30", await ReadPlanAsync(node), StringComparison.Ordinal);
         });
     }
 
-    private static async Task WriteAsync(string folder, string directory, Dictionary<string, string> members, string? keyFile)
+    private static async Task<string> ReadPlanAsync(RaftKvNode node) => (await node.DefaultTenant.GetAsync(PlanKey))?.Text ?? "";
+
+    private static async Task WriteAsync(string directory, Dictionary<string, string> members, string? keyFile)
     {
-        Assert.Equal(folder, Path.GetDirectoryName(typeof(RaftKvNode).Assembly.Location));
-        // An old plan makes an occurrence due. The release then writes its own plan, and the message of the run.
-        await RunServicesAsync([CreateService(directory, members, keyFile, run: null)],
+        // An old plan makes an occurrence due. The service then writes its own plan, and the message of the run.
+        await RunServicesAsync([CreateService(directory, members, keyFile, run: null, keepsLevel: true)],
             node => node.DefaultTenant.PutAsync(PlanKey, $"2021-01-01T00:00:00+00:00\n{Cron}\nUTC").AsTask());
         var run = new TaskCompletionSource<string>(TaskCreationOptions.RunContinuationsAsynchronously);
-        await RunServicesAsync([CreateService(directory, members, keyFile, run)], async node =>
+        await RunServicesAsync([CreateService(directory, members, keyFile, run, keepsLevel: true)], async node =>
         {
             await node.DefaultTenant.PutAsync(InterruptedKey, await run.Task);
             foreach (var tenant in Tenants)
@@ -134,7 +164,8 @@ internal static class ServiceContent
         cluster.Nodes.ToDictionary(n => n.Name, n => $"127.0.0.1:{n.PeerPort}");
 
     /// <summary>With <paramref name="run"/>, the service has the schedule. Its run reports the planned time, and lasts until the stop.</summary>
-    private static IHost CreateService(string directory, Dictionary<string, string> members, string? keyFile, TaskCompletionSource<string>? run)
+    private static IHost CreateService(string directory, Dictionary<string, string> members, string? keyFile, TaskCompletionSource<string>? run,
+        bool keepsLevel = false)
     {
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.Services.AddRaftKv(options =>
@@ -144,6 +175,7 @@ internal static class ServiceContent
             options.Members = [.. members.Select(m => new RaftKvMember(m.Key, m.Value))];
             options.ListenAddress = members[options.NodeName];
             options.KeyFile = keyFile;
+            options.ManualUpgrade = keepsLevel;
             options.LogSegmentBytes = 1 << 20;
             options.RequestTimeout = Patience / 2;
         });

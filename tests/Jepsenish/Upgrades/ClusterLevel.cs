@@ -1,0 +1,21 @@
+using System.Text.Json;
+using RaftKv.Tests.Jepsenish.Nemesis;
+
+namespace RaftKv.Tests.Jepsenish.Upgrades;
+
+/// <summary>Reads the feature level of a cluster through HTTP.</summary>
+internal static class ClusterLevel
+{
+    public static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
+
+    /// <summary>True if all nodes report a level within <see cref="Patience"/>.</summary>
+    public static Task<bool> AwaitAsync(RealCluster cluster, int level) =>
+        RealTime.Until(async () => (await Task.WhenAll(cluster.Nodes.Select(ReadAsync))).All(l => l == level), Patience);
+
+    public static async Task<int> ReadAsync(RealNode node)
+    {
+        using var http = new HttpClient { Timeout = Patience };
+        using var json = JsonDocument.Parse(await http.GetStringAsync(new Uri($"http://127.0.0.1:{node.HttpPort}/v1/cluster")));
+        return json.RootElement.GetProperty("featureLevel").GetInt32();
+    }
+}
