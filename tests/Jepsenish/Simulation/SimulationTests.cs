@@ -28,13 +28,14 @@ public sealed class SimulationTests(ITestOutputHelper output)
     [InlineData(nameof(WorkloadKinds.All))]
     [InlineData("Registers, Watches, Tenants")]
     [InlineData("Hashes, Collections")]
+    [InlineData(nameof(WorkloadKinds.Queues))]
     public void Every_promise_holds_when_leaders_are_killed(string workloads)
     {
         var kills = Enumerable.Range(1, 2)
             .Select(i => new PlannedFault(i * SimulatedTime.Second, FaultKind.Kill, Node: 0, Group: 1, 500 * SimulatedTime.Millisecond, (ulong)i));
         var result = Simulation.Run(new SimulationOptions
         {
-            Seed = 1, Workloads = Enum.Parse<WorkloadKinds>(workloads), Duration = 3 * SimulatedTime.Second, Faults = [.. kills],
+            Seed = 1, UpgradedAt = 0, Workloads = Enum.Parse<WorkloadKinds>(workloads), Duration = 3 * SimulatedTime.Second, Faults = [.. kills],
         });
         Assert.Null(result.Failure);
         Assert.Equal(2, result.Faults[FaultKind.Kill]);

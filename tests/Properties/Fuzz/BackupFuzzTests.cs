@@ -2,6 +2,7 @@ using System.Buffers.Binary;
 using RaftKv.Engine;
 using RaftKv.Engine.Io;
 using RaftKv.Hosting.Backup;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.Fuzz;
 using RaftKv.Tests.Properties.Hosting;
 using Xunit;
@@ -11,6 +12,7 @@ namespace RaftKv.Tests.Properties.Fuzz;
 public class BackupFuzzTests
 {
     [Fact]
+    [Trait(Tier.Name, Tier.Gate)]
     public void Backups_are_read_or_refused() => Fuzzer.Run(
         new FuzzTarget
         {

@@ -5,6 +5,7 @@ using RaftKv.Hosting.Cluster;
 using RaftKv.Hosting.Settings;
 using RaftKv.Server.Cli;
 using RaftKv.Server.Http;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.Fuzz;
 using Xunit;
 
@@ -16,6 +17,7 @@ public class ConfigurationFuzzTests
     private const int Cases = 4_000;
 
     [Fact]
+    [Trait(Tier.Name, Tier.Gate)]
     public void Configuration_files_are_read_or_refused()
     {
         var path = Path.GetTempFileName();

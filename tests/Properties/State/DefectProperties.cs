@@ -34,6 +34,7 @@ public class DefectProperties
     };
 
     [SeededProperty(40)]
+    [Trait(Tier.Name, Tier.Gate)]
     public void An_entry_has_the_same_result_after_a_defect_at_any_call(Seed seed)
     {
         var generator = new CommandGenerator(seed) { UsesCurrentLevel = true };

@@ -12,6 +12,7 @@ namespace RaftKv.Tests.Properties.State;
 public class SessionProperties
 {
     [SeededProperty(15)]
+    [Trait(Tier.Name, Tier.Gate)]
     public void Restarts_and_snapshots_at_random_points_change_no_state_or_result(Seed seed)
     {
         var generator = new CommandGenerator(seed);

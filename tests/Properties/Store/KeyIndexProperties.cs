@@ -14,6 +14,7 @@ public class KeyIndexProperties
     private static readonly Comparer<byte[]> Order = Comparer<byte[]>.Create((a, b) => a.AsSpan().SequenceCompareTo(b));
 
     [SeededProperty(30)]
+    [Trait(Tier.Name, Tier.Gate)]
     public void The_index_behaves_like_a_sorted_dictionary_and_snapshots_never_change(Seed seed)
     {
         var random = new SeededRandom(seed);
@@ -54,6 +55,7 @@ public class KeyIndexProperties
     }
 
     [SeededProperty(30)]
+    [Trait(Tier.Name, Tier.Gate)]
     public void The_difference_of_two_snapshots_lists_each_changed_key_once(Seed seed)
     {
         var random = new SeededRandom(seed);

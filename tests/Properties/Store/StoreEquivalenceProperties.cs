@@ -1,5 +1,6 @@
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.Store;
+using Xunit;
 
 namespace RaftKv.Tests.Properties.Store;
 
@@ -10,5 +11,6 @@ public class StoreEquivalenceProperties
     public void The_FASTER_store_equals_the_memory_store_across_crashes(Seed seed) => StoreSimulation.RunFaster(seed);
 
     [SeededProperty(12)]
+    [Trait(Tier.Name, Tier.Gate)]
     public void The_memory_store_recovers_its_checkpoints_across_crashes(Seed seed) => StoreSimulation.RunMemory(seed);
 }

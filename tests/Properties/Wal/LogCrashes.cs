@@ -37,6 +37,7 @@ public sealed class LogCrashes
 
     /// <summary>Every start renames spare segments. Any number of starts in a row can be killed during the renames.</summary>
     [SeededProperty(400)]
+    [Trait(Tier.Name, Tier.Gate)]
     public void A_log_opens_after_any_number_of_killed_starts(Seed seed)
     {
         var random = new SeededRandom(seed);

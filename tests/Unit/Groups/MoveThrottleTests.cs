@@ -10,6 +10,7 @@ using RaftKv.Engine.State.Commands.Elements;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Unit.State;
 using Xunit;
 
@@ -61,6 +62,7 @@ public sealed class MoveThrottleTests : IDisposable
 
     /// <summary>A page has 2,000 records, and the clients change more than these in each millisecond.</summary>
     [Fact]
+    [Trait(Tier.Name, Tier.Gate)]
     public void The_partition_arrives_although_each_write_changes_a_thousand_fields()
     {
         _node.FeatureLevel = FeatureLevel.Current;

@@ -8,6 +8,7 @@ using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Commands.Transactions;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Transactions;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Groups;
@@ -31,6 +32,7 @@ public sealed class TransactionKeeperTests : IDisposable
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
+    [Trait(Tier.Name, Tier.Gate)]
     public void Groups_end_and_forget_thousands_of_transactions_within_seconds(bool isCommitted)
     {
         var (home, other) = (OpenSession(1), OpenSession(2));

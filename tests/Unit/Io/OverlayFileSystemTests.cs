@@ -1,5 +1,6 @@
 using RaftKv.Engine;
 using RaftKv.Engine.Io;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.Io;
 using Xunit;
 
@@ -11,6 +12,7 @@ public sealed class OverlayFileSystemTests
 
     /// <summary>Random changes, compared with an array. The file below stays as it was.</summary>
     [Fact]
+    [Trait(Tier.Name, Tier.Gate)]
     public void Changes_are_visible_above_and_not_below()
     {
         for (ulong seed = 1; seed <= 200; seed++)

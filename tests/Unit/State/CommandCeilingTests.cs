@@ -6,6 +6,7 @@ using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Machine;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.State;
 using Xunit;
 
@@ -23,6 +24,7 @@ public sealed class CommandCeilingTests : IDisposable
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
+    [Trait(Tier.Name, Tier.Gate)]
     public void A_batch_with_results_above_the_ceiling_changes_nothing(bool allOrNothing)
     {
         Fill("big", Largest);

@@ -15,6 +15,7 @@ using RaftKv.Engine.State.Partitions;
 using RaftKv.Engine.State.Streams;
 using RaftKv.Engine.State.Transactions;
 using RaftKv.Engine.Store;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.State;
 using Xunit;
 using static RaftKv.Tests.Unit.State.HashDriver;
@@ -334,6 +335,7 @@ public sealed class LargeCollectionTests : IDisposable
     }
 
     [Fact]
+    [Trait(Tier.Name, Tier.Gate)]
     public void Work_that_a_command_does_not_name_counts_against_the_ceiling()
     {
         _group.Run(Put("small", Numbered(64)));

@@ -66,6 +66,7 @@ public class FasterStateStoreTests
     /// once must wait for that and not fail.
     /// </summary>
     [Fact]
+    [Trait(Tier.Name, Tier.Gate)]
     public async Task Checkpoints_follow_each_other_during_reads_of_long_values()
     {
         using var fixture = new StoreFixture(new FasterStoreOptions { MemoryBytes = 128 << 20 });

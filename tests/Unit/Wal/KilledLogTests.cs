@@ -1,6 +1,7 @@
 using RaftKv.Engine.Wal;
 using RaftKv.Engine.Wal.Format;
 using RaftKv.Engine.Wal.Log;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Wal;
@@ -55,6 +56,7 @@ public class KilledLogTests : WalFixture
     }
 
     [Fact]
+    [Trait(Tier.Name, Tier.Gate)]
     public void A_segment_with_an_unsynced_name_is_durable_after_the_next_write()
     {
         var operations = Files.Operations;

@@ -1,3 +1,4 @@
+using RaftKv.Tests.Harness;
 using Xunit;
 using static RaftKv.Tests.Jepsenish.Simulation.SimulatedTime;
 
@@ -35,6 +36,7 @@ public sealed class CutLinkTests
     [InlineData(1, 1, 1, 0)]
     [InlineData(1, 1, 2, 1, 2)]
     [InlineData(0, 1, 2)]
+    [Trait(Tier.Name, Tier.Gate)]
     public void A_busy_group_settles_on_a_leader(params int[] callers) =>
     Stage.Play(Stage.Nodes(3) with { SteadyBeforeLeading = Second, UpgradedAt = 0 }, stage =>
     {

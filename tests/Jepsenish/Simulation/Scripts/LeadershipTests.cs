@@ -2,6 +2,7 @@ using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Raft;
 using RaftKv.Consensus.Raft.Messages;
 using RaftKv.Engine;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Jepsenish.Simulation.Machines;
 using Xunit;
 using static RaftKv.Tests.Jepsenish.Simulation.SimulatedTime;
@@ -46,6 +47,7 @@ public sealed class LeadershipTests
     /// proposals for an election timeout, and its reads must be forwarded.
     /// </summary>
     [Fact]
+    [Trait(Tier.Name, Tier.Gate)]
     public void A_node_with_a_full_disk_is_given_no_leadership_and_its_clients_read_on() =>
     Stage.Play(Stage.Nodes(3) with { Shards = 2, SegmentBytes = 8 << 10, SteadyBeforeLeading = Second }, stage =>
     {
@@ -86,6 +88,7 @@ public sealed class LeadershipTests
     /// worse than a remote one.
     /// </summary>
     [Fact]
+    [Trait(Tier.Name, Tier.Gate)]
     public void A_leadership_follows_the_requests_and_goes_back_when_they_have_ceased() =>
     Stage.Play(Stage.Nodes(3) with { SteadyBeforeLeading = Second }, stage =>
     {

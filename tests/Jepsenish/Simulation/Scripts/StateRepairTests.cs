@@ -1,5 +1,6 @@
 using RaftKv.Consensus.Raft;
 using RaftKv.Engine;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Jepsenish.Simulation.Machines;
 using Xunit;
 using static RaftKv.Tests.Jepsenish.Simulation.SimulatedTime;
@@ -63,6 +64,7 @@ public sealed class StateRepairTests
 
     /// <summary>The checkpoint before the kill contains nothing, or the new state.</summary>
     [Fact]
+    [Trait(Tier.Name, Tier.Gate)]
     public void A_kill_at_any_moment_of_the_repair_costs_nothing()
     {
         for (var moment = 0; moment < 30; moment++)

@@ -2,6 +2,7 @@ using RaftKv.Consensus.Groups;
 using RaftKv.Engine.State;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Tenants;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Server.Resp;
@@ -46,6 +47,7 @@ public sealed class RespStreamLimitTests : IDisposable
     }
 
     [Fact]
+    [Trait(Tier.Name, Tier.Gate)]
     public async Task Streams_whose_next_entries_do_not_fit_into_one_reply_are_left_for_the_next_read()
     {
         string[] keys = ["a", "b", "c", "d"];
