@@ -1,5 +1,6 @@
 using System.Buffers.Binary;
 using RaftKv.Engine;
+using RaftKv.Engine.Encryption;
 using RaftKv.Engine.Io;
 using RaftKv.Engine.Wal;
 using RaftKv.Engine.Wal.Format;
@@ -34,7 +35,7 @@ public class LogFuzzTests
         {
             Corpus = [.. names.Select((n, i) => (byte[])[(byte)i, .. Disk.Value[n]])],
             Read = bytes => bytes.Length > 0 && Open(names[bytes[0] % names.Count], bytes[1..]),
-            Refusals = [typeof(WalDamagedException), typeof(WalForeignDataException), typeof(UnsupportedFormatException)],
+            Refusals = [typeof(WalDamagedException), typeof(WalForeignDataException), typeof(UnsupportedFormatException), typeof(MasterKeyException)],
             Reseal = Reseal,
             FixedBytes = 2 << 20,
         };

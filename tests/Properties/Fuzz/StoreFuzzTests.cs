@@ -1,6 +1,7 @@
 using System.Buffers.Binary;
 using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
+using RaftKv.Engine.Encryption;
 using RaftKv.Engine.Io;
 using RaftKv.Engine.Store;
 using RaftKv.Engine.Store.Checkpoints;
@@ -38,7 +39,8 @@ public class StoreFuzzTests
     public void Manifests_are_read_or_refused() => Fuzzer.Run(
         new FuzzTarget
         {
-            Corpus = Manifests(4), Read = LoadManifest, Refusals = [typeof(StoreDamagedException), typeof(UnsupportedFormatException)],
+            Corpus = Manifests(4), Read = LoadManifest,
+            Refusals = [typeof(StoreDamagedException), typeof(UnsupportedFormatException), typeof(MasterKeyException)],
             Reseal = ResealEnd, FixedBytes = 128 << 10
         },
         12_000);
