@@ -8,6 +8,9 @@ public sealed class InterposedFileSystem(IFileSystem files) : IFileSystem
     /// <summary>Called with the path before a read, on the reading thread.</summary>
     public Action<string>? BeforeRead { get; set; }
 
+    /// <summary>Called with the path before each write.</summary>
+    public Action<string>? BeforeWrite { get; set; }
+
     /// <summary>Called with the path before a sync, on the syncing thread.</summary>
     public Action<string>? BeforeSync { get; set; }
 
@@ -78,7 +81,11 @@ public sealed class InterposedFileSystem(IFileSystem files) : IFileSystem
             return file.Read(offset, buffer);
         }
 
-        public void Write(long offset, ReadOnlySpan<byte> data) => file.Write(offset, data);
+        public void Write(long offset, ReadOnlySpan<byte> data)
+        {
+            owner.BeforeWrite?.Invoke(path);
+            file.Write(offset, data);
+        }
 
         public void SyncData()
         {

@@ -1,6 +1,8 @@
+using FASTER.core;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Store;
 using RaftKv.Engine.Store.Faster;
+using RaftKv.Engine.Store.HybridLog;
 using RaftKv.Testing.Store;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.Io;
@@ -42,6 +44,35 @@ public sealed class InterposedReadTests
             });
         Assert.Equal(StoreFixture.Value(1, 300), records.Finish());
         Assert.Equal(StoreFixture.Value(2, 300), snapshots.Finish());
+    }
+
+    /// <summary>FASTER drops such a read without a result, which must not look like a missing key.</summary>
+    [Fact]
+    public void A_read_that_began_with_a_checkpoint_finds_a_key_that_is_overwritten_meanwhile()
+    {
+        var files = new InterposedFileSystem(new SimulatedFileSystem());
+        using var mayWrite = new ManualResetEventSlim();
+        using var store = FasterStateStore.Open(files, "/store", StoreFixture.Small with { IsSynchronous = false });
+        var group = store.Open(1);
+        for (var i = 1UL; i < 400; i++)
+            Put(group, i, (int)i);
+        Assert.True(store.TryBeginCheckpoint());
+        Complete(store);
+        var kv = (FasterKV<SpanByte, SpanByte>)FasterInternals.Get(store, "_kv")!;
+        var epoch = (LightEpoch)FasterInternals.Get(kv, "epoch")!;
+        Put(group, 400, 400);
+        files.BeforeWrite = _ => mayWrite.Wait(Patience);
+
+        // A thread in the epoch keeps the checkpoint in its first phase, and the unfinished write keeps it from ending.
+        Assert.True(kv.TryInitiateHybridLogCheckpoint(out _, CheckpointType.FoldOver));
+        epoch.Resume();
+        using var reader = new HeldReader(files, group, 1);
+        epoch.Suspend();
+        Put(group, 401, 1);
+        var value = reader.Finish();
+        mayWrite.Set();
+        Assert.NotNull(value);
+        Assert.Equal(Read(group, 1), value);
     }
 
     /// <summary>FASTER can ask for a page on any thread that enters it.</summary>

@@ -18,13 +18,16 @@ public class LogScanTests
     {
         using var fixture = new StoreFixture(StoreFixture.Small with { CompactionFloor = 1 << 30 });
         Write(0, Records);
-        using var scan = fixture.Store.Scan(FirstAddress, FirstAddress + fixture.Store.LogBytes);
+        var end = FirstAddress + fixture.Store.LogBytes;
+        using var scan = fixture.Store.Scan(FirstAddress, end);
         for (var i = 0; i < Records; i++)
         {
             Assert.True(scan.MoveNext(out _));
             if (i == writesAt)
                 Write(Records, writes);
             Assert.Equal(StoreFixture.Value(i, ValueBytes), scan.Value[RecordHeader.Size..].ToArray());
+            using var again = fixture.Store.Scan(scan.Address, end);
+            Assert.True(again.MoveNext(out _) && again.Key.SequenceEqual(scan.Key));
         }
 
         Assert.False(scan.MoveNext(out _));

@@ -223,7 +223,7 @@ internal sealed class HybridLogCompactor(
                 _nextPage = GetNextPage(_nextPage);
             if (_nextPage == _end)
                 return;
-            // A scan allocates a buffer for a whole page. So one scan reads all consecutive pages with live records.
+            // A scan of the disk allocates a buffer for a whole page. So one scan reads all consecutive pages with live records.
             from = _nextPage;
             while (_nextPage < _end && !store.Usage.IsGarbage(_nextPage))
                 _nextPage = GetNextPage(_nextPage);

@@ -6,7 +6,8 @@ namespace RaftKv.Engine.Store.Faster;
 
 /// <summary>
 /// Reads an immutable range of the store's log while another thread evicts its pages. Used by one thread at a time.
-/// Invariant: each record is returned once, in order, whenever its page leaves the memory (LogScanTests).
+/// Invariant: each live record is returned once, in order, whenever its page leaves the memory (LogScanTests).
+/// An unreadable page looks empty, so the caller must check the store for damage and failure afterwards.
 /// </summary>
 /// <remarks>
 /// An iterator of FASTER enters the epoch without a barrier, and could then read a page that is being cleared. So it does that only for the

@@ -41,7 +41,12 @@ internal sealed unsafe class StoreReader : IDisposable
             using (new EpochScope(this))
             {
                 if (_session.UnsafeContext.Read(ref stored, ref input, ref result).IsPending)
+                {
                     Wait();
+                    // FASTER drops a read from disk if a checkpoint began with it and the key was written meanwhile.
+                    if (!_result.IsCompleted)
+                        continue;
+                }
             }
 
             if (_result.IsFound)
@@ -117,6 +122,7 @@ internal sealed unsafe class StoreReader : IDisposable
         _result.Value = value;
         _result.ValueStart = value?.Length ?? 0;
         _result.IsFound = false;
+        _result.IsCompleted = false;
         _result.Header = default;
         _result.ImmutableAddress = 0;
         return _result;

@@ -15,6 +15,9 @@ internal sealed class ReadResult
     /// <summary>True if there is a live record.</summary>
     public bool IsFound { get; set; }
 
+    /// <summary>True if FASTER has finished a read from disk, with or without a record.</summary>
+    public bool IsCompleted { get; set; }
+
     public RecordHeader Header { get; set; }
 
     /// <summary>Length of the record's value.</summary>
@@ -56,6 +59,10 @@ internal sealed class StoreFunctions : FunctionsBase<SpanByte, SpanByte, Empty, 
         Copy(value.AsReadOnlySpan(), dst);
         return true;
     }
+
+    public override void ReadCompletionCallback(
+        ref SpanByte key, ref Empty input, ref ReadResult output, Empty ctx, Status status, RecordMetadata recordMetadata) =>
+        output.IsCompleted = true;
 
     public override bool SingleWriter(
         ref SpanByte key, ref Empty input, ref SpanByte src, ref SpanByte dst, ref ReadResult output, ref UpsertInfo upsertInfo, WriteReason reason)
