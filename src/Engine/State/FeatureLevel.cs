@@ -19,7 +19,7 @@ public static class FeatureLevel
     public const int Released = 3;
 
     /// <summary>Highest level that this program understands.</summary>
-    public const int Current = 3;
+    public const int Current = 4;
 
     private static readonly byte[] Levels = ReadLevels();
 
