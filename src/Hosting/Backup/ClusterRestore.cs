@@ -76,6 +76,7 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantDirector
         var reporter = new RestoreReporter(options.Progress, backup.Header.ExpectedBytes);
         var restore = await RepeatAsync(
             () => tenants.BeginRestoreAsync([.. plan.Select(p => p.Target)], cancellationToken), reporter, cancellationToken).ConfigureAwait(false);
+        restore = restore with { IsInitial = options.IsInitial };
         var renewal = new RestoreRenewal(tenants, restore, _clock, cancellationToken);
         await using var renewing = renewal.ConfigureAwait(false);
         var requests = new ImportRequests(executor, timeout, Patience, reporter);

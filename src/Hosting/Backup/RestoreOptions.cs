@@ -10,6 +10,15 @@ public sealed class RestoreOptions
     public string? As { get; init; }
 
     /// <summary>
+    /// True to replace tenants that exist, the default one too. Their present data serves until the restore commits, and is then gone. It
+    /// stays if the restore fails. Defaults to false: the restore is refused if a tenant exists, or the default tenant has keys.
+    /// </summary>
+    public bool Replace { get; init; }
+
+    /// <summary>True if the entry that commits the restore also creates <see cref="Requests.CatalogueKeys.InitialRestore"/>, which must be absent.</summary>
+    internal bool IsInitial { get; init; }
+
+    /// <summary>
     /// Maximum bytes of records that are loaded in a second, so that the restore leaves disks and processors to other tenants. Defaults to 0, no
     /// limit. Allowed: 0, or 1 MB or more.
     /// </summary>

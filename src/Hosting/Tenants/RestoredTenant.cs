@@ -27,4 +27,8 @@ internal sealed record RestoredTenant(string Tenant, int Database, TenantRecord 
 /// <param name="Order">Catalogue revision of the record's first version. It numbers the imports.</param>
 /// <param name="Tenants">The tenants and databases with their partitions.</param>
 /// <param name="GroupCount">Number of groups that accept partitions.</param>
-internal sealed record BegunRestore(RestoreRecord Note, ulong Order, IReadOnlyList<RestoredTenant> Tenants, int GroupCount);
+internal sealed record BegunRestore(RestoreRecord Note, ulong Order, IReadOnlyList<RestoredTenant> Tenants, int GroupCount)
+{
+    /// <inheritdoc cref="Backup.RestoreOptions.IsInitial"/>
+    public bool IsInitial { get; init; }
+}

@@ -193,6 +193,14 @@ public sealed partial class TenantDirectory
                 excluded.AddRange([null, null]);
             }
 
+            if (restore.IsInitial)
+            {
+                if (await _catalogue.GetAsync(CatalogueKeys.InitialRestore, cancellationToken: cancellationToken).ConfigureAwait(false) is not null)
+                    throw new RestoreException("Another node has restored the cluster meanwhile.");
+                batch.Require(CatalogueKeys.InitialRestore, 0).Put(CatalogueKeys.InitialRestore, "1"u8.ToArray());
+                excluded.Add(null);
+            }
+
             batch.Put(note.Key, note.Write());
             foreach (var (hash, record) in tokens)
                 batch.Put(TokenRecord.KeyOfHash(hash), record.Write()).Put(TokenRecord.NameKeyOf(record.Name), Encoding.UTF8.GetBytes(hash));
