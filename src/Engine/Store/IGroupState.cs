@@ -78,6 +78,21 @@ public interface IGroupState
     /// <returns>An action that restores the records. Call it before the entry is complete, after undoing all later writes.</returns>
     Action Clear(Space space);
 
+    /// <summary>Moves all records of a space into an empty one. The store of a node takes constant time.</summary>
+    void Move(Space source, Space target)
+    {
+        using var key = new PooledBuffer();
+        using var value = new PooledBuffer();
+        for (var position = 0L; TryGetKeyAt(source, position, key); position++)
+        {
+            value.Clear();
+            Read(source, key.Span, value, out var header);
+            Write(target, key.Span, header, value.Span);
+        }
+
+        Clear(source);
+    }
+
     /// <summary>
     /// Captures a record for <see cref="RestoreRecord"/>, until the entry is complete. Copies the value to
     /// <paramref name="copy"/> if the record may be overwritten in place. Does not read from disk.

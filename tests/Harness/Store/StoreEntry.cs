@@ -23,6 +23,10 @@ internal sealed record ChangeEntry(uint Group, AppliedPosition Position, IReadOn
                 case StoreChangeKind.Remove:
                     state.Remove(change.Space, change.Key);
                     break;
+                case StoreChangeKind.Replace:
+                    state.Clear(change.Space);
+                    state.Move(change.Space with { Partition = change.Space.Partition ^ 1 }, change.Space);
+                    break;
                 default:
                     state.Clear(change.Space);
                     break;
@@ -49,6 +53,9 @@ internal enum StoreChangeKind
     Write,
     Remove,
     Clear,
+
+    /// <summary>Takes the records of the neighbouring partition.</summary>
+    Replace,
 }
 
 internal sealed record StoreChange(StoreChangeKind Kind, Space Space, byte[] Key, long ExpireAt, ValueKind ValueKind, byte[] Value);

@@ -324,7 +324,7 @@ public sealed class StoreSimulation : IDisposable
         Space space = _random.Chance(200) ? Keyspace.System : new Space((uint)_random.Below(4), keyspace);
         var key = RandomKey();
         if (_random.Chance(3))
-            return new StoreChange(StoreChangeKind.Clear, space, [], 0, default, []);
+            return new StoreChange(key.Length % 2 == 0 ? StoreChangeKind.Clear : StoreChangeKind.Replace, space, [], 0, default, []);
         if (_random.Chance(200))
             return new StoreChange(StoreChangeKind.Remove, space, key, 0, default, []);
         var value = new byte[_random.Below(10) switch { 0 => 0, 1 => _random.Below(3000), _ => 8 * _random.Below(8) }];

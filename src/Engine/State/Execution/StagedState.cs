@@ -132,6 +132,8 @@ internal sealed class StagedState(IGroupState state) : IGroupState
         return state.Clear(space);
     }
 
+    public void Move(Space source, Space target) => state.Move(source, target);
+
     public long Count(Space space) => state.Count(space) + GrowthOf(space).Keys;
 
     public long DataBytes(Space space) => state.DataBytes(space) + GrowthOf(space).Bytes;

@@ -143,6 +143,20 @@ internal sealed class FasterGroupState : IGroupState, IDisposable
         };
     }
 
+    public void Move(Space source, Space target)
+    {
+        Invariant.That(Count(target) == 0, $"group {Group}: records move into {target}, which is not empty");
+        if (GetSpace(target) is { } empty)
+            RemoveSpace(empty);
+        if (!_spaces.TryRemove(source.Order, out var moved))
+            return;
+        // The records name the incarnation only. The next checkpoint has its new name.
+        SetEarliestExpiry(moved, long.MaxValue);
+        moved.Name = target;
+        _spaces[target.Order] = moved;
+        UpdateEarliestExpiry(moved);
+    }
+
     public CapturedRecord CaptureRecord(Space space, ReadOnlySpan<byte> key, PooledBuffer copy)
     {
         if (GetSpace(space) is not { } found)

@@ -21,7 +21,7 @@ internal sealed class StoreSpace(Incarnation incarnation, uint group, Space name
     public Incarnation Incarnation => incarnation;
 
     /// <summary>Partition and keyspace.</summary>
-    public Space Name => name;
+    public Space Name { get; set; } = name;
 
     public KeyIndex Keys { get; } = new();
 

@@ -119,6 +119,13 @@ internal sealed class ObservedGroup : IGroupState
         return _state.Clear(space);
     }
 
+    public void Move(Space source, Space target)
+    {
+        Note(source, 3, default, 0, default);
+        Note(target, 4, default, 0, default);
+        _state.Move(source, target);
+    }
+
     public void CompleteEntry(AppliedPosition position)
     {
         _onEntry();
