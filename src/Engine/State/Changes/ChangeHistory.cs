@@ -106,6 +106,9 @@ public sealed class ChangeHistory : IDisposable
         {
             Forget(partition);
             AppendReceived(_histories[partition] = new PartitionHistory(_budget, since), entries, timeShift);
+            // Watches wait through a restore. They continue before the new history, and so learn that changes are missing.
+            if (since > 1)
+                Listener?.OnLeft(partition, since - 1);
         }
 
         if (_open.Length > MaxOpenBytes)
