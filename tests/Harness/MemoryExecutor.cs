@@ -65,6 +65,8 @@ public sealed class MemoryExecutor : IOperationExecutor, IDisposable
     /// <summary>The group's records. Use them only while no operation is under way.</summary>
     public IGroupState State => _machine.State;
 
+    public bool IsAnyPaused => _machine.IsAnyPaused;
+
     /// <summary>Returns the number of records in a space.</summary>
     public long Count(Space space)
     {

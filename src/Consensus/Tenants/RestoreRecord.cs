@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Text;
 using System.Text.Json;
+using System.Text.Json.Serialization;
 using RaftKv.Consensus.Groups;
 
 namespace RaftKv.Consensus.Tenants;
@@ -20,13 +21,23 @@ public sealed record RestoreRecord(uint Id, IReadOnlyList<string> Tenants, IRead
     public bool IsCancelled { get; init; }
 
     /// <summary>
-    /// True if the tenants have appeared: the entry that wrote this has also written their records. Only the default tenant may still have
-    /// to be activated.
+    /// True if the tenants have appeared: the entry that wrote this has also written their records. The default tenant may still have
+    /// to be activated, and <see cref="Replaced"/> partitions to take their records.
     /// </summary>
     public bool IsCommitted { get; init; }
 
     /// <summary>Encoded command that activates the default tenant, once the restore is committed. Null if it is not restored.</summary>
     public byte[]? ActivateDefault { get; init; }
+
+    /// <summary>Partitions of tenants that exist, whose data the restore replaces; null if there are none. Needs feature level 4.</summary>
+    public IReadOnlyList<ReplacedPartition>? Replaced { get; init; }
+
+    /// <summary>Catalogue revision of the record's first version, once a restore with <see cref="Replaced"/> partitions is committed.</summary>
+    public ulong Order { get; init; }
+
+    /// <summary>True if requests wait, or are about to, until the <see cref="Replaced"/> partitions have taken their records.</summary>
+    [JsonIgnore]
+    public bool IsSwitching => IsCommitted && Replaced is not null;
 
     public byte[] Key => [.. Prefix.Span, .. Encoding.UTF8.GetBytes(Id.ToString(CultureInfo.InvariantCulture))];
 

@@ -126,6 +126,15 @@ public enum CommandKind : byte
     [SinceLevel(2)]
     UpdateCut = 84,
 
+    [SinceLevel(4)]
+    Pause = 85,
+
+    [SinceLevel(4)]
+    Replace = 86,
+
+    [SinceLevel(4)]
+    FindApplicationKey = 87,
+
     SetGuard = 96,
     ListGuards = 97,
     RenewLocks = 98,

@@ -17,7 +17,7 @@ namespace RaftKv.Hosting.Backup;
 /// 2. It loads all records, reads them again, and compares the two.
 /// 3. It activates the partitions, with revisions above all that the backup and the cluster have given.
 /// 4. One entry of the catalogue makes all tenants visible. This is the commit point.
-/// 5. It activates the default tenant, whose partition always exists.
+/// 5. It activates the default tenant, whose partition always exists. Tenants that are replaced take the records of the new partitions.
 /// Before step 4, a failure removes everything. If this node stops, the leader of the meta group removes or completes the restore
 /// (<see cref="RestoreKeeper"/>).
 /// </summary>
@@ -75,8 +75,8 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantDirector
         var plan = RestorePlan.Create(backup.Tenants, options);
         var reporter = new RestoreReporter(options.Progress, backup.Header.ExpectedBytes);
         var restore = await RepeatAsync(
-            () => tenants.BeginRestoreAsync([.. plan.Select(p => p.Target)], cancellationToken), reporter, cancellationToken).ConfigureAwait(false);
-        restore = restore with { IsInitial = options.IsInitial };
+            () => BeginAsync([.. plan.Select(p => p.Target)], backup.Header, options, reporter, cancellationToken), reporter, cancellationToken)
+            .ConfigureAwait(false);
         var renewal = new RestoreRenewal(tenants, restore, _clock, cancellationToken);
         await using var renewing = renewal.ConfigureAwait(false);
         var requests = new ImportRequests(executor, timeout, Patience, reporter);
@@ -84,7 +84,8 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantDirector
         try
         {
             loads.AddRange(restore.Tenants.Select(target => new TenantLoad(
-                plan.First(p => (p.Target.Tenant, p.Target.Database) == (target.Tenant, target.Database)).Source,
+                plan.FirstOrDefault(p => (p.Target.Tenant, p.Target.Database) == (target.Tenant, target.Database)).Source
+                    ?? new BackupTenant { Name = target.Name, Partitions = [] },
                 target,
                 route => new PartitionImport(requests, route, restore.Order, backup.Header.Time.ToUnixTimeMilliseconds()))));
             await LoadAsync(backup, loads, options, reporter, renewal.Token).ConfigureAwait(false);
@@ -103,7 +104,9 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantDirector
             var isCommitted = await TryEndAsync(restore).ConfigureAwait(false);
             if (isCommitted is null && isCommitting)
                 throw new OutcomeUnknownException(
-                    "It is not known whether the restore was completed. The list of tenants shows it in a minute.", default);
+                    "It is not known whether the restore was completed. "
+                    + (restore.Note.Replaced is null ? "The list of tenants shows it in a minute." : "Look at the data in a minute, or repeat it."),
+                    default);
             if (isCommitted != true)
             {
                 if (renewal.IsLost && e is OperationCanceledException)
@@ -116,7 +119,7 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantDirector
             loads.ForEach(load => load.Dispose());
         }
 
-        await TryEndAsync(restore).ConfigureAwait(false);
+        await (restore.Note.Replaced is null ? TryEndAsync(restore) : SwitchAsync(restore, reporter, cancellationToken)).ConfigureAwait(false);
         return new RestoreReport
         {
             Time = backup.Header.Time,
@@ -135,6 +138,36 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantDirector
         };
     }
 
+    private async Task<BegunRestore> BeginAsync(
+        IReadOnlyList<RestoredTenant> targets, BackupHeader backup, RestoreOptions options, RestoreReporter reporter,
+        CancellationToken cancellationToken)
+    {
+        if (options.Replace)
+        {
+            await RequireLevelAsync(FeatureLevel.Of(CommandKind.Replace), "A restore that replaces tenants needs", reporter, cancellationToken)
+                .ConfigureAwait(false);
+            targets = await tenants.MatchPresentAsync(targets, cancellationToken).ConfigureAwait(false);
+            if (backup.Cluster == $"{await tenants.FindBackupClusterAsync(cancellationToken).ConfigureAwait(false):x16}")
+                targets = [.. targets.Select(RestorePlan.WithoutOwnTokens)];
+        }
+
+        return await tenants.BeginRestoreAsync(targets, cancellationToken).ConfigureAwait(false) with { IsInitial = options.IsInitial };
+    }
+
+    /// <summary>Waits until the replaced tenants serve the restored data. A write before that moment is lost with the old data.</summary>
+    private async Task SwitchAsync(BegunRestore restore, RestoreReporter reporter, CancellationToken cancellationToken)
+    {
+        try
+        {
+            await RepeatAsync(() => tenants.EndRestoreAsync(restore.Note.Key, cancellationToken), reporter, cancellationToken).ConfigureAwait(false);
+        }
+        catch (Exception e) when (e is RaftKvException or OperationCanceledException or ObjectDisposedException)
+        {
+            throw new OutcomeUnknownException(
+                $"The restore is committed, and the cluster switches to the restored data as soon as its groups answer. {e.Message}", default);
+        }
+    }
+
     private async Task LoadAsync(
         BackupReader backup, List<TenantLoad> loads, RestoreOptions options, RestoreReporter reporter, CancellationToken cancellationToken)
     {
@@ -149,8 +182,11 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantDirector
             if (!sources.TryGetValue(backup.Partition, out var source))
                 continue;
             if (executor.FeatureLevel < FeatureLevel.Current)
-                await RequireLevelAsync(RestorePlan.LevelOf(backup.Records.Span), source.Load.Source, reporter, cancellationToken)
-                    .ConfigureAwait(false);
+                await RequireLevelAsync(
+                    RestorePlan.LevelOf(backup.Records.Span),
+                    $"Tenant {TenantDatabase.TenantOf(source.Load.Source.Name)} has collections such as hashes, which need",
+                    reporter,
+                    cancellationToken).ConfigureAwait(false);
             if (backup.Partition != partition)
                 latest?.EndPartition();
             if (latest is not null && latest != source.Load)
@@ -176,13 +212,12 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantDirector
         void Report(RestoreStep step) => reporter.Report(step, loads.Sum(l => l.Keys), loads.Sum(l => l.Bytes));
     }
 
-    /// <summary>Refuses values that the cluster cannot serve. Waits for a cluster without a level: a new one gets it within seconds.</summary>
-    private async Task RequireLevelAsync(int level, BackupTenant tenant, RestoreReporter reporter, CancellationToken cancellationToken)
+    /// <summary>Refuses what the cluster cannot do yet. Waits for a cluster without a level: a new one gets it within seconds.</summary>
+    private async Task RequireLevelAsync(int level, string need, RestoreReporter reporter, CancellationToken cancellationToken)
     {
         for (var until = executor.Now + (Patience.Ticks * TimeSpan.NanosecondsPerTick); executor.FeatureLevel is var present && present < level;)
         {
-            var reason = $"Tenant {TenantDatabase.TenantOf(tenant.Name)} has collections such as hashes, which need feature level {level}, and the "
-                + $"cluster has level {present}. {ImportRequests.HowLevelRises}";
+            var reason = $"{need} feature level {level}, and the cluster has level {present}. {ImportRequests.HowLevelRises}";
             if (present != FeatureLevel.First || executor.Now >= until)
                 throw new RestoreException($"{reason} Nothing was restored.");
             reporter.ReportObstacle(reason);

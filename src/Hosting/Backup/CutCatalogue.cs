@@ -49,6 +49,8 @@ internal sealed class CutCatalogue(IReadOnlyList<GroupAtCut> groups)
         if (records.TryGetValue(Encoding.UTF8.GetString(CatalogueKeys.Groups), out var map)
             && GroupMap.Read(map).Groups.FirstOrDefault(g => !cut.Groups.Contains(g.Number)) is { } added)
             throw new CutException($"group {added.Number} has been added meanwhile");
+        if (records.Any(r => r.Key.StartsWith("restore/", StringComparison.Ordinal) && RestoreRecord.Read(r.Value).IsSwitching))
+            throw new CutException("a restore is replacing the data of a tenant");
         foreach (var (_, move) in records.Where(r => r.Key.StartsWith("moving/", StringComparison.Ordinal)))
         {
             var read = PartitionMoveRecord.Read(move);

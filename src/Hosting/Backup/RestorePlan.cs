@@ -2,6 +2,7 @@ using System.Globalization;
 using System.Text.Json;
 using RaftKv.Consensus.Placement;
 using RaftKv.Consensus.Tenants;
+using RaftKv.Engine;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Locks;
@@ -64,6 +65,10 @@ internal static class RestorePlan
                 var hash = KeyPartitioner.HashOf(guard.Lock);
                 if (from is not null && from.IndexOf(hash) != i)
                     continue;
+                if (guards.Length > 1 && !KeyPartitioner.AreColocated(guard.Prefix, guard.Lock))
+                    throw new RestoreException(
+                        $"In the backup, tenant {source.Name} has a guard of '{PrintableText.OfKey(guard.Prefix)}' without the {{tag}} of its lock, "
+                        + $"which needs a single partition. The tenant has {guards.Length} now: drop it before the restore. Nothing was restored.");
                 ref var into = ref guards[target.IndexOf(hash)];
                 into = into.With(guard.Prefix, guard.Lock);
             }
@@ -86,6 +91,13 @@ internal static class RestorePlan
     {
         if (target.Database != 0)
             yield break;
+        if (target.Replaced is { } present)
+        {
+            if (LimitsOf(present) != LimitsOf(target.Record))
+                yield return $"Tenant {target.Name} keeps its present quotas and weight, which differ from those in the backup.";
+            yield break;
+        }
+
         if (target.IsDefault && RecordOf(source) is { } record && (record.MaxBytes | record.MaxKeys | record.MaxValueBytes) != 0)
             yield return $"The default tenant can have no quota, so that of tenant {source.Name} was left out.";
         if (target.Record.Partitions.Count is var partitions && partitions > groups)
@@ -98,6 +110,16 @@ internal static class RestorePlan
     [
         $"Tokens whose names or texts are in use were left out: {Listed(tokens)}.",
     ];
+
+    /// <summary>
+    /// Returns a tenant without the tokens of the backup if it is rolled back to its own past. It keeps its present tokens, so its clients stay
+    /// connected, and a revoked token stays revoked.
+    /// </summary>
+    public static RestoredTenant WithoutOwnTokens(RestoredTenant tenant) =>
+        tenant.Replaced?.Id == tenant.Record.Id ? tenant with { Tokens = [], Record = tenant.Record with { TokenHashes = [] } } : tenant;
+
+    private static (long, long, long, int, int, int) LimitsOf(TenantRecord record) =>
+        (record.MaxBytes, record.MaxKeys, record.MaxValueBytes, record.MaxOperationsPerSecond, record.MaxConnections, record.Weight);
 
     private static TenantRecord? RecordOf(BackupTenant tenant) => Read(tenant, static t => t.ReadRecord());
 

@@ -11,6 +11,9 @@ internal sealed class RestoreKeeper(TenantDirectory tenants) : IKeeper
     /// <summary>Time in nanoseconds after which a restore that does not renew its record has ended.</summary>
     internal const long Patience = 15_000_000_000;
 
+    /// <summary>The same while requests wait for a replacement. It does no harm if both nodes complete it.</summary>
+    private const long SwitchPatience = 500_000_000;
+
     // Revision of each restore's record, and when this keeper has seen it first. Each leadership gives a restore its time again.
     private readonly Dictionary<uint, (ulong Revision, long Since)> _seen = [];
 
@@ -30,7 +33,7 @@ internal sealed class RestoreKeeper(TenantDirectory tenants) : IKeeper
                 continue;
             }
 
-            if (round.Now - seen.Since < Patience)
+            if (round.Now - seen.Since < (note.IsSwitching ? SwitchPatience : Patience))
                 continue;
             try
             {

@@ -2,7 +2,7 @@ using RaftKv.Consensus.Tenants;
 
 namespace RaftKv.Hosting.Tenants;
 
-/// <summary>A tenant, or one of its databases, that a restore creates.</summary>
+/// <summary>A tenant, or one of its databases, that a restore creates or replaces.</summary>
 /// <param name="Tenant">Name of the tenant.</param>
 /// <param name="Database">Number of the database; 0 for the tenant itself.</param>
 /// <param name="Record">Settings and number of partitions. Numbers and groups of the partitions are valid once the restore has begun.</param>
@@ -15,8 +15,11 @@ internal sealed record RestoredTenant(string Tenant, int Database, TenantRecord 
     /// <summary><see cref="TenantRecord.Id"/> of the tenant, once the restore has begun.</summary>
     public uint Owner { get; init; }
 
-    /// <summary>True for the keys of the default tenant, which are partition 0 of the first data group.</summary>
-    public bool IsDefault => Tenant == TenantRecord.Default && Database == 0;
+    /// <summary>The present record of the tenant or database whose data is replaced; null if the restore creates it.</summary>
+    public TenantRecord? Replaced { get; init; }
+
+    /// <summary>True if the records go straight into the empty default tenant, which is partition 0 of the first data group.</summary>
+    public bool IsDefault => Tenant == TenantRecord.Default && Database == 0 && Replaced is null;
 
     /// <summary>Name in the catalogue.</summary>
     public string Name => Database == 0 ? Tenant : TenantDatabase.NameOf(Tenant, Owner, Database);

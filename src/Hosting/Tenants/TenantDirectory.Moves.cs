@@ -107,8 +107,9 @@ public sealed partial class TenantDirectory
             var isPinned = group is not null;
             if (dryRun || (goesThere && found.IsPinned == isPinned))
                 return takesBack ? move.StayingAtSource() : move;
+            var lastRestore = await CheckNotRestoredAsync(name, cancellationToken).ConfigureAwait(false);
             using var batch = _catalogue.CreateBatch().Require(key, revision).Require(moveKey, noted)
-                .Require(CatalogueKeys.Groups, groups)
+                .Require(CatalogueKeys.Groups, groups).Require(LastRestore, lastRestore)
                 .Put(key, record.With(partition, found with { IsPinned = isPinned }).Write());
             if (!goesThere && (!move.IsStaying || earlier is not null))
                 batch.Put(moveKey, move.Write());
@@ -265,7 +266,9 @@ public sealed partial class TenantDirectory
         var (earlier, noted) = await FindMoveAsync(moveKey, cancellationToken).ConfigureAwait(false);
         if (earlier is { IsDone: false })
             return false;
-        using var batch = _catalogue.CreateBatch().Require(key, entry.Revision)
+        if (await FindRestoreAsync(move.Tenant, cancellationToken).ConfigureAwait(false) is not (null, var lastRestore))
+            return false;
+        using var batch = _catalogue.CreateBatch().Require(key, entry.Revision).Require(LastRestore, lastRestore)
             .Require(CatalogueKeys.Groups, groups).Require(moveKey, noted)
             .Put(moveKey, move.Replacing(earlier).Write());
         // The request did not pin the partition to its new group.
@@ -443,6 +446,8 @@ public sealed partial class TenantDirectory
         var (earlier, noted) = await FindMoveAsync(moveKey, cancellationToken).ConfigureAwait(false);
         if (earlier is { IsDone: false })
             return false;
+        if (await FindRestoreAsync(name, cancellationToken).ConfigureAwait(false) is not (null, var lastRestore))
+            return false;
         var first = await ReservePartitionNumbersAsync(2, cancellationToken).ConfigureAwait(false);
         var (ring, groups) = await CurrentRingAsync(cancellationToken).ConfigureAwait(false);
         var halves = new[] { first, first + 1 }.Select(number => new TenantPartition(number, ring.GroupOf(number), partition.Divisions + 1)).ToList();
@@ -454,7 +459,7 @@ public sealed partial class TenantDirectory
             partition.Group,
             halves[0].Group)
         { Halves = halves }.Replacing(earlier);
-        using var batch = _catalogue.CreateBatch().Require(key, entry!.Value.Revision)
+        using var batch = _catalogue.CreateBatch().Require(key, entry!.Value.Revision).Require(LastRestore, lastRestore)
             .Require(CatalogueKeys.Groups, groups).Require(moveKey, noted).Put(moveKey, move.Write());
         return (await _catalogue.BatchAsync(batch, cancellationToken: cancellationToken).ConfigureAwait(false)).Succeeded;
     }

@@ -10,6 +10,7 @@ using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Transfers;
+using RaftKv.Engine.State.Encoding;
 using RaftKv.Hosting.Requests;
 using RestoreException = RaftKv.Hosting.Backup.RestoreException;
 
@@ -24,6 +25,8 @@ namespace RaftKv.Hosting.Tenants;
 /// </remarks>
 public sealed partial class TenantDirectory
 {
+    private const string OnRequest = "with --replace (RestoreOptions.Replace)";
+
     /// <summary>
     /// Returns the number by which backups know this cluster. The first call draws it. Nodes that found a cluster again, with the same names and
     /// addresses, use the same number among themselves, but a restore must tell the new cluster from the lost one.
@@ -58,30 +61,31 @@ public sealed partial class TenantDirectory
     internal async Task<BegunRestore> BeginRestoreAsync(IReadOnlyList<RestoredTenant> tenants, CancellationToken cancellationToken)
     {
         var names = tenants.Select(t => t.Tenant).Distinct(StringComparer.Ordinal).ToList();
+        var created = tenants.Where(t => t.Replaced is null).Select(t => t.Tenant).Distinct(StringComparer.Ordinal).ToList();
         // A restore of the default tenant alone also needs a number, its own.
-        var count = Math.Max(1, tenants.Sum(t => t.IsDefault ? 0 : t.Record.Partitions.Count));
+        var count = Math.Max(1, tenants.Sum(t => t.IsDefault ? 0 : (t.Replaced ?? t.Record).Partitions.Count));
         var (first, restore) = (0u, default(BegunRestore));
         while (restore is null)
         {
             // Each restore begins with a write of this record. Of two that begin at the same time, one therefore has to look again, and finds
             // the other. Otherwise the end of one could remove the keys of the default tenant that the other has restored.
             var turn = (await _catalogue.GetAsync(LastRestore, cancellationToken: cancellationToken).ConfigureAwait(false))?.Revision ?? 0;
-            foreach (var (other, _) in await ListRestoresAsync(ReadConsistency.Linearizable, cancellationToken).ConfigureAwait(false))
-            {
-                if (!other.IsCancelled && other.Id != first && other.Tenants.Intersect(names).FirstOrDefault() is { } name)
-                    throw new RestoreException($"Another restore is creating tenant {name}. Wait until it has ended.");
-            }
-
-            foreach (var some in names.Chunk(DescriptionsAtATime))
+            await CheckNoOtherRestoreAsync(names, first, cancellationToken).ConfigureAwait(false);
+            foreach (var some in created.Chunk(DescriptionsAtATime))
                 await Task.WhenAll(some.Select(name => CheckCanRestoreAsync(name, cancellationToken))).ConfigureAwait(false);
             if (first == 0)
                 first = await ReservePartitionNumbersAsync(count, cancellationToken).ConfigureAwait(false);
             // A partition in a group that is being removed would be lost.
             var (ring, groups) = await CurrentRingAsync(cancellationToken).ConfigureAwait(false);
             var placed = Place(tenants, first, ring.GroupOf);
-            var note = new RestoreRecord(first, names, [.. placed.SelectMany(t => t.Record.Partitions)]);
+            var replaced = placed.SelectMany(t => (t.Replaced?.Partitions ?? [])
+                .Zip(t.Record.Partitions, static (present, twin) => new ReplacedPartition(present.Group, present.Number, twin.Number))).ToList();
+            var note = new RestoreRecord(first, names, [.. placed.SelectMany(t => t.Record.Partitions)])
+            {
+                Replaced = replaced.Count > 0 ? replaced : null,
+            };
             using var batch = _catalogue.CreateBatch().Require(note.Key, 0).Require(LastRestore, turn).Require(CatalogueKeys.Groups, groups);
-            foreach (var name in names.Where(n => n != TenantRecord.Default))
+            foreach (var name in created.Where(n => n != TenantRecord.Default))
                 batch.Require(TenantRecord.KeyOf(name), 0);
             batch.Put(LastRestore, Encoding.UTF8.GetBytes(first.ToString(CultureInfo.InvariantCulture))).Put(note.Key, note.Write());
             var revision = 0UL;
@@ -101,9 +105,26 @@ public sealed partial class TenantDirectory
                 restore = new BegunRestore(note, revision, placed, ring.Groups.Count);
         }
 
-        if (names.Contains(TenantRecord.Default))
-            await DropEmptyDatabasesAsync(restore, cancellationToken).ConfigureAwait(false);
-        return restore;
+        try
+        {
+            await CheckAtRestAsync(restore.Tenants, cancellationToken).ConfigureAwait(false);
+            if (created.Contains(TenantRecord.Default))
+                await DropEmptyDatabasesAsync(restore, cancellationToken).ConfigureAwait(false);
+            return restore;
+        }
+        catch
+        {
+            try
+            {
+                await EndRestoreAsync(restore.Note.Key, cancellationToken).ConfigureAwait(false);
+            }
+            catch (Exception e) when (e is RaftKvException or OperationCanceledException)
+            {
+                // The leader of the meta group ends it.
+            }
+
+            throw;
+        }
     }
 
     /// <summary>Tells the leader of the meta group that a restore continues. Returns the new revision of its record; 0 if it was ended.</summary>
@@ -157,7 +178,10 @@ public sealed partial class TenantDirectory
     internal async Task<IReadOnlyList<string>> CommitRestoreAsync(
         BegunRestore restore, ulong lastRevision, byte[]? activateDefault, CancellationToken cancellationToken)
     {
-        var note = restore.Note with { IsCommitted = true, ActivateDefault = activateDefault };
+        var note = restore.Note with
+        {
+            IsCommitted = true, ActivateDefault = activateDefault, Order = restore.Note.Replaced is null ? 0 : restore.Order,
+        };
         IReadOnlyList<string> leftOut = [];
         while (true)
         {
@@ -176,13 +200,24 @@ public sealed partial class TenantDirectory
             using var batch = _catalogue.CreateBatch().Require(note.Key, entry.Revision).Require(LastRevision, last.Revision);
             // The tenant whose existence each condition excludes; null for other conditions.
             var excluded = new List<string?> { null, null };
-            var created = restore.Tenants.Where(t => !t.IsDefault || t.HasSettings).ToList();
+            var created = restore.Tenants.Where(t => t.Replaced is null && (!t.IsDefault || t.HasSettings)).ToList();
             foreach (var tenant in created)
             {
                 var key = TenantRecord.KeyOf(tenant.Name);
                 var present = tenant.IsDefault ? await _catalogue.GetAsync(key, cancellationToken: cancellationToken).ConfigureAwait(false) : null;
                 batch.Require(key, present?.Revision ?? 0).Require(TenantChange.KeyOfDrop(tenant.Name), 0);
                 excluded.AddRange([tenant.IsDefault ? null : tenant.Tenant, null]);
+            }
+
+            // A replaced tenant keeps its record, and gains the tokens.
+            var changed = new List<(byte[] Key, TenantRecord Record)>();
+            foreach (var tenant in restore.Tenants.Where(t => t is { Replaced: not null, Database: 0, Record.TokenHashes.Count: > 0 }))
+            {
+                var (present, revision) = await FindAsync(tenant.Name, cancellationToken).ConfigureAwait(false);
+                present = present with { TokenHashes = [.. present.TokenHashes.Union(tenant.Record.TokenHashes)] };
+                changed.Add((TenantRecord.KeyOf(tenant.Name), present));
+                batch.Require(changed[^1].Key, revision);
+                excluded.Add(null);
             }
 
             // The names of tokens are unique in the cluster.
@@ -202,6 +237,8 @@ public sealed partial class TenantDirectory
             }
 
             batch.Put(note.Key, note.Write());
+            foreach (var (key, record) in changed)
+                batch.Put(key, record.Write());
             foreach (var (hash, record) in tokens)
                 batch.Put(TokenRecord.KeyOfHash(hash), record.Write()).Put(TokenRecord.NameKeyOf(record.Name), Encoding.UTF8.GetBytes(hash));
             foreach (var tenant in created)
@@ -255,6 +292,8 @@ public sealed partial class TenantDirectory
                 await RemoveRestoredAsync(note, revision, cancellationToken).ConfigureAwait(false);
             else if (note.ActivateDefault is { } activate)
                 await SendChangeAsync(PartitionRoute.Default, command => command.Write(activate), cancellationToken).ConfigureAwait(false);
+            if (note.IsSwitching)
+                await ReplaceAsync(note.Replaced!, note.Order, cancellationToken).ConfigureAwait(false);
             await _catalogue.CompareAndDeleteAsync(key, revision, cancellationToken: cancellationToken).ConfigureAwait(false);
         }
 
@@ -282,6 +321,12 @@ public sealed partial class TenantDirectory
 
         RestoredTenant PlaceOne(RestoredTenant tenant)
         {
+            if (tenant.Replaced is { } present)
+            {
+                List<TenantPartition> twins = [.. present.Partitions.Select(p => new TenantPartition(next++, p.Group, p.Divisions))];
+                return tenant with { Record = tenant.Record with { InitialPartitionCount = present.InitialPartitionCount, Partitions = twins } };
+            }
+
             var id = tenant.IsDefault ? 0 : next;
             if (tenant.Database == 0)
                 owners[tenant.Tenant] = id;
@@ -297,16 +342,35 @@ public sealed partial class TenantDirectory
         }
     }
 
+    private async Task CheckNoOtherRestoreAsync(IReadOnlyList<string> names, uint own, CancellationToken cancellationToken)
+    {
+        foreach (var (other, _) in await ListRestoresAsync(ReadConsistency.Linearizable, cancellationToken).ConfigureAwait(false))
+        {
+            if (!other.IsCancelled && other.Id != own && other.Tenants.Intersect(names).FirstOrDefault() is { } name)
+                throw new RestoreException($"Another restore is creating tenant {name}. Wait until it has ended.");
+        }
+    }
+
     private async Task CheckCanRestoreAsync(string name, CancellationToken cancellationToken, uint restore = 0)
     {
         if (name != TenantRecord.Default)
         {
             if (await FindRecordAsync(name, cancellationToken).ConfigureAwait(false) is not null)
-                throw new TenantExistsException(name);
+                throw new TenantExistsException(name, $"A restore replaces it only {OnRequest}.");
             return;
         }
 
         var keys = (await SendAsync(PartitionRoute.Default, OperationKind.Read, UsageCommand.Encode, cancellationToken).ConfigureAwait(false)).Keys;
+        var example = "";
+        // A new cluster gets its level within seconds, and a write waits for that.
+        if (keys > 0 && _executor.FeatureLevel is FeatureLevel.First or >= 4)
+        {
+            var (status, key) = await PendingOperation<(ResultStatus, string)>.SendAsync(
+                _executor, PartitionRoute.Default, OperationKind.Write, _timeout, FindApplicationKeyCommand.Encode, ReadKey, cancellationToken)
+                .ConfigureAwait(false);
+            (keys, example) = (status == ResultStatus.NotFound ? 0 : keys, status == ResultStatus.Ok ? $", such as '{key}'" : "");
+        }
+
         await foreach (var database in ListDatabasesAsync(0, ReadConsistency.Linearizable, cancellationToken).ConfigureAwait(false))
         {
             if (await FindRecordAsync(database.Name, cancellationToken).ConfigureAwait(false) is { } record)
@@ -320,8 +384,15 @@ public sealed partial class TenantDirectory
             throw new RestoreException(
                 "Another restore of the default tenant is under way, or was interrupted and is being removed. Repeat the command in half a minute.");
         throw new RestoreException(
-            $"The default tenant has {keys} {(keys == 1 ? "key" : "keys")}, and a restore does not replace them. Remove them first (FLUSHALL), "
-            + "or restore the tenant under another name.");
+            $"The default tenant has {keys} {(keys == 1 ? "key" : "keys")}{example}, and a restore replaces them only {OnRequest}. "
+            + "You can also remove them first (FLUSHALL), or restore the tenant under another name.");
+
+        static (ResultStatus, string) ReadKey(PendingOperation<(ResultStatus, string)> operation)
+        {
+            TenantChecks.ThrowUnlessCompleted(operation);
+            var result = new CommandResult(operation.Result.Span);
+            return (result.Status, PrintableText.OfKey(result.Body));
+        }
     }
 
     /// <summary>
@@ -329,27 +400,11 @@ public sealed partial class TenantDirectory
     /// client can create one now, but it can write to those that exist. So each is dropped only after its groups have taken it out of service,
     /// which they do only while it is empty.
     /// </summary>
-    /// <exception cref="RestoreException">One of them has keys. The restore has ended.</exception>
+    /// <exception cref="RestoreException">One of them has keys.</exception>
     private async Task DropEmptyDatabasesAsync(BegunRestore restore, CancellationToken cancellationToken)
     {
-        try
-        {
-            foreach (var name in await ListDefaultDatabasesAsync(cancellationToken).ConfigureAwait(false))
-                await DropEmptyDatabaseAsync(name, restore, cancellationToken).ConfigureAwait(false);
-        }
-        catch
-        {
-            try
-            {
-                await EndRestoreAsync(restore.Note.Key, cancellationToken).ConfigureAwait(false);
-            }
-            catch (Exception e) when (e is RaftKvException or OperationCanceledException)
-            {
-                // The leader of the meta group ends it.
-            }
-
-            throw;
-        }
+        foreach (var name in await ListDefaultDatabasesAsync(cancellationToken).ConfigureAwait(false))
+            await DropEmptyDatabaseAsync(name, restore, cancellationToken).ConfigureAwait(false);
     }
 
     private async Task DropEmptyDatabaseAsync(string name, BegunRestore restore, CancellationToken cancellationToken)
@@ -395,10 +450,10 @@ public sealed partial class TenantDirectory
             Task.WhenAll(database.Partitions.Select(p => SendAsync(p.Route, kind, encode, cancellationToken)));
     }
 
-    /// <summary>Returns why a tenant can be neither used nor created while a restore creates it; null if none does.</summary>
+    /// <summary>Returns why a tenant cannot be created or reshaped while it is restored; null if it is not.</summary>
     private async Task<string?> DescribeRestoreAsync(string tenant, ReadConsistency consistency, CancellationToken cancellationToken) =>
         (await ListRestoresAsync(consistency, cancellationToken).ConfigureAwait(false)).Exists(r =>
-            r.Note is { IsCancelled: false, IsCommitted: false } && r.Note.Tenants.Contains(tenant))
+            r.Note is { IsCancelled: false, IsCommitted: false } or { IsSwitching: true } && r.Note.Tenants.Contains(tenant))
             ? $"{(tenant == TenantRecord.Default ? "the default tenant" : $"tenant {tenant}")} is being restored from a backup; "
                 + "try again when that has ended"
             : null;
@@ -423,11 +478,16 @@ public sealed partial class TenantDirectory
     /// <exception cref="UnavailableException">The tenant is being restored.</exception>
     private async Task<ulong> CheckNotRestoredAsync(string tenant, CancellationToken cancellationToken)
     {
-        if (await _catalogue.GetAsync(LastRestore, cancellationToken: cancellationToken).ConfigureAwait(false) is not { } last)
-            return 0;
-        return await DescribeRestoreAsync(tenant, ReadConsistency.Linearizable, cancellationToken).ConfigureAwait(false) is { } reason
-            ? throw Refusal(reason) : last.Revision;
+        var (reason, revision) = await FindRestoreAsync(tenant, cancellationToken).ConfigureAwait(false);
+        return reason is null ? revision : throw Refusal(reason);
     }
+
+    /// <summary>Like <see cref="CheckNotRestoredAsync"/>, with the reason in place of the exception. Takes the name of a database too.</summary>
+    private async Task<(string? Reason, ulong Revision)> FindRestoreAsync(string name, CancellationToken cancellationToken) =>
+        await _catalogue.GetAsync(LastRestore, cancellationToken: cancellationToken).ConfigureAwait(false) is { } last
+            ? (await DescribeRestoreAsync(TenantDatabase.TenantOf(name), ReadConsistency.Linearizable, cancellationToken).ConfigureAwait(false),
+                last.Revision)
+            : default;
 
     private static UnavailableException Refusal(string reason) => new($"{char.ToUpperInvariant(reason[0])}{reason[1..]}.");
 
@@ -437,7 +497,7 @@ public sealed partial class TenantDirectory
         if (await _catalogue.GetAsync(restore.Note.Key, cancellationToken: cancellationToken).ConfigureAwait(false) is { } entry)
             return entry.Read(RestoreRecord.Read).IsCommitted;
         // The leader of the meta group has completed the restore and removed its record.
-        return restore.Tenants.FirstOrDefault(t => !t.IsDefault) is { } tenant
+        return restore.Tenants.FirstOrDefault(t => t is { IsDefault: false, Replaced: null }) is { } tenant
             && await FindRecordAsync(tenant.Name, cancellationToken).ConfigureAwait(false) is { } record && record.Id == tenant.Record.Id;
     }
 

@@ -126,8 +126,9 @@ public sealed partial class TenantDirectory
                 try
                 {
                     // The log has the creation, not each later start, and not each look during a restore.
-                    await CheckNotRestoredAsync(name, default).ConfigureAwait(false);
                     var isNew = await FindRecordAsync(name, default).ConfigureAwait(false) is null;
+                    if (isNew)
+                        await CheckNotRestoredAsync(name, default).ConfigureAwait(false);
                     await (isNew ? CreateAsync(name, settings) : CreateUnrecordedAsync(name, settings, default)).ConfigureAwait(false);
                 }
                 catch (Exception e) when (e is UnavailableException or OutcomeUnknownException or ObjectDisposedException)
@@ -156,7 +157,7 @@ public sealed partial class TenantDirectory
                 return;
             }
         });
-        return new Tenant(waiting, new TenantRoutes(_executor, name), _limits, _timeout, _limiters?.Acquire(name), _renewer)
+        return new Tenant(waiting, RoutesOf(name), _limits, _timeout, _limiters?.Acquire(name), _renewer)
         {
             Metrics = _metrics, Commands = Commands, Level = Level, Time = Time, Queues = Queues,
         };
@@ -393,6 +394,8 @@ public sealed partial class TenantDirectory
         using var batch = _catalogue.CreateBatch().Require(key, entry.Revision);
         if (restore is not null)
             batch.Require(restore.Note.Key, restore.Order);
+        else if (!TenantDatabase.IsName(name))
+            batch.Require(LastRestore, await CheckNotRestoredAsync(name, cancellationToken).ConfigureAwait(false));
         batch.Delete(key).Delete(earlier.Key).Put(change.Key, change.Write());
         SetShare(batch, name, record, drops: true);
         if (!(await _catalogue.BatchAsync(batch, cancellationToken: cancellationToken).ConfigureAwait(false)).Succeeded)

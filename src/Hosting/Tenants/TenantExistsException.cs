@@ -1,7 +1,19 @@
 namespace RaftKv.Hosting.Tenants;
 
 /// <summary>The tenant exists already. Nothing was changed.</summary>
-public sealed class TenantExistsException(string name) : RaftKvException($"There is a tenant {name} already; nothing was changed.");
+public sealed class TenantExistsException : RaftKvException
+{
+    /// <summary>Creates the exception for a name.</summary>
+    public TenantExistsException(string name)
+        : this(name, "")
+    {
+    }
+
+    internal TenantExistsException(string name, string advice)
+        : base($"There is a tenant {name} already; nothing was changed. {advice}".TrimEnd())
+    {
+    }
+}
 
 /// <summary>The tenant does not exist. Nothing was changed.</summary>
 public sealed class UnknownTenantException : UnavailableException

@@ -179,6 +179,12 @@ internal sealed record CommandSample(Action<PooledBuffer> Encode)
             Address = ImportedPartition,
             Before = BeginImport
         },
+        [CommandKind.Pause] = new(into => PauseCommand.Encode(into, OtherPartition, 0)),
+        [CommandKind.Replace] = new(into => ReplaceCommand.Encode(into, 0))
+        {
+            Before = group => group.Apply(into => PauseCommand.Encode(into, OtherPartition, 0)),
+        },
+        [CommandKind.FindApplicationKey] = new(FindApplicationKeyCommand.Encode),
         [CommandKind.Cut] = new(into => CutCommand.Encode(into, node: 1, holdMilliseconds: 100)) { Address = 0 },
         [CommandKind.ResumeCut] = new(into => ResumeCutCommand.Encode(into, CutIndex)) { Address = 0, Before = Cut },
         [CommandKind.UpdateCut] = new(new UpdateCutCommand(CutIndex, StaysOpen: false, 0, 0).Encode) { Address = 0, Before = Cut },

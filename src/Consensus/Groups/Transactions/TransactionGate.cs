@@ -24,7 +24,7 @@ internal enum GateDecision
 }
 
 /// <summary>
-/// Delays commands that conflict with a transaction or arrive during a cut. The leader calls <see cref="Check"/>
+/// Delays commands that conflict with a transaction or arrive during a cut or a pause. The leader calls <see cref="Check"/>
 /// before it proposes a command.
 /// Used by the shard's thread only.
 /// </summary>
@@ -50,6 +50,7 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
 
     private readonly CommandScope _scope = new();
     private readonly CutPause _cut = new();
+    private readonly PartitionPause _pause = new(machine);
 
     // The term in which the entries that the gate remembers were proposed.
     private ulong _term;
@@ -94,6 +95,8 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
     {
         ResetOnNewTerm();
         if (_cut.IsActive && core.Role == RaftRole.Leader && CutPause.Concerns(command))
+            return GateDecision.Wait;
+        if (core.Role == RaftRole.Leader && _pause.TryHold(command))
             return GateDecision.Wait;
         if (!HasTransactions || core.Role != RaftRole.Leader)
             return GateDecision.Propose;
@@ -162,6 +165,8 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
     public bool MustReadWait(Operation read, out bool isOvertaken)
     {
         isOvertaken = false;
+        if (_pause.MustReadWait(read.Command.Span))
+            return true;
         if (machine.PreparedCount == 0)
             return false;
         _scope.Read(read.Command.Span);
@@ -186,6 +191,7 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
     {
         ResetOnNewTerm();
         ShouldRetryWaiting |= _cut.OnProposed(command, index, time.Now);
+        _pause.OnProposed(command, index);
         if (CommandEnvelope.Kind(command) == CommandKind.EndTransactions)
             OnEndProposed(command, index);
         if (CommandEnvelope.Kind(command) != CommandKind.PrepareTransaction)
@@ -240,6 +246,7 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
     {
         ShouldRetryWaiting = false;
         _cut.OnRetry();
+        _pause.OnRetry();
         WaitingVotes.OnRetry();
         _reservedKeys.Clear();
         _reservedPartitions.Clear();
@@ -278,6 +285,7 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
             return;
         _term = core.Term;
         _cut.Reset();
+        _pause.Reset();
         ClearPreparing();
         _endingKeys.Clear();
         _proposedEnds.Clear();

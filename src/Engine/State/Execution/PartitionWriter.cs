@@ -71,6 +71,29 @@ internal sealed class PartitionWriter(CommandContext context, StagedState state,
         return Clear();
     }
 
+    /// <summary>Returns a partition that a restore has filled, and whose records no other partition has taken yet; else null.</summary>
+    public Partition? FindRestored(uint number, ulong order) =>
+        partitions.FindServed(number) is { } restored && restored.Transfer.Order == order ? restored : null;
+
+    /// <summary>
+    /// Replaces the keys and guards of the partition by those of a restored one, which ends. Revisions continue above those of both, and
+    /// watches learn that changes are missing.
+    /// </summary>
+    public void TakeRecords(Partition restored)
+    {
+        var number = context.PartitionNumber;
+        // To a watch, the removal alone would look like an empty tenant.
+        context.Records.IsTransfer = true;
+        ClearChangedKeys();
+        context.Records.Replace(Users, restored.Number);
+        context.Records.Replace(new Space(number, Keyspace.Guards), restored.Number);
+        context.Guards.Load(restored.Number);
+        // The record stops a late command from importing the partition again.
+        WriteRecord(restored with { Transfer = new PartitionTransfer(PartitionPhase.Released, 0, 0, Order: restored.Transfer.Order) }, []);
+        Write(context.Index + restored.Offset, context.Partition.Quota, context.Partition.Transfer);
+        context.Records.History.Receive(number, context.Revision, [], 0);
+    }
+
     /// <summary>Removes all user records of the partition and its list of changed keys. Returns the number of user records.</summary>
     public long Clear()
     {

@@ -202,6 +202,21 @@ internal sealed class RecordWriter(StagedState state, PartitionTable partitions,
         return count;
     }
 
+    /// <summary>Replaces all records of a space at once by those of another partition, which then has none.</summary>
+    public void Replace(Space space, uint from)
+    {
+        Clear(space);
+        foreach (var keyspace in DependentsOf(space.Keyspace).Prepend(space.Keyspace))
+        {
+            var (source, target) = (new Space(from, keyspace), space with { Keyspace = keyspace });
+            state.Move(source, target);
+            WrittenHash += HashOf(source, [], (ulong)state.Count(target));
+            _undo?.RememberClear(() => state.Move(target, source));
+        }
+
+        collections.Forget();
+    }
+
     /// <summary>Ends the transfer of a partition to another group. The partition stays here, and the sender starts again.</summary>
     public void EndTransfer(uint number)
     {

@@ -79,6 +79,11 @@ public sealed partial class StateMachine : IDisposable
     /// <summary>True if the group serves the keys of a partition.</summary>
     public bool IsServed(uint partition) => _partitions.FindServed(partition) is not null;
 
+    /// <summary>True if requests for a partition must wait until a restore has replaced its data.</summary>
+    public bool IsPaused(uint partition) => _partitions.FindAny(partition) is { IsPaused: true };
+
+    public bool IsAnyPaused => _partitions.AnyPaused;
+
     /// <summary>
     /// Feature level of the group. Determines which commands the log may contain and how they behave. For any thread.
     /// </summary>

@@ -57,8 +57,9 @@ public sealed class StateReader
         var isHidden = _holds.IsHiddenFromReaders(HeldKey.HashOf(partition, key));
         // The record must be read before _change. BeginChange has the matching barrier.
         Volatile.ReadBarrier();
-        // The partition is checked after the record: if the group still serves it, the record belongs to it.
-        var undisturbed = Volatile.Read(ref _change) == change && _partitions.FindServed(partition) is not null && !isHidden;
+        // The partition is checked after the record: if the group still serves it, the record belongs to it. It is checked before
+        // _change, which shows a pause that has ended since the record was read.
+        var undisturbed = _partitions.FindServed(partition) is { IsPaused: false } && Volatile.Read(ref _change) == change && !isHidden;
         if (found && undisturbed && (header.ExpireAt == 0 || time <= header.ExpireAt || header.Kind == ValueKind.Lock))
             return true;
         value.SetLength(length);

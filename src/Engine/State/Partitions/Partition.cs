@@ -15,6 +15,8 @@ public sealed record Partition(uint Number, ulong Offset, PartitionQuota Quota, 
 {
     public bool IsServed => Transfer.IsServed;
 
+    public bool IsPaused => Transfer.Phase == PartitionPhase.Paused;
+
     /// <summary>
     /// Partition 0. Every group has it from the start, without a record, an offset or a quota. A restore of the default tenant writes a
     /// record.

@@ -23,6 +23,9 @@ internal sealed class PartitionTable
     // Number of partitions that are being exported, so that changes of other groups skip the check.
     private int _exporting;
 
+    // Number of paused partitions, without partition 0.
+    private int _paused;
+
     // Greatest revision offset of all dropped partitions.
     private ulong _droppedOffset;
 
@@ -47,6 +50,9 @@ internal sealed class PartitionTable
     /// <summary>True if any partition is being exported. For the applying thread only.</summary>
     public bool AnyExporting => _exporting > 0;
 
+    /// <summary>True if any partition is paused. For the applying thread only.</summary>
+    public bool AnyPaused => _paused > 0 || _own.IsPaused;
+
     /// <summary>
     /// True if changed keys of the partition must be listed for the group that receives it. For the applying thread only.
     /// </summary>
@@ -64,6 +70,7 @@ internal sealed class PartitionTable
         _partitions = loaded;
         _own = Read(state, 0) ?? Partition.Own;
         _exporting = loaded.Values.Count(IsExported);
+        _paused = loaded.Values.Count(p => p.IsPaused);
         _droppedOffset = ReadDroppedOffset(state);
     }
 
@@ -75,7 +82,7 @@ internal sealed class PartitionTable
             return;
         }
 
-        _exporting -= IsExported(FindAny(number)) ? 1 : 0;
+        Count(FindAny(number), -1);
         if (Read(state, number) is { } partition)
         {
             _partitions[number] = partition;
@@ -86,14 +93,21 @@ internal sealed class PartitionTable
             _droppedOffset = ReadDroppedOffset(state);
         }
 
-        _exporting += IsExported(FindAny(number)) ? 1 : 0;
+        Count(FindAny(number), 1);
     }
 
-    /// <summary>Sets the revision offsets of all partitions to 0, including that of dropped ones.</summary>
+    /// <summary>
+    /// Sets the revision offsets of all partitions to 0, including that of dropped ones. Also ends pauses, because the survivor's catalogue may
+    /// no longer have their restore.
+    /// </summary>
     public void ClearOffsets(IGroupState state, ulong revision)
     {
-        foreach (var partition in All.Values.Where(p => p.Offset > 0))
-            Write(partition with { Offset = 0 }, Partition.KeyOf(partition.Number));
+        foreach (var partition in All.Values.Where(p => p.Offset > 0 || p.IsPaused))
+        {
+            var transfer = partition.IsPaused ? partition.Transfer.AtRest : partition.Transfer;
+            Write(partition with { Offset = 0, Transfer = transfer }, Partition.KeyOf(partition.Number));
+        }
+
         if (_droppedOffset > 0)
             Write(new Partition(0, 0, default), []);
         Load(state);
@@ -104,6 +118,12 @@ internal sealed class PartitionTable
             partition.Write(value);
             state.Write(new Space(partition.Number, Keyspace.Partition), key, new RecordHeader(revision, 0), value.Span);
         }
+    }
+
+    private void Count(Partition? partition, int change)
+    {
+        _exporting += IsExported(partition) ? change : 0;
+        _paused += partition is { IsPaused: true } ? change : 0;
     }
 
     private static bool IsExported(Partition? partition) => partition is { Transfer.Phase: PartitionPhase.Exporting };

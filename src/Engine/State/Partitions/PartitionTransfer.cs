@@ -20,6 +20,13 @@ public enum PartitionPhase : byte
 
     /// <summary>The group receives the partition and does not serve it yet.</summary>
     Importing = 3,
+
+    /// <summary>
+    /// The group serves the partition, but its requests wait until a restore has replaced its data. The transfer's number is that of the
+    /// partition with the restored records.
+    /// </summary>
+    [SinceLevel(4)]
+    Paused = 4,
 }
 
 /// <summary>State of a partition's move between two groups, as one of them sees it.</summary>
@@ -37,7 +44,7 @@ public readonly record struct PartitionTransfer(PartitionPhase Phase, uint Peer,
     internal const uint Backup = uint.MaxValue;
 
     /// <summary>True if the group serves the partition's keys.</summary>
-    public bool IsServed => Phase is PartitionPhase.Held or PartitionPhase.Exporting;
+    public bool IsServed => Phase is PartitionPhase.Held or PartitionPhase.Exporting or PartitionPhase.Paused;
 
     /// <summary>The state after the transfer has ended here. Only the order is kept.</summary>
     internal PartitionTransfer AtRest => new(PartitionPhase.Held, 0, 0, Order: Order);
@@ -60,6 +67,6 @@ public readonly record struct PartitionTransfer(PartitionPhase Phase, uint Peer,
         var whole = reader.TryReadByte(out var phase) & reader.TryReadUInt32(out var peer) & reader.TryReadUInt64(out var number)
             & reader.TryReadUInt64(out var parts) & reader.TryReadUInt64(out var order) & reader.TryReadInt64(out var timeShift);
         transfer = new PartitionTransfer((PartitionPhase)phase, peer, number, parts, order, timeShift);
-        return whole && phase <= (byte)PartitionPhase.Importing;
+        return whole && phase <= (byte)PartitionPhase.Paused;
     }
 }

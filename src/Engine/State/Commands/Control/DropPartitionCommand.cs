@@ -58,7 +58,7 @@ public static class DropPartitionCommand
     private static long EndOwnImport(CommandContext context, ulong order)
     {
         var transfer = context.Partition.Transfer;
-        if (transfer.Order > order)
+        if (transfer.Order > order || context.Partition.IsPaused)
             return 0;
         var removed = transfer.IsServed ? 0 : context.PartitionWriter.Clear();
         // The order stays, so that a late BeginImport does nothing.

@@ -94,7 +94,8 @@ public readonly ref struct PartitionBatches
             TryReadNext(ref reader, out var partition, out var batch);
             var start = context.Reply.Buffer.Length;
             context.Reply.Buffer.WriteUInt32(0);
-            if (context.TrySelectPartition(partition))
+            // No transaction may hold keys of a paused partition. Its coordinator tries again, as during a move.
+            if (context.TrySelectPartition(partition) && !(context.Partition.IsPaused && context.Staged.IsActive))
                 batch.Apply(context);
             else
                 context.Reply.Write(ResultStatus.Moved);

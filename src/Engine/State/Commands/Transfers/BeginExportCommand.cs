@@ -43,7 +43,7 @@ public static class BeginExportCommand
         if (context.PartitionNumber == 0 || !reader.TryReadUInt32(out var group) || !reader.TryReadUInt64(out var order) || !reader.AtEnd)
             return false;
         var partition = context.Partition;
-        if (order < partition.Transfer.Order)
+        if (order < partition.Transfer.Order || partition.IsPaused)
             return context.Reply.Write(ResultStatus.ConditionFailed);
 
         if (context.IsPartitionKnown && partition.IsServed)

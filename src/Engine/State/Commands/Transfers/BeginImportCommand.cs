@@ -68,5 +68,9 @@ public static class BeginImportCommand
     /// </summary>
     private static bool CanTake(CommandContext context, uint from, ulong order) =>
         (context.PartitionNumber == 0 || (context.Level >= 3 && from == Backup && context.Partition.Quota.Revision < order))
-        && context.Partition.Transfer.Order < order && context.Keys.Count() == 0 && !context.Holds.IsAnyHeld(context.PartitionNumber);
+        && context.Partition.Transfer.Order < order && IsEmpty(context) && !context.Holds.IsAnyHeld(context.PartitionNumber);
+
+    /// <summary>From feature level 4 on, the library's own state in the default tenant does not count.</summary>
+    private static bool IsEmpty(CommandContext context) =>
+        context.Keys.Count() == 0 || (context.PartitionNumber == 0 && context.Level >= 4 && FindApplicationKeyCommand.Find(context) is null);
 }

@@ -1,0 +1,183 @@
+using RaftKv.Consensus.Groups;
+using RaftKv.Consensus.Placement;
+using RaftKv.Consensus.Tenants;
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Locks;
+using RaftKv.Engine.Store;
+using RaftKv.Hosting;
+using RaftKv.Hosting.Backup;
+using RaftKv.Hosting.Tenants;
+using RaftKv.Tests.Harness;
+using RaftKv.Tests.Harness.Backup;
+using Xunit;
+
+namespace RaftKv.Tests.Unit.Hosting;
+
+/// <summary>Restores that replace tenants, interrupted or disturbed before each of their requests.</summary>
+public sealed class ReplaceTests
+{
+    private const int Keys = 8;
+
+    /// <summary>The backup lacks database 1, and the cluster lacks database 2.</summary>
+    [Fact]
+    public async Task A_node_that_stops_anywhere_leaves_all_old_data_or_all_restored_data()
+    {
+        var outcomes = new HashSet<(bool IsRestored, Type? Failure)>();
+        for (var (at, isDone) = (0, false); !isDone; at++)
+        {
+            using var cluster = await Cluster.CreateAsync();
+            cluster.Groups.StopsAfter = at;
+            var failure = await Record.ExceptionAsync(() => RestoreAsync(cluster.Groups));
+            (cluster.Groups.StopsAfter, isDone) = (null, failure is null);
+            var isRestored = await cluster.EndAsync();
+            Assert.True(failure is OutcomeUnknownException || isRestored == isDone, $"{at}: {failure}");
+            outcomes.Add((isRestored, failure?.GetType()));
+        }
+
+        Assert.Contains((true, typeof(OutcomeUnknownException)), outcomes);
+        Assert.Contains((false, typeof(RestoreException)), outcomes);
+    }
+
+    [Theory]
+    [InlineData("move")]
+    [InlineData("ring")]
+    [InlineData("split")]
+    [InlineData("drop")]
+    [InlineData("database")]
+    public async Task A_change_of_the_partitions_never_happens_between_the_load_and_the_switch(string change)
+    {
+        var refused = 0;
+        for (var at = 1; ; at++)
+        {
+            using var cluster = await Cluster.CreateAsync();
+            var (requests, isLoading, isRecorded, wasLoading, hasChanged) = (0, false, false, false, default(bool?));
+            var slow = new HeldUpExecutor(cluster.Groups)
+            {
+                Before = operation =>
+                {
+                    isLoading |= operation.Command.Span[0] == (byte)CommandKind.BeginImport;
+                    return Interlocked.Increment(ref requests) == at ? ChangeAsync : null;
+                },
+            };
+            var failure = await Record.ExceptionAsync(() => RestoreAsync(slow));
+            if (hasChanged is null)
+                break;
+            Assert.True(failure is null || (hasChanged.Value && !isLoading), $"{at}: {failure}");
+            Assert.NotEqual(isRecorded, hasChanged);
+            // No keeper ends the move here.
+            if (hasChanged.Value && !wasLoading && change is "move" or "ring" or "split")
+                Assert.IsType<UnavailableException>(failure);
+            refused += hasChanged.Value ? 0 : 1;
+
+            async Task ChangeAsync()
+            {
+                isRecorded = (await cluster.Tenants.ListRestoresAsync(ReadConsistency.Linearizable, default)).Count > 0;
+                wasLoading = isLoading;
+                hasChanged = await cluster.TryChangeAsync(change);
+            }
+        }
+
+        Assert.True(refused > 20, $"{refused} changes were refused");
+    }
+
+    [Fact]
+    public async Task A_guard_that_needs_one_partition_is_not_spread_over_several()
+    {
+        using var cluster = await Cluster.CreateAsync();
+        var refusal = await Assert.ThrowsAsync<RestoreException>(() => RestoreAsync(cluster.Groups, PartitionGuards.None.With("k"u8, [.. "l"u8])));
+        Assert.Contains("needs a single partition", refusal.Message, StringComparison.Ordinal);
+        Assert.False(await cluster.EndAsync());
+    }
+
+    [Fact]
+    public async Task A_cluster_of_an_earlier_level_refuses_and_says_how_to_raise_it()
+    {
+        using var cluster = await Cluster.CreateAsync(level: 3);
+        var refusal = await Assert.ThrowsAsync<RestoreException>(() => RestoreAsync(cluster.Groups));
+        Assert.Contains("needs feature level 4", refusal.Message, StringComparison.Ordinal);
+        Assert.False(await cluster.EndAsync());
+    }
+
+    private static TenantDirectory DirectoryOf(IOperationExecutor groups) => new(
+        groups, () => new HashRing([new(1), new(2), new(3)], virtualNodes: 16), new CommandLimits(), TimeSpan.FromSeconds(5));
+
+    private static async Task RestoreAsync(IOperationExecutor groups, PartitionGuards? guards = null)
+    {
+        var backup = new MemoryBackup();
+        BackupTenant[] tenants =
+            [backup.Add("default", null), backup.Add("orders", RecordOf(40), guards: guards), backup.Add("default:0:2", RecordOf(41))];
+        foreach (var (tenant, i) in tenants.SelectMany(tenant => Enumerable.Range(0, Keys).Select(i => (tenant, i))))
+            backup.Put(tenant, $"k{i}", "restored");
+        await new ClusterRestore(groups, DirectoryOf(groups), TimeSpan.FromSeconds(5)) { Patience = TimeSpan.Zero }
+            .RunAsync(new MemoryStream(await backup.WriteAsync()), new() { Replace = true }, default);
+
+        static TenantRecord RecordOf(uint id) => new() { Id = id, InitialPartitionCount = 1, Partitions = [new TenantPartition(id, 9)] };
+    }
+
+    private sealed class Cluster : IDisposable
+    {
+        public SeparateGroups Groups { get; } = new(3);
+
+        public TenantDirectory Tenants => field ??= DirectoryOf(Groups);
+
+        public static async Task<Cluster> CreateAsync(int level = FeatureLevel.Current)
+        {
+            var cluster = new Cluster();
+            for (var group = 0u; group <= 3; group++)
+                cluster.Groups[group].FeatureLevel = level;
+            foreach (var tenant in new[] { await cluster.Tenants.CreateAsync("orders", new() { Partitions = 3 }), cluster.Open(0), cluster.Open(1) })
+            {
+                for (var i = 0; i < Keys; i++)
+                    await tenant.PutAsync($"k{i + 1}", "old");
+            }
+
+            return cluster;
+        }
+
+        /// <summary>Ends the restore as the leader of the meta group would. Returns true if all data is restored, false if all is old.</summary>
+        public async Task<bool> EndAsync()
+        {
+            foreach (var (note, _) in await Tenants.ListRestoresAsync(ReadConsistency.Linearizable, default))
+                await Tenants.EndRestoreAsync(note.Key, default);
+            var isRestored = await Open(0).GetAsync("k0") is not null;
+            foreach (var tenant in new[] { Tenants.Open("orders"), Open(0), Open(isRestored ? 2 : 1) })
+            {
+                for (var i = 0; i < Keys; i++)
+                    Assert.Equal(isRestored ? "restored" : "old", (await tenant.GetAsync($"k{(isRestored ? i : i + 1)}"))?.Text);
+            }
+
+            var machines = Enumerable.Range(1, 3).Select(group => Groups[(uint)group]).ToList();
+            Assert.Equal(3 * Keys, machines.Sum(m => m.State.Partitions.Sum(p => m.State.Count(new Space(p, Keyspace.User)))));
+            Assert.DoesNotContain(machines, machine => machine.IsAnyPaused);
+            return isRestored;
+        }
+
+        public async Task<bool> TryChangeAsync(string change)
+        {
+            var first = (await Tenants.ListPartitionsAsync("orders", default))[0];
+            var other = (first.Group % 3) + 1;
+            try
+            {
+                if (change == "split")
+                    await Tenants.AlterAsync("orders", settings => settings with { Partitions = 4 });
+                return change switch
+                {
+                    "move" => (await Tenants.BeginMoveAsync("orders", 0, other)).Number != 0,
+                    "ring" => await Tenants.TryBeginMoveAsync(new("orders", first.Number, first.Number, 0, first.Group, other), default),
+                    "split" => await Tenants.TryBeginDivisionsAsync([], 1, default),
+                    "drop" => await Tenants.DropAsync("orders"),
+                    _ => (await Open(5).PutAsync("k", "v")).Revision > 0,
+                };
+            }
+            catch (UnavailableException)
+            {
+                return false;
+            }
+        }
+
+        public void Dispose() => Groups.Dispose();
+
+        private Tenant Open(int database) => database == 0 ? Tenants.Open("default")
+            : new(Groups, Tenants.RoutesOfDatabase("default", 0, database), new CommandLimits(), TimeSpan.FromSeconds(5));
+    }
+}
