@@ -28,6 +28,7 @@ internal sealed partial class CacheWatch(Tenant tenant, string keyPrefix, LocalC
     {
         while (!stop.IsCancellationRequested)
         {
+            var pause = Backoff;
             try
             {
                 await WatchAsync(stop).ConfigureAwait(false);
@@ -38,12 +39,17 @@ internal sealed partial class CacheWatch(Tenant tenant, string keyPrefix, LocalC
             {
                 if (!_hasFailed && !stop.IsCancellationRequested)
                     LogWatchFailed(logger, e.Message);
+                // After a restore all copies are outdated, and the next watch can begin at once.
+                if (e is HistoryCompactedException)
+                    pause = TimeSpan.Zero;
+                else if (!stop.IsCancellationRequested)
+                    tenant.ReportProblem("cache watch", e.Message, pause);
                 _hasFailed = true;
             }
 
             copies.SetWatched(false);
             _firstAttempt.TrySetResult();
-            await Task.Delay(Backoff, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await Task.Delay(pause, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             tags.ForgetEchoes();
         }
 

@@ -197,7 +197,7 @@ internal sealed class RaftKvCache(Tenant tenant, string keyPrefix, TimeProvider 
                     continue;
                 return await MakeRoomAndPutAsync(put, token).ConfigureAwait(false);
             }
-            catch (RaftKvException e) when (e is UnavailableException or OutcomeUnknownException)
+            catch (RaftKvException e) when (e.IsOutage())
             {
                 Interlocked.Increment(ref _unansweredTurns);
                 throw;

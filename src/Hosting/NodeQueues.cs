@@ -23,6 +23,9 @@ internal sealed class NodeQueues(TimeProvider time, CancellationToken stopping)
 
     public CancellationToken Stopping => stopping;
 
+    /// <summary>Problems of the workers, and of the node's other background services.</summary>
+    public ServiceProblems Problems { get; } = new(time);
+
     public static UnavailableException Stopped() => new("This node has stopped. Its messages go to other workers after their lease time.");
 
     /// <summary>Waits for a message and takes it.</summary>

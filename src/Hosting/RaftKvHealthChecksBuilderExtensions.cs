@@ -15,6 +15,8 @@ public static class RaftKvHealthChecksBuilderExtensions
     /// </list>
     /// ASP.NET Core answers 200 for a degraded application, as a liveness probe needs it: a restart would not bring back a
     /// lost quorum. For a readiness probe, map <see cref="HealthStatus.Degraded"/> to 503.
+    /// <para>Description and data also name the background services that wait, for example for a dropped or full tenant. These do not change
+    /// the status, because the instance still serves other tenants.</para>
     /// </remarks>
     /// <param name="builder">Result of <c>services.AddHealthChecks()</c>.</param>
     /// <param name="tags">Tags by which the endpoints of the application choose their checks.</param>

@@ -39,8 +39,7 @@ public sealed partial class Tenant
     /// A call waits a second for the cluster, or <see cref="RaftKvOptions.RequestTimeout"/> if that is shorter. After a timeout, the limiters
     /// of this <see cref="Tenant"/> object do not wait for that group until it answers a probe. A call that gets no answer or is cancelled can
     /// still use up its permits. A quota of the tenant refuses the lease. Without an answer and at a quota, the lease has a
-    /// <see cref="MetadataName.ReasonPhrase"/>. If the key holds other data, the call ends with a <see cref="WrongValueException"/>, and if
-    /// the tenant does not exist, with an <see cref="Tenants.UnknownTenantException"/>.
+    /// <see cref="MetadataName.ReasonPhrase"/>.
     /// </para>
     /// <para>
     /// The queue and the statistics belong to the returned object. They count calls of <c>AcquireAsync</c>, and estimate the available permits
@@ -49,8 +48,10 @@ public sealed partial class Tenant
     /// </remarks>
     /// <param name="key">Key of the bucket. It exists while permits are missing; delete it to fill the bucket.</param>
     /// <param name="options">Size and rate of the bucket, and the permits that can wait in the queue. They are copied.</param>
-    /// <param name="allowWhenUnavailable">Decides if the cluster does not answer, is overloaded, or is below feature level 3. True: the returned
-    /// object applies the limit by itself, so each instance can grant that much. False: the lease is refused.</param>
+    /// <param name="allowWhenUnavailable">Decides if the cluster does not answer, is overloaded or is below feature level 3, if the tenant does
+    /// not exist, and if the key holds other data. True: the returned object applies the limit by itself, so each instance can grant that much.
+    /// False: the lease is refused; in the last two cases the call ends with an <see cref="Tenants.UnknownTenantException"/> or a
+    /// <see cref="WrongValueException"/>.</param>
     /// <exception cref="ArgumentException">The key is too long, or an option is out of range. <c>AutoReplenishment = false</c> and
     /// <see cref="QueueProcessingOrder.NewestFirst"/> are not supported.</exception>
     public RateLimiter RateLimiter(string key, TokenBucketRateLimiterOptions options, bool allowWhenUnavailable = true) =>

@@ -1,6 +1,5 @@
 using RaftKv.Engine.State.Commands.Queues;
 using RaftKv.Hosting.Transactions;
-using UnknownTenantException = RaftKv.Hosting.Tenants.UnknownTenantException;
 
 namespace RaftKv.Hosting.Collections;
 
@@ -11,7 +10,7 @@ namespace RaftKv.Hosting.Collections;
 internal sealed class QueueDelivery
 {
     /// <summary>Pause after a request that the cluster has not served. Like timeouts, it does not follow the clock of a test.</summary>
-    public static readonly TimeSpan Backoff = TimeSpan.FromMilliseconds(250);
+    private static readonly TimeSpan Backoff = TimeSpan.FromMilliseconds(250);
 
     private readonly Lock _gate = new();
     private readonly CancellationSignal _lost;
@@ -53,11 +52,6 @@ internal sealed class QueueDelivery
         TimeSpan.FromMilliseconds(QueueLease.SpreadOf((long)Queue.Options.LeaseTime.TotalMilliseconds, Number, State.Attempts));
 
     private TimeSpan Left => Queue.Options.LeaseTime - Queue.Node.Time.GetElapsedTime(Volatile.Read(ref _renewedAt));
-
-    /// <summary>True if the cluster may serve a request later.</summary>
-    public static bool IsTransient(Exception e) =>
-        e is (UnavailableException and not UnknownTenantException) or OutcomeUnknownException
-            or QuotaExceededException { Quota: TenantQuota.Operations };
 
     /// <summary>Returns messages that no handler has worked on to the end. Their attempts do not count.</summary>
     public static Task ReleaseAsync(params IEnumerable<QueueDelivery> deliveries) =>
@@ -114,9 +108,10 @@ internal sealed class QueueDelivery
                 if (!await SettleAsync(settlement, delay, error, CancellationToken.None).ConfigureAwait(false) && settlement == Settlement.Complete)
                     QueueLog.NotSettled(this, "Another worker has got it, or an unanswered request has completed it.");
             }
-            catch (Exception e) when (e is RaftKvException or ObjectDisposedException)
+            catch (Exception e) when (e.IsObstacle() || e is ObjectDisposedException)
             {
-                if (IsTransient(e) && giveUp is { IsCancellationRequested: false } token)
+                // The result of work on a dropped tenant must not end the message of a restored one.
+                if (e.IsOutage() && giveUp is { IsCancellationRequested: false } token)
                 {
                     await Task.Delay(Backoff, token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
                 }

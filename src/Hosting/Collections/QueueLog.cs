@@ -24,7 +24,17 @@ internal static partial class QueueLog
     public static void NotSettled(QueueDelivery delivery, string reason) =>
         NotSettled(delivery.Queue.Node.Logger, delivery.Queue.Prefix, delivery.Queue.Tenant.Name, delivery.Id, reason);
 
-    public static void CannotTake(StoredQueue queue, string reason) => CannotTake(queue.Node.Logger, queue.Prefix, queue.Tenant.Name, reason);
+    public static void CannotTake(StoredQueue queue, string reason)
+    {
+        if (queue.Tenant.ReportProblem($"queue {queue.Prefix}", reason, QueueBackoff.Pause))
+            CannotTake(queue.Node.Logger, queue.Prefix, queue.Tenant.Name, reason);
+    }
+
+    public static void HandlerRefused(QueueDelivery delivery, string reason, TimeSpan delay)
+    {
+        if (delivery.Queue.Tenant.ReportProblem($"handlers of queue {delivery.Queue.Prefix}", reason, delay))
+            HandlerRefused(delivery.Queue.Node.Logger, delivery.Queue.Prefix, delivery.Queue.Tenant.Name, delivery.Id, reason);
+    }
 
     [LoggerMessage(40, LogLevel.Warning, "queue {queue} of tenant {tenant}: the handler of message {id} has thrown in attempt {attempt}")]
     private static partial void HandlerFailed(ILogger logger, Exception exception, string queue, string? tenant, string id, uint attempt);
@@ -40,4 +50,8 @@ internal static partial class QueueLog
 
     [LoggerMessage(44, LogLevel.Warning, "queue {queue} of tenant {tenant} cannot take messages, and keeps trying: {reason}")]
     private static partial void CannotTake(ILogger logger, string queue, string? tenant, string reason);
+
+    [LoggerMessage(300, LogLevel.Warning,
+        "queue {queue} of tenant {tenant} slows down, because the store has refused the handler of message {id}, which keeps its attempts: {reason}")]
+    private static partial void HandlerRefused(ILogger logger, string queue, string? tenant, string id, string reason);
 }

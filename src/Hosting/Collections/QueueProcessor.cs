@@ -5,13 +5,13 @@ namespace RaftKv.Hosting.Collections;
 /// <summary>The workers of one call of <see cref="TenantQueue{T}.ProcessAsync"/>. Each takes a message, handles it, and ends its delivery.</summary>
 /// <remarks>
 /// Invariant: a cancelled handler's message goes back however the handler ends, because its work may be unfinished (<c>QueueWorkerTests</c>).
+/// Invariant: a refusal by the store costs a message no attempt (<c>BackgroundServiceTests</c>).
 /// </remarks>
 /// <typeparam name="T">Type of the values.</typeparam>
 internal sealed class QueueProcessor<T>(TenantQueue<T> queue, StoredQueue stored, Func<QueueMessage<T>, CancellationToken, Task> handler)
 {
-    private readonly Lock _gate = new();
+    private readonly QueueBackoff _backoff = new(stored.Node.Time);
     private CancellationToken _caller;
-    private long? _loggedAt;
 
     /// <summary>A handler can see the caller's token before the linked one has fired.</summary>
     private bool IsStopping => _caller.IsCancellationRequested || stored.Node.Stopping.IsCancellationRequested;
@@ -23,7 +23,7 @@ internal sealed class QueueProcessor<T>(TenantQueue<T> queue, StoredQueue stored
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, stored.Node.Stopping);
         try
         {
-            await Task.WhenAll(Enumerable.Range(0, concurrency).Select(_ => Task.Run(() => WorkAsync(stop), CancellationToken.None)))
+            await Task.WhenAll(Enumerable.Range(0, concurrency).Select(worker => Task.Run(() => WorkAsync(worker, stop), CancellationToken.None)))
                 .ConfigureAwait(false);
         }
         finally
@@ -35,14 +35,18 @@ internal sealed class QueueProcessor<T>(TenantQueue<T> queue, StoredQueue stored
             throw NodeQueues.Stopped();
     }
 
-    /// <summary>An error that would repeat, such as a key of another kind, stops all workers.</summary>
-    private async Task WorkAsync(CancellationTokenSource stop)
+    /// <summary>An error that is no <see cref="Obstacle"/> is a defect, and stops all workers.</summary>
+    private async Task WorkAsync(int worker, CancellationTokenSource stop)
     {
         try
         {
             while (!IsStopping && !stop.IsCancellationRequested)
             {
-                if (await TryDequeueAsync(stop.Token).ConfigureAwait(false) is { } message)
+                // Timers round down, so the wait gets another millisecond.
+                if (_backoff.WaitOf(worker) is { Ticks: > 0 } wait)
+                    await Task.Delay(wait + TimeSpan.FromMilliseconds(1), stored.Node.Time, stop.Token)
+                        .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                else if (await TryDequeueAsync(stop.Token).ConfigureAwait(false) is { } message)
                     await HandleAsync(message, stop.Token).ConfigureAwait(false);
             }
         }
@@ -58,23 +62,12 @@ internal sealed class QueueProcessor<T>(TenantQueue<T> queue, StoredQueue stored
         {
             return await queue.DequeueAsync(stop).ConfigureAwait(false);
         }
-        catch (Exception e) when (QueueDelivery.IsTransient(e) || stop.IsCancellationRequested)
+        catch (Exception e) when (e.IsObstacle() || stop.IsCancellationRequested)
         {
-            if (!IsStopping && !stop.IsCancellationRequested && TryBeginLogInterval())
+            if (!IsStopping && !stop.IsCancellationRequested)
                 QueueLog.CannotTake(stored, e.Message);
-            await Task.Delay(QueueDelivery.Backoff, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            _backoff.PauseTakes();
             return null;
-        }
-    }
-
-    private bool TryBeginLogInterval()
-    {
-        lock (_gate)
-        {
-            if (_loggedAt is { } last && stored.Node.Time.GetElapsedTime(last) < TimeSpan.FromMinutes(1))
-                return false;
-            _loggedAt = stored.Node.Time.GetTimestamp();
-            return true;
         }
     }
 
@@ -98,6 +91,14 @@ internal sealed class QueueProcessor<T>(TenantQueue<T> queue, StoredQueue stored
         }
 
         var (isStopped, isLost) = (IsStopped(), message.Lost.IsCancellationRequested);
+        if (!isStopped && Obstacles.FindRefusal(failure) is { } refusal)
+        {
+            var pause = _backoff.NoteRefusal(delivery.Id, Obstacles.Of(refusal));
+            QueueLog.HandlerRefused(delivery, refusal.Message, pause);
+            await delivery.EndAsync(Settlement.Release, pause, QueueMessage<T>.Describe(refusal), giveUp: stop).ConfigureAwait(false);
+            return;
+        }
+
         if (failure is not null && !((isStopped || isLost) && failure is OperationCanceledException))
             QueueLog.HandlerFailed(delivery, failure);
         // A loss counts, because the handler may cause it at each attempt.

@@ -75,8 +75,10 @@ internal sealed class QueueRenewer(StoredQueue queue, Lock gate, Action unregist
             for (var i = 0; i < deliveries.Length; i++)
                 deliveries[i].OnRenewed(new CommandResult(result).Body[i] != 0, askedAt);
         }
-        catch (Exception e) when (e is RaftKvException or ObjectDisposedException or OperationCanceledException)
+        catch (Exception e) when (e.IsObstacle() || e is ObjectDisposedException or OperationCanceledException)
         {
+            if (Obstacles.Of(e) == Obstacle.NoTenant)
+                Array.ForEach(deliveries, static delivery => delivery.MarkLost());
             // The next renewal may succeed. Otherwise the leases end by their timers.
             if (!queue.Node.Stopping.IsCancellationRequested)
                 QueueLog.NotRenewed(queue, deliveries.Length, e.Message);

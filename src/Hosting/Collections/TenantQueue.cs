@@ -54,14 +54,15 @@ public sealed class TenantQueue<T>
 
     /// <summary>Handles messages until the token fires: completes them if the handler returns, repeats them if it throws.</summary>
     /// <remarks>
-    /// The handler's token fires with <paramref name="cancellationToken"/> and with <see cref="QueueMessage{T}.Lost"/>. Then the message goes back
-    /// without counting the attempt, unless the handler has completed it. The task waits for the handlers, and outlasts outages.
+    /// <para>The handler's token fires with <paramref name="cancellationToken"/> and with <see cref="QueueMessage{T}.Lost"/>. Then the message
+    /// goes back, unless the handler has completed it. A loss counts as an attempt, and a stop does not. The task waits for the handlers.</para>
+    /// <para>No outage and no state of the tenant ends the task: the workers log the reason, and wait. If a handler throws because the store is
+    /// unavailable, or a tenant is missing, full or throttled, the attempt does not count, and the workers slow down.</para>
     /// </remarks>
     /// <param name="handler">Handles a message. It may complete or retry the message itself.</param>
     /// <param name="concurrency">Maximum number of handlers at a time, from 1 to 10,000.</param>
     /// <param name="cancellationToken">Ends the task without an exception.</param>
-    /// <exception cref="UnavailableException">This node has stopped, or the tenant does not exist.</exception>
-    /// <exception cref="WrongValueException">A key of the queue holds another kind of value.</exception>
+    /// <exception cref="UnavailableException">This node has stopped.</exception>
     public Task ProcessAsync(
         Func<QueueMessage<T>, CancellationToken, Task> handler, int concurrency = 1, CancellationToken cancellationToken = default)
     {

@@ -72,7 +72,7 @@ internal sealed class SchedulePlanner(Singleton singleton, CronSchedule cron, Te
                     await Task.Delay(rest, Time, stop).ConfigureAwait(false);
                 }
             }
-            catch (Exception e) when (e is RaftKvException || stop.IsCancellationRequested)
+            catch (Exception e) when (e.IsObstacle() || stop.IsCancellationRequested)
             {
                 await singleton.BackOffAsync("plan its next run", e, stop).ConfigureAwait(false);
             }

@@ -14,9 +14,6 @@ internal sealed partial class Singleton(string name, Tenant tenant, TimeSpan loc
     /// <summary>Pause after a request that has failed. Like timeouts, it does not follow the clock of a test.</summary>
     private static readonly TimeSpan Backoff = TimeSpan.FromSeconds(1);
 
-    private readonly Lock _gate = new();
-    private long? _loggedAt;
-
     public string Name => name;
 
     public Tenant Tenant => tenant;
@@ -30,17 +27,14 @@ internal sealed partial class Singleton(string name, Tenant tenant, TimeSpan loc
     /// <summary>Waits before the next attempt of a request. Logs the failure, at most once a minute.</summary>
     public async Task BackOffAsync(string action, Exception failure, CancellationToken stop)
     {
-        lock (_gate)
-        {
-            if (!stop.IsCancellationRequested && (_loggedAt is not { } last || tenant.Time.GetElapsedTime(last) >= TimeSpan.FromMinutes(1)))
-            {
-                _loggedAt = tenant.Time.GetTimestamp();
-                LogCannot(logger, name, action, failure.Message);
-            }
-        }
-
+        if (!stop.IsCancellationRequested && tenant.ReportProblem($"singleton {name}", failure.Message, Backoff))
+            LogCannot(logger, name, action, failure.Message);
         await Task.Delay(Backoff, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
+
+    /// <summary>Shows in the health check that the service has thrown. Only a message of the store is known to have no values.</summary>
+    public void ReportFailure(Exception failure, TimeSpan pause) =>
+        tenant.ReportProblem($"service {name}", failure.IsObstacle() ? failure.Message : $"It has thrown {failure.GetType().Name}.", pause);
 
     public void LogStarts() => LogStarts(logger, name);
 

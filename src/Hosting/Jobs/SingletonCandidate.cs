@@ -38,14 +38,16 @@ internal sealed class SingletonCandidate(Singleton singleton, string instance, F
         var (time, pause, former) = (singleton.Tenant.Time, ShortestPause, default(HeldLock));
         while (await CampaignAsync(former, stop.Token).ConfigureAwait(false) is { } leadership)
         {
-            var began = time.GetTimestamp();
+            var (began, term) = (time.GetTimestamp(), new SingletonTerm(singleton, leadership, stop.Token));
             await using (leadership.ConfigureAwait(false))
-                await new SingletonTerm(singleton, leadership, stop.Token).RunAsync(create, _abort.Token).ConfigureAwait(false);
+                await term.RunAsync(create, _abort.Token).ConfigureAwait(false);
             former = leadership.Lock;
             if (time.GetElapsedTime(began) > LongestPause)
                 pause = ShortestPause;
             if (leadership.Lost.IsCancellationRequested)
                 continue;
+            if (term.Failure is { } failure)
+                singleton.ReportFailure(failure, pause);
             await Task.Delay(pause, time, stop.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             pause = pause * 2 < LongestPause ? pause * 2 : LongestPause;
         }
@@ -64,7 +66,7 @@ internal sealed class SingletonCandidate(Singleton singleton, string instance, F
                 former = null;
                 return await _election.CampaignAsync(instance, singleton.LockTime, stop).ConfigureAwait(false);
             }
-            catch (Exception e) when (e is RaftKvException || stop.IsCancellationRequested)
+            catch (Exception e) when (e.IsObstacle() || stop.IsCancellationRequested)
             {
                 await singleton.BackOffAsync("take part in its election", e, stop).ConfigureAwait(false);
             }

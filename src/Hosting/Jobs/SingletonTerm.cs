@@ -12,6 +12,9 @@ internal sealed class SingletonTerm(Singleton singleton, Leadership leadership, 
 {
     private readonly CancellationSignal _ending = singleton.CreateSignal();
 
+    /// <summary>The first exception of the service; null if there was none.</summary>
+    public Exception? Failure { get; private set; }
+
     /// <summary>The service can see one of the other tokens before the signal has fired.</summary>
     private bool IsEnding => _ending.Token.IsCancellationRequested || leadership.Lost.IsCancellationRequested || stop.IsCancellationRequested;
 
@@ -104,7 +107,11 @@ internal sealed class SingletonTerm(Singleton singleton, Leadership leadership, 
 #pragma warning restore CA1031
         {
             if (e is not OperationCanceledException || !IsEnding)
+            {
+                Failure ??= e;
                 singleton.LogFailed(e);
+            }
+
             return false;
         }
     }

@@ -47,7 +47,7 @@ internal sealed class GroupOutages(Tenant tenant)
             catch (Exception e)
             {
                 // The next call gets any other error from its own request.
-                if (e is not (UnavailableException or OutcomeUnknownException) || !HasWaitedLong(sentAt))
+                if (!e.IsOutage() || !HasWaitedLong(sentAt))
                     break;
             }
         }

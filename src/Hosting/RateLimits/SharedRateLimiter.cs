@@ -1,6 +1,6 @@
 using System.Threading.RateLimiting;
+using Microsoft.Extensions.Logging;
 using RaftKv.Engine.State.Encoding;
-using UnknownTenantException = RaftKv.Hosting.Tenants.UnknownTenantException;
 
 namespace RaftKv.Hosting.RateLimits;
 
@@ -10,7 +10,7 @@ namespace RaftKv.Hosting.RateLimits;
 /// Invariant: only time fills the local bucket. Answers of the cluster can lower it, and never raise it (<c>RateLimiterTests</c>).
 /// Invariant: a new call overtakes the queue only if the local bucket has permits for it and for all older calls (<c>RateLimiterTests</c>).
 /// </remarks>
-internal sealed class SharedRateLimiter : RateLimiter
+internal sealed partial class SharedRateLimiter : RateLimiter
 {
     private readonly Tenant _tenant;
     private readonly byte[] _key;
@@ -180,17 +180,28 @@ internal sealed class SharedRateLimiter : RateLimiter
         }
         catch (QuotaExceededException e)
         {
+            ReportProblem(e.Message);
             return new(false, null, e.Message);
         }
-        catch (RaftKvException e) when (e is (UnavailableException and not UnknownTenantException) or OutcomeUnknownException)
+        catch (Exception e) when (_allowWhenUnavailable ? e.IsObstacle() : e.IsOutage())
         {
             _tenant.Outages.NoteFailure(group, sentAt, e.Message, () => _tenant.TakePermitsAsync(_key, 0, _limit, _rate, CancellationToken.None));
             return FallBack(permits, e.Message);
         }
     }
 
+    [LoggerMessage(301, LogLevel.Warning, "rate limiters of tenant {tenant} decide without their shared buckets: {reason}")]
+    private static partial void LogNotShared(ILogger logger, string? tenant, string reason);
+
+    private void ReportProblem(string reason)
+    {
+        if (_tenant.ReportProblem("rate limiters", reason, TimeSpan.Zero))
+            LogNotShared(_tenant.Queues!.Logger, _tenant.Name, reason);
+    }
+
     private PermitLease FallBack(int permits, string reason)
     {
+        ReportProblem(reason);
         _tenant.CountFallback();
         return _allowWhenUnavailable ? TakeLocally(permits, reason) : new(false, null, reason);
     }

@@ -115,7 +115,7 @@ internal static partial class LayerRules
         ("src/Hosting/Requests", [
             $"{Engine}*", $"{Consensus}*", $"{Hosting}.Locks.LockToken", $"{Hosting}.Locks.DeadlockException",
             $"{Hosting}.Locks.StaleFencingTokenException", $"{Hosting}.Tenants.UnknownTenantException"]),
-        ("src/Hosting/RateLimits", [$"{Engine}*", $"{Hosting}.Tenants.UnknownTenantException"]),
+        ("src/Hosting/RateLimits", [$"{Engine}*"]),
         ("src/Hosting/Watches", [$"{Engine}*", $"{Consensus}*", $"{Hosting}.Requests"]),
         ("src/Hosting/Locks", [$"{Engine}*", $"{Consensus}*", $"{Hosting}.Requests"]),
         ("src/Hosting/Locks/Medallion", [$"{Hosting}.Locks"]),
@@ -129,8 +129,7 @@ internal static partial class LayerRules
         ("src/Hosting/Cluster", [$"{Engine}*", $"{Consensus}*", $"{Hosting}.Settings", $"{Hosting}.Requests", $"{Hosting}.Node", $"{Hosting}.Audit",
             $"{Hosting}.Tenants"]),
         ("src/Hosting/Transactions", [$"{Engine}*", $"{Consensus}*", $"{Hosting}.Requests", $"{Hosting}.Locks", $"{Hosting}.Cluster"]),
-        ("src/Hosting/Collections", [$"{Engine}*", $"{Hosting}.Requests", $"{Hosting}.Transactions", $"{Hosting}.Watches",
-            $"{Hosting}.Tenants.UnknownTenantException"]),
+        ("src/Hosting/Collections", [$"{Engine}*", $"{Hosting}.Requests", $"{Hosting}.Transactions", $"{Hosting}.Watches"]),
         ("src/Hosting/Jobs", [$"{Engine}*", $"{Hosting}.Locks", $"{Hosting}.Transactions", $"{Hosting}.Collections"]),
         ("src/Hosting/Backup", [$"{Engine}*", $"{Consensus}*", $"{Hosting}.Settings", $"{Hosting}.Requests", $"{Hosting}.Node",
             $"{Hosting}.Tenants", $"{Hosting}.Cluster"]),

@@ -1,0 +1,48 @@
+using System.Numerics;
+
+namespace RaftKv.Hosting.Collections;
+
+/// <summary>
+/// Slows the workers of a queue while the store refuses them. All pause for a second, in which a quota of operations fills again. Then one
+/// worker goes on, and their number doubles each second. Thread-safe.
+/// </summary>
+/// <remarks>Invariant: a message that is refused for ever comes ever more seldom, and does not hold up others (<c>QueueBackoffTests</c>).</remarks>
+internal sealed class QueueBackoff(TimeProvider time)
+{
+    public static readonly TimeSpan Pause = TimeSpan.FromSeconds(1);
+
+    /// <summary>Number of refused messages at which all are forgotten. Most of them have ended long ago.</summary>
+    private const int MaxMessages = 10_000;
+
+    private static readonly TimeSpan LongestDelay = TimeSpan.FromMinutes(5);
+
+    private readonly Lock _gate = new();
+    private readonly Dictionary<string, long> _firstRefusals = [];
+    private long? _pausedAt;
+
+    /// <summary>Returns the time before a worker may take a message; not positive if it may now. Workers count from 0.</summary>
+    public TimeSpan WaitOf(int worker)
+    {
+        lock (_gate)
+            return _pausedAt is { } since ? (Pause * (1 + BitOperations.Log2((uint)worker + 1))) - time.GetElapsedTime(since) : TimeSpan.Zero;
+    }
+
+    public void PauseTakes()
+    {
+        lock (_gate)
+            _pausedAt = time.GetTimestamp();
+    }
+
+    /// <summary>Notes that the store has refused the handler of a message. Returns the delay: half the time since its first refusal.</summary>
+    public TimeSpan NoteRefusal(string id, Obstacle obstacle)
+    {
+        lock (_gate)
+        {
+            if (_firstRefusals.Count == MaxMessages)
+                _firstRefusals.Clear();
+            if (_firstRefusals.TryAdd(id, time.GetTimestamp()) || obstacle == Obstacle.Throttled)
+                PauseTakes();
+            return TimeSpan.FromTicks(Math.Clamp(time.GetElapsedTime(_firstRefusals[id]).Ticks / 2, Pause.Ticks, LongestDelay.Ticks));
+        }
+    }
+}
