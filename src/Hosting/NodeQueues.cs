@@ -1,5 +1,6 @@
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
+using RaftKv.Hosting.Audit;
 using RaftKv.Hosting.Collections;
 
 namespace RaftKv.Hosting;
@@ -20,6 +21,9 @@ internal sealed class NodeQueues(TimeProvider time, CancellationToken stopping)
 
     /// <summary>Set when the node starts.</summary>
     public ILogger Logger { get; set; } = NullLogger.Instance;
+
+    /// <summary>Records retries and discards of dead letters; null if there is no log.</summary>
+    public AuditTrail? Audit { get; set; }
 
     public CancellationToken Stopping => stopping;
 

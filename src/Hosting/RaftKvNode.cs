@@ -75,7 +75,7 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
             Time = time,
             Queues = new NodeQueues(time, _stopping.Token),
         };
-        Audit = new AuditTrail(_starting, Options.NodeName, Options.RequestTimeout, _stopping.Token);
+        Audit = DefaultTenant.Queues.Audit = new AuditTrail(_starting, Options.NodeName, Options.RequestTimeout, _stopping.Token);
         Tenants = new TenantDirectory(_starting, _link.FindRing, limits, Options.RequestTimeout, Limiters, Renewer, Metrics.Requests)
         {
             Audit = Audit,

@@ -40,10 +40,11 @@ public sealed partial class Tenant
     {
         ArgumentNullException.ThrowIfNull(serializer);
         var prefix = KeyPartitioner.HasTag(StrictText.Encode(name, nameof(name))) ? name : $"{{{name}}}";
-        var longestKey = QueueKeys.MessagesOf(Encoding.UTF8.GetBytes(StoredQueue.DeadPrefixOf(prefix)));
+        var stored = new StoredQueue(this, prefix, options ?? new QueueOptions());
+        var longestKey = QueueKeys.MessagesOf(Encoding.UTF8.GetBytes(stored.DeadLetters.Prefix));
         CheckKey(longestKey);
         return KeyPartitioner.HasTag(longestKey)
-            ? new TenantQueue<T>(name, serializer, new StoredQueue(this, prefix, options ?? new QueueOptions()))
+            ? new TenantQueue<T>(name, serializer, stored)
             : throw new ArgumentException("The name of a queue cannot be empty or begin with '}': it is the {tag} of its keys.", nameof(name));
     }
 

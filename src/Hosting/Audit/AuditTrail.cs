@@ -18,7 +18,7 @@ namespace RaftKv.Hosting.Audit;
 /// <para>So an action is missing only if its node stopped between two submissions, or while the meta group had no leader. If the node stops
 /// after the action, the record has no outcome.</para>
 /// <para>Keys begin with <c>audit/</c> and the time, so they are in the order of time. Refused attempts have another prefix and a limit of
-/// their own.</para>
+/// their own. So have actions on dead letters, which any tenant can repeat.</para>
 /// <para>Invariant: refused attempts never remove records of actions (AuditTrailTests).</para>
 /// </remarks>
 /// <param name="executor">Executes requests to the catalogue.</param>
@@ -33,6 +33,12 @@ internal sealed class AuditTrail(IOperationExecutor executor, string node, TimeS
     /// <summary>Maximum number of refused attempts, like <see cref="MaxActions"/>.</summary>
     public const int MaxRefusals = 500;
 
+    /// <summary>Maximum number of actions on dead letters, like <see cref="MaxActions"/>.</summary>
+    public const int MaxQueueActions = 1_000;
+
+    /// <summary>The actions on dead letters.</summary>
+    public const string RetryDeadLetters = "retryDeadLetters", DiscardDeadLetter = "discardDeadLetter";
+
     /// <summary>Number of records that a node writes between two removals of old ones.</summary>
     public const int TrimInterval = 100;
 
@@ -45,7 +51,7 @@ internal sealed class AuditTrail(IOperationExecutor executor, string node, TimeS
     /// <summary>Name of the application that embeds the node, as a caller.</summary>
     private const string LocalCaller = "local";
 
-    private const string Actions = "audit/", Refusals = "audit-refused/";
+    private const string Actions = "audit/", Refusals = "audit-refused/", QueueActions = "audit-queues/";
 
     private static readonly TimeSpan RetryInterval = TimeSpan.FromSeconds(1);
 
@@ -62,7 +68,10 @@ internal sealed class AuditTrail(IOperationExecutor executor, string node, TimeS
     /// <param name="address">Address of the caller.</param>
     /// <param name="action">Kind of the action.</param>
     /// <param name="detail">The request, without secrets.</param>
-    public AuditAction Begin(string who, string address, string action, string detail) => Begin(Actions, who, address, action, detail, null);
+    public AuditAction Begin(string who, string address, string action, string detail) =>
+        Begin(IsQueueAction(action) ? QueueActions : Actions, who, address, action, detail, null);
+
+    public static bool IsQueueAction(string action) => action is RetryDeadLetters or DiscardDeadLetter;
 
     /// <summary>Tells the methods that the caller's method awaits from here on that their action is recorded already.</summary>
     public static void SetRecorded() => IsRecorded.Value = true;
@@ -111,7 +120,7 @@ internal sealed class AuditTrail(IOperationExecutor executor, string node, TimeS
     public async Task<AuditList> ListAsync(DateTimeOffset? since, string? action, int limit, CancellationToken cancellationToken)
     {
         var records = new List<AuditRecord>();
-        foreach (var prefix in new[] { Actions, Refusals })
+        foreach (var prefix in new[] { Actions, Refusals, QueueActions })
         {
             await foreach (var entry in _catalogue.ScanAsync(prefix, cancellationToken: cancellationToken).ConfigureAwait(false))
             {
@@ -128,7 +137,7 @@ internal sealed class AuditTrail(IOperationExecutor executor, string node, TimeS
     /// <summary>Removes the oldest records beyond the limits.</summary>
     public async Task TrimAsync(CancellationToken cancellationToken)
     {
-        foreach (var (prefix, limit) in new[] { (Actions, MaxActions), (Refusals, MaxRefusals) })
+        foreach (var (prefix, limit) in new[] { (Actions, MaxActions), (Refusals, MaxRefusals), (QueueActions, MaxQueueActions) })
         {
             var keys = new Queue<ReadOnlyMemory<byte>>();
             await foreach (

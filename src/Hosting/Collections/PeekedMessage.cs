@@ -1,4 +1,5 @@
 using System.Text;
+using System.Text.Json;
 using RaftKv.Engine.State.Commands.Queues;
 
 namespace RaftKv.Hosting.Collections;
@@ -13,7 +14,8 @@ public sealed class PeekedMessage<T>
     {
         var (state, tenant) = (message.State, queue.Tenant);
         (_serializer, Bytes, Length) = (serializer, message.Value, message.Length);
-        (Id, Attempts) = (queue.IdOf(message.Number, state), (int)state.Attempts);
+        Id = queue.IdOf(message.Number, state);
+        Attempts = int.CreateSaturating(state.Attempts + (queue.HasDeadLetters ? 0 : state.EarlierAttempts));
         EnqueueId = state.Id.IsEmpty ? null : Encoding.UTF8.GetString(state.Id.Span);
         Error = state.Error.IsEmpty ? null : Encoding.UTF8.GetString(state.Error.Span);
         (EnqueuedAt, DueAt) = (tenant.ToDate(queue.DueKey, state.AddedAt), tenant.ToDate(queue.DueKey, message.DueAt));
@@ -28,12 +30,13 @@ public sealed class PeekedMessage<T>
     public string? EnqueueId { get; }
 
     /// <summary>The value. The serializer reads it at each call, and can throw: a dead letter may be unreadable.</summary>
-    public T Value => _serializer.Read(Bytes);
+    /// <exception cref="JsonException">The value does not fit the JSON type. The exception names the message.</exception>
+    public T Value => ReadValue();
 
     /// <summary>Whether a worker can take the message.</summary>
     public QueueMessageState State { get; }
 
-    /// <summary>Number of attempts that have begun. It is 0 again when the message moves to or from the dead letters.</summary>
+    /// <summary>Number of attempts that have begun. A dead letter keeps them from feature level 4, until it is retried.</summary>
     public int Attempts { get; }
 
     /// <summary>Time at which the message was added, by the clock of its group.</summary>
@@ -50,4 +53,16 @@ public sealed class PeekedMessage<T>
 
     /// <summary>Length of the whole stored value, in bytes.</summary>
     internal int Length { get; }
+
+    private T ReadValue()
+    {
+        try
+        {
+            return _serializer.Read(Bytes);
+        }
+        catch (JsonException e)
+        {
+            throw new JsonException($"The value of message {Id} cannot be read. {e.Message}", e.Path, e.LineNumber, e.BytePositionInLine, e);
+        }
+    }
 }

@@ -27,7 +27,7 @@ public sealed class QueueMessage<T> : IAsyncDisposable
         catch (Exception e)
 #pragma warning restore CA1031
         {
-            (_value, ReadError) = (default!, $"The value cannot be read. {Describe(e)}");
+            (_value, ReadError) = (default!, $"The value of message {Id} cannot be read. {Describe(e)}");
         }
     }
 

@@ -1,6 +1,7 @@
 using System.Security.Cryptography;
 using System.Text;
 using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State.Commands.Batches;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Queues;
 using RaftKv.Engine.State.Commands.SortedSets;
@@ -26,11 +27,12 @@ internal sealed class StoredQueue
     // Also has the keys to which messages move. Null for dead letters, which stay where they are.
     private readonly byte[]? _keysWithDeadLetters;
 
-    public StoredQueue(Tenant tenant, string prefix, QueueOptions options, bool hasDeadLetters = true)
+    public StoredQueue(Tenant tenant, string prefix, QueueOptions options)
     {
         (Tenant, Prefix, Options, _prefix) = (tenant, prefix, options, Encoding.UTF8.GetBytes(prefix));
         (DueKey, _keys) = (QueueKeys.DueOf(_prefix), QueueKeys.Encode(_prefix));
-        _keysWithDeadLetters = hasDeadLetters ? QueueKeys.Encode(_prefix, Encoding.UTF8.GetBytes(DeadPrefixOf(prefix))) : null;
+        _keysWithDeadLetters = prefix.EndsWith(DeadPrefixOf(""), StringComparison.Ordinal)
+            ? null : QueueKeys.Encode(_prefix, QueueKeys.DeadOf(_prefix));
     }
 
     public Tenant Tenant { get; }
@@ -49,9 +51,7 @@ internal sealed class StoredQueue
 
     public bool HasDeadLetters => _keysWithDeadLetters is not null;
 
-    public StoredQueue DeadLetters => HasDeadLetters ? field ??= new(Tenant, DeadPrefixOf(Prefix), Options, hasDeadLetters: false) : this;
-
-    public static string DeadPrefixOf(string prefix) => Encoding.UTF8.GetString(QueueKeys.DeadOf(Encoding.UTF8.GetBytes(prefix)));
+    public StoredQueue DeadLetters => HasDeadLetters ? field ??= new(Tenant, DeadPrefixOf(Prefix), Options) : this;
 
     /// <summary>
     /// Returns the number of a message, and a hash of the tenant, the queue and the time of adding. Numbers alone repeat in other queues and in a
@@ -84,11 +84,14 @@ internal sealed class StoredQueue
                 QueueSettleCommand.AddDelivery(into, delivery.Number, delivery.State.Token);
         });
 
+    /// <summary>An empty renewal refuses keys of the application, and removes the other keys of a queue that has no sorted set.</summary>
     public byte[] EncodeClear() => CollectionCommands.Encode(into =>
     {
-        DeleteCommand.Encode(into, DueKey);
-        DeleteCommand.AddKey(into, QueueKeys.MessagesOf(_prefix));
-        DeleteCommand.AddKey(into, QueueKeys.IdsOf(_prefix));
+        var check = EncodeSettle(Settlement.Renew, TimeSpan.Zero, null);
+        var batch = new BatchBuilder(into, allOrNothing: true);
+        batch.Add(check);
+        batch.Add(CollectionCommands.Encode(delete => DeleteCommand.Encode(delete, DueKey)));
+        batch.Add(check);
     });
 
     /// <summary>True if a message has its time and its value.</summary>
@@ -179,14 +182,17 @@ internal sealed class StoredQueue
         }
         catch (WrongValueException e) when (e.Key.IsEmpty)
         {
-            throw TenantChecks.WrongValue("A key of the queue that begins like this one holds another kind of value.", [.. _prefix]);
+            throw TenantChecks.WrongValue(
+                "A key of the queue that begins like this one holds another kind of value, or a collection that is no queue's.", [.. _prefix]);
         }
     }
 
     public override bool Equals(object? obj) => obj is StoredQueue other && Tenant.IsSameTenant(other.Tenant) && Prefix == other.Prefix
-        && (HasDeadLetters, Options.MaxAttempts, Options.LeaseTime) == (other.HasDeadLetters, other.Options.MaxAttempts, other.Options.LeaseTime);
+        && (Options.MaxAttempts, Options.LeaseTime) == (other.Options.MaxAttempts, other.Options.LeaseTime);
 
     public override int GetHashCode() => HashCode.Combine(Tenant.Name, Prefix);
+
+    private static string DeadPrefixOf(string prefix) => Encoding.UTF8.GetString(QueueKeys.DeadOf(Encoding.UTF8.GetBytes(prefix)));
 
     private static long Milliseconds(TimeSpan time) => (long)Math.Ceiling((double)time.Ticks / TimeSpan.TicksPerMillisecond);
 

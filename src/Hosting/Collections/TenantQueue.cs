@@ -4,6 +4,7 @@ using System.Text;
 using RaftKv.Engine.State.Commands.Queues;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
+using RaftKv.Hosting.Audit;
 using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Transactions;
 
@@ -33,7 +34,7 @@ public sealed class TenantQueue<T>
     /// <summary>Name of the queue.</summary>
     public string Name { get; }
 
-    /// <summary>Messages that have failed too often or cannot be read, as a queue of their own. Its messages stay in it if they fail again.</summary>
+    /// <summary>Messages that have failed too often, as a queue of their own. Its messages stay in it if they fail again.</summary>
     public TenantQueue<T> DeadLetters =>
         _stored.HasDeadLetters ? field ??= new(_stored.DeadLetters.Prefix, _serializer, _stored.DeadLetters, _transaction) : this;
 
@@ -74,7 +75,7 @@ public sealed class TenantQueue<T>
     }
 
     /// <summary>Waits for a message and takes it. Dispose the message: the node renews it until then.</summary>
-    /// <remarks>A message that the serializer cannot read becomes a dead letter, and the call goes on.</remarks>
+    /// <remarks>A message that the serializer cannot read uses an attempt, as if its handler had thrown, and the call goes on.</remarks>
     /// <exception cref="UnavailableException">The cluster did not answer within the request timeout, or this node has stopped.</exception>
     public async Task<QueueMessage<T>> DequeueAsync(CancellationToken cancellationToken = default)
     {
@@ -112,7 +113,8 @@ public sealed class TenantQueue<T>
 
     /// <summary>Puts the dead letters back into the queue with new attempts. Returns their number.</summary>
     /// <remarks>They move in steps, each of which is atomic. Dead letters that a worker has taken or delayed stay.</remarks>
-    public Task<long> RetryDeadLettersAsync(CancellationToken cancellationToken = default) => RetryDeadLettersAsync(null, cancellationToken);
+    public Task<long> RetryDeadLettersAsync(CancellationToken cancellationToken = default) =>
+        AuditAsync(AuditTrail.RetryDeadLetters, "all", () => RetryDeadLettersAsync(null, cancellationToken));
 
     /// <summary>Puts one dead letter back into the queue with new attempts. Returns false if no dead letter has this id.</summary>
     /// <remarks>A worker of <see cref="DeadLetters"/> that has taken the message loses it.</remarks>
@@ -122,7 +124,9 @@ public sealed class TenantQueue<T>
     {
         ArgumentNullException.ThrowIfNull(id);
         ThrowInTransaction();
-        return _stored.HasDeadLetters ? _stored.DeadLetters.RemoveAsync(id, _stored, cancellationToken) : Task.FromResult(false);
+        return _stored.HasDeadLetters
+            ? AuditAsync(AuditTrail.RetryDeadLetters, id, () => _stored.DeadLetters.RemoveAsync(id, _stored, cancellationToken))
+            : Task.FromResult(false);
     }
 
     /// <summary>Removes one message. Returns false if none has this id. For a dead letter, call it on <see cref="DeadLetters"/>.</summary>
@@ -133,7 +137,7 @@ public sealed class TenantQueue<T>
     {
         ArgumentNullException.ThrowIfNull(id);
         ThrowInTransaction();
-        return _stored.RemoveAsync(id, null, cancellationToken);
+        return DiscardAsync(id, () => _stored.RemoveAsync(id, null, cancellationToken));
     }
 
     /// <summary>Lists the messages in the order in which they are due, without taking them.</summary>
@@ -155,7 +159,7 @@ public sealed class TenantQueue<T>
     public async ValueTask ClearAsync(CancellationToken cancellationToken = default)
     {
         ThrowInTransaction();
-        await _stored.SendAsync(_stored.EncodeClear(), null, cancellationToken).ConfigureAwait(false);
+        await DiscardAsync("all", () => _stored.SendAsync(_stored.EncodeClear(), null, cancellationToken).AsTask()).ConfigureAwait(false);
     }
 
     /// <summary>Returns the same queue as part of a transaction, to add messages. Its other methods throw.</summary>
@@ -228,15 +232,21 @@ public sealed class TenantQueue<T>
         return !isWaiting && transaction.AddQueueCommand(_stored.DueKey, command, id is null ? null : (_stored.Prefix, id));
     }
 
-    /// <summary>Returns null if the message has become a dead letter.</summary>
+    /// <summary>Returns null if the value cannot be read. A later attempt may reach a newer version of the application.</summary>
     private async ValueTask<QueueMessage<T>?> TryReadAsync(QueueDelivery delivery)
     {
         var message = new QueueMessage<T>(delivery, _serializer);
         if (message.ReadError is null || !_stored.HasDeadLetters)
             return message;
-        await delivery.EndAsync(Settlement.DeadLetter, error: message.ReadError).ConfigureAwait(false);
+        await delivery.EndAsync(delivery.AfterFailure, _stored.Options.DelayAfter(message.Attempt), message.ReadError).ConfigureAwait(false);
         return null;
     }
+
+    private Task<TResult> DiscardAsync<TResult>(string messages, Func<Task<TResult>> discard) =>
+        _stored.HasDeadLetters ? discard() : AuditAsync(AuditTrail.DiscardDeadLetter, messages, discard);
+
+    private Task<TResult> AuditAsync<TResult>(string action, string messages, Func<Task<TResult>> work) =>
+        AuditTrail.RecordAsync(_stored.Tenant.Queues?.Audit, action, $"{messages} of queue {Name} of tenant {_stored.Tenant.Name}", work);
 
     private void ThrowInTransaction()
     {

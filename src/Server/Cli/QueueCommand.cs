@@ -74,7 +74,7 @@ internal static class QueueCommand
         var json = new Option<bool>("--json") { Description = "Prints a line of JSON for each message" };
         var command = new Command("peek", """
             Shows the first messages of a queue without taking them. Long values are cut, and bytes are printed as base64:...
-            A dead letter is due since it became one, and its attempts have begun again.
+            A dead letter is due since it became one.
             """)
         {
             queue, dead, limit, from, id, tenant, json, endpoint,
@@ -167,7 +167,8 @@ internal static class QueueCommand
         var console = Terminal.Create();
         foreach (var message in page.Messages)
         {
-            var state = isDead ? "dead since" : $"{message.State}, {Terminal.Count(message.Attempts, "attempt")}, due";
+            var attempts = Terminal.Count(message.Attempts, "attempt");
+            var state = !isDead ? $"{message.State}, {attempts}, due" : message.Attempts > 0 ? $"{attempts}, dead since" : "dead since";
             Console.Out.WriteLine(console.Paint(PrintableText.Of(message.Id), Tone.Strong));
             WriteField("state", $"{state} {Terminal.Time(message.DueAt)}");
             WriteField("enqueued", Terminal.Time(message.EnqueuedAt) + (message.EnqueueId is null ? "" : $" as {message.EnqueueId}"));

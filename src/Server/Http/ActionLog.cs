@@ -5,8 +5,8 @@ using RaftKv.Redis.Audit;
 namespace RaftKv.Server.Http;
 
 /// <summary>
-/// Logs each request that changes the cluster, its members or its tenants. Requests for keys of a tenant are not
-/// logged.
+/// Logs each request that changes the cluster, its members, its tenants or their dead letters. Requests for keys of a tenant
+/// are not logged.
 /// </summary>
 internal sealed class ActionLog(AdministrationLog log)
 {
@@ -24,16 +24,17 @@ internal sealed class ActionLog(AdministrationLog log)
     {
         var request = context.Request;
         if (HttpMethods.IsGet(request.Method) || HttpMethods.IsHead(request.Method) || context.GetEndpoint() is not RouteEndpoint endpoint
-            || RouteRights.Of(endpoint, request.Method) != RouteAccess.Administrator)
+            || (RouteRights.Of(endpoint, request.Method) != RouteAccess.Administrator && !AuditTrail.IsQueueAction(NameOf(endpoint))))
         {
             await next(context);
             return;
         }
 
+        // Any tenant can send these. They are recorded at their end and only if they may have had an effect, so its quota limits the records.
+        var isOfTenant = AuditTrail.IsQueueAction(NameOf(endpoint));
         var (who, role) = AccessGuard.GrantOf(context) is not { } grant ? ("client", "client")
-            : (grant.Name, grant.Key is null ? "administrator" : $"administrator '{grant.Name}'");
-        var began = log.Trail?.Begin(who, AddressOf(context), endpoint.Metadata.GetMetadata<RouteDescription>()?.Name ?? request.Method,
-            $"{request.Method} {request.Path}{request.QueryString}");
+            : (grant.Name, isOfTenant ? $"client '{grant.Name}'" : grant.Key is null ? "administrator" : $"administrator '{grant.Name}'");
+        var began = isOfTenant ? null : Begin();
         AuditTrail.SetRecorded();
         try
         {
@@ -41,17 +42,23 @@ internal sealed class ActionLog(AdministrationLog log)
         }
         catch
         {
-            began?.End("the node failed to answer");
+            (began ?? Begin())?.End("the node failed to answer");
             throw;
         }
 
+        if (isOfTenant && context.Response.StatusCode is >= StatusCodes.Status400BadRequest and < StatusCodes.Status499ClientClosedRequest)
+            return;
         var body = context.Items.TryGetValue(BodyKey, out var kept) ? $" {Encoding.UTF8.GetString((byte[])kept!)}" : "";
         var problem = context.Items.TryGetValue(ProblemKey, out var reason) ? $" {reason}" : "";
         var action = $"{request.Method} {request.Path}{request.QueryString}{body}";
         var result = context.RequestAborted.IsCancellationRequested ? "the client disconnected before the end"
             : $"{context.Response.StatusCode}{problem}";
         log.Add(role, AddressOf(context), action.Length > MaxCharacters ? $"{action[..MaxCharacters]}..." : action, result);
-        began?.End(result, action);
+        (began ?? Begin())?.End(result, action);
+
+        string NameOf(Endpoint route) => route.Metadata.GetMetadata<RouteDescription>()?.Name ?? request.Method;
+
+        AuditAction? Begin() => log.Trail?.Begin(who, AddressOf(context), NameOf(endpoint), $"{request.Method} {request.Path}{request.QueryString}");
     }
 
     public static string AddressOf(HttpContext context) =>

@@ -2,6 +2,7 @@ using System.Buffers.Text;
 using System.Text;
 using System.Text.Unicode;
 using RaftKv.Hosting;
+using RaftKv.Hosting.Audit;
 using RaftKv.Hosting.Collections;
 using RaftKv.Hosting.Tenants;
 
@@ -63,7 +64,7 @@ internal static class QueueApi
             var queue = Open(context, tenants.Open(name), query);
             return ApiResponse.Ok(new RetryResponse(query.BytesOf(Id.Name) is null ? await RetryAllAsync(queue, context.RequestAborted)
                 : await queue.RetryDeadLetterAsync(IdOf(query), context.RequestAborted) ? 1 : throw IsMissing(isDead: true)));
-        })).WithMetadata(new RouteDescription("retryDeadLetters", "Puts dead letters back into their queue.", typeof(RetryResponse))
+        })).WithMetadata(new RouteDescription(AuditTrail.RetryDeadLetters, "Puts dead letters back into their queue.", typeof(RetryResponse))
         {
             Parameters = [new(Id.Name, typeof(string), "Id of one dead letter. Defaults to all.")],
         });
@@ -72,7 +73,7 @@ internal static class QueueApi
             var query = new ByteQuery(context);
             return await Open(context, tenants.Open(name), query).DeadLetters.RemoveAsync(IdOf(query), context.RequestAborted)
                 ? ApiResponse.NoContent : throw IsMissing(isDead: true);
-        })).WithMetadata(new RouteDescription("discardDeadLetter", "Deletes a dead letter.") { Parameters = [Id] });
+        })).WithMetadata(new RouteDescription(AuditTrail.DiscardDeadLetter, "Deletes a dead letter.") { Parameters = [Id] });
     }
 
     private static TenantQueue<string> Open(HttpContext context, Tenant tenant, ByteQuery query)

@@ -129,7 +129,7 @@ internal static partial class LayerRules
         ("src/Hosting/Cluster", [$"{Engine}*", $"{Consensus}*", $"{Hosting}.Settings", $"{Hosting}.Requests", $"{Hosting}.Node", $"{Hosting}.Audit",
             $"{Hosting}.Tenants"]),
         ("src/Hosting/Transactions", [$"{Engine}*", $"{Consensus}*", $"{Hosting}.Requests", $"{Hosting}.Locks", $"{Hosting}.Cluster"]),
-        ("src/Hosting/Collections", [$"{Engine}*", $"{Hosting}.Requests", $"{Hosting}.Transactions", $"{Hosting}.Watches"]),
+        ("src/Hosting/Collections", [$"{Engine}*", $"{Hosting}.Audit", $"{Hosting}.Requests", $"{Hosting}.Transactions", $"{Hosting}.Watches"]),
         ("src/Hosting/Jobs", [$"{Engine}*", $"{Hosting}.Locks", $"{Hosting}.Transactions", $"{Hosting}.Collections"]),
         ("src/Hosting/Backup", [$"{Engine}*", $"{Consensus}*", $"{Hosting}.Settings", $"{Hosting}.Requests", $"{Hosting}.Node",
             $"{Hosting}.Tenants", $"{Hosting}.Cluster"]),

@@ -5,7 +5,7 @@ namespace RaftKv.Engine.State.Commands.Queues;
 
 /// <summary>
 /// What a queue stores of a message beside its value. A renewal does not change it.
-/// Format: attempts (4), token (8), time (8), origin (8), id (length, bytes), error (length, bytes).
+/// Format: attempts (4), token (8), time (8), origin (8), id (length, bytes), error (length, bytes), [earlier attempts (4), unless 0].
 /// </summary>
 /// <param name="Attempts">Number of deliveries that count.</param>
 /// <param name="Token">Fencing token of the present delivery; 0 if no worker has the message.</param>
@@ -20,16 +20,21 @@ public readonly record struct MessageState(
     public const int IdCeiling = 1024, ErrorCeiling = 2048;
 
     /// <summary>Maximum length of the whole, in bytes.</summary>
-    internal const int Ceiling = 32 + IdCeiling + ErrorCeiling;
+    internal const int Ceiling = 36 + IdCeiling + ErrorCeiling;
+
+    /// <summary>Attempts before the last move to or from the dead letters. Stored from level 4.</summary>
+    public uint EarlierAttempts { get; init; }
 
     /// <summary>Returns the state of a new message for bytes that are no state, so that the value is still delivered.</summary>
     public static MessageState Read(ReadOnlySpan<byte> bytes)
     {
         var reader = new ByteReader(bytes);
+        var earlier = 0u;
         return reader.TryReadUInt32(out var attempts) && reader.TryReadUInt64(out var token) && reader.TryReadInt64(out var addedAt)
-            && reader.TryReadInt64(out var origin) && reader.TryReadBytes(out var id) && reader.TryReadBytes(out var error) && reader.AtEnd
+            && reader.TryReadInt64(out var origin) && reader.TryReadBytes(out var id) && reader.TryReadBytes(out var error)
+            && (reader.AtEnd || (reader.TryReadUInt32(out earlier) && earlier is > 0 and <= int.MaxValue && reader.AtEnd))
             && attempts <= int.MaxValue && id.Length <= IdCeiling && error.Length <= ErrorCeiling
-                ? new MessageState(attempts, token, addedAt, origin, id.ToArray(), error.ToArray()) : default;
+                ? new MessageState(attempts, token, addedAt, origin, id.ToArray(), error.ToArray()) { EarlierAttempts = earlier } : default;
     }
 
     internal byte[] Encode(PooledBuffer scratch)
@@ -41,6 +46,8 @@ public readonly record struct MessageState(
         scratch.WriteInt64(Origin);
         scratch.WriteBytes(Id.Span);
         scratch.WriteBytes(Error.Span);
+        if (EarlierAttempts != 0)
+            scratch.WriteUInt32(EarlierAttempts);
         return scratch.Span.ToArray();
     }
 }

@@ -1,3 +1,4 @@
+using System.Buffers;
 using System.Globalization;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
@@ -12,6 +13,7 @@ namespace RaftKv.Engine.State.Commands.Queues;
 /// (<c>QueueCommandTests</c>).
 /// Invariant: no content of the collections blocks the queue, because Redis clients can change them (<c>QueueCommandTests</c>).
 /// Invariant: a queue without its sorted set or its messages is empty, and <see cref="Save"/> removes its other keys (<c>QueueCommandTests</c>).
+/// Invariant: from level 4, a collection that only has the name of such a key refuses the command (<c>QueueCommandTests</c>).
 /// </remarks>
 internal sealed class OpenQueue
 {
@@ -20,6 +22,10 @@ internal sealed class OpenQueue
 
     /// <summary>Most bytes that an element adds to a collection beside its name and value.</summary>
     private const int ElementOverhead = 8;
+
+    private const int NumberDigits = 21;
+
+    private static readonly SearchValues<byte> HexDigits = SearchValues.Create("0123456789abcdef"u8);
 
     private readonly CommandContext _context;
     private readonly List<StoredKey> _keys = [];
@@ -53,7 +59,16 @@ internal sealed class OpenQueue
         }
 
         for (var first = 0; first < queue._keys.Count; first += Target)
+        {
+            if (context.Level >= 4 && !queue.OwnsKeys(first))
+            {
+                context.Reply.Refuse(ResultStatus.WrongKind);
+                return null;
+            }
+
             queue.HideLeftovers(first);
+        }
+
         return queue;
     }
 
@@ -93,12 +108,18 @@ internal sealed class OpenQueue
     public MessageState GetState(byte[] number)
     {
         var state = MessageState.Read(Get(Messages, StateName(number), MessageState.Ceiling));
+        // Replicas of earlier versions take such bytes for no state.
+        if (state.EarlierAttempts != 0 && _context.Level < 4)
+            state = default;
         return state with { AddedAt = unchecked(state.AddedAt + ShiftOf(Due)) };
     }
 
     /// <summary>True if a message with this id waits. An id whose message a Redis client has damaged does not count.</summary>
     public bool IsWaiting(byte[] id) => Get(Ids, id, NumberCeiling) is { } number
         && Has(number) && GetState(number).Id.Span.SequenceEqual(id) && GetScore(Due, number) is not null;
+
+    /// <summary>True if the hash of the ids has a field of the application with this name.</summary>
+    public bool IsForeignId(byte[] id) => _context.Level >= 4 && Open(Ids).GetLength(id) >= 0 && !IsNumber(Get(Ids, id, NumberCeiling));
 
     /// <summary>Adds a message with a new number.</summary>
     public void Add(byte[] value, byte[] id, long delay)
@@ -135,12 +156,12 @@ internal sealed class OpenQueue
         Change(Messages, StateName(number), null);
     }
 
-    /// <summary>Moves a message to the target queue. It is due there at once, and has had no attempts.</summary>
+    /// <summary>Moves a message to the target queue. It is due there at once, and its attempts begin again.</summary>
     public void Move(byte[] number, in MessageState state)
     {
         var moved = Open(Target + Messages).GetLength(ValueName(number)) < 0 ? number : NewNumber(Target + Messages);
         Change(Target + Messages, ValueName(moved), GetValue(number));
-        SetState(Target + Due, moved, state with { Attempts = 0, Token = 0 });
+        SetState(Target + Due, moved, state with { Attempts = 0, Token = 0, EarlierAttempts = _context.Level >= 4 ? state.Attempts : 0 });
         Schedule(Target + Due, moved, 0);
         Remove(number);
     }
@@ -175,10 +196,33 @@ internal sealed class OpenQueue
     private static bool TryGetDue(CollectionReader due, int index, out ReadOnlySpan<byte> name) =>
         due.TryGetNameAt(due.CountBelow([SortedSetFormat.ByScore]) + index, out name);
 
+    /// <summary>True for a result of <see cref="NewNumber"/>.</summary>
+    private static bool IsNumber(ReadOnlySpan<byte> text) => text.Length == NumberDigits && !text.ContainsAnyExcept(HexDigits);
+
+    /// <summary>False if the command could remove data of the application. A queue with messages is mostly known by its clock alone.</summary>
+    private bool OwnsKeys(int first) => IsWhole(first)
+        ? OwnsKey(first + Due) || OwnsKey(first + Messages)
+            || (TryGetDue(Open(first + Due), 0, out var name) && ValueName(SortedSetFormat.MemberOf(name)) is var value
+                && Open(first + Messages).GetLength(value) >= 0)
+        : OwnsKey(first + Due) && OwnsKey(first + Messages) && OwnsKey(first + Ids);
+
+    /// <summary>True if a key is absent, has the clock of a queue, or begins and ends with elements that only a queue writes.</summary>
+    private bool OwnsKey(int key) => _keys[key].Header.Revision == 0 || (key % Target == Due && QueueClock.IsSet(_keys[key].Header))
+        || (OwnsElement(key, 0) && OwnsElement(key, Open(key).Count - 1));
+
+    private bool OwnsElement(int key, long position) => Open(key).TryGetNameAt(position, out var name) && (key % Target) switch
+    {
+        Due => IsNumber(name is [SortedSetFormat.ByMember, .. var member] ? member : SortedSetFormat.MemberOf(name)),
+        Messages => (name.StartsWith(ValueName([])) || name.StartsWith(StateName([]))) && IsNumber(name[(name.IndexOf((byte)':') + 1)..]),
+        _ => IsNumber(Get(key, name.ToArray(), NumberCeiling)),
+    };
+
+    private bool IsWhole(int first) => _keys[first + Due].Header.Revision != 0 && _keys[first + Messages].Header.Revision != 0;
+
     /// <summary>Makes all keys of a queue appear absent if a Redis client has removed one that each message needs.</summary>
     private void HideLeftovers(int first)
     {
-        if (_keys[first + Due].Header.Revision != 0 && _keys[first + Messages].Header.Revision != 0)
+        if (IsWhole(first))
             return;
         for (var key = first; key < first + Target; key++)
         {

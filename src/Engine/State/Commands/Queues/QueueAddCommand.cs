@@ -55,6 +55,10 @@ public readonly ref struct QueueAddCommand : ICommand<QueueAddCommand>
         {
             context.Reply.WriteNumber(0);
         }
+        else if (id.Length > 0 && queue.IsForeignId(id))
+        {
+            context.Reply.Refuse(ResultStatus.WrongKind);
+        }
         else if (context.Quota.AdmitsElement(context.Partition, Value.Length, -1) || context.Reply.Refuse(ResultStatus.QuotaExceeded))
         {
             queue.Add(Value.ToArray(), id, Delay);
