@@ -185,6 +185,8 @@ public sealed partial class Tenant
             var (key, owner, milliseconds) = tenant.EncodeClaim(name, options.Owner!, options.EffectiveTimeToLive);
             var operation = tenant.Rent<LockState>(key, OperationKind.Write, timeout);
             AcquireLockCommand.Encode(operation.Command, key, owner, milliseconds, options.Wait != TimeSpan.Zero, permits, of);
+            if (options.IsBeyondQuota)
+                tenant.WaiveQuota(operation.Command.WritableSpan, CommandKind.AcquireLockBeyondQuota);
             return operation.RunAsync(tenant._executor, tenant.ReadLock, default).AsTask();
         }
 

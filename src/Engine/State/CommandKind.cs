@@ -271,4 +271,14 @@ public enum CommandKind : byte
     // Rate limits: 200 and 201
     [SinceLevel(3)]
     TakePermits = 200,
+
+    // Singletons, schedules and the cache: 210 to 219
+    [SinceLevel(4)]
+    PutBeyondQuota = 210,
+
+    [SinceLevel(4)]
+    AcquireLockBeyondQuota = 211,
+
+    [SinceLevel(4)]
+    QueueAddBeyondQuota = 212,
 }

@@ -1,6 +1,7 @@
 using System.Diagnostics.CodeAnalysis;
 using System.Runtime.CompilerServices;
 using System.Text;
+using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Queues;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
@@ -165,6 +166,14 @@ public sealed class TenantQueue<T>
     /// <summary>Returns the same queue as part of a transaction, to add messages. Its other methods throw.</summary>
     /// <exception cref="ArgumentException">The transaction belongs to another tenant.</exception>
     public TenantQueue<T> In(TenantTransaction transaction) => new(Name, _serializer, _stored, _stored.Check(transaction));
+
+    /// <summary>Adds the run of a schedule in a transaction, also in a full tenant.</summary>
+    internal ValueTask<bool> EnqueueBeyondQuotaAsync(TenantTransaction transaction, T value, string id)
+    {
+        var command = _stored.EncodeAdd(Tenant.Serialize(value, _serializer), TimeSpan.Zero, Encoding.UTF8.GetBytes(id));
+        _stored.Tenant.WaiveQuota(command, CommandKind.QueueAddBeyondQuota);
+        return AddAsync(transaction, command, id, CancellationToken.None);
+    }
 
     /// <summary>Calls <paramref name="progress"/> with the number of moved messages after each step.</summary>
     internal async Task<long> RetryDeadLettersAsync(Action<long>? progress, CancellationToken cancellationToken)

@@ -1,5 +1,7 @@
 using System.Globalization;
 using System.Text;
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Hosting.Collections;
 using RaftKv.Hosting.Locks;
 using RaftKv.Hosting.Transactions;
@@ -23,6 +25,9 @@ internal sealed class SchedulePlanner(Singleton singleton, CronSchedule cron, Te
 {
     /// <summary>All messages have this id, so at most one waits behind a long run.</summary>
     private const string MessageId = "next";
+
+    /// <summary>Number of runs that can wait in a full tenant. Runs that the store refuses stay in the queue.</summary>
+    private const int MaxRunsBeyondQuota = 4;
 
     private const string TimeFormat = "yyyy-MM-dd'T'HH:mm:ssK";
 
@@ -109,12 +114,19 @@ internal sealed class SchedulePlanner(Singleton singleton, CronSchedule cron, Te
             (planned, setBackFrom) = (now - Time.GetElapsedTime(_setBackAt!.Value), planned);
         if (cron.LastBetween(planned, now) is { } due)
         {
-            isSkipped = !await queue.In(transaction).EnqueueAsync(Format(due), new EnqueueOptions { Id = MessageId }).ConfigureAwait(false);
+            isSkipped = await queue.CountAsync().ConfigureAwait(false) < MaxRunsBeyondQuota
+                ? !await queue.EnqueueBeyondQuotaAsync(transaction, Format(due), MessageId).ConfigureAwait(false)
+                : !await queue.In(transaction).EnqueueAsync(Format(due), new EnqueueOptions { Id = MessageId }).ConfigureAwait(false);
             planned = due;
         }
 
         if ($"{Format(planned)}\n{cron.Expression}\n{cron.Zone.Id}" is var state && state != stored)
-            transaction.Put(_key, Encoding.UTF8.GetBytes(state));
+        {
+            var put = CollectionCommands.Encode(into => PutCommand.Encode(into, _key, Encoding.UTF8.GetBytes(state)));
+            singleton.Tenant.WaiveQuota(put, CommandKind.PutBeyondQuota);
+            transaction.AddQueueCommand(_key, put, identity: null);
+        }
+
         return (planned, setBackFrom, isSkipped);
     }
 

@@ -64,7 +64,8 @@ internal sealed class SingletonCandidate(Singleton singleton, string instance, F
                 if (former is not null)
                     await singleton.Tenant.ReleaseAsync(former).AsTask().WaitAsync(stop).ConfigureAwait(false);
                 former = null;
-                return await _election.CampaignAsync(instance, singleton.LockTime, stop).ConfigureAwait(false);
+                var options = new LockOptions { TimeToLive = singleton.LockTime, IsBeyondQuota = true };
+                return await _election.CampaignAsync(instance, options, stop).ConfigureAwait(false);
             }
             catch (Exception e) when (e.IsObstacle() || stop.IsCancellationRequested)
             {

@@ -63,7 +63,10 @@ public sealed class Election
             try
             {
                 var leadership = new Leadership(_tenant, LeaderKey, held);
-                await leadership.ProclaimAsync(value, cancellationToken).ConfigureAwait(false);
+                if (options.IsBeyondQuota)
+                    await _tenant.PutBeyondQuotaAsync(LeaderKey, value, new() { Lock = held, Lease = held }, cancellationToken).ConfigureAwait(false);
+                else
+                    await leadership.ProclaimAsync(value, cancellationToken).ConfigureAwait(false);
                 return leadership;
             }
             catch (StaleFencingTokenException)

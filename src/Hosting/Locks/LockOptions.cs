@@ -22,6 +22,9 @@ public readonly record struct LockOptions
     /// <summary><see cref="TimeToLive"/>, or its default.</summary>
     internal TimeSpan EffectiveTimeToLive => TimeToLive == default ? DefaultTimeToLive : TimeToLive;
 
+    /// <summary>True for the election of a singleton, which a full tenant must not refuse.</summary>
+    internal bool IsBeyondQuota { get; init; }
+
     /// <summary>Time to wait for the lock, up to 1 day. Defaults to null: no limit.</summary>
     /// <remarks>
     /// If the cluster does not answer, the call ends with <see cref="UnavailableException"/> after this time as well, but

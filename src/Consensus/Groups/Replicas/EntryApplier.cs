@@ -221,7 +221,8 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
                 replica.Cuts.OnApplied(entry, result.Span);
             // A release may have granted the lock to a client that waits at a follower, so the followers get the commit
             // index at once. An acquisition is answered here.
-            if (Machine.GrantedClaims.Count > granted && CommandEnvelope.Kind(entry.Payload.Span) != CommandKind.AcquireLock)
+            if (Machine.GrantedClaims.Count > granted
+                && CommandEnvelope.Kind(entry.Payload.Span) is not (CommandKind.AcquireLock or CommandKind.AcquireLockBeyondQuota))
                 replica.Core.SendWithoutDelay();
         }
 

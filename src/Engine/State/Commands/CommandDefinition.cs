@@ -44,7 +44,7 @@ internal sealed record CommandDefinition(CommandKind Kind, CommandTraits Traits,
     public FindExpiry? FindExpiry { get; init; }
 
     /// <summary>Feature level that a group must have before the command may stand in its log.</summary>
-    public int Level { get; } = FeatureLevel.Of(Kind);
+    public int Level { get; private init; } = FeatureLevel.Of(Kind);
 
     /// <summary>Defines a command that is read into a struct.</summary>
     public static CommandDefinition For<TCommand>(CommandKind kind, CommandTraits traits)
@@ -56,6 +56,21 @@ internal sealed record CommandDefinition(CommandKind Kind, CommandTraits Traits,
     public static CommandDefinition ForRecord<TCommand>(CommandKind kind, CommandTraits traits)
         where TCommand : IRecordCommand<TCommand>, allows ref struct =>
         For<TCommand>(kind, traits) with { ReadKeys = ReadKey<TCommand>, EstimateCost = GetStoredLength<TCommand> };
+
+    /// <summary>
+    /// Returns the same command under a kind that no quota refuses. Only singletons and schedules send these, for their few small keys: the job
+    /// that frees space must run in a full tenant. No request of a Redis or HTTP client leads to one.
+    /// </summary>
+    public CommandDefinition BeyondQuota(CommandKind kind) => this with
+    {
+        Kind = kind,
+        Level = FeatureLevel.Of(kind),
+        Apply = (context, body) =>
+        {
+            context.Quota.Waive();
+            return Apply!(context, body);
+        },
+    };
 
     private static bool ReadAndApply<TCommand>(CommandContext context, ReadOnlySpan<byte> body)
         where TCommand : ICommand<TCommand>, allows ref struct

@@ -32,6 +32,13 @@ public static class CommandEnvelope
     /// <summary>The client has received the results of all lower sequence numbers, so that the session can remove them.</summary>
     public static ulong AcknowledgedBelow(ReadOnlySpan<byte> command) => BinaryPrimitives.ReadUInt64LittleEndian(command[22..]);
 
+    /// <summary>Changes the kind of a command to one with the same body.</summary>
+    public static void SetKind(Span<byte> command, CommandKind kind)
+    {
+        command[0] = (byte)kind;
+        RequireLevel(command, FeatureLevel.Of(kind));
+    }
+
     public static void SetPartition(Span<byte> command, uint partition) => BinaryPrimitives.WriteUInt32LittleEndian(command[2..], partition);
 
     /// <summary>Writes the session and sequence number of a command, which make retries safe.</summary>

@@ -17,15 +17,19 @@ internal sealed class QuotaCheck(IGroupState state, KeyHolds holds, LargeCollect
     private long _shrunk;
     private bool _mayOverdraw;
     private bool _isReserved;
+    private bool _isWaived;
 
-    public void Reset() => (_freed, _shrunk, _mayOverdraw, _isReserved) = (0, 0, false, false);
+    public void Reset() => (_freed, _shrunk, _mayOverdraw, _isReserved, _isWaived) = (0, 0, false, false, false);
+
+    /// <summary>Admits all writes of the command.</summary>
+    public void Waive() => _isWaived = _isReserved = true;
 
     /// <summary>
     /// True if the partition has room for more keys and bytes. The command's writes are then admitted, so that it cannot fail between two of them.
     /// </summary>
     public bool Reserve(Partition partition, int keys, long bytes)
     {
-        var quota = partition.Quota;
+        var quota = _isWaived ? default : partition.Quota;
         if (quota.MaxBytes != 0 && UsedBytesOf(partition) is var used && !Fits(quota.MaxBytes, used, used + bytes))
             return Refuse(QuotaKind.Bytes);
         if (quota.MaxKeys != 0 && UsedKeysOf(partition) is var count && !Fits(quota.MaxKeys, count, count + keys))
@@ -81,7 +85,7 @@ internal sealed class QuotaCheck(IGroupState state, KeyHolds holds, LargeCollect
 
     /// <summary>True if an element of a collection may get a value of this length. <see cref="Admits"/> checks the whole collection.</summary>
     public bool AdmitsElement(Partition partition, int length, int replaced) =>
-        Fits(partition.Quota.MaxValueBytes, replaced, length) || Refuse(QuotaKind.ValueBytes);
+        _isWaived || Fits(partition.Quota.MaxValueBytes, replaced, length) || Refuse(QuotaKind.ValueBytes);
 
     /// <summary>Appends the exceeded quota and its limit to the result.</summary>
     public void WriteRefusal(PooledBuffer result, PartitionQuota quota)

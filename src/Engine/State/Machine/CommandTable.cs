@@ -35,6 +35,7 @@ public static class CommandTable
     private static readonly CommandDefinition[] Definitions =
     [
         PutCommand.Definition,
+        PutCommand.Definition.BeyondQuota(CommandKind.PutBeyondQuota),
         DeleteCommand.Definition,
         CompareAndSetCommand.Definition,
         IncrementCommand.Definition,
@@ -60,6 +61,7 @@ public static class CommandTable
         HyperLogLogAddCommand.Definition,
         HyperLogLogMergeCommand.Definition,
         QueueAddCommand.Definition,
+        QueueAddCommand.Definition.BeyondQuota(CommandKind.QueueAddBeyondQuota),
         QueueTakeCommand.Definition,
         QueueSettleCommand.Definition,
         QueueSettleCommand.DeadLetterDefinition,
@@ -109,6 +111,7 @@ public static class CommandTable
         SettleTransactionCommand.Definition,
         ListTransactionsCommand.Definition,
         AcquireLockCommand.Definition,
+        AcquireLockCommand.Definition.BeyondQuota(CommandKind.AcquireLockBeyondQuota),
         RenewLockCommand.Definition,
         RenewLocksCommand.Definition,
         ReleaseLockCommand.Definition,
