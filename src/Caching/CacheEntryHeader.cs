@@ -5,7 +5,7 @@ namespace RaftKv.Caching;
 
 /// <summary>
 /// Expirations of a cache entry, which precede its value in the record: format (1 byte), sliding window in milliseconds (8),
-/// absolute expiration in milliseconds since the Unix epoch (8). 0 stands for none.
+/// absolute expiration in milliseconds since the Unix epoch by the cluster's clock (8). 0 stands for none.
 /// </summary>
 internal readonly record struct CacheEntryHeader(TimeSpan? Window, DateTimeOffset? End)
 {
@@ -47,6 +47,16 @@ internal readonly record struct CacheEntryHeader(TimeSpan? Window, DateTimeOffse
         BinaryPrimitives.WriteInt64LittleEndian(bytes[1..], Window is { } window ? (long)Math.Max(window.TotalMilliseconds, 1) : 0);
         BinaryPrimitives.WriteInt64LittleEndian(bytes[(1 + sizeof(long))..], End?.ToUnixTimeMilliseconds() ?? 0);
     }
+
+    /// <summary>Returns the header for a clock that is ahead by some milliseconds.</summary>
+    public CacheEntryHeader Shift(long lead) => End is not { } end ? this : this with
+    {
+        End = DateTimeOffset.FromUnixTimeMilliseconds(
+            Math.Clamp(end.ToUnixTimeMilliseconds() + lead, 1, DateTimeOffset.MaxValue.ToUnixTimeMilliseconds())),
+    };
+
+    /// <summary>True if the absolute expiration has passed at a date in milliseconds since the Unix epoch.</summary>
+    public bool HasEnded(long now) => End?.ToUnixTimeMilliseconds() <= now;
 
     /// <summary>Returns the time for which the entry stays if it is written or read now; null for ever.</summary>
     public TimeSpan? TimeToLive(DateTimeOffset now)

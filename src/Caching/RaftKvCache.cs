@@ -11,6 +11,7 @@ namespace RaftKv.Caching;
 /// Invariant: each read restarts a sliding window, with a write that does not contain the value: <c>RaftKvCacheTests</c>.
 /// Invariant: the clock of an instance matters only for dates that it writes, because the clocks of instances differ:
 /// <c>RaftKvCacheTests</c>.
+/// Invariant: an entry is missing after its absolute expiration, even if a restore has prolonged its record: <c>RaftKvCacheTests</c>.
 /// Invariant: a full tenant takes new entries. Only the full partition loses entries, and never a tag of <c>HybridCache</c>:
 /// <c>FullCacheTests</c>.
 /// Invariant: a synchronous call never waits for an asynchronous one, which needs a thread of the pool: <c>SynchronousCallTests</c>.
@@ -19,8 +20,8 @@ namespace RaftKv.Caching;
 internal sealed class RaftKvCache(Tenant tenant, string keyPrefix, TimeProvider clock) : IBufferDistributedCache
 #pragma warning restore CA1001
 {
-    /// <summary>Number of entries of which a full cache removes half.</summary>
-    private const int SampleSize = 64;
+    /// <summary>Number of entries that a full cache compares, and the most that it removes of them.</summary>
+    private const int SampleSize = 128, MaxRemoved = 32;
 
     /// <summary>Maximum number of samples for one entry. A large value needs the room of many small ones.</summary>
     private const int MaxSamples = 8;
@@ -75,7 +76,8 @@ internal sealed class RaftKvCache(Tenant tenant, string keyPrefix, TimeProvider 
     /// <summary>Returns the value of an entry, empty if there is none, and the revision of its key. Restarts no sliding window.</summary>
     public async Task<(ReadOnlyMemory<byte> Value, ulong Revision)> GetWithRevisionAsync(string key, CancellationToken token) =>
         await tenant.GetAsync(Encode(key), cancellationToken: token).ConfigureAwait(false) is { } record
-            ? (CacheEntryHeader.TryRead(record.Value.Span, out _) ? record.Value[CacheEntryHeader.Size..] : default, record.Revision)
+            ? (CacheEntryHeader.TryRead(record.Value.Span, out var header) && !header.HasEnded(tenant.WallNow)
+                ? record.Value[CacheEntryHeader.Size..] : default, record.Revision)
             : default;
 
     /// <summary>Sets an entry and returns true if its key still has a revision of <see cref="GetWithRevisionAsync"/>.</summary>
@@ -128,8 +130,6 @@ internal sealed class RaftKvCache(Tenant tenant, string keyPrefix, TimeProvider 
     private static bool CanMakeRoom(QuotaExceededException refusal, int bytes) =>
         refusal.Quota == TenantQuota.Keys || (refusal.Quota == TenantQuota.Bytes && bytes <= refusal.Limit);
 
-    private static bool IsBefore(byte[] one, byte[] other) => one.AsSpan().SequenceCompareTo(other) < 0;
-
     private async Task<bool> WriteAsync(
         string key, ulong? revision, ReadOnlySequence<byte> value, DistributedCacheEntryOptions options, bool mayBlock, CancellationToken token)
     {
@@ -140,7 +140,7 @@ internal sealed class RaftKvCache(Tenant tenant, string keyPrefix, TimeProvider 
         var record = ArrayPool<byte>.Shared.Rent(length);
         try
         {
-            header.Write(record);
+            header.Shift(tenant.WallNow - now.ToUnixTimeMilliseconds()).Write(record);
             value.CopyTo(record.AsSpan(CacheEntryHeader.Size));
             var put = new Put(encodedKey, revision, record.AsMemory(0, length), new WriteOptions { ExpiresAfter = header.TimeToLive(now) });
             return await PutAsync(put, mayBlock, token).ConfigureAwait(false);
@@ -235,43 +235,23 @@ internal sealed class RaftKvCache(Tenant tenant, string keyPrefix, TimeProvider 
     }
 
     /// <summary>
-    /// Takes a sample of the entries that follow a key in its partition, and removes the half that expires next. Returns false if there are none.
+    /// Takes a sample of the entries in a key's partition, and removes those that expire next. Returns false if there are none.
     /// </summary>
     private async Task<bool> RemoveEntriesAsync(byte[] key, CancellationToken token)
     {
-        var sample = new List<KeyEntry>();
-        var options = new ScanOptions { KeysOnly = true, PageSize = SampleSize };
-        foreach (var (from, end) in RangesAfter(key).TakeWhile(_ => sample.Count < SampleSize))
-        {
-            await foreach (var entry in tenant.ScanPartitionAsync(key, from, end, options, token).ConfigureAwait(false))
-            {
-                // The cache writes no collections, so they belong to other code.
-                if (entry.Entry.Kind == KeyKind.Value)
-                    sample.Add(entry);
-                if (sample.Count == SampleSize)
-                    break;
-            }
-        }
-
-        var removed = sample.OrderBy(e => e.Entry.ExpiresAt ?? DateTimeOffset.MaxValue).ThenBy(e => e.Entry.Revision).Take((sample.Count + 1) / 2);
+        var (prefix, tags) = (Encode(""), Encode(TagPrefix));
+        var sample = await tenant.SamplePartitionAsync(key, [(prefix, tags), ([.. tags, AfterText], [.. prefix, AfterText])], SampleSize, token)
+            .ConfigureAwait(false);
+        var removed = sample.OrderBy(e => e.Entry.ExpiresAt ?? DateTimeOffset.MaxValue).ThenBy(e => e.Entry.Revision)
+            .Take(Math.Min((sample.Count + 1) / 2, MaxRemoved));
         await Task.WhenAll(removed.Select(e => tenant.DeleteAsync(e.Key, cancellationToken: token).AsTask())).ConfigureAwait(false);
         return sample.Count > 0;
-    }
-
-    /// <summary>Returns the ranges of all keys of the cache except tags, from a key on. After the last key follows the first one.</summary>
-    private IEnumerable<(byte[] From, byte[] End)> RangesAfter(byte[] key)
-    {
-        var (prefix, tags) = (Encode(""), Encode(TagPrefix));
-        (byte[] From, byte[] End)[] ranges = [(prefix, tags), ([.. tags, AfterText], [.. prefix, AfterText])];
-        return ranges.Select(r => (From: IsBefore(r.From, key) ? key : r.From, r.End))
-            .Concat(ranges.Select(r => (r.From, End: IsBefore(key, r.End) ? key : r.End)))
-            .Where(r => IsBefore(r.From, r.End));
     }
 
     private async ValueTask<bool> ReadAsync(string key, IBufferWriter<byte>? destination, CancellationToken token)
     {
         var encodedKey = Encode(key);
-        var entry = new CacheEntryWriter(destination);
+        var entry = new CacheEntryWriter(destination, tenant);
         var record = await tenant.GetAsync(encodedKey, entry, cancellationToken: token).ConfigureAwait(false);
         if (record is not { } found || entry.Header is not { } header)
             return false;

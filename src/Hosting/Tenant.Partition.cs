@@ -1,4 +1,7 @@
 using System.Runtime.CompilerServices;
+using System.Security.Cryptography;
+using RaftKv.Consensus.Groups;
+using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Hosting.Requests;
 
@@ -28,6 +31,39 @@ public sealed partial class Tenant
         CheckKey(from);
         CheckKey(end);
         return new GuardedEnumerable<KeyEntry>(ReadPartitionAsync(key.ToArray(), from.ToArray(), end.ToArray(), options, cancellationToken));
+    }
+
+    /// <summary>
+    /// Returns a random sample of the keys with plain values in some ranges of a key's partition, without the values. It is empty only if there
+    /// are none. Below feature level 4, and if the sample meets only other keys, it has the first keys of each range.
+    /// </summary>
+    internal async Task<List<KeyEntry>> SamplePartitionAsync(
+        byte[] key, (byte[] From, byte[] End)[] ranges, byte count, CancellationToken cancellationToken)
+    {
+        List<KeyEntry> sample = [];
+        if (_executor.FeatureLevel >= FeatureLevel.Of(CommandKind.SampleKeys))
+        {
+            var operation = Rent<Page>(key, OperationKind.Read, null);
+            SampleKeysCommand.Encode(operation.Command, (uint)RandomNumberGenerator.GetInt32(int.MaxValue), count, ranges);
+            sample = (await operation.RunAsync(_executor, _readPage, cancellationToken).ConfigureAwait(false)).Entries.FindAll(IsValue);
+        }
+
+        foreach (var (from, end) in sample.Count == 0 ? ranges : [])
+        {
+            var (options, left) = (new ScanOptions { KeysOnly = true, PageSize = count }, (int)count);
+            await foreach (var entry in ReadPartitionAsync(key, from, end, options, cancellationToken).ConfigureAwait(false))
+            {
+                if (!IsValue(entry))
+                    continue;
+                sample.Add(entry);
+                if (--left == 0)
+                    break;
+            }
+        }
+
+        return sample;
+
+        static bool IsValue(KeyEntry entry) => entry.Entry.Kind == KeyKind.Value;
     }
 
     private async IAsyncEnumerable<KeyEntry> ReadPartitionAsync(

@@ -281,4 +281,7 @@ public enum CommandKind : byte
 
     [SinceLevel(4)]
     QueueAddBeyondQuota = 212,
+
+    [SinceLevel(4)]
+    SampleKeys = 213,
 }

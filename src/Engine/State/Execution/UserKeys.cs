@@ -63,6 +63,13 @@ internal sealed class UserKeys(CommandContext context, StagedState state, Comman
     /// </summary>
     public bool IsLeftOnDisk(ReadOnlySpan<byte> key) => state.IsLeftOnDisk(_users, key);
 
+    /// <summary>Returns the position that a key has or would get in the partition.</summary>
+    public long CountBelow(ReadOnlySpan<byte> key)
+    {
+        context.Tracker.NoteAll();
+        return state.CountBelow(_users, key);
+    }
+
     /// <summary>Finds a key by its position in the partition; see <see cref="IGroupState.TryGetKeyAt"/>.</summary>
     public bool TryGetKeyAt(long position, PooledBuffer key)
     {

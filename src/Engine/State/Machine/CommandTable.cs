@@ -99,6 +99,7 @@ public static class CommandTable
         ScanCommand.Definition,
         CountCommand.Definition,
         KeyAtCommand.Definition,
+        SampleKeysCommand.Definition,
         UsageCommand.Definition,
         ExpireDueCommand.Definition,
         WatchCommand.Definition,

@@ -201,7 +201,7 @@ public readonly ref struct ScanCommand : ICommand<ScanCommand>
         return true;
     }
 
-    private static void AddHead(CommandContext context, PooledBuffer items, ReadOnlySpan<byte> key, RecordHeader header)
+    internal static void AddHead(CommandContext context, PooledBuffer items, ReadOnlySpan<byte> key, RecordHeader header)
     {
         items.WriteBytes(key);
         // Earlier versions write and read no kind here, so locks and the kinds of later levels have none.
