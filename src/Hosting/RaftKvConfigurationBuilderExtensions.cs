@@ -17,10 +17,10 @@ public static class RaftKvConfigurationBuilderExtensions
     /// <remarks>
     /// <para><b>Start.</b> The source is empty until the host starts, also between <c>Build()</c> and <c>Run()</c>. So it cannot set options
     /// of the node itself. The host then starts the node and reads the settings, before it creates its hosted services and validates options.
-    /// It waits up to 5 s for the cluster. Then it takes the values of the node's own replica, if there is one, and starts in any case
+    /// It waits up to 5 s for the cluster. Then it takes the values that this node has seen last, or its replica's, and starts in any case
     /// within 15 s after the node. If a new node has not found its cluster in 20 s, the host starts without the settings, which follow later.
     /// The thread that starts the host is blocked meanwhile, and only a stop of the application ends that early, not <c>StartupTimeout</c>.
-    /// So that the replica has the values after a crash too, the node takes a checkpoint when they change, at most every 10 s.</para>
+    /// The last values are in a file of the data directory, which is encrypted if the directory is.</para>
     /// <para><b>Changes.</b> A reload follows 200 ms after a change, and has all changes up to then. While the host runs, a setting never
     /// returns to an older value. Keys of one transaction appear together, unless the keys change so often that four reads in a row
     /// differ. The last values stay while the cluster does not answer, and while the tenant does not exist.

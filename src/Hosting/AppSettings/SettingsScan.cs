@@ -38,9 +38,6 @@ internal static class SettingsScan
         }
     }
 
-    /// <summary>True if two scans have found the same keys at the same revisions.</summary>
-    public static bool AreSame(List<KeyEntry>? a, List<KeyEntry> b) => a?.Count == b.Count && a.Zip(b, IsSame).All(static isSame => isSame);
-
     /// <summary>Returns the settings among the keys.</summary>
     /// <param name="keys">Keys in byte order.</param>
     /// <param name="prefixLength">Bytes before the name of a setting.</param>
@@ -63,6 +60,9 @@ internal static class SettingsScan
 
         return settings;
     }
+
+    /// <summary>True if two scans have found the same keys at the same revisions.</summary>
+    private static bool AreSame(List<KeyEntry>? a, List<KeyEntry> b) => a?.Count == b.Count && a.Zip(b, IsSame).All(static isSame => isSame);
 
     private static bool IsSame(KeyEntry a, KeyEntry b) => a.Entry.Revision == b.Entry.Revision && a.Key.Span.SequenceEqual(b.Key.Span);
 }

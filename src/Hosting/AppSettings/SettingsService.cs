@@ -64,9 +64,8 @@ internal sealed class SettingsService : IHostedService, IDisposable
         _stop = CancellationTokenSource.CreateLinkedTokenSource(node.Tenants.Stopping);
         var stop = _stop.Token;
         using var forgiving = new ForgivingLoggerFactory(loggers);
-        var saver = new SettingsSaver(node);
-        var watchers = sources.ConvertAll(source => new SettingsWatcher(source, node, saver, times, forgiving.CreateLogger<RaftKvNode>()));
-        _watchers = Task.WhenAll(watchers.Select(WatchAsync).Append(saver.RunAsync(stop)));
+        var watchers = sources.ConvertAll(source => new SettingsWatcher(source, node, times, forgiving.CreateLogger<RaftKvNode>()));
+        _watchers = Task.WhenAll(watchers.Select(WatchAsync));
         if (opening.IsCompleted)
         {
             await Task.WhenAll(watchers.Select(watcher => watcher.FirstRead)).WaitAsync(times.Total, stopping)

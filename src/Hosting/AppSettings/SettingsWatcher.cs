@@ -4,7 +4,6 @@ using Microsoft.Extensions.Options;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Engine;
 using RaftKv.Engine.State;
-using RaftKv.Hosting.Tenants;
 using RaftKv.Hosting.Watches;
 
 namespace RaftKv.Hosting.AppSettings;
@@ -17,15 +16,15 @@ namespace RaftKv.Hosting.AppSettings;
 /// Settings never go back in time, because only the first read can be stale.
 /// Invariant: only the stop ends the rounds, and no log line has a value: <c>AppSettingsTests</c>.
 /// </remarks>
-internal sealed partial class SettingsWatcher(SettingsSource source, RaftKvNode node, SettingsSaver saver, FirstReadTimes times, ILogger logger)
+internal sealed partial class SettingsWatcher(SettingsSource source, RaftKvNode node, FirstReadTimes times, ILogger logger)
 {
-    /// <summary>Pauses between rounds. The shortest gathers changes for one reload. It doubles while rounds fail, or the replica lags.</summary>
+    /// <summary>Pauses between rounds. The shortest gathers changes for one reload. It doubles while rounds fail.</summary>
     private static readonly TimeSpan ShortestPause = TimeSpan.FromMilliseconds(200), LongestPause = TimeSpan.FromSeconds(3);
 
     private readonly TaskCompletionSource _firstRead = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private TimeSpan _pause = ShortestPause;
     private List<string> _loggedSkips = [];
-    private Type? _loggedFailure;
+    private bool _isSaved;
     private bool _isTooLarge;
 
     /// <summary>Completes when the source has the best values that the start of the application can get.</summary>
@@ -79,11 +78,12 @@ internal sealed partial class SettingsWatcher(SettingsSource source, RaftKvNode 
         }
         catch (Exception e) when (!stop.IsCancellationRequested)
         {
-            if (_loggedFailure != e.GetType())
-                LogUnreadable(source, e is OperationCanceledException ? "the cluster has not answered in time" : e.Message);
-            _loggedFailure = e.GetType();
+            var reason = e is OperationCanceledException ? "the cluster has not answered in time" : e.Message;
+            if (ReportProblem($"settings {source}", reason))
+                LogUnreadable(source, reason);
+            LoadSaved();
             // If the replica cannot answer either, the round ends with its exception, and the next one tries again.
-            if (!source.IsLoaded && !_isTooLarge && e is not UnknownTenantException)
+            if (!source.IsLoaded && !_isTooLarge && Obstacles.Of(e) != Obstacle.NoTenant)
                 await ReadOwnReplicaAsync(stop).ConfigureAwait(false);
         }
     }
@@ -102,20 +102,20 @@ internal sealed partial class SettingsWatcher(SettingsSource source, RaftKvNode 
             var keys = await SettingsScan.ReadAsync(o => tenant.ScanAsync(source.Prefix, o, round.Token), ReadConsistency.Linearizable)
                 .ConfigureAwait(false);
             round.CancelAfter(Timeout.InfiniteTimeSpan);
-            _loggedFailure = null;
-            Publish(keys);
-            _firstRead.TrySetResult();
-            if (keys is not null)
+            if (ToSettings(keys) is not { } settings)
             {
-                // A replica that lags has forwarded the read, and its checkpoint would have older settings.
-                var local = await SettingsScan.ReadAsync(o => tenant.ScanAsync(source.Prefix, o, round.Token), ReadConsistency.Stale)
-                    .ConfigureAwait(false);
-                saver.Request();
-                if (!SettingsScan.AreSame(local, keys))
-                    return;
-                _pause = ShortestPause;
+                LoadSaved();
+                return;
             }
 
+            // The directory of a stopped node may belong to another process.
+            stop.ThrowIfCancellationRequested();
+            _isSaved = (_isSaved && !source.Differences(settings).Any()) || TryUseFile(file => file.Write(settings));
+            Publish(settings);
+            _firstRead.TrySetResult();
+            if (!_isSaved)
+                return;
+            _pause = ShortestPause;
             while (await batches.MoveNextAsync().ConfigureAwait(false))
             {
                 if (batches.Current.Changes.Count > 0)
@@ -137,20 +137,57 @@ internal sealed partial class SettingsWatcher(SettingsSource source, RaftKvNode 
             tenant = new Tenant(node.Executor, node.RoutesOf(source.Tenant, record), CommandLimits.Default, times.Replica);
         }
 
-        Publish(await SettingsScan.ReadAsync(o => tenant.ScanAsync(source.Prefix, o, read.Token), ReadConsistency.Stale).ConfigureAwait(false));
+        var keys = await SettingsScan.ReadAsync(o => tenant.ScanAsync(source.Prefix, o, read.Token), ReadConsistency.Stale).ConfigureAwait(false);
+        Publish(ToSettings(keys));
     }
 
-    private void Publish(List<KeyEntry>? keys)
+    private bool ReportProblem(string service, string reason) =>
+        node.DefaultTenant.Queues!.Problems.Report(service, reason, LongestPause + times.Total + node.Options.RequestTimeout);
+
+    private void LoadSaved()
+    {
+        if (!source.IsLoaded)
+            TryUseFile(file => Publish(file.Read()));
+    }
+
+    private bool TryUseFile(Action<SettingsFile> use)
+    {
+        try
+        {
+            use(new SettingsFile(node.Running.Open.Directory, source));
+            return true;
+        }
+        catch (Exception e) when (e is IOException or InvalidDataException or UnauthorizedAccessException)
+        {
+            if (ReportProblem($"file of the settings {source}", e.Message))
+                LogFileFailed(source, e.Message);
+            return false;
+        }
+    }
+
+    /// <summary>Returns null if the keys have exceeded a limit.</summary>
+    private Dictionary<string, string?>? ToSettings(List<KeyEntry>? keys)
     {
         if (keys is null && !_isTooLarge)
             LogTooLarge(source, SettingsScan.MaxKeys, SettingsScan.MaxBytes);
         _isTooLarge = keys is null;
         if (keys is null)
-            return;
+        {
+            ReportProblem($"settings {source}", "they have too many keys or bytes");
+            return null;
+        }
+
         var settings = SettingsScan.ToSettings(keys, source.Prefix.Length, out var skipped);
         if (skipped.Except(_loggedSkips).FirstOrDefault() is { } example)
             LogSkipped(source, skipped.Count, example);
         _loggedSkips = skipped;
+        return settings;
+    }
+
+    private void Publish(Dictionary<string, string?>? settings)
+    {
+        if (settings is null)
+            return;
         var names = string.Join(", ", source.Differences(settings).Take(5).Select(name => PrintableText.OfKey(Encoding.UTF8.GetBytes(name))));
         try
         {
@@ -166,6 +203,9 @@ internal sealed partial class SettingsWatcher(SettingsSource source, RaftKvNode 
 
     [LoggerMessage(33, LogLevel.Warning, "the settings {source} can be old or missing until the cluster returns them: {reason}")]
     private partial void LogUnreadable(SettingsSource source, string reason);
+
+    [LoggerMessage(302, LogLevel.Warning, "the settings {source} can be old or missing at a start without a majority: {reason}")]
+    private partial void LogFileFailed(SettingsSource source, string reason);
 
     [LoggerMessage(34, LogLevel.Error,
         "the settings {source} are not loaded, because they have more than {maxKeys} keys or {maxBytes} bytes; remove keys, or use a longer prefix")]

@@ -39,6 +39,9 @@ public sealed class DataDirectory : IDisposable
 
     public const string LockName = "lock";
 
+    /// <summary>Beginning of the names of the optional files with an application's last settings.</summary>
+    public const string SettingsPrefix = "settings-";
+
     /// <summary>Directory at the root of a new ext4 file system.</summary>
     private const string LostAndFound = "lost+found";
 
@@ -60,6 +63,8 @@ public sealed class DataDirectory : IDisposable
     }
 
     public string FullPath { get; }
+
+    public IFileSystem Files => _files;
 
     /// <summary>Identity of the node when the directory was opened.</summary>
     public NodeIdentity Identity { get; }
@@ -400,7 +405,7 @@ public sealed class DataDirectory : IDisposable
         {
             if (name == WalName || name.StartsWith(StorePrefix, StringComparison.Ordinal))
                 files.DeleteDirectory(Path.Combine(path, name));
-            else if (name.StartsWith(ClockFile.Name, StringComparison.Ordinal)
+            else if (name.StartsWith(ClockFile.Name, StringComparison.Ordinal) || name.StartsWith(SettingsPrefix, StringComparison.Ordinal)
                 || DataFormats.All.Any(format => format.Name != IdentityFile.Name && name.StartsWith(format.Name, StringComparison.Ordinal)))
                 files.DeleteFile(Path.Combine(path, name));
         }
