@@ -179,7 +179,7 @@ public sealed partial class Tenant
                         CommandEnvelope.Kind(operation.Command.Span) switch
                         {
                             CommandKind.TakePermits => "Rate limiters",
-                            >= CommandKind.QueueAdd and <= CommandKind.QueueMove => "Queues",
+                            >= CommandKind.QueueAdd and <= CommandKind.QueueClear => "Queues",
                             _ => "Collections",
                         }
                         + $" need feature level {level}, which the cluster does not have: "

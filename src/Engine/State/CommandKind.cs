@@ -268,6 +268,9 @@ public enum CommandKind : byte
     [SinceLevel(3)]
     QueueMove = 198,
 
+    [SinceLevel(4)]
+    QueueClear = 199,
+
     // Rate limits: 200 and 201
     [SinceLevel(3)]
     TakePermits = 200,

@@ -1,7 +1,7 @@
 using System.Security.Cryptography;
 using System.Text;
 using RaftKv.Engine.Buffers;
-using RaftKv.Engine.State.Commands.Batches;
+using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Queues;
 using RaftKv.Engine.State.Commands.SortedSets;
@@ -84,15 +84,25 @@ internal sealed class StoredQueue
                 QueueSettleCommand.AddDelivery(into, delivery.Number, delivery.State.Token);
         });
 
-    /// <summary>An empty renewal refuses keys of the application, and removes the other keys of a queue that has no sorted set.</summary>
-    public byte[] EncodeClear() => CollectionCommands.Encode(into =>
+    /// <summary>Removes all messages. Below feature level 4, the group cannot check that the keys are the queue's.</summary>
+    public async Task<byte[]> ClearAsync(CancellationToken cancellationToken)
     {
-        var check = EncodeSettle(Settlement.Renew, TimeSpan.Zero, null);
-        var batch = new BatchBuilder(into, allOrNothing: true);
-        batch.Add(check);
-        batch.Add(CollectionCommands.Encode(delete => DeleteCommand.Encode(delete, DueKey)));
-        batch.Add(check);
-    });
+        // A node knows its level only after its start, for which a request waits.
+        await PeekAsync(cancellationToken).ConfigureAwait(false);
+        var command = CollectionCommands.Encode(into =>
+        {
+            if (Tenant.Level?.IsReached(FeatureLevel.Of(CommandKind.QueueClear)) != false)
+            {
+                QueueClearCommand.Encode(into, _keys);
+                return;
+            }
+
+            DeleteCommand.Encode(into, DueKey);
+            DeleteCommand.AddKey(into, QueueKeys.MessagesOf(_prefix));
+            DeleteCommand.AddKey(into, QueueKeys.IdsOf(_prefix));
+        });
+        return await SendAsync(command, null, cancellationToken).ConfigureAwait(false);
+    }
 
     /// <summary>True if a message has its time and its value.</summary>
     public async ValueTask<bool> ContainsAsync(byte[] number, CancellationToken cancellationToken)

@@ -160,7 +160,7 @@ public sealed class TenantQueue<T>
     public async ValueTask ClearAsync(CancellationToken cancellationToken = default)
     {
         ThrowInTransaction();
-        await DiscardAsync("all", () => _stored.SendAsync(_stored.EncodeClear(), null, cancellationToken).AsTask()).ConfigureAwait(false);
+        await DiscardAsync("all", () => _stored.ClearAsync(cancellationToken)).ConfigureAwait(false);
     }
 
     /// <summary>Returns the same queue as part of a transaction, to add messages. Its other methods throw.</summary>

@@ -65,6 +65,7 @@ public static class CommandTable
         QueueTakeCommand.Definition,
         QueueSettleCommand.Definition,
         QueueSettleCommand.DeadLetterDefinition,
+        QueueClearCommand.Definition,
         QueuePeekCommand.Definition,
         QueueListCommand.Definition,
         QueueBrowseCommand.Definition,

@@ -41,7 +41,8 @@ internal sealed class OpenQueue
     public long ChangedBytes { get; private set; }
 
     /// <summary>Returns null if the command ends here; its result is written then.</summary>
-    public static OpenQueue? TryOpen(CommandContext context, ReadOnlySpan<byte> keys)
+    /// <param name="clears">True if <see cref="Save"/> is to remove all keys.</param>
+    public static OpenQueue? TryOpen(CommandContext context, ReadOnlySpan<byte> keys, bool clears = false)
     {
         var queue = new OpenQueue(context);
         for (var list = new ByteReader(keys); list.TryReadBytes(out var key);)
@@ -60,13 +61,15 @@ internal sealed class OpenQueue
 
         for (var first = 0; first < queue._keys.Count; first += Target)
         {
-            if (context.Level >= 4 && !queue.OwnsKeys(first))
+            var isKept = !clears && queue._keys[first + Due].Header.Revision != 0 && queue._keys[first + Messages].Header.Revision != 0;
+            if (context.Level >= 4 && !(isKept ? queue.IsQueue(first) : Enumerable.Range(first, Target).All(queue.OwnsKey)))
             {
                 context.Reply.Refuse(ResultStatus.WrongKind);
                 return null;
             }
 
-            queue.HideLeftovers(first);
+            if (!isKept)
+                queue.HideLeftovers(first);
         }
 
         return queue;
@@ -199,12 +202,10 @@ internal sealed class OpenQueue
     /// <summary>True for a result of <see cref="NewNumber"/>.</summary>
     private static bool IsNumber(ReadOnlySpan<byte> text) => text.Length == NumberDigits && !text.ContainsAnyExcept(HexDigits);
 
-    /// <summary>False if the command could remove data of the application. A queue with messages is mostly known by its clock alone.</summary>
-    private bool OwnsKeys(int first) => IsWhole(first)
-        ? OwnsKey(first + Due) || OwnsKey(first + Messages)
-            || (TryGetDue(Open(first + Due), 0, out var name) && ValueName(SortedSetFormat.MemberOf(name)) is var value
-                && Open(first + Messages).GetLength(value) >= 0)
-        : OwnsKey(first + Due) && OwnsKey(first + Messages) && OwnsKey(first + Ids);
+    /// <summary>True if a sorted set and a hash are a queue, however damaged. Its clock mostly shows that without a read.</summary>
+    private bool IsQueue(int first) => OwnsKey(first + Due) || OwnsKey(first + Messages)
+        || (TryGetDue(Open(first + Due), 0, out var name) && ValueName(SortedSetFormat.MemberOf(name)) is var value
+            && Open(first + Messages).GetLength(value) >= 0);
 
     /// <summary>True if a key is absent, has the clock of a queue, or begins and ends with elements that only a queue writes.</summary>
     private bool OwnsKey(int key) => _keys[key].Header.Revision == 0 || (key % Target == Due && QueueClock.IsSet(_keys[key].Header))
@@ -212,18 +213,14 @@ internal sealed class OpenQueue
 
     private bool OwnsElement(int key, long position) => Open(key).TryGetNameAt(position, out var name) && (key % Target) switch
     {
-        Due => IsNumber(name is [SortedSetFormat.ByMember, .. var member] ? member : SortedSetFormat.MemberOf(name)),
+        Due => IsNumber(SortedSetFormat.MemberOf(name)),
         Messages => (name.StartsWith(ValueName([])) || name.StartsWith(StateName([]))) && IsNumber(name[(name.IndexOf((byte)':') + 1)..]),
         _ => IsNumber(Get(key, name.ToArray(), NumberCeiling)),
     };
 
-    private bool IsWhole(int first) => _keys[first + Due].Header.Revision != 0 && _keys[first + Messages].Header.Revision != 0;
-
-    /// <summary>Makes all keys of a queue appear absent if a Redis client has removed one that each message needs.</summary>
+    /// <summary>Makes all keys of a queue appear absent, until <see cref="Save"/> removes them.</summary>
     private void HideLeftovers(int first)
     {
-        if (IsWhole(first))
-            return;
         for (var key = first; key < first + Target; key++)
         {
             var (name, header, _, bytes) = _keys[key];
