@@ -59,6 +59,19 @@ public sealed class FullCacheTests : IAsyncLifetime
             await KeysAsync(tenant));
     }
 
+    [Theory]
+    [InlineData("a")]
+    [InlineData("z")]
+    public async Task New_entries_with_another_prefix_do_not_evict_each_other(string prefix)
+    {
+        var (cache, tenant) = await CreateAsync(new TenantSettings { MaxKeys = MaxKeys });
+        await Task.WhenAll(Enumerable.Range(0, MaxKeys).Select(
+            i => cache.SetStringAsync($"page:{i}", "v", new DistributedCacheEntryOptions { SlidingExpiration = TimeSpan.FromHours(1) })));
+        for (var i = 299; i >= 100; i--)
+            await cache.SetStringAsync($"{prefix}{i}", "v", new DistributedCacheEntryOptions { SlidingExpiration = TimeSpan.FromHours(2) });
+        Assert.Equal(200, await tenant.ScanAsync($"cache:{prefix}").CountAsync());
+    }
+
     [Fact]
     public async Task Instances_that_write_at_once_remove_entries_one_after_the_other()
     {

@@ -140,6 +140,25 @@ public sealed class RaftKvCacheTests : IDisposable
         }
     }
 
+    /// <summary>A restore starts the time to live of each record again.</summary>
+    [Theory]
+    [InlineData(-45)]
+    [InlineData(45)]
+    public async Task An_entry_whose_record_was_prolonged_ends_at_its_absolute_expiration_by_the_clock_of_the_cluster(int minutesAhead)
+    {
+        var wrong = new RaftKvCache(_tenant, "cache:", new GroupClock(_executor) { Ahead = TimeSpan.FromMinutes(minutesAhead) });
+        await wrong.SetAsync("k", [1], new DistributedCacheEntryOptions { AbsoluteExpirationRelativeToNow = TimeSpan.FromMinutes(10) });
+        using var prolong = _tenant.CreateBatch().Expire("cache:k"u8.ToArray(), TimeSpan.FromDays(1));
+        await _tenant.BatchAsync(prolong);
+        foreach (var length in new[] { 1, 0 })
+        {
+            _executor.Time += 6 * 60_000;
+            var buffer = new ArrayBufferWriter<byte>();
+            Assert.Equal((length == 1, length), (await wrong.TryGetAsync("k", buffer), buffer.WrittenCount));
+            Assert.Equal(length, (await wrong.GetWithRevisionAsync("k", default)).Value.Length);
+        }
+    }
+
     [Fact]
     public async Task A_read_leaves_an_entry_alone_that_was_replaced_meanwhile()
     {

@@ -9,7 +9,6 @@ using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Collections;
-using RaftKv.Hosting.Tenants;
 using RaftKv.Testing;
 using RaftKv.Tests.Harness;
 using Xunit;
@@ -195,15 +194,33 @@ public sealed class QueueWorkerTests : IAsyncLifetime, IDisposable
     }
 
     [Fact]
-    public async Task An_unknown_tenant_ends_the_workers_and_one_that_is_being_created_does_not()
+    public async Task Workers_wait_for_a_tenant_that_is_being_created()
     {
         var tenants = _cluster.Nodes[0].Node.Tenants;
-        await Assert.ThrowsAsync<UnknownTenantException>(() => tenants.Open("mistyped").Queue("q").ProcessAsync(BeginAsync, 2, Patience));
         var queue = tenants.OpenOrCreate("shop", null).Queue("q", Options);
         var processing = queue.ProcessAsync(BeginAsync, 2, _stop.Token);
         await queue.EnqueueAsync("a");
         await _attempts.Reader.ReadAsync(Patience);
         await StopAsync(processing);
+    }
+
+    [Fact]
+    public async Task Refusals_by_the_store_cost_no_attempt_and_are_logged_once()
+    {
+        var failures = new Queue<Exception>(
+        [
+            new QuotaExceededException("slow") { Quota = TenantQuota.Operations },
+            new IOException("wrapped", new UnavailableException("no leader")),
+            new QuotaExceededException("too long") { Quota = TenantQuota.ValueBytes },
+        ]);
+        var processing = Queue.ProcessAsync((message, _) =>
+        {
+            _attempts.Writer.TryWrite(message.Attempt);
+            return failures.TryDequeue(out var failure) ? throw failure : Task.CompletedTask;
+        }, 1, _stop.Token);
+        Assert.Equal([1, 1, 1, 2], await _attempts.Reader.ReadAllAsync(Patience).Take(4).ToListAsync());
+        await StopAsync(processing);
+        Assert.Equal([300, 40], _log.Drain().Select(e => e.Number));
     }
 
     [Fact]

@@ -153,18 +153,48 @@ public sealed class TenantQueueTests : IAsyncLifetime, IDisposable
     }
 
     [Fact]
-    public async Task A_message_that_cannot_be_read_becomes_a_dead_letter_and_a_key_of_another_kind_ends_the_workers()
+    public async Task A_message_that_cannot_be_read_has_all_its_attempts_and_is_named_in_the_dead_letters()
     {
-        var (orders, handled) = (Tenant.Queue("mail", Order.Json, Options), new TaskCompletionSource<string>());
+        var orders = Tenant.Queue("mail", Order.Json, Options);
         await Mail.EnqueueAsync("no JSON");
         await orders.EnqueueAsync(new Order("ada", []));
-        var processing = orders.ProcessAsync((order, _) => Task.FromResult(handled.TrySetResult(order.Value.User)), cancellationToken: Patience);
-        Assert.Equal("ada", await handled.Task.WaitAsync(Patience));
+        Assert.Equal("ada", (await orders.DequeueAsync(Patience)).Value.User);
+        for (var attempt = 2; attempt <= 3; attempt++)
+        {
+            Assert.Equal(0, await Mail.DeadLetters.CountAsync());
+            await _cluster.Clock.AdvanceAsync(2 * Hour);
+            Assert.Null(await orders.TryDequeueAsync());
+        }
+
+        var peeked = await orders.DeadLetters.PeekAsync().SingleAsync();
+        Assert.Equal(3, peeked.Attempts);
+        Assert.Contains(peeked.Id, Assert.Throws<JsonException>(() => peeked.Value).Message, StringComparison.Ordinal);
         await using (var dead = await orders.DeadLetters.DequeueAsync(Patience))
             Assert.Equal(dead.Error, Assert.Throws<WrongValueException>(() => dead.Value).Message);
         Assert.Equal("no JSON", (await Mail.DeadLetters.TryDequeueAsync())!.Value);
-        await Tenant.PutAsync("{mail}:due", "");
-        await Assert.ThrowsAsync<WrongValueException>(() => processing);
+    }
+
+    [Fact]
+    public async Task The_name_of_the_dead_letters_opens_them_and_their_retry_and_discard_are_audited()
+    {
+        var once = new QueueOptions { MaxAttempts = 1, LeaseTime = Hour };
+        await Mail.EnqueueAsync("a");
+        var ids = new HashSet<string>();
+        foreach (var name in new[] { "mail", "{mail}:dead" })
+        {
+            await using var message = await Tenant.Queue(name, once).DequeueAsync(Patience);
+            ids.Add(message.Id);
+        }
+
+        Assert.Equal(1, await Mail.RetryDeadLettersAsync());
+        Assert.Equal(0, (await Mail.PeekAsync().SingleAsync()).Attempts);
+        await Mail.RemoveAsync(Assert.Single(ids));
+        await Mail.DeadLetters.ClearAsync();
+        var audit = _cluster.Nodes[0].Node.Audit;
+        await Hosting.NodeWaits.UntilAsync(async () => (await audit.ListAsync(null, "discardDeadLetter", 9, Patience)).Entries.Count > 0);
+        Assert.Equal(
+            ["discardDeadLetter all of queue {mail}:dead of tenant default", "retryDeadLetters all of queue mail of tenant default"],
+            (await audit.ListAsync(null, null, 9, Patience)).Entries.Select(e => $"{e.Action} {e.Detail}").Order(StringComparer.Ordinal));
     }
 
     [Fact]

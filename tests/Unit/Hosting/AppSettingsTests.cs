@@ -215,14 +215,12 @@ public sealed class AppSettingsTests
         await using var cluster = await StartClusterAsync(3);
         var (first, second) = (cluster.Nodes[0], cluster.Nodes[1]);
         await (await first.Node.Tenants.CreateAsync("config")).PutAsync("Size", "large");
-        await first.Tenant.PutAsync("settings:Color", "blue");
-        await first.Node.AwaitAppliedAsync("settings:Color");
         await UntilAsync(async () => await first.Node.Tenants.ReadLocalRecordAsync("config", default) is not null
             && await first.Node.Tenants.Open("config").GetAsync("Size", new ReadOptions { Consistency = ReadConsistency.Stale }) is not null);
-        var checkpoints = first.Node.Runtime.Shards.Single().Checkpoints;
-        var before = checkpoints.Completed;
-        using (await StartHostAsync(first, c => c.AddRaftKv("settings:")))
-            await UntilAsync(() => checkpoints.Completed > before);
+        // The size is only in the replica, and the color only in the file.
+        await first.Node.Runtime.CheckpointAsync(Timeout.InfiniteTimeSpan);
+        await first.Tenant.PutAsync("settings:Color", "blue");
+        (await StartHostAsync(first, c => c.AddRaftKv("settings:"))).Dispose();
         await Task.WhenAll(cluster.Nodes.Select(n => n.KillAsync()));
         await first.RestartAsync();
 
@@ -234,6 +232,46 @@ public sealed class AppSettingsTests
         await second.RestartAsync();
         await second.Tenant.PutAsync("settings:Color", "red");
         await UntilAsync(() => configuration["Color"] == "red");
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_start_without_a_replica_has_the_values_of_the_file_unless_that_is_damaged(bool isEncrypted)
+    {
+        var directory = Directory.CreateTempSubdirectory("raftkv-settings-").FullName;
+        try
+        {
+            await RunAsync(async tenants => await (await tenants.CreateAsync("config")).PutAsync("Password", "hunter2"));
+            await RunAsync(tenants => tenants.DropAsync("config"));
+            Assert.Equal("hunter2", await RunAsync(_ => Task.CompletedTask));
+            var path = Assert.Single(Directory.GetFiles(directory, "settings-*"));
+            var content = await File.ReadAllBytesAsync(path);
+            Assert.Equal(isEncrypted, content.AsSpan().IndexOf("hunter2"u8) < 0);
+            content[^5] ^= 1;
+            await File.WriteAllBytesAsync(path, content);
+            Assert.Null(await RunAsync(_ => AwaitEventAsync(302)));
+        }
+        finally
+        {
+            Directory.Delete(directory, recursive: true);
+        }
+
+        async Task<string?> RunAsync(Func<TenantDirectory, Task> step)
+        {
+            var builder = Host.CreateEmptyApplicationBuilder(null);
+            builder.Configuration.AddRaftKv("", "config");
+            builder.Services.AddSingleton(Patient).AddSingleton<ILoggerProvider>(_ => new EventLog(_log)).AddRaftKv(o =>
+                (o.DataDirectory, o.Groups, o.RequestTimeout, o.MasterKey) =
+                (directory, 1, TimeSpan.FromMinutes(1), isEncrypted ? string.Concat(Enumerable.Range(10, 32)) : null));
+            var host = builder.Build();
+            await using var disposal = (IAsyncDisposable)host;
+            await host.StartAsync();
+            var password = ConfigurationOf(host)["Password"];
+            await step(host.Services.GetRequiredService<RaftKvNode>().Tenants);
+            await host.StopAsync();
+            return password;
+        }
     }
 
     [Theory]

@@ -85,10 +85,10 @@ public sealed class RateLimiterClusterTests
     }
 
     [Fact]
-    public async Task A_tenant_that_does_not_exist_is_an_error()
+    public async Task A_tenant_that_does_not_exist_is_an_error_for_a_strict_limiter()
     {
         await using var cluster = await TestCluster.StartAsync(1, o => o.RequestTimeout = TimeSpan.FromMinutes(1));
-        using var limiter = cluster.Nodes[0].Node.Tenants.Open("mistyped").RateLimiter("k", Options);
+        using var limiter = cluster.Nodes[0].Node.Tenants.Open("mistyped").RateLimiter("k", Options, allowWhenUnavailable: false);
         var watch = Stopwatch.StartNew();
         await Assert.ThrowsAsync<UnknownTenantException>(async () =>
         {

@@ -69,7 +69,9 @@ public sealed class RateLimiterTests : IDisposable
         Assert.Throws<ArgumentOutOfRangeException>("permitCount", () => limiter.AttemptAcquire(4));
         await Assert.ThrowsAsync<ArgumentOutOfRangeException>("permitCount", async () => await limiter.AcquireAsync(4));
         await _tenant.PutAsync("k", "precious");
-        await Assert.ThrowsAsync<WrongValueException>(async () => await limiter.AcquireAsync());
+        using var strict = _tenant.RateLimiter("k", Options(), allowWhenUnavailable: false);
+        await Assert.ThrowsAsync<WrongValueException>(async () => await strict.AcquireAsync());
+        Assert.Equal(3, await CountGrantsAsync(limiter));
         Assert.Equal("precious", (await _tenant.GetAsync("k"))?.Text);
     }
 
@@ -250,7 +252,7 @@ public sealed class RateLimiterTests : IDisposable
     [Fact]
     public async Task Queued_calls_get_the_error_of_their_request()
     {
-        using var limiter = _tenant.RateLimiter("k", Options(queueLimit: 2));
+        using var limiter = _tenant.RateLimiter("k", Options(queueLimit: 2), allowWhenUnavailable: false);
         var (queued, first) = await FillQueueAsync(limiter, 2);
         _group.IsHolding = false;
         await _tenant.PutAsync("k", "precious");

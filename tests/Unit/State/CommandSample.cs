@@ -94,6 +94,11 @@ internal sealed record CommandSample(Action<PooledBuffer> Encode)
         [CommandKind.QueueTake] = new(QueueDriver.Take(1)) { Before = QueueDriver.Fill },
         [CommandKind.QueueSettle] = new(QueueDriver.Settle(default, "absent", 1)) { Before = QueueDriver.Fill },
         [CommandKind.QueueDeadLetter] = new(QueueDriver.Settle(Settlement.DeadLetter, "n", 1)) { Before = QueueDriver.FillTaken },
+        [CommandKind.QueueClear] = new(QueueDriver.Clear) { Before = QueueDriver.Fill },
+        [CommandKind.QueueAddBeyondQuota] = new(As(CommandKind.QueueAddBeyondQuota, QueueDriver.Add("mail", id: "id"))),
+        [CommandKind.PutBeyondQuota] = new(As(CommandKind.PutBeyondQuota, into => PutCommand.Encode(into, "text"u8, "new"u8))),
+        [CommandKind.AcquireLockBeyondQuota] =
+            new(As(CommandKind.AcquireLockBeyondQuota, into => AcquireLockCommand.Encode(into, "lock"u8, "owner"u8, 1_000, wait: false))),
         [CommandKind.QueuePeek] = new(QueueDriver.Peek) { Before = QueueDriver.Fill },
         [CommandKind.QueueList] = new(into => QueueListCommand.Encode(into, 0, [], false, [])) { Before = QueueDriver.Fill },
         [CommandKind.QueueBrowse] = new(into => QueueBrowseCommand.Encode(into, "q"u8, 9, 9, [])) { Before = QueueDriver.Fill },
@@ -131,6 +136,7 @@ internal sealed record CommandSample(Action<PooledBuffer> Encode)
         [CommandKind.Scan] = new(into => ScanCommand.Encode(into, [], [], exclusive: false, [], 100, 1 << 20)),
         [CommandKind.Count] = new(CountCommand.Encode),
         [CommandKind.KeyAt] = new(into => KeyAtCommand.Encode(into, 1)),
+        [CommandKind.SampleKeys] = new(into => SampleKeysCommand.Encode(into, 1, 3, [([], [0xFF])])),
         [CommandKind.Usage] = new(UsageCommand.Encode),
         [CommandKind.ExpireDue] = new(into => ExpireDueCommand.Encode(into, 10)) { Address = 0, Time = 100_000 },
         [CommandKind.Watch] = new(into => WatchCommand.Encode(into, 0, 1 << 20, isWhole: false, [])),
@@ -325,6 +331,13 @@ internal sealed record CommandSample(Action<PooledBuffer> Encode)
         group.Apply(into => CutCommand.Encode(into, node: 1, holdMilliseconds: 100));
         group.Machine.Cuts.Begin();
     }
+
+    private static Action<PooledBuffer> As(CommandKind kind, Action<PooledBuffer> encode) => into =>
+    {
+        var start = into.Length;
+        encode(into);
+        CommandEnvelope.SetKind(into.WritableSpan[start..], kind);
+    };
 
     private static void BeginExport(CommandDriver group) => group.Apply(into => BeginExportCommand.Encode(into, OtherGroup, 1));
 

@@ -246,6 +246,47 @@ public sealed class QueueCommandTests : IDisposable
         Assert.Equal(0, _group.Run(CountCommand.Encode).Number);
     }
 
+    [Theory]
+    [InlineData("q:messages")]
+    [InlineData("q:ids")]
+    [InlineData("q:due")]
+    [InlineData("q:due q:messages")]
+    public void Collections_of_the_application_refuse_each_command_and_stay(string keys)
+    {
+        foreach (var key in keys.Split(' '))
+            _group.Run(key == "q:due" ? into => SortedSetAddCommand.Encode(into, "q:due"u8, "bill"u8, 0) : Put(key, "state:ca=1", "value:7=2"));
+        var before = Contents();
+        Assert.All([Add("a"), Take(1), Revive(1), Clear], command => Assert.Equal(ResultStatus.WrongKind, _group.Run(command).Status));
+        Assert.Equal(before, Contents());
+    }
+
+    [Fact]
+    public void A_hash_of_the_application_beside_a_queue_with_messages_keeps_its_fields()
+    {
+        _group.Run(Add("a"));
+        _group.Run(Put("q:ids", "passport=X1"));
+        Assert.All([Add("b", id: "passport"), Clear], command => Assert.Equal(ResultStatus.WrongKind, _group.Run(command).Status));
+        Assert.Single(TakeNow(9));
+        Assert.Equal(["passport=X1"], _group.ReadHash("q:ids"));
+    }
+
+    [Theory]
+    [InlineData(3, 0, ResultStatus.Ok)]
+    [InlineData(4, 1, ResultStatus.WrongKind)]
+    public void Earlier_attempts_and_the_check_of_the_keys_begin_with_level_4(int level, uint attempts, ResultStatus beside)
+    {
+        using var group = new CommandDriver();
+        group.Apply(into => SetFeatureLevelCommand.Encode(into, level));
+        group.Run(Add("a"));
+        group.Run(Take(1));
+        group.Time += Lease;
+        group.Run(Take(1, attempts: 1));
+        var dead = QueueBrowseCommand.ReadResult(new CommandResult(group.Query(into => QueueBrowseCommand.Encode(into, "d"u8, 9, 9, []))));
+        Assert.Equal(attempts, Assert.Single(dead.Messages).State.EarlierAttempts);
+        group.Run(Put("q:messages", "a=b"));
+        Assert.Equal(beside, group.Run(Add("b")).Status);
+    }
+
     [Fact]
     public void The_length_of_the_keys_counts_only_once()
     {
@@ -262,6 +303,7 @@ public sealed class QueueCommandTests : IDisposable
     {
         Assert.Equal([Settlement.DeadLetter], Enum.GetValues<Settlement>().Where(settlement => !IsAccepted(Settle(settlement, "n", 1))));
         Assert.False(IsAccepted(Take(1)));
+        Assert.True(IsAccepted(Clear));
 
         static bool IsAccepted(Action<PooledBuffer> encode)
         {
@@ -291,13 +333,13 @@ public sealed class QueueCommandTests : IDisposable
     [Fact]
     public void Delayed_messages_cost_a_take_nothing()
     {
+        _group.Apply(Add("now"));
         _group.Apply(into =>
         {
             SortedSetAddCommand.Encode(into, "q:due"u8, "first"u8, 1e12);
             for (var i = 0; i < 5_000; i++)
                 MemberList.Write(into, Bytes($"{i}"), 1e12 + i);
         });
-        _group.Apply(Add("now"));
         Assert.Equal("now", Text(Assert.Single(QueueTakeCommand.ReadResult(Apply(Take(9))).Messages).Value));
         Assert.InRange(_group.Machine.TouchedBytes, 0, 4_000);
     }
@@ -360,9 +402,6 @@ public sealed class QueueCommandTests : IDisposable
             Assert.Equal(status, _group.Run(Take(1, attempts: 0)).Status);
             Assert.Equal(before, Contents());
         }
-
-        string[] Contents() => [.. "q:due q:messages q:ids d:due d:messages".Split(' ')
-            .Select(name => Convert.ToHexString(_group.Query(into => GetAnyCommand.Encode(into, Bytes(name)))))];
     }
 
     [Fact]
@@ -416,6 +455,9 @@ public sealed class QueueCommandTests : IDisposable
         to.Run(into => ActivateCommand.Encode(into, group, move.Number, new CommandResult(released).Revision, [], new CommandResult(released).Body));
         return to;
     }
+
+    private string[] Contents() => [.. "q:due q:messages q:ids d:due d:messages".Split(' ')
+        .Select(name => Convert.ToHexString(_group.Query(into => GetAnyCommand.Encode(into, Bytes(name)))))];
 
     private CommandResult Apply(Action<PooledBuffer> encode) => new(_group.Apply(encode));
 

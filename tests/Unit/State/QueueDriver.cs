@@ -25,6 +25,8 @@ internal static class QueueDriver
         QueueSettleCommand.AddDelivery(into, Bytes(number), token);
     };
 
+    public static void Clear(PooledBuffer into) => QueueClearCommand.Encode(into, QueueKeys.Encode("q"u8));
+
     public static void Peek(PooledBuffer into) => QueuePeekCommand.Encode(into, "q:due"u8);
 
     public static void Fill(CommandDriver group) => group.Apply(Add(new string('v', 10_000), id: "id"));

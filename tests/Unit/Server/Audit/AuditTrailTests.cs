@@ -31,6 +31,8 @@ public sealed class AuditTrailTests
 
         for (var i = 0; i < AuditTrail.MaxRefusals + 3; i++)
             trail.AddRefusal("", "b:1", "refused", $"{i}", "wrong");
+        for (var i = 0; i < AuditTrail.MaxQueueActions + 3; i++)
+            trail.Begin("app", "b:1", AuditTrail.RetryDeadLetters, $"{i}").End("200");
         await trail.TrimAsync(default);
         var actions = await trail.ListAsync(null, "DROPTENANT", int.MaxValue, default);
         Assert.Equal(AuditTrail.MaxActions, actions.Entries.Count);
@@ -87,6 +89,25 @@ public sealed class AuditTrailTests
                 "client dropTenant DELETE /v1/tenants/nobody 404 There is no tenant nobody."],
             entries.Select(e => $"{e.Who} {e.Action} {e.Detail} {e.Outcome}").Order(StringComparer.Ordinal));
         Assert.All(entries, e => Assert.Equal("n1", e.Node));
+    }
+
+    [Fact]
+    public async Task Retries_and_discards_of_dead_letters_are_recorded_unless_they_are_refused()
+    {
+        using var executor = new MemoryExecutor();
+        var trail = new AuditTrail(executor, "n1", TimeSpan.FromSeconds(5));
+        using var log = new AdministrationLog(new LineLogger(), TimeProvider.System) { Trail = trail };
+        await using var node = await HttpNode.StartAsync(administration: log);
+        node.Executor.FeatureLevel = Engine.State.FeatureLevel.Current;
+        var dead = node.Tenants.Open("orders").Queue("q").DeadLetters;
+        await dead.EnqueueAsync("a");
+        var discard = $"discard?id={(await dead.PeekAsync().SingleAsync()).Id}";
+        foreach (var path in new[] { discard, discard, "retry" })
+            await node.StatusAsync("POST", $"/v1/tenants/orders/queues/q/{path}");
+        await node.StopAsync();
+        Assert.Equal(
+            ["discardDeadLetter 204", "retryDeadLetters 200"],
+            (await trail.ListAsync(null, null, 10, default)).Entries.Select(e => $"{e.Action} {e.Outcome}").Order(StringComparer.Ordinal));
     }
 
     [Fact]

@@ -34,7 +34,7 @@ public sealed class QueueApiTests : IAsyncLifetime
     {
         foreach (var name in new[] { "both", "a/b", "eu:{7}:mail", "{7}:sms", "ü{7}" })
             await Orders.Queue(name).EnqueueAsync("m");
-        foreach (var name in new[] { "both", "both", "only", "{both}:dead" })
+        foreach (var name in new[] { "both", "both", "only", "{both}:dead:dead" })
             await Orders.Queue(name).DeadLetters.EnqueueAsync("d");
         await Orders.PutAsync("{text}:due", "1");
         await Orders.PutAsync("{kind}:messages", "1");
