@@ -1,10 +1,8 @@
 using System.Security.Cryptography;
 using System.Text;
 using RaftKv.Consensus.Groups.Node;
-using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Encryption;
 using RaftKv.Engine.Io;
-using RaftKv.Engine.State.Encoding;
 
 namespace RaftKv.Hosting.AppSettings;
 
@@ -34,20 +32,21 @@ internal sealed class SettingsFile(DataDirectory directory, SettingsSource sourc
     /// <exception cref="IOException">The disk is full, or has failed.</exception>
     public void Write(Dictionary<string, string?> settings)
     {
-        using var content = new PooledBuffer();
+        using var content = new MemoryStream();
+        using var writer = new BinaryWriter(content);
         content.Write(Format.Head(1));
         content.Write(new byte[BodyOffset - FileFormat.HeadBytes]);
         foreach (var (name, value) in settings)
         {
-            content.WriteBytes(Encoding.UTF8.GetBytes(name));
-            content.WriteBytes(Encoding.UTF8.GetBytes(value!));
+            writer.Write(name);
+            writer.Write(value!);
         }
 
-        var bytes = content.WritableSpan;
+        var bytes = content.GetBuffer().AsSpan(0, (int)content.Length);
         directory.Keys?.CreateCipher(bytes[FileFormat.HeadBytes..]).Seal(bytes[BodyOffset..], _id, bytes[BodyOffset..], bytes[SealOffset..]);
-        content.WriteUInt32(Crc32C.Compute(content.Span));
+        writer.Write(Crc32C.Compute(bytes));
         lock (Gate)
-            AtomicFile.Replace(directory.Files, FullPath, content.Span);
+            AtomicFile.Replace(directory.Files, FullPath, content.ToArray());
     }
 
     /// <summary>Returns null if there is no file.</summary>
@@ -64,8 +63,9 @@ internal sealed class SettingsFile(DataDirectory directory, SettingsSource sourc
             && keys.OpenCipher(content.AsSpan(FileFormat.HeadBytes))?.TryOpen(body, content.AsSpan(SealOffset), _id, body) != true)
             throw Unreadable();
         var settings = new Dictionary<string, string?>(StringComparer.OrdinalIgnoreCase);
-        for (var reader = new ByteReader(body); reader.TryReadBytes(out var name) && reader.TryReadBytes(out var value);)
-            settings[Encoding.UTF8.GetString(name)] = Encoding.UTF8.GetString(value);
+        using var reader = new BinaryReader(new MemoryStream(content, BodyOffset, body.Length));
+        while (reader.BaseStream.Position < body.Length)
+            settings[reader.ReadString()] = reader.ReadString();
         return settings;
     }
 

@@ -30,7 +30,7 @@ public sealed class BackgroundServiceTests : IAsyncLifetime
 
     private RaftKvNode Node => _cluster.Nodes[0].Node;
 
-    private TenantQueue<string> Orders => _shop.Queue("orders", new QueueOptions { MaxAttempts = 1, LeaseTime = TimeSpan.FromHours(1) });
+    private TenantQueue<string> Orders => _shop.Queue("orders", new QueueOptions { MaxAttempts = 1, LeaseTime = TimeSpan.FromDays(1) });
 
     private HybridCache Cache => _host.Services.GetRequiredService<HybridCache>();
 
@@ -64,7 +64,7 @@ public sealed class BackgroundServiceTests : IAsyncLifetime
         using var limiter = _shop.RateLimiter("rate", new() { TokenLimit = 99, TokensPerPeriod = 1, ReplenishmentPeriod = TimeSpan.FromDays(1) });
         await UntilAsync(async () => Color == "red" && await _shop.GetAsync("cache:page") is not null && await Orders.CountAsync() == 0);
         await AwaitRunAsync();
-        var held = await _shop.Queue("held", new QueueOptions { LeaseTime = TimeSpan.FromHours(1) }).DequeueAsync();
+        var held = await _shop.Queue("held", new QueueOptions { LeaseTime = TimeSpan.FromDays(1) }).DequeueAsync();
 
         if (step != "replace")
         {

@@ -101,7 +101,8 @@ function showLetters({ name, afters }, { messages, next }) {
   $('retry-all').onclick = () => confirm(`Retry all dead letters of ${name}?`) && changeLetters(name, 'retry')
   const rows = messages.map(message => make('tr', {},
     make('td', {}, make('code', {}, message.id), make('div', { className: 'soft' }, 'enqueued ', stamp(message.enqueuedAt)),
-      make('div', { className: 'soft' }, 'dead since ', stamp(message.dueAt), message.attempts ? ` after ${plural(message.attempts, 'attempt')}` : '')),
+      make('div', { className: 'soft' }, 'dead since ', stamp(message.dueAt),
+        message.attempts ? ` after ${plural(message.attempts, 'attempt')}` : '')),
     make('td', {}, make('bdi', {}, message.error ?? '')),
     make('td', { className: 'mono' }, make('bdi', { className: message.value === undefined ? 'soft' : '' }, shownValue(message))),
     make('td', {}, make('span', { className: 'row' },
