@@ -35,33 +35,37 @@ public sealed partial class Tenant
 
     /// <summary>
     /// Returns a random sample of the keys with plain values in some ranges of a key's partition, without the values. It is empty only if there
-    /// are none. Below feature level 4, and if the sample meets only other keys, it has the first keys of each range.
+    /// are none. Below feature level 4, and if the sample meets only other keys, it has the keys that follow the given one.
     /// </summary>
     internal async Task<List<KeyEntry>> SamplePartitionAsync(
         byte[] key, (byte[] From, byte[] End)[] ranges, byte count, CancellationToken cancellationToken)
     {
-        List<KeyEntry> sample = [];
         if (_executor.FeatureLevel >= FeatureLevel.Of(CommandKind.SampleKeys))
         {
             var operation = Rent<Page>(key, OperationKind.Read, null);
             SampleKeysCommand.Encode(operation.Command, (uint)RandomNumberGenerator.GetInt32(int.MaxValue), count, ranges);
-            sample = (await operation.RunAsync(_executor, _readPage, cancellationToken).ConfigureAwait(false)).Entries.FindAll(IsValue);
+            var drawn = (await operation.RunAsync(_executor, _readPage, cancellationToken).ConfigureAwait(false)).Entries.FindAll(IsValue);
+            if (drawn.Count > 0)
+                return drawn;
         }
 
-        foreach (var (from, end) in sample.Count == 0 ? ranges : [])
+        var (sample, options) = (new List<KeyEntry>(), new ScanOptions { KeysOnly = true, PageSize = count });
+        var fromKey = ranges.Select(r => (From: IsBefore(r.From, key) ? key : r.From, r.End))
+            .Concat(ranges.Select(r => (r.From, End: IsBefore(key, r.End) ? key : r.End)));
+        foreach (var (from, end) in fromKey.Where(r => IsBefore(r.From, r.End)))
         {
-            var (options, left) = (new ScanOptions { KeysOnly = true, PageSize = count }, (int)count);
             await foreach (var entry in ReadPartitionAsync(key, from, end, options, cancellationToken).ConfigureAwait(false))
             {
-                if (!IsValue(entry))
-                    continue;
-                sample.Add(entry);
-                if (--left == 0)
-                    break;
+                if (IsValue(entry))
+                    sample.Add(entry);
+                if (sample.Count == count)
+                    return sample;
             }
         }
 
         return sample;
+
+        static bool IsBefore(byte[] one, byte[] other) => one.AsSpan().SequenceCompareTo(other) < 0;
 
         static bool IsValue(KeyEntry entry) => entry.Entry.Kind == KeyKind.Value;
     }

@@ -64,6 +64,7 @@ public sealed class FullCacheTests : IAsyncLifetime
     [InlineData("z")]
     public async Task New_entries_with_another_prefix_do_not_evict_each_other(string prefix)
     {
+        await Hosting.NodeWaits.UntilAsync(() => _cluster.Nodes[0].Node.Executor.FeatureLevel >= 4);
         var (cache, tenant) = await CreateAsync(new TenantSettings { MaxKeys = MaxKeys });
         await Task.WhenAll(Enumerable.Range(0, MaxKeys).Select(
             i => cache.SetStringAsync($"page:{i}", "v", new DistributedCacheEntryOptions { SlidingExpiration = TimeSpan.FromHours(1) })));
