@@ -277,7 +277,23 @@ public enum CommandKind : byte
     [SinceLevel(3)]
     QueueMove = 198,
 
+    [SinceLevel(4)]
+    QueueClear = 199,
+
     // Rate limits: 200 and 201
     [SinceLevel(3)]
     TakePermits = 200,
+
+    // Singletons, schedules and the cache: 210 to 219
+    [SinceLevel(4)]
+    PutBeyondQuota = 210,
+
+    [SinceLevel(4)]
+    AcquireLockBeyondQuota = 211,
+
+    [SinceLevel(4)]
+    QueueAddBeyondQuota = 212,
+
+    [SinceLevel(4)]
+    SampleKeys = 213,
 }
