@@ -1,6 +1,10 @@
 using Microsoft.AspNetCore.DataProtection;
 using Microsoft.AspNetCore.DataProtection.KeyManagement;
+using Microsoft.AspNetCore.DataProtection.KeyManagement.Internal;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.DependencyInjection.Extensions;
+using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Options;
 using RaftKv.Hosting;
 
@@ -10,8 +14,8 @@ namespace RaftKv.Caching;
 public static class RaftKvDataProtectionBuilderExtensions
 {
     /// <summary>
-    /// Stores the keys in the default tenant, so that every instance of the application can read the cookies and tokens of the
-    /// others, also after a restart.
+    /// Stores the keys in the cluster, so that every instance of the application can read the cookies and tokens of the
+    /// others, also after a restart. Backups of the default tenant have the keys. Neither FLUSHALL nor a restore removes one.
     /// </summary>
     /// <remarks>
     /// The instances need the same <c>SetApplicationName</c>. RaftKv does not encrypt the keys: add
@@ -21,8 +25,27 @@ public static class RaftKvDataProtectionBuilderExtensions
     public static IDataProtectionBuilder PersistKeysToRaftKv(this IDataProtectionBuilder builder)
     {
         ArgumentNullException.ThrowIfNull(builder);
-        builder.Services.AddSingleton<IConfigureOptions<KeyManagementOptions>>(provider =>
-            new ConfigureOptions<KeyManagementOptions>(o => o.XmlRepository = new DataProtectionKeys(provider.GetRequiredService<Tenant>())));
+        var services = builder.Services;
+        services.AddOptions<KeyManagementOptions>().Configure<Tenant>(
+            (options, tenant) => options.XmlRepository = new DataProtectionKeys(new KeyRingStore(tenant, tenant.OpenCatalogue())));
+        // Data Protection has no call that loads its ring again, so its provider is wrapped.
+        if (services.LastOrDefault(s => s.ServiceType == typeof(IKeyRingProvider) && !s.IsKeyedService)?.ImplementationType is { } type)
+            services.Replace(ServiceDescriptor.Singleton(provider => Watch(provider, type)));
         return builder;
+    }
+
+    private static IKeyRingProvider Watch(IServiceProvider services, Type original)
+    {
+        // The application can have chosen another repository afterwards.
+        return services.GetRequiredService<IOptions<KeyManagementOptions>>().Value.XmlRepository is not DataProtectionKeys keys ? Create()
+            : new WatchedKeyRing(
+                Create,
+                services.GetRequiredService<IKeyManager>(),
+                keys.Store,
+                services.GetRequiredService<Tenant>(),
+                services.GetService<ILogger<WatchedKeyRing>>() ?? NullLogger<WatchedKeyRing>.Instance,
+                services.GetService<RaftKvNode>()?.Tenants.Stopping ?? default);
+
+        IKeyRingProvider Create() => (IKeyRingProvider)ActivatorUtilities.CreateInstance(services, original);
     }
 }

@@ -85,6 +85,12 @@ public sealed partial class Tenant
     /// <summary>Measures calls; null for the node's own use.</summary>
     internal RequestMetrics? Metrics { get; init; }
 
+    /// <summary>Name of the tenant whose quota applies; null for the node's own use.</summary>
+    internal string? QuotaName => _limiter?.Name;
+
+    /// <summary>Opens the cluster's catalogue, for records of the library that neither FLUSHALL nor a restore may remove.</summary>
+    internal Tenant OpenCatalogue() => new(_executor, new FixedRoute(PartitionRoute.Catalogue), CommandLimits.Default, _timeout);
+
     /// <summary>Writes a value.</summary>
     /// <returns>Whether <see cref="WriteOptions.Condition"/> held and the value was written, and the revision of the record.</returns>
     public ValueTask<PutResult> PutAsync(

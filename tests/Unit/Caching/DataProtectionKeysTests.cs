@@ -27,7 +27,7 @@ public sealed class DataProtectionKeysTests : IAsyncLifetime
     [Fact]
     public void Instances_that_start_at_once_use_the_same_key()
     {
-        var (one, other) = (new DataProtectionKeys(_cluster.Tenant), new DataProtectionKeys(_cluster.Tenant));
+        var (one, other) = (Open(), Open());
         Assert.Empty(one.GetAllElements());
         Assert.Empty(other.GetAllElements());
         one.StoreElement(new XElement("key", "a"), "key-a");
@@ -44,7 +44,7 @@ public sealed class DataProtectionKeysTests : IAsyncLifetime
     [Fact]
     public void An_empty_key_ring_takes_revocations_and_several_keys()
     {
-        var keys = new DataProtectionKeys(_cluster.Tenant);
+        var keys = Open();
         Assert.Empty(keys.GetAllElements());
         foreach (var (name, text) in new[] { ("revocation", "r"), ("key", "a"), ("key", "b") })
             keys.StoreElement(new XElement(name, text), text);
@@ -70,8 +70,7 @@ public sealed class DataProtectionKeysTests : IAsyncLifetime
     {
         using var group = new FakeExecutor();
         var executor = new HeldUpExecutor(group);
-        var keys = new DataProtectionKeys(
-            new Tenant(executor, new FixedRoute(new PartitionRoute(1, 0)), CommandLimits.Default, TimeSpan.FromSeconds(5)));
+        var keys = Open(new Tenant(executor, new FixedRoute(new PartitionRoute(1, 0)), CommandLimits.Default, TimeSpan.FromSeconds(5)));
         foreach (var text in new[] { "a", "b", "c" })
             keys.StoreElement(new XElement("key", text), text);
         var writes = 0;
@@ -83,6 +82,8 @@ public sealed class DataProtectionKeysTests : IAsyncLifetime
         }));
         Assert.Equal(["a", "b"], Read(keys));
     }
+
+    private DataProtectionKeys Open(Tenant? catalogue = null) => new(new(_cluster.Tenant, catalogue ?? _cluster.Tenant.OpenCatalogue()));
 
     private static IEnumerable<string> Read(DataProtectionKeys keys) => keys.GetAllElements().Select(e => e.Value).Order(StringComparer.Ordinal);
 }

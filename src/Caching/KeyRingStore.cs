@@ -1,0 +1,135 @@
+using System.Security.Cryptography;
+using System.Text;
+using System.Xml.Linq;
+using RaftKv.Hosting;
+
+namespace RaftKv.Caching;
+
+/// <summary>
+/// Stores each key and revocation of Data Protection twice. Its record in the catalogue survives FLUSHALL and restores. Its copy in the tenant
+/// is for backups and for instances of 0.3. Thread-safe.
+/// Invariant: the catalogue has an element before a read returns it, so a key in use is never lost (<c>KeyRingRestoreTests</c>).
+/// </summary>
+/// <remarks>
+/// A deletion marks the record as deleting, removes the copy, and marks the record as deleted. A copy that exists after that comes from a
+/// backup, whose data can need the key. So the key returns, and its revocation with it.
+/// </remarks>
+internal sealed class KeyRingStore(Tenant tenant, Tenant catalogue)
+{
+    public const string CopyPrefix = "data-protection:";
+
+    private const string Deleting = "deleting ", Deleted = "deleted ";
+
+    private readonly string _prefix = $"key-ring/{tenant.QuotaName}/";
+    private readonly string _first = $"key-ring-first/{tenant.QuotaName}";
+
+    /// <summary>Returns the revision for <see cref="AddAsync"/> that the next first key of an empty ring changes.</summary>
+    public async Task<ulong> ReadTurnAsync() => (await catalogue.GetAsync(_first).ConfigureAwait(false))?.Revision ?? 0;
+
+    /// <summary>Returns the texts of all elements. While the tenant is unavailable, as during a restore, the catalogue answers alone.</summary>
+    public async Task<List<string>> ReadAsync()
+    {
+        var reading = ReadCopiesAsync(default);
+        await ((Task)reading).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        var copies = reading.Exception?.InnerException is UnavailableException ? [] : await reading.ConfigureAwait(false);
+        var texts = (await MergeAsync(copies, default).ConfigureAwait(false)).Values.Select(r => r.Text).Where(IsElement).ToList();
+        // An unavailable tenant is not an empty ring.
+        if (texts.Count == 0)
+            await reading.ConfigureAwait(false);
+        return texts;
+    }
+
+    /// <summary>Stores an element in the catalogue. With a turn, it does so only if no other instance has stored a first key since.</summary>
+    public async Task AddAsync(string text, ulong? turn)
+    {
+        using var batch = catalogue.CreateBatch();
+        if (turn is { } revision)
+            batch.Require(_first, revision).Put(_first, "");
+        await catalogue.BatchAsync(batch.Put(_prefix + IdOf(text), text)).ConfigureAwait(false);
+    }
+
+    /// <summary>Takes an element out of the ring. <see cref="RepairAsync"/> removes its copy.</summary>
+    public Task DeleteAsync(string text) => catalogue.PutAsync(_prefix + IdOf(text), Deleting + (RevokedIdOf(text) is null ? "" : text)).AsTask();
+
+    /// <summary>Gives each element one record and one copy, and completes deletions.</summary>
+    public async Task RepairAsync(CancellationToken cancellationToken)
+    {
+        // The copies are read first. So if a deletion has removed one, its record shows the deletion.
+        var copies = await ReadCopiesAsync(cancellationToken).ConfigureAwait(false);
+        var records = await MergeAsync(copies, cancellationToken).ConfigureAwait(false);
+        // The tenant never has a key without its revocation: revocations are written first, and deleted last.
+        foreach (var (id, record) in records.OrderBy(r => r.Key.StartsWith("key-", StringComparison.Ordinal) == IsElement(r.Value.Text)))
+        {
+            var (text, own) = (record.Text, copies.Where(c => c.Id == id).Select(c => c.Stored).ToList());
+            if (text.StartsWith(Deleted, StringComparison.Ordinal))
+                continue;
+            // An instance of 0.3 refuses a ring that has a key twice.
+            foreach (var extra in own.Skip(IsElement(text) ? 1 : 0))
+                await tenant.CompareAndDeleteAsync(extra.Key, extra.Entry.Revision, cancellationToken: cancellationToken).ConfigureAwait(false);
+            if (!IsElement(text))
+                await SetAsync(catalogue, _prefix + id, record.Revision, Deleted + text[Deleting.Length..], cancellationToken).ConfigureAwait(false);
+            else if (own is [])
+                await SetAsync(tenant, CopyPrefix + id, 0, text, cancellationToken).ConfigureAwait(false);
+            else if (own[0].Entry.Text != text)
+                await SetAsync(tenant, own[0].Name, own[0].Entry.Revision, text, cancellationToken).ConfigureAwait(false);
+        }
+    }
+
+    private static bool IsElement(string text) =>
+        !text.StartsWith(Deleting, StringComparison.Ordinal) && !text.StartsWith(Deleted, StringComparison.Ordinal);
+
+    /// <summary>Identifies an element by its content. Names do not: 0.3 calls the first key of every cluster "first".</summary>
+    private static string IdOf(string text) =>
+        KeyIdOf(XElement.Parse(text)) ?? Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(text)));
+
+    private static string? KeyIdOf(XElement? element) =>
+        element?.Name.LocalName == "key" && Guid.TryParse(element.Attribute("id")?.Value, out var id) ? $"key-{id}" : null;
+
+    private static string? RevokedIdOf(string text) =>
+        text.Length > 0 && XElement.Parse(text) is { Name.LocalName: "revocation" } revocation ? KeyIdOf(revocation.Element("key")) : null;
+
+    private static async Task SetAsync(Tenant target, string key, ulong revision, string text, CancellationToken cancellationToken) =>
+        await target.CompareAndSetAsync(key, revision, text, cancellationToken: cancellationToken).ConfigureAwait(false);
+
+    private async Task<List<(string Id, KeyEntry Stored)>> ReadCopiesAsync(CancellationToken cancellationToken)
+    {
+        var copies = new List<(string, KeyEntry)>();
+        await foreach (var copy in tenant.ScanAsync(CopyPrefix, cancellationToken: cancellationToken).ConfigureAwait(false))
+            copies.Add((IdOf(copy.Entry.Text), copy));
+        return copies;
+    }
+
+    /// <summary>Adds the elements that only the tenant has to the catalogue. Returns all records by their ids.</summary>
+    private async Task<Dictionary<string, Entry>> MergeAsync(List<(string Id, KeyEntry Stored)> copies, CancellationToken cancellationToken)
+    {
+        while (true)
+        {
+            var records = new Dictionary<string, Entry>(StringComparer.Ordinal);
+            await foreach (var record in catalogue.ScanAsync(_prefix, cancellationToken: cancellationToken).ConfigureAwait(false))
+                records[record.Name[_prefix.Length..]] = record.Entry;
+            var missing = await FindMissingAsync(copies, records, cancellationToken).ConfigureAwait(false);
+            if (missing.Count == 0)
+                return records;
+            foreach (var (id, text) in missing)
+                await SetAsync(catalogue, _prefix + id, records.GetValueOrDefault(id).Revision, text, cancellationToken).ConfigureAwait(false);
+        }
+    }
+
+    private async Task<List<(string Id, string Text)>> FindMissingAsync(
+        List<(string Id, KeyEntry Stored)> copies, Dictionary<string, Entry> records, CancellationToken cancellationToken)
+    {
+        var deleted = records.Where(r => r.Value.Text.StartsWith(Deleted, StringComparison.Ordinal))
+            .ToDictionary(r => r.Key, r => r.Value.Text[Deleted.Length..]);
+        var missing = deleted.Where(d => RevokedIdOf(d.Value) is { } key && records.TryGetValue(key, out var revoked) && IsElement(revoked.Text))
+            .Select(d => (d.Key, d.Value)).ToList();
+        foreach (var (id, copy) in copies)
+        {
+            // The copy of a deleted element may have been read before the deletion.
+            if (!records.ContainsKey(id) || (deleted.ContainsKey(id)
+                && (await tenant.GetAsync(copy.Key, cancellationToken: cancellationToken).ConfigureAwait(false))?.Text == copy.Entry.Text))
+                missing.Add((id, copy.Entry.Text));
+        }
+
+        return missing;
+    }
+}

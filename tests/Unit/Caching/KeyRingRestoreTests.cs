@@ -1,0 +1,144 @@
+using System.Security.Cryptography;
+using Microsoft.AspNetCore.DataProtection;
+using Microsoft.AspNetCore.DataProtection.KeyManagement;
+using Microsoft.Extensions.DependencyInjection;
+using RaftKv.Caching;
+using RaftKv.Hosting;
+using RaftKv.Hosting.Backup;
+using RaftKv.Testing;
+using RaftKv.Tests.Harness;
+using Xunit;
+using NodeWaits = RaftKv.Tests.Unit.Hosting.NodeWaits;
+
+namespace RaftKv.Tests.Unit.Caching;
+
+/// <summary>The keys of Data Protection while the default tenant is emptied, restored and replaced.</summary>
+[Trait(Tier.Name, Tier.Gate)]
+public sealed class KeyRingRestoreTests : IAsyncLifetime
+{
+    private TestCluster _cluster = null!;
+
+    public async Task InitializeAsync() => _cluster = await TestCluster.StartAsync();
+
+    public async Task DisposeAsync() => await _cluster.DisposeAsync();
+
+    [Fact]
+    public async Task A_key_survives_an_emptied_tenant_and_returns_to_it()
+    {
+        var secret = ProtectAndStop(_cluster);
+        var copy = Assert.Single(await CopiesAsync(_cluster));
+        await _cluster.Tenant.DeleteAsync(copy.Key);
+        using var next = new Instance(_cluster);
+        Assert.Equal("secret", next.Protector.Unprotect(secret));
+        for (var i = 0; i < 2; i++)
+        {
+            await NodeWaits.UntilAsync(async () => await CopiesAsync(_cluster) is [var again] && again.Entry.Text == copy.Entry.Text);
+            await _cluster.Tenant.DeleteAsync(copy.Key);
+        }
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task The_keys_of_both_clusters_work_at_once_after_a_restore_and_after_a_restart(bool replaces)
+    {
+        await using var lost = await TestCluster.StartAsync();
+        string[] secrets = [ProtectAndStop(lost), ProtectAndStop(_cluster)];
+        await StoreAsEarlierVersionAsync(lost);
+        await StoreAsEarlierVersionAsync(_cluster);
+        using var running = new Instance(_cluster);
+        Assert.Throws<CryptographicException>(() => running.Protector.Unprotect(secrets[0]));
+        await RestoreAsync(await BackupAsync(lost), replaces);
+        Assert.All(secrets, s => Assert.Equal("secret", running.Protector.Unprotect(s)));
+        await NodeWaits.UntilAsync(async () => (await CopiesAsync(_cluster)).Count == 2);
+        using var next = new Instance(_cluster);
+        Assert.All(secrets.Append(running.Protector.Protect("secret")), s => Assert.Equal("secret", next.Protector.Unprotect(s)));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_rollback_keeps_later_keys_and_revocations(bool deletesRevokedKey)
+    {
+        var early = ProtectAndStop(_cluster);
+        var backup = await BackupAsync(_cluster);
+        using var admin = new Instance(_cluster);
+        admin.Keys.RevokeKey(Assert.Single(admin.Keys.GetAllKeys()).KeyId);
+        var late = ProtectAndStop(_cluster);
+        Assert.True(admin.Keys.DeleteKeys(key => deletesRevokedKey && key.IsRevoked));
+        await RestoreAsync(backup, replaces: true);
+        using var next = new Instance(_cluster);
+        Assert.Equal("secret", next.Protector.Unprotect(late));
+        Assert.Matches("revoked", Assert.Throws<CryptographicException>(() => next.Protector.Unprotect(early)).Message);
+    }
+
+    [Fact]
+    public async Task A_deleted_key_returns_only_with_a_backup_that_has_it()
+    {
+        using var running = new Instance(_cluster);
+        running.Protector.Protect("starts the watch");
+        var id = running.Keys.CreateNewKey(DateTimeOffset.UnixEpoch, DateTimeOffset.UnixEpoch.AddDays(90)).KeyId;
+        var backup = await BackupAsync(_cluster);
+        Assert.True(running.Keys.DeleteKeys(key => key.KeyId == id));
+        Assert.DoesNotContain(running.Keys.GetAllKeys(), key => key.KeyId == id);
+        Assert.Single(await CopiesAsync(_cluster));
+        await RestoreAsync(backup, replaces: true);
+        Assert.Contains(running.Keys.GetAllKeys(), key => key.KeyId == id);
+    }
+
+    [Fact]
+    public async Task A_running_instance_leaves_a_key_that_another_one_revokes()
+    {
+        using var running = new Instance(_cluster);
+        using var admin = new Instance(_cluster);
+        var early = running.Protector.Protect("secret");
+        admin.Keys.RevokeKey(Assert.Single(admin.Keys.GetAllKeys()).KeyId);
+        await NodeWaits.UntilAsync(() => Record.Exception(() => running.Protector.Unprotect(early)) is CryptographicException);
+        await NodeWaits.UntilAsync(() => Record.Exception(() => running.Protector.Unprotect(running.Protector.Protect("secret"))) is null);
+    }
+
+    private static string ProtectAndStop(TestCluster cluster)
+    {
+        using var instance = new Instance(cluster);
+        // The disposed ring starts no watch, as if the process died at once.
+        instance.Ring.Dispose();
+        return instance.Protector.Protect("secret");
+    }
+
+    /// <summary>Leaves the only key as 0.3 stores it: in the tenant alone, under a name that every cluster uses.</summary>
+    private static async Task StoreAsEarlierVersionAsync(TestCluster cluster)
+    {
+        var (copy, catalogue) = (Assert.Single(await CopiesAsync(cluster)), cluster.Tenant.OpenCatalogue());
+        await cluster.Tenant.PutAsync("data-protection:first", copy.Entry.Text);
+        await cluster.Tenant.DeleteAsync(copy.Key);
+        await foreach (var record in catalogue.ScanAsync("key-ring"))
+            await catalogue.DeleteAsync(record.Key);
+    }
+
+    private static async Task<List<KeyEntry>> CopiesAsync(TestCluster cluster) => await cluster.Tenant.ScanAsync("data-protection:").ToListAsync();
+
+    private static async Task<byte[]> BackupAsync(TestCluster cluster)
+    {
+        using var stream = new MemoryStream();
+        await cluster.Nodes[0].Node.BackupAsync(stream);
+        return stream.ToArray();
+    }
+
+    private Task<RestoreReport> RestoreAsync(byte[] backup, bool replaces) =>
+        _cluster.Nodes[0].Node.RestoreAsync(new MemoryStream(backup), new RestoreOptions { Replace = replaces });
+
+    private sealed class Instance(TestCluster cluster) : IDisposable
+    {
+        private readonly ServiceProvider _services = new ServiceCollection().AddRaftKv(cluster.Nodes[0])
+            .AddDataProtection().SetApplicationName("shop").PersistKeysToRaftKv().Services.BuildServiceProvider();
+
+        public IDataProtector Protector => _services.GetDataProtector("card");
+
+        public XmlKeyManager Keys => (XmlKeyManager)_services.GetRequiredService<IKeyManager>();
+
+        public WatchedKeyRing Ring =>
+            (WatchedKeyRing)_services.GetRequiredService<Microsoft.AspNetCore.DataProtection.KeyManagement.Internal.IKeyRingProvider>();
+
+        public void Dispose() => _services.Dispose();
+    }
+}
