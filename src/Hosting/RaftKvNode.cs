@@ -35,6 +35,10 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
 {
     private readonly ArgumentException? _refusal;
     private readonly StartingExecutor _starting = new();
+
+    // Holds the requests of the default tenant until the start has ended, with its initial restore.
+    private readonly StartingExecutor _restoring;
+    private readonly TaskCompletionSource _restored = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly NodeLink _link = new();
     private readonly TaskCompletionSource<string> _failure = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly TaskCompletionSource _firstReady = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -67,7 +71,8 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
         Renewer = new LockRenewer(_starting);
         Commands = new AnnouncedCommands(Options.Commands);
         Metrics = new NodeMetrics(Options.NodeName);
-        DefaultTenant = new Tenant(_starting, DefaultKeys, limits, Options.RequestTimeout, Limiters.Acquire(TenantRecord.Default), Renewer)
+        _restoring = Options.RestoreFrom is null ? _starting : new StartingExecutor("the cluster was restored", _starting);
+        DefaultTenant = new Tenant(_restoring, DefaultKeys, limits, Options.RequestTimeout, Limiters.Acquire(TenantRecord.Default), Renewer)
         {
             Metrics = Metrics.Requests,
             Commands = Commands,
@@ -84,6 +89,7 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
             Time = time,
             Queues = DefaultTenant.Queues,
             Stopping = _stopping.Token,
+            Restored = Options.RestoreFrom is null ? Task.CompletedTask : _restored.Task,
         };
         Members = new MemberDirectory(_starting, _link, Options.RequestTimeout, Audit);
         Groups = new GroupCatalogue(_starting, _link, Members, Tenants, Options.ReplicationFactor, Options.RequestTimeout, Audit);
@@ -225,7 +231,7 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
     /// </summary>
     /// <remarks>
     /// With a DNS name or a list in <see cref="RaftKvOptions.Join"/>, the start of a new node returns when the node has a cluster. So start
-    /// all nodes of a new cluster before you await one of them.
+    /// all nodes of a new cluster before you await one of them. The same holds with <see cref="RaftKvOptions.RestoreFrom"/>.
     /// </remarks>
     /// <exception cref="ArgumentException">An option is not allowed.</exception>
     /// <exception cref="RaftKvStartException">The data directory is damaged, in use or of another node, or the port is in
@@ -235,8 +241,16 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
     {
         ArgumentNullException.ThrowIfNull(options);
         var node = new RaftKvNode(options);
-        await node.OpenAsync(loggers ?? NullLoggerFactory.Instance, cancellationToken).ConfigureAwait(false);
-        return node;
+        try
+        {
+            await node.OpenAsync(loggers ?? NullLoggerFactory.Instance, cancellationToken).ConfigureAwait(false);
+            return node;
+        }
+        catch when (node._running is not null)
+        {
+            await node.DisposeAsync().ConfigureAwait(false);
+            throw;
+        }
     }
 
     /// <summary>
@@ -297,25 +311,63 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
     /// <param name="cancellationToken">Cancels the restore.</param>
     /// <exception cref="RestoreException">The backup is damaged or does not fit, or a group did not answer. Nothing was restored.</exception>
     /// <exception cref="TenantExistsException">A tenant exists already. Nothing was restored.</exception>
+    /// <exception cref="ArgumentException">The options have a time or a cluster, which only a directory can obey.</exception>
     public Task<RestoreReport> RestoreAsync(Stream backup, RestoreOptions? options = null, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(backup);
         options ??= new();
-        return AuditTrail.RecordAsync(Audit, "restore", NamesOf(options.Tenants), async () =>
+        if (options.At is not null || options.FromCluster is not null)
+            throw new ArgumentException("At and FromCluster choose a backup of a directory; a stream has a single one.", nameof(options));
+        return RunRestoreAsync(options, (restore, token) => restore.RunAsync(backup, options, token), cancellationToken);
+    }
+
+    /// <summary>Restores tenants from the newest restore point of a path, or from the one that <see cref="RestoreOptions.At"/> chooses.</summary>
+    /// <remarks>
+    /// If a damaged or unreadable file may have that restore point, the call takes no earlier one. See also
+    /// <see cref="RestoreAsync(Stream, RestoreOptions, CancellationToken)"/>.
+    /// </remarks>
+    /// <param name="path">A file with a full backup, a directory with backups, or an archive.</param>
+    /// <param name="options">Time and tenants to restore; null for the newest state of all tenants.</param>
+    /// <param name="cancellationToken">Cancels the restore.</param>
+    /// <exception cref="RestoreException">The backup is missing or damaged or does not fit, or a group did not answer. Nothing was
+    /// restored.</exception>
+    /// <exception cref="TenantExistsException">A tenant exists already. Nothing was restored.</exception>
+    public Task<RestoreReport> RestoreAsync(string path, RestoreOptions? options = null, CancellationToken cancellationToken = default)
+    {
+        ArgumentException.ThrowIfNullOrWhiteSpace(path);
+        options ??= new();
+        return RunRestoreAsync(options, async (restore, token) =>
+        {
+            try
+            {
+                var directory = await BackupDirectory.OpenAsync(Files, path, token).ConfigureAwait(false);
+                using var backup = await new BackupChoice(directory, options, "RestoreOptions.At", "RestoreOptions.FromCluster")
+                    .OpenAsync(restore.Master, token).ConfigureAwait(false);
+                return await backup.RestoreAsync(options.Tenants, stream => restore.RunAsync(stream, options, token)).ConfigureAwait(false);
+            }
+            catch (Exception e) when (ChosenBackup.IsUnreadable(e))
+            {
+                throw new RestoreException($"Nothing was restored: {e.Message.TrimEnd('.')}.");
+            }
+        }, cancellationToken);
+    }
+
+    private Task<RestoreReport> RunRestoreAsync(
+        RestoreOptions options, Func<ClusterRestore, CancellationToken, Task<RestoreReport>> run, CancellationToken cancellationToken) =>
+        AuditTrail.RecordAsync(Audit, "restore", NamesOf(options.Tenants) + (options.Replace ? " (replace)" : ""), async () =>
         {
             ThrowIfDisposed();
             using var either = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, _stopping.Token);
             try
             {
-                var restore = new ClusterRestore(Executor, Tenants, Options.RequestTimeout) { Master = _running?.Master };
-                return await restore.RunAsync(backup, options, either.Token).ConfigureAwait(false);
+                var restore = new ClusterRestore(Executor, Tenants, Options.RequestTimeout) { Master = options.ReadMasterKey() ?? _running?.Master };
+                return await run(restore, either.Token).ConfigureAwait(false);
             }
             catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
             {
                 throw new UnavailableException("This node stops. The cluster removes what it has restored.");
             }
         });
-    }
 
     /// <summary>
     /// Writes a backup of the whole cluster to a stream: the data of all tenants as of one moment. Clients go on reading and writing, and the
@@ -462,6 +514,8 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
                 (failed, failure) => ((TaskCompletionSource<string>)failure!).TrySetResult(failed.Result), _failure, TaskScheduler.Default);
             running.Start();
             _starting.ForwardTo(open.Runtime);
+            if (Options.RestoreFrom is { } path)
+                await RestoreInitiallyAsync(path, loggers, either.Token).ConfigureAwait(false);
             DefaultTenant.SetExecutor(open.Runtime);
         }
         catch (Exception e) when (e is DataDirectoryException or InvalidDataException or IOException or UnauthorizedAccessException
@@ -503,10 +557,29 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
         return open;
     }
 
+    private async Task RestoreInitiallyAsync(string path, ILoggerFactory loggers, CancellationToken cancellationToken)
+    {
+        try
+        {
+            await new InitialRestore(this, path, loggers.CreateLogger<RaftKvNode>()).RunAsync(cancellationToken).ConfigureAwait(false);
+        }
+        catch
+        {
+            // The node must not serve an empty cluster. The stop waits for this call, so it is not awaited.
+            _ = StopAsync(CancellationToken.None);
+            throw;
+        }
+
+        _restoring.ForwardTo(Runtime);
+        _restored.SetResult();
+    }
+
     private void OnSearch(string state)
     {
         _notStarted = $"this node looks for its cluster: {state}";
-        _searching.TrySetResult();
+        // The application must not start before the restore.
+        if (Options.RestoreFrom is null)
+            _searching.TrySetResult();
     }
 
     private async Task StopOnceAsync()
@@ -522,6 +595,7 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
 
         await opening.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         _starting.Fail("this node has stopped");
+        _restoring.Fail("this node has stopped");
         if (_running is { } running)
             await running.DisposeAsync().ConfigureAwait(false);
         else

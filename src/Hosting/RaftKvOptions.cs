@@ -423,6 +423,22 @@ public sealed class RaftKvOptions
         Minimum = Backup.BackupOptions.MinBytesPerSecond, Unit = SettingUnit.Bytes, Allowed = "0, or 1 MB or more", Default = "no limit")]
     public long ArchiveRate { get; set => field = value == 0 ? 0 : InRange(value); }
 
+    /// <summary>Backup, directory or archive that a new cluster restores before its nodes serve. Defaults to none.</summary>
+    /// <remarks>
+    /// The start of the node, and that of all hosted services, waits until one node has restored the cluster. It fails if the backup cannot be
+    /// restored. The option does nothing in a cluster that has been restored or has data. Set it on all nodes. See docs/guide/backup.md.
+    /// </remarks>
+    [Setting("Backup, directory or archive that a new cluster restores before its nodes serve", Placeholder = "DIR", HasVariable = false)]
+    public string? RestoreFrom { get; set => field = value is null ? null : HomePath.Resolve(value, nameof(RestoreFrom)); }
+
+    /// <summary>Time whose last restore point a new cluster restores. Defaults to the newest one.</summary>
+    [Setting("Time whose last restore point a new cluster restores", Placeholder = "TIME", Default = "the newest one", HasVariable = false)]
+    public DateTimeOffset? RestoreAt { get; set; }
+
+    /// <summary>Cluster whose backup a new cluster restores, if the directory has those of several. Defaults to none.</summary>
+    [Setting("Cluster whose backup a new cluster restores, if the directory has those of several", Placeholder = "ID", HasVariable = false)]
+    public string? RestoreFromCluster { get; set; }
+
     /// <summary>
     /// Commands of the application, for <see cref="Tenant.ExecuteAsync(string, IReadOnlyList{string}, string, RequestOptions, CancellationToken)"/>.
     /// All nodes have the same ones.
@@ -498,6 +514,9 @@ public sealed class RaftKvOptions
             ParseAddress(address, AddressUse.Advertise, nameof(NodeName));
         else if (!HasNoAddress)
             CheckMembers();
+        Check(RestoreFrom is null || !string.IsNullOrWhiteSpace(RestoreFrom), nameof(RestoreFrom), RestoreFrom, "the path of backups");
+        Check(RestoreAt is null || RestoreFrom is not null, nameof(RestoreAt), RestoreAt, "a time only with RestoreFrom");
+        Check(RestoreFromCluster is null || RestoreFrom is not null, nameof(RestoreFromCluster), RestoreFromCluster, "an id only with RestoreFrom");
         CheckPeerSecurity();
         Check(
             HeartbeatInterval >= TimeSpan.FromMilliseconds(1) && HeartbeatInterval <= ElectionTimeout / 3,

@@ -40,6 +40,7 @@ public static class RaftKvServiceCollectionExtensions
         services.Configure(configure);
         services.TryAddSingleton(provider => RaftKvNode.ForHost(provider.GetRequiredService<IOptions<RaftKvOptions>>()));
         services.AddHostedService<RaftKvHostedService>();
+        InitialRestoreService.AddTo(services);
         SettingsService.AddTo(services);
         services.TryAddSingleton(provider => provider.GetRequiredService<RaftKvNode>().DefaultTenant);
         services.TryAddSingleton(provider => new RaftKvSynchronizationProvider(provider.GetRequiredService<Tenant>()));

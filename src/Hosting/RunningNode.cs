@@ -264,8 +264,8 @@ internal sealed class RunningNode : IAsyncDisposable
 
     private async Task RunArchiveAsync(ArchiveOptions options)
     {
-        // A new cluster has no catalogue before.
-        await _node.FirstReady.WaitAsync(_stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        // A new cluster has no catalogue before, and is empty until its initial restore.
+        await Task.WhenAll(_node.FirstReady, _node.Tenants.Restored).WaitAsync(_stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         while (_archive is null && !_stopping.IsCancellationRequested)
         {
             try

@@ -36,19 +36,35 @@ internal sealed class BackupDirectory
         }
 
         var backups = new List<StoredBackup>();
+        var named = new HashSet<BackupName>();
         foreach (var name in files.List(path))
         {
             var file = System.IO.Path.Combine(path, name);
-            if (files.FileExists(file) && LooksLikeBackup(files, file, name))
+            // A compressed backup is known by its name alone. A checksum file has the name of the backup before it.
+            if (files.FileExists(file) && LooksLikeBackup(files, file, name, BackupName.TryRead(name) is { } parts && named.Add(parts)))
                 backups.Add(await InspectAsync(files, file, cancellationToken).ConfigureAwait(false));
         }
 
         return new(files, path, backups);
     }
 
+    /// <summary>Verifies and compares all backups. <paramref name="report"/> gets the bytes that were read, and those of all files.</summary>
+    public async Task<BackupDirectory> VerifyAllAsync(MasterKey? master, Action<long, long> report, CancellationToken cancellationToken)
+    {
+        var verified = new List<StoredBackup>();
+        var (before, all) = (0L, Backups.Sum(b => b.Length));
+        foreach (var backup in Backups)
+        {
+            verified.Add(await VerifyAsync(backup, master, at => report(before + at, all), cancellationToken).ConfigureAwait(false));
+            before += backup.Length;
+        }
+
+        return await With(verified).CompareAsync(master, cancellationToken).ConfigureAwait(false);
+    }
+
     /// <summary>Reads all of a backup. Returns it with its totals, or with the problem.</summary>
     public async Task<StoredBackup> VerifyAsync(
-        StoredBackup backup, MasterKey? master, IProgress<long>? progress, CancellationToken cancellationToken)
+        StoredBackup backup, MasterKey? master, Action<long>? progress, CancellationToken cancellationToken)
     {
         if (backup.Header is null)
             return backup;
@@ -57,7 +73,7 @@ internal sealed class BackupDirectory
             using var stream = new FileContentStream(_files.OpenForReading(backup.Path));
             using var reader = await BackupReader.OpenAsync(stream, backup.Name, master, cancellationToken).ConfigureAwait(false);
             while (await reader.ReadAsync(cancellationToken).ConfigureAwait(false))
-                progress?.Report(stream.Position);
+                progress?.Invoke(stream.Position);
             return backup with
             {
                 Summary = reader.Summary,
@@ -121,12 +137,12 @@ internal sealed class BackupDirectory
         return reader.Tenants;
     }
 
-    private static bool LooksLikeBackup(IFileSystem files, string path, string name)
+    private static bool LooksLikeBackup(IFileSystem files, string path, string name, bool hasOwnName)
     {
         // An unfinished file of a backup that is being written, or was interrupted by a crash.
         if (name.EndsWith(BackupFormat.Extension + AtomicFile.TemporarySuffix, StringComparison.OrdinalIgnoreCase))
             return false;
-        if (name.EndsWith(BackupFormat.Extension, StringComparison.OrdinalIgnoreCase))
+        if (hasOwnName || name.EndsWith(BackupFormat.Extension, StringComparison.OrdinalIgnoreCase))
             return true;
         try
         {
@@ -136,7 +152,8 @@ internal sealed class BackupDirectory
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            return false;
+            // A file that this user may not read can be a renamed backup.
+            return e is AccessDeniedException or UnauthorizedAccessException;
         }
     }
 

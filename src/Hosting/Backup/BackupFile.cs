@@ -9,8 +9,8 @@ namespace RaftKv.Hosting.Backup;
 internal static class BackupFile
 {
     /// <summary>
-    /// Returns the name of a backup's file. Names sort by time and are legal on all operating systems. They are for people: programs read the
-    /// header.
+    /// Returns the name of a backup's file. Names sort by time and are legal on all operating systems. Programs read the header, and the
+    /// <see cref="BackupName"/> only if that fails.
     /// </summary>
     public static string NameOf(BackupHeader header) => string.Create(CultureInfo.InvariantCulture,
         $"{header.Time.UtcDateTime:yyyy-MM-dd'T'HH-mm-ss'Z'}-{(header.Previous is null ? "full" : "changes")}-{header.Id.ToString("N")[..8]}")

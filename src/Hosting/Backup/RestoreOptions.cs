@@ -1,3 +1,5 @@
+using RaftKv.Engine.Encryption;
+
 namespace RaftKv.Hosting.Backup;
 
 /// <summary>What a restore takes from a backup. The defaults restore everything.</summary>
@@ -10,12 +12,23 @@ public sealed class RestoreOptions
     public string? As { get; init; }
 
     /// <summary>
+    /// Chooses the last restore point of a path up to this time. A time in whole seconds includes its second. Defaults to the newest one.
+    /// </summary>
+    public DateTimeOffset? At { get; init; }
+
+    /// <summary>The <see cref="RestorePoint.Cluster"/> whose backup is restored. Needed if the directory has backups of several clusters.</summary>
+    public string? FromCluster { get; init; }
+
+    /// <summary>The master key of an encrypted backup, which is the text of a key file. Defaults to the node's key.</summary>
+    public string? MasterKey { get; init; }
+
+    /// <summary>
     /// True to replace tenants that exist, the default one too. Their present data serves until the restore commits, and is then gone. It
     /// stays if the restore fails. Defaults to false: the restore is refused if a tenant exists, or the default tenant has keys.
     /// </summary>
     public bool Replace { get; init; }
 
-    /// <summary>True if the entry that commits the restore also creates <see cref="Requests.CatalogueKeys.InitialRestore"/>, which must be absent.</summary>
+    /// <summary>True if the commit of the restore also creates <see cref="Requests.CatalogueKeys.InitialRestore"/>, which must be absent.</summary>
     internal bool IsInitial { get; init; }
 
     /// <summary>
@@ -27,4 +40,17 @@ public sealed class RestoreOptions
 
     /// <summary>Receives the progress, at most once for each MiB; null for nothing.</summary>
     public IProgress<RestoreProgress>? Progress { get; init; }
+
+    /// <exception cref="RestoreException">The text is no key.</exception>
+    internal MasterKey? ReadMasterKey()
+    {
+        try
+        {
+            return MasterKey is null ? null : Engine.Encryption.MasterKey.Parse(MasterKey, "RestoreOptions.MasterKey");
+        }
+        catch (MasterKeyException e)
+        {
+            throw new RestoreException($"Nothing was restored: {e.Message.TrimEnd('.')}.");
+        }
+    }
 }

@@ -11,6 +11,6 @@ internal static class CatalogueKeys
     /// <summary>Key of the number by which backups know the cluster.</summary>
     public static readonly byte[] BackupCluster = "backup-cluster"u8.ToArray();
 
-    /// <summary>Key that exists once the cluster has committed the restore with which it starts.</summary>
+    /// <summary>Key that exists once the cluster has committed the restore with which it starts, or has skipped it.</summary>
     public static readonly byte[] InitialRestore = "initial-restore"u8.ToArray();
 }

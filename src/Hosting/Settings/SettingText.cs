@@ -6,7 +6,8 @@ namespace RaftKv.Hosting.Settings;
 internal static class SettingText
 {
     /// <summary>True if <see cref="TryRead"/> reads values of the type. An option of another type takes its text as it is.</summary>
-    public static bool IsQuantity(Type type) => type == typeof(bool) || type == typeof(TimeSpan) || type == typeof(int) || type == typeof(long);
+    public static bool IsQuantity(Type type) => type == typeof(bool) || type == typeof(TimeSpan) || type == typeof(int) || type == typeof(long)
+        || type == typeof(DateTimeOffset?);
 
     /// <summary>Returns the value in a text; null if the text has no value of the type.</summary>
     /// <param name="type">Type of the option.</param>
@@ -26,6 +27,12 @@ internal static class SettingText
         {
             allowed = Quantity.Times(timeUnit);
             return Quantity.TryReadTime(text, timeUnit, out var time) ? time : null;
+        }
+
+        if (type == typeof(DateTimeOffset?))
+        {
+            allowed = $"a time like {TimeText.Examples}";
+            return TimeText.TryRead(text, TimeProvider.System.GetUtcNow());
         }
 
         long number;

@@ -121,6 +121,13 @@ public sealed partial class TenantDirectory
         var waiting = new StartingExecutor($"tenant {CheckNotDefault(name)} existed", _executor);
         _ = Task.Run(async () =>
         {
+            await Restored.WaitAsync(Stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            if (!Restored.IsCompleted)
+            {
+                waiting.Fail("this node has stopped");
+                return;
+            }
+
             while (true)
             {
                 try

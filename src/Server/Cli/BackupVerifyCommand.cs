@@ -73,7 +73,12 @@ internal static class BackupVerifyCommand
 
         if (directory.Backups.Count == 0)
             throw new CommandLineException(ExitCode.Failed, $"{path} has no backups");
-        directory = await directory.With(await VerifyAsync(directory, master, cancellation)).CompareAsync(master, cancellation);
+        using (var progress = Console.IsErrorRedirected ? null : new Progress())
+        {
+            directory = await directory.VerifyAllAsync(
+                master, (read, all) => progress?.Report($"{Cell.ShortBytes(read)} of {Cell.ShortBytes(all)} ({100 * read / all} %)"), cancellation);
+        }
+
         var damaged = directory.Backups.Where(b => b.Problem is not null).ToList();
         var tenants = TenantsOf(directory);
         if (isJson)
@@ -93,21 +98,6 @@ internal static class BackupVerifyCommand
         var useless = damaged.Count + directory.Moments.Count(m => m.Problem is not null && m.Backup.Problem is null);
         return useless == 0 ? ExitCode.Ok
             : throw new CommandLineException(ExitCode.Failed, $"{useless} of {Terminal.Count(directory.Backups.Count, "backup")} cannot be restored");
-    }
-
-    private static async Task<List<StoredBackup>> VerifyAsync(BackupDirectory directory, MasterKey? master, CancellationToken cancellation)
-    {
-        var verified = new List<StoredBackup>();
-        var (before, all) = (0L, directory.Backups.Sum(b => b.Length));
-        using var progress = Console.IsErrorRedirected ? null : new Progress();
-        foreach (var backup in directory.Backups)
-        {
-            verified.Add(await directory.VerifyAsync(backup, master, new Position(at => progress?.Report(
-                $"{Cell.ShortBytes(before + at)} of {Cell.ShortBytes(all)} ({100 * (before + at) / Math.Max(1, all)} %)")), cancellation));
-            before += backup.Length;
-        }
-
-        return verified;
     }
 
     private static List<StoredTenant> TenantsOf(BackupDirectory directory)
@@ -155,11 +145,5 @@ internal static class BackupVerifyCommand
         foreach (var lost in directory.Moments.Where(m => m.Problem is not null && m.Backup.Problem is null).GroupBy(m => m.Problem))
             console.Profile.Out.Writer.WriteLine($"{Terminal.Count(lost.Count(), "moment")} from {Terminal.Time(lost.First().Header.Time)} to "
                 + $"{Terminal.Time(lost.Last().Header.Time)} cannot be restored: {lost.Key}");
-    }
-
-    /// <summary>Reports a position at once. <see cref="Progress{T}"/> of .NET would report it later, on another thread.</summary>
-    private sealed class Position(Action<long> report) : IProgress<long>
-    {
-        public void Report(long value) => report(value);
     }
 }

@@ -2,11 +2,11 @@ using System.CommandLine;
 using System.Net;
 using System.Net.Sockets;
 using System.Text;
-using RaftKv.Consensus.Tenants;
 using RaftKv.Engine.Encryption;
 using RaftKv.Engine.Io;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Backup;
+using RaftKv.Hosting.Settings;
 using RaftKv.Server.Cli.Processes;
 using RaftKv.Server.Cli.Tables;
 using RaftKv.Server.Http;
@@ -19,8 +19,6 @@ internal static class RestoreCommand
     private const string StandardInput = "-";
 
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(500);
-
-    private static readonly TimeSpan MaxClockError = TimeSpan.FromMinutes(10);
 
     public static Command Create()
     {
@@ -41,6 +39,11 @@ internal static class RestoreCommand
             Description = "Cluster whose backup is restored, as 'backup verify' shows it. Needed if the directory has those of several",
             HelpName = "ID",
         };
+        var replace = new Option<bool>("--replace")
+        {
+            Description = "Replaces tenants that exist, the default one too. Their data serves until the restore is complete, and stays if it fails",
+        };
+        var yes = Confirmation.Option();
         var rate = UnitOption.Bytes("--rate", "Maximum bytes that are loaded in a second, such as 50MB [default: no limit]");
         var key = BackupVerifyCommand.KeyFileOption();
         var (endpoint, json) = (NodeClient.EndpointOption(), NodeClient.JsonOption());
@@ -53,13 +56,13 @@ internal static class RestoreCommand
               raftkv restore /backups
               raftkv restore /backups --at 2026-12-22T18:00
               raftkv restore /backups --tenant orders --as orders-copy
+              raftkv restore /backups --tenant orders --at '10m ago' --replace
             """)
         {
-            source, tenants, name, time, cluster, rate, key, endpoint, json,
+            source, tenants, name, time, cluster, replace, yes, rate, key, endpoint, json,
         };
         command.SetAction(async parsed =>
         {
-            using var signals = new TerminationSignals();
             var (chosen, other) = (parsed.GetValue(tenants) ?? [], parsed.GetValue(name));
             if (other is not null && chosen.Length != 1)
                 throw CommandLineException.Usage("--as needs one --tenant, which gets the name");
@@ -69,8 +72,17 @@ internal static class RestoreCommand
                 parsed.GetValue(endpoint)!,
                 [.. chosen.Select(TenantCommand.RequireName)],
                 other is null ? null : TenantCommand.RequireName(other),
-                parsed.GetValue(rate) ?? 0);
+                parsed.GetValue(rate) ?? 0,
+                parsed.GetValue(replace));
             var until = parsed.GetValue(time) is { } text ? PointInTime.Parse(text, DateTimeOffset.Now) : (DateTimeOffset?)null;
+            if (target.Replaces)
+            {
+                string[] replaced = other is null ? chosen : [other];
+                var names = replaced is [] ? "every tenant that the backup has" : string.Join(", ", replaced.Select(t => $"the tenant {t}"));
+                Confirmation.Require(parsed, yes, $"This deletes the present data of {names}.", replaced is [var single] ? single : null);
+            }
+
+            using var signals = new TerminationSignals();
             try
             {
                 var answer = await SendAsync(
@@ -114,92 +126,18 @@ internal static class RestoreCommand
             }
 
             var directory = await BackupDirectory.OpenAsync(new PhysicalFileSystem(), LocalPath.Resolve("DIR", source), cancellation);
-            var moments = FindMoments(directory, wanted.Cluster);
-            // The user compares with the times that are shown, also if a clock was wrong.
-            if (wanted.Until is not null)
-                moments = [.. moments.OrderBy(m => m.Header.Time)];
-            while (true)
-            {
-                var moment = Choose(directory, moments, wanted.Until, needsAll: target.Tenants.Count == 0);
-                using var chain = await directory.OpenAsync(moment, master, cancellation);
-                var known = NamesOf(chain.Tenants);
-                if (target.Tenants.FirstOrDefault(t => !known.Contains(t)) is not { } missing)
-                    return await SendAsync(target, (stream, token) => chain.CopyToAsync(stream, target.Tenants, null, token), cancellation);
-                // A backup of other tenants does not take the place of an earlier one.
-                moments = [.. moments.TakeWhile(m => !ReferenceEquals(m, moment))];
-                if (!moment.Header.IsPartial || moments.Count == 0)
-                    throw new CommandLineException(
-                        ExitCode.Failed, $"{moment.Backup.Name} has no tenant {missing}; "
-                        + (await FindLastWithAsync(missing, directory, moments, master, cancellation) is { } last
-                            ? $"the last backup with it is --at '{Text(last.Header.Time)}'" : $"it has {string.Join(", ", known)}"));
-            }
+            var options = new RestoreOptions { Tenants = target.Tenants, At = wanted.Until, FromCluster = wanted.Cluster };
+            using var backup = await new BackupChoice(directory, options, "--at", "--from-cluster").OpenAsync(master, cancellation);
+            return await SendAsync(target, (stream, token) => backup.CopyToAsync(stream, target.Tenants, token), cancellation);
         }
-        catch (Exception e) when (e is IOException or InvalidDataException or UnauthorizedAccessException)
+        catch (BackupChoiceException e)
+        {
+            throw new CommandLineException(e.NeedsCluster ? ExitCode.Usage : ExitCode.Failed, e.Message, e);
+        }
+        catch (Exception e) when (ChosenBackup.IsUnreadable(e))
         {
             throw new CommandLineException(ExitCode.Failed, $"{e.Message.TrimEnd('.')}; nothing was restored", e);
         }
-    }
-
-    private static List<string> NamesOf(IReadOnlyList<BackupTenant> tenants) =>
-        [.. RestorePlan.WithoutDropped(tenants).Select(t => TenantDatabase.TenantOf(t.Name)).Distinct()];
-
-    /// <summary>Returns the last moment that has a tenant and can be restored; null if there is none.</summary>
-    private static async Task<BackupMoment?> FindLastWithAsync(
-        string tenant, BackupDirectory directory, IReadOnlyList<BackupMoment> moments, MasterKey? master, CancellationToken cancellation)
-    {
-        foreach (var moment in moments.Where(m => m.Problem is null).Reverse())
-        {
-            if (NamesOf(await directory.ReadTenantsAsync(moment.Backup, master, cancellation)).Contains(tenant))
-                return moment;
-        }
-
-        return null;
-    }
-
-    /// <summary>
-    /// Returns the moments of one cluster. A new cluster with an archive in the same directory has the newest backup, before the old data is
-    /// restored: so none is chosen silently.
-    /// </summary>
-    private static IReadOnlyList<BackupMoment> FindMoments(BackupDirectory directory, string? cluster)
-    {
-        var clusters = directory.Moments.GroupBy(m => m.Header.Cluster).ToList();
-        if (cluster is null && clusters.Count <= 1)
-            return directory.Moments;
-        if (clusters.Find(c => c.Key.Equals(cluster, StringComparison.OrdinalIgnoreCase)) is { } found)
-            return [.. found];
-        var known = clusters.Count == 0 ? "none" : string.Join(", ", clusters.Select(c => $"{c.Key} (until {Text(c.Last().Header.Time)})"));
-        throw CommandLineException.Usage(cluster is null
-            ? $"{directory.Path} has backups of several clusters; choose one with --from-cluster: {known}"
-            : $"--from-cluster is '{Terminal.Printable(cluster)}'; clusters with backups in {directory.Path}: {known}");
-    }
-
-    /// <summary>Returns the last moment up to a time. An earlier one is never chosen silently.</summary>
-    private static BackupMoment Choose(BackupDirectory directory, IReadOnlyList<BackupMoment> all, DateTimeOffset? until, bool needsAll)
-    {
-        // Times are printed in whole seconds, and a moment is a little later.
-        if (until is { } second && second.Ticks % TimeSpan.TicksPerSecond == 0)
-            until = second.AddTicks(TimeSpan.TicksPerSecond - 1);
-        // A backup of some tenants does not take the place of one of all tenants.
-        needsAll &= all.Any(m => !m.Header.IsPartial);
-        var moments = all.Where(m => (until is null || m.Header.Time <= until) && !(needsAll && m.Header.IsPartial)).ToList();
-        // Backups of earlier programs have no other order than that of the clocks.
-        if (until is null && moments is [.., { Header: { ClusterTime: null, Time: var newest } }] && newest > DateTimeOffset.Now + MaxClockError
-            && moments.FindLast(m => m.Header.Time <= DateTimeOffset.Now) is { } present)
-            throw new CommandLineException(ExitCode.Failed,
-                $"the newest backup is from {Text(newest)}, so a clock was wrong; the last one up to now is --at '{Text(present.Header.Time)}'");
-        if (moments is [.., { Problem: null } latest])
-            return latest;
-        if (all.Count == 0)
-            throw new CommandLineException(
-                ExitCode.Failed, directory.Backups is [{ Problem: { } problem }, ..] ? problem : $"{directory.Path} has no backups");
-        if (moments.Count == 0)
-            throw new CommandLineException(ExitCode.Failed,
-                $"{directory.Path} has no backup from {Text(until!.Value)} or before; the first one is from "
-                + Text(all[0].Header.Time));
-        var sound = moments.FindLast(m => m.Problem is null);
-        throw new CommandLineException(ExitCode.Failed,
-            $"the backup from {Text(moments[^1].Header.Time)} cannot be restored: {moments[^1].Problem}; "
-            + (sound is null ? "no earlier one can be restored either" : $"the last sound one before it is --at '{Text(sound.Header.Time)}'"));
     }
 
     /// <summary>Sends a backup and returns the response. Shows the progress meanwhile.</summary>
@@ -273,16 +211,16 @@ internal static class RestoreCommand
         Terminal.Create().WriteTable(table);
         foreach (var notice in report.Notices)
             Console.Error.WriteLine(notice);
-        Console.Out.WriteLine($"restored {Terminal.Count(report.Tenants.Count, "tenant")} as of {Text(report.Time)}; all keys equal the backup");
+        Console.Out.WriteLine(
+            $"restored {Terminal.Count(report.Tenants.Count, "tenant")} as of {TimeText.Of(report.Time)}; all keys equal the backup");
     }
 
-    private static string Text(DateTimeOffset time) => $"{time.ToLocalTime():yyyy-MM-dd HH:mm:ss zzz}";
-
-    /// <summary>The node that restores, the tenants, another name for one of them, and the maximum bytes in a second.</summary>
-    private sealed record Target(string Endpoint, IReadOnlyList<string> Tenants, string? As, long Rate)
+    /// <summary>The node that restores, and the parameters of its request.</summary>
+    private sealed record Target(string Endpoint, IReadOnlyList<string> Tenants, string? As, long Rate, bool Replaces)
     {
         public string PathOf(string id) =>
-            $"/v1/restores?id={id}&rate={Rate}{string.Concat(Tenants.Select(t => $"&tenant={t}"))}{(As is null ? "" : $"&as={As}")}";
+            $"/v1/restores?id={id}&rate={Rate}{string.Concat(Tenants.Select(t => $"&tenant={t}"))}{(As is null ? "" : $"&as={As}")}"
+            + (Replaces ? "&replace=true" : "");
     }
 
     /// <summary>A body that is written while it is sent.</summary>

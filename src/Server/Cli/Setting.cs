@@ -153,6 +153,7 @@ internal sealed class Setting
         null => "none",
         true => "true",
         false => "false",
+        DateTimeOffset time => TimeText.Exact(time),
         TimeSpan time => QuantityText.OfTime(time),
         IEnumerable<RaftKvMember> members => string.Join(',', members.Select(m => $"{m.Name}={m.Address}")),
         IConvertible size when _declared.Unit == SettingUnit.Bytes => QuantityText.OfBytes(size.ToInt64(CultureInfo.InvariantCulture)),

@@ -9,7 +9,8 @@ namespace RaftKv.Server.Http;
 
 /// <summary>
 /// Restores: POST /v1/restores with a backup as the body. tenant=NAME (also repeated) chooses tenants, and as=NAME gives one of them another
-/// name. rate=BYTES limits the rate. GET /v1/restores/ID returns the progress of the restore with the parameter id=ID.
+/// name. replace=true replaces existing tenants. rate=BYTES limits the rate.
+/// GET /v1/restores/ID returns the progress of the restore with the parameter id=ID.
 /// Errors: 409 if the backup is damaged or does not fit, 503 if this node stops. Nothing of the backup is left then.
 /// </summary>
 internal sealed class RestoreApi(RestoreBackup restore)
@@ -30,6 +31,7 @@ internal sealed class RestoreApi(RestoreBackup restore)
                 [
                     new("tenant", typeof(string), "Name of a tenant in the backup; repeat it for several. Defaults to all tenants."),
                     new("as", typeof(string), "Another name for the tenant, if one is chosen."),
+                    new("replace", typeof(bool), "True to replace tenants that exist. Their data stays if the restore fails."),
                     new("rate", typeof(long), "Maximum bytes that are loaded in a second; 1,000,000 or more. Defaults to no limit."),
                     new("id", typeof(string), "Any name for getRestore, such as a GUID."),
                 ],
@@ -59,6 +61,7 @@ internal sealed class RestoreApi(RestoreBackup restore)
                 {
                     Tenants = [.. query["tenant"].OfType<string>()],
                     As = query["as"] is [{ Length: > 0 } name] ? name : null,
+                    Replace = ApiResponse.IsTrue(context, "replace"),
                     MaxBytesPerSecond = RateOf(query["rate"]),
                     Progress = new Reporter(progress => Report(id, RestoreStatus.Of(progress))),
                 },
@@ -97,5 +100,5 @@ internal sealed class RestoreApi(RestoreBackup restore)
     }
 }
 
-/// <summary>Restores tenants from a stream with a backup: <see cref="RaftKvNode.RestoreAsync"/>.</summary>
+/// <summary>Restores a backup: <see cref="RaftKvNode.RestoreAsync(Stream, RestoreOptions, CancellationToken)"/>.</summary>
 internal delegate Task<RestoreReport> RestoreBackup(Stream backup, RestoreOptions options, CancellationToken cancellationToken);

@@ -18,6 +18,7 @@ public sealed class RestoreCommandTests : IDisposable
     private readonly SteppedTime _clock = new(new DateTimeOffset(2026, 5, 4, 10, 0, 0, TimeSpan.Zero));
 
     private readonly List<BackupHeader> _restored = [];
+    private readonly List<bool> _replaces = [];
     private readonly MemoryCuts _cuts;
 
     public RestoreCommandTests()
@@ -42,6 +43,16 @@ public sealed class RestoreCommandTests : IDisposable
         Assert.Equal((ExitCode.Ok, ""), await RunAsync(node, "--from-cluster", "00000000000000A1"));
         Assert.Equal(["00000000000000a1", "00000000000000a1"], _restored.Select(h => h.Cluster));
         Assert.Contains("--from-cluster is 'c3'; ", (await RunAsync(node, "--from-cluster", "c3")).Error, StringComparison.Ordinal);
+    }
+
+    [SkippableFact]
+    public async Task The_node_replaces_tenants_only_with_the_flag()
+    {
+        await using var node = await StartAsync();
+        await WriteAsync(0xa1);
+        Assert.Equal((ExitCode.Ok, ""), await RunAsync(node));
+        Assert.Equal((ExitCode.Ok, ""), await RunAsync(node, "--replace", "--yes"));
+        Assert.Equal([false, true], _replaces);
     }
 
     [SkippableFact]
@@ -153,8 +164,9 @@ public sealed class RestoreCommandTests : IDisposable
 
     private Task<HttpNode> StartAsync() => HttpNode.StartAsync(view => view with
     {
-        Restore = async (stream, _, cancellation) =>
+        Restore = async (stream, options, cancellation) =>
         {
+            _replaces.Add(options.Replace);
             using var backup = await BackupReader.OpenAsync(stream, "the backup", null, cancellation);
             while (await backup.ReadAsync(cancellation))
             {

@@ -1,0 +1,155 @@
+using RaftKv.Engine;
+using RaftKv.Engine.Encryption;
+using RaftKv.Hosting.Settings;
+
+namespace RaftKv.Hosting.Backup;
+
+/// <summary>
+/// Chooses the moment of a directory that a restore takes, for the command line and for .NET.
+/// Invariant: if an unreadable or missing file may have the wanted moment, an earlier moment is taken only by its exact time
+/// (<c>BackupChoiceTests</c>).
+/// </summary>
+/// <param name="directory">The backups.</param>
+/// <param name="wanted">Time, cluster and tenants.</param>
+/// <param name="atOption">The caller's name for <see cref="RestoreOptions.At"/>, for messages.</param>
+/// <param name="clusterOption">The caller's name for <see cref="RestoreOptions.FromCluster"/>, for messages.</param>
+internal sealed class BackupChoice(BackupDirectory directory, RestoreOptions wanted, string atOption, string clusterOption)
+{
+    private static readonly TimeSpan MaxClockError = TimeSpan.FromMinutes(10);
+
+    // Times are printed in whole seconds, and a moment is a little later.
+    private readonly DateTimeOffset _until = wanted.At is not { } at ? DateTimeOffset.MaxValue
+        : at.Ticks % TimeSpan.TicksPerSecond == 0 && directory.Moments.All(m => m.Header.Time != at) ? at.AddTicks(TimeSpan.TicksPerSecond - 1)
+        : at;
+
+    /// <summary>Opens the last moment up to the wanted time.</summary>
+    /// <exception cref="BackupChoiceException">No moment fits, or the fitting one cannot be restored.</exception>
+    /// <exception cref="InvalidDataException">A file is damaged or cannot be read, or its key is missing or wrong.</exception>
+    public async Task<ChosenBackup> OpenAsync(MasterKey? master, CancellationToken cancellationToken)
+    {
+        var all = FindMomentsOfCluster();
+        // The user compares with the times that are shown, also if a clock was wrong.
+        if (wanted.At is not null)
+            all = [.. all.OrderBy(m => m.Header.Time)];
+        // A backup of some tenants does not take the place of one of all tenants.
+        if (wanted.Tenants.Count == 0 && all.Exists(m => !m.Header.IsPartial))
+            all.RemoveAll(m => m.Header.IsPartial);
+        for (var earlier = FindMomentsUpToTime(all); ;)
+        {
+            var moment = earlier[^1];
+            earlier.RemoveAt(earlier.Count - 1);
+            if (moment.Problem is { } problem)
+            {
+                throw new BackupChoiceException($"the backup from {TimeText.Of(moment.Header.Time)} cannot be restored: {problem}"
+                    + string.Concat(directory.Backups.Where(b => b.Header is null).TakeLast(3).Select(b => $"; {b.Problem}"))
+                    + (earlier.FindLast(m => m.Problem is null) is { } sound
+                        ? $"; the last sound one before it is {OptionFor(sound)}" : "; no earlier one can be restored either"));
+            }
+
+            if (wanted.At != moment.Header.Time && (FindUnreadable(moment) ?? FindGap(all)) is { } doubt)
+                throw new BackupChoiceException($"{doubt}; it may be the backup that you want; to do without it, use {OptionFor(moment)}");
+            var chosen = await ChosenBackup.OpenAsync(directory, moment, master, failure => AddAdvice(failure, earlier), cancellationToken)
+                .ConfigureAwait(false);
+            if (wanted.Tenants.Except(chosen.Tenants).FirstOrDefault() is not { } missing)
+                return chosen;
+            chosen.Dispose();
+            // A backup of other tenants does not take the place of an earlier one.
+            if (!moment.Header.IsPartial || earlier.Count == 0)
+            {
+                throw new BackupChoiceException($"{moment.Backup.Name} has no tenant {missing}; "
+                    + (await FindLastWithAsync(missing, earlier, master, cancellationToken).ConfigureAwait(false) is { } last
+                        ? $"the last backup with it is {OptionFor(last)}" : $"it has {string.Join(", ", chosen.Tenants)}"));
+            }
+        }
+    }
+
+    /// <summary>
+    /// Returns the moments of one cluster. A new cluster with an archive in the same directory has the newest backup, before the old data is
+    /// restored: so none is chosen silently.
+    /// </summary>
+    private List<BackupMoment> FindMomentsOfCluster()
+    {
+        var (cluster, clusters) = (wanted.FromCluster, directory.Moments.GroupBy(m => m.Header.Cluster).ToList());
+        if (cluster is null && clusters.Count <= 1)
+            return [.. directory.Moments];
+        if (clusters.Find(c => c.Key.Equals(cluster, StringComparison.OrdinalIgnoreCase)) is { } found)
+            return [.. found];
+        var known = clusters.Count == 0 ? "none" : string.Join(", ", clusters.Select(c => $"{c.Key} (until {TimeText.Of(c.Last().Header.Time)})"));
+        if (directory.Backups.LastOrDefault(b => b.Header is null) is { } unreadable)
+            known += $"; {unreadable.Problem}";
+        var message = cluster is null
+            ? $"{directory.Path} has backups of several clusters; choose one with {clusterOption}: {known}"
+            : $"{clusterOption} is '{PrintableText.Of(cluster)}'; clusters with backups in {directory.Path}: {known}";
+        throw new BackupChoiceException(message) { NeedsCluster = true };
+    }
+
+    /// <summary>Returns at least one moment.</summary>
+    private List<BackupMoment> FindMomentsUpToTime(List<BackupMoment> all)
+    {
+        var unreadable = directory.Backups.FirstOrDefault(b => b.Header is null)?.Problem;
+        if (all.Count == 0)
+            throw new BackupChoiceException(unreadable ?? $"{directory.Path} has no backups");
+        var moments = all.FindAll(m => m.Header.Time <= _until);
+        if (moments.Count == 0)
+        {
+            throw new BackupChoiceException($"{directory.Path} has no backup from {TimeText.Of(_until)} or before; the first one is from "
+                + $"{TimeText.Of(all[0].Header.Time)}{(unreadable is null ? "" : $"; {unreadable}")}");
+        }
+
+        // Backups of earlier programs have no other order than that of the clocks.
+        var now = TimeProvider.System.GetUtcNow();
+        return wanted.At is null && moments[^1].Header is { ClusterTime: null, Time: var newest } && newest > now + MaxClockError
+            && moments.FindLast(m => m.Header.Time <= now) is { } present
+            ? throw new BackupChoiceException(
+                $"the newest backup is from {TimeText.Of(newest)}, so a clock was wrong; the last one up to now is {OptionFor(present)}")
+            : moments;
+    }
+
+    /// <summary>Describes a file without a readable header that may fit better than a moment. Only the file's name can rule that out.</summary>
+    private string? FindUnreadable(BackupMoment moment)
+    {
+        // Without a wanted time, the cluster's time decides, because the clock of a node may have been ahead.
+        var time = wanted.At is null && moment.ClusterTime < moment.Header.Time - MaxClockError ? moment.ClusterTime : moment.Header.Time;
+        return directory.Backups.LastOrDefault(b => b.Header is null && (BackupName.TryRead(b.Name) is not { } name || MayFit(name)))?.Problem;
+
+        bool MayFit(BackupName name) => name.Time <= _until && !directory.Moments.Any(m => name.HasId(m.Header.Id))
+            && (time - name.Time < TimeSpan.FromSeconds(1) || MayBeOfLostCluster(name));
+
+        // The readable files can be the archive of the new, empty cluster.
+        bool MayBeOfLostCluster(BackupName name) => wanted.FromCluster is null && moment.Header.Archive is not null
+            && directory.Moments.All(m => m.Header.Time > name.Time && !name.HasId(m.Header.Previous));
+    }
+
+    /// <summary>Describes a missing file whose successor is an archive's first moment after the wanted time. Its own time is not known.</summary>
+    private string? FindGap(List<BackupMoment> all) =>
+        all.Where(m => m.Header.Time > _until).DistinctBy(m => m.Header.Archive).FirstOrDefault(m => m is { Before: null, Header.Previous: not null }
+            && !directory.Backups.Any(b => BackupName.TryRead(b.Name)?.HasId(m.Header.Previous) == true))?.Problem;
+
+    /// <summary>Adds the last moment that does not need the file which a failure names.</summary>
+    private string AddAdvice(string failure, List<BackupMoment> earlier) =>
+        earlier.FindLast(m => m.Problem is null && !m.Chain.Any(b => failure.Contains(b.Name, StringComparison.Ordinal))) is { } other
+            ? $"{failure}; the last backup before it is {OptionFor(other)}" : failure;
+
+    /// <summary>Returns the last moment that has a tenant and can be restored; null if there is none.</summary>
+    private async Task<BackupMoment?> FindLastWithAsync(
+        string tenant, List<BackupMoment> moments, MasterKey? master, CancellationToken cancellationToken)
+    {
+        foreach (var moment in moments.Where(m => m.Problem is null).Reverse())
+        {
+            var tenants = await directory.ReadTenantsAsync(moment.Backup, master, cancellationToken).ConfigureAwait(false);
+            if (ChosenBackup.NamesOf(tenants).Contains(tenant))
+                return moment;
+        }
+
+        return null;
+    }
+
+    private string OptionFor(BackupMoment moment) => $"{atOption} '{TimeText.Exact(moment.Header.Time)}'";
+}
+
+/// <summary>A directory has no backup that a restore can take. The message is for operators.</summary>
+internal sealed class BackupChoiceException(string message) : IOException(message)
+{
+    /// <summary>True if the caller has to name a cluster, or another one.</summary>
+    public bool NeedsCluster { get; init; }
+}

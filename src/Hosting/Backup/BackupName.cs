@@ -1,0 +1,20 @@
+using System.Globalization;
+using System.Text.RegularExpressions;
+
+namespace RaftKv.Hosting.Backup;
+
+/// <summary>The parts of a name from <see cref="BackupFile.NameOf"/>. They are all that is known of a file without a readable header.</summary>
+/// <param name="Time">The moment, in whole seconds.</param>
+/// <param name="Id">The first digits of the backup's id.</param>
+internal sealed partial record BackupName(DateTimeOffset Time, string Id)
+{
+    /// <summary>Returns null for a file that was renamed.</summary>
+    public static BackupName? TryRead(string name) => Form().Match(name) is { Success: true } match && DateTimeOffset.TryParseExact(
+        match.Groups["time"].Value, "yyyy-MM-dd'T'HH-mm-ss", CultureInfo.InvariantCulture, DateTimeStyles.AssumeUniversal, out var time)
+        ? new(time, match.Groups["id"].Value) : null;
+
+    public bool HasId(Guid? id) => id?.ToString("N").StartsWith(Id, StringComparison.Ordinal) == true;
+
+    [GeneratedRegex("(?<time>[0-9T-]{19})Z-(?:full|changes)-(?<id>[0-9a-f]{8})")]
+    private static partial Regex Form();
+}

@@ -1,0 +1,47 @@
+using RaftKv.Consensus.Tenants;
+using RaftKv.Engine.Io;
+
+namespace RaftKv.Hosting.Backup;
+
+/// <summary>The restore points and the problems of a directory with backups, as <c>raftkv backup verify</c> finds them.</summary>
+public sealed class BackupVerification
+{
+    /// <summary>The restore points that can be restored, oldest first.</summary>
+    public IReadOnlyList<RestorePoint> RestorePoints { get; init; } = [];
+
+    /// <summary>Damaged, unreadable and missing files, one sentence each. Empty if there are backups, and all can be restored.</summary>
+    public IReadOnlyList<string> Problems { get; init; } = [];
+
+    /// <summary>Reads every byte of the backups, and compares each restore point with the keys that its cluster had. Needs no node.</summary>
+    /// <param name="path">A backup file, a directory with backups, or an archive.</param>
+    /// <param name="masterKey">The key of encrypted backups, which is the text of a key file; null for none.</param>
+    /// <param name="progress">Receives the share of the bytes that were read, from 0 to 1; null for nothing.</param>
+    /// <param name="cancellationToken">Ends the call.</param>
+    /// <exception cref="IOException">The path does not exist or cannot be listed, or <paramref name="masterKey"/> is no key.</exception>
+    public static async Task<BackupVerification> RunAsync(
+        string path, string? masterKey = null, IProgress<double>? progress = null, CancellationToken cancellationToken = default)
+    {
+        ArgumentException.ThrowIfNullOrWhiteSpace(path);
+        var master = masterKey is null ? null : Engine.Encryption.MasterKey.Parse(masterKey, nameof(masterKey));
+        // Reads of files block, so they leave the caller's thread.
+        var directory = await BackupDirectory.OpenAsync(new PhysicalFileSystem(), path, cancellationToken)
+            .ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+        directory = await directory.VerifyAllAsync(master, (read, all) => progress?.Report(read / (double)all), cancellationToken)
+            .ConfigureAwait(false);
+        return new()
+        {
+            RestorePoints =
+            [
+                .. directory.Moments.Where(m => m.Problem is null).Select(m => new RestorePoint
+                {
+                    Time = m.Header.Time,
+                    Cluster = m.Header.Cluster,
+                    File = m.Backup.Path,
+                    Tenants = [.. m.Backup.Summary!.Tenants.Select(t => t.Name).Where(name => !TenantDatabase.IsName(name))],
+                }),
+            ],
+            Problems = directory.Backups.Count == 0 ? [$"{path} has no backups"]
+                : [.. directory.Backups.Select(b => b.Problem).Union(directory.Moments.Select(m => m.Problem)).OfType<string>()],
+        };
+    }
+}

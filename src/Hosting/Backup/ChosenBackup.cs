@@ -1,0 +1,84 @@
+using System.IO.Pipelines;
+using RaftKv.Consensus.Tenants;
+using RaftKv.Engine.Encryption;
+
+namespace RaftKv.Hosting.Backup;
+
+/// <summary>The open files of the moment that a <see cref="BackupChoice"/> has chosen. They can be read once.</summary>
+/// <param name="chain">The files. This object closes them.</param>
+/// <param name="addAdvice">Adds to the description of a damaged file how to do without the file.</param>
+internal sealed class ChosenBackup(BackupChain chain, Func<string, string> addAdvice) : IDisposable
+{
+    /// <summary>Names of the tenants.</summary>
+    public IReadOnlyList<string> Tenants { get; } = NamesOf(chain.Tenants);
+
+    /// <summary>True if an exception means that files of backups cannot be used. Its message is for operators then.</summary>
+    public static bool IsUnreadable(Exception e) => e is IOException or InvalidDataException or UnauthorizedAccessException;
+
+    public static List<string> NamesOf(IReadOnlyList<BackupTenant> tenants) =>
+        [.. RestorePlan.WithoutDropped(tenants).Select(t => TenantDatabase.TenantOf(t.Name)).Distinct()];
+
+    /// <exception cref="InvalidDataException">A file is damaged or cannot be read, or its key is missing or wrong.</exception>
+    public static async Task<ChosenBackup> OpenAsync(
+        BackupDirectory directory, BackupMoment moment, MasterKey? master, Func<string, string> addAdvice, CancellationToken cancellationToken)
+    {
+        try
+        {
+            return new(await directory.OpenAsync(moment, master, cancellationToken).ConfigureAwait(false), addAdvice);
+        }
+        catch (Exception e) when (IsUnreadable(e))
+        {
+            throw new InvalidDataException(addAdvice(e.Message.TrimEnd('.')), e);
+        }
+    }
+
+    /// <summary>Writes some tenants, or all for an empty list, as one full backup. It is plain, because the node may have another key.</summary>
+    /// <exception cref="InvalidDataException">A file is damaged.</exception>
+    /// <exception cref="IOException">A file cannot be read, or the destination has failed.</exception>
+    public async Task CopyToAsync(Stream destination, IReadOnlyList<string> tenants, CancellationToken cancellationToken)
+    {
+        try
+        {
+            await chain.CopyToAsync(destination, tenants, null, cancellationToken).ConfigureAwait(false);
+        }
+        catch (InvalidDataException e)
+        {
+            throw new InvalidDataException(addAdvice(e.Message.TrimEnd('.')), e);
+        }
+    }
+
+    /// <summary>Runs a restore in this process with the result of <see cref="CopyToAsync"/>.</summary>
+    /// <exception cref="IOException">A file is damaged or cannot be read. Nothing was restored.</exception>
+    public async Task<RestoreReport> RestoreAsync(IReadOnlyList<string> tenants, Func<Stream, Task<RestoreReport>> restore)
+    {
+        var pipe = new Pipe(new PipeOptions(pauseWriterThreshold: 4 << 20, resumeWriterThreshold: 2 << 20, useSynchronizationContext: false));
+        using var ended = new CancellationTokenSource();
+        var writing = Task.Run(() => WriteAsync(pipe.Writer, tenants, ended.Token));
+        try
+        {
+            return await restore(pipe.Reader.AsStream()).ConfigureAwait(false);
+        }
+        finally
+        {
+            await ended.CancelAsync().ConfigureAwait(false);
+            await pipe.Reader.CompleteAsync().ConfigureAwait(false);
+            await writing.ConfigureAwait(false);
+        }
+    }
+
+    public void Dispose() => chain.Dispose();
+
+    private async Task WriteAsync(PipeWriter pipe, IReadOnlyList<string> tenants, CancellationToken cancellationToken)
+    {
+        try
+        {
+            await CopyToAsync(pipe.AsStream(), tenants, cancellationToken).ConfigureAwait(false);
+            await pipe.CompleteAsync().ConfigureAwait(false);
+        }
+        catch (Exception e)
+        {
+            // The restore's next read throws the exception.
+            await pipe.CompleteAsync(IsUnreadable(e) ? new IOException(e.Message, e) : e).ConfigureAwait(false);
+        }
+    }
+}

@@ -1,0 +1,174 @@
+using Microsoft.AspNetCore.DataProtection;
+using Microsoft.Extensions.Configuration;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
+using RaftKv.Caching;
+using RaftKv.Hosting;
+using RaftKv.Hosting.Backup;
+using RaftKv.Hosting.Tenants;
+using RaftKv.Testing;
+using RaftKv.Tests.Harness;
+using Xunit;
+using LineLogger = RaftKv.Tests.Unit.Transport.LineLogger;
+using SmallNode = RaftKv.Tests.Unit.Hosting.SmallNode;
+
+namespace RaftKv.Tests.Unit.Testing;
+
+/// <summary>Clusters that start with <see cref="RaftKvOptions.RestoreFrom"/>.</summary>
+[Trait(Tier.Name, Tier.Gate)]
+public sealed class InitialRestoreTests : IAsyncLifetime
+{
+    private readonly string _home = Directory.CreateTempSubdirectory("raftkv-initial-").FullName;
+    private readonly LineLogger _log = new();
+    private DateTimeOffset _early;
+    private string _secret = "";
+
+    private string Backups => Path.Combine(_home, "backups");
+
+    public async Task InitializeAsync()
+    {
+        await using var lost = await TestCluster.StartAsync();
+        await using var services = AddKeys(new ServiceCollection().AddRaftKv(lost.Nodes[0])).BuildServiceProvider();
+        _secret = services.GetDataProtector("card").Protect("secret");
+        var node = lost.Nodes[0].Node;
+        var orders = await node.Tenants.CreateAsync("orders");
+        await orders.PutAsync("k", "early");
+        _early = (await node.BackupAsync(Backups)).Time;
+        await orders.PutAsync("k", "late");
+        await node.BackupAsync(Backups);
+    }
+
+    public Task DisposeAsync()
+    {
+        Directory.Delete(_home, recursive: true);
+        return Task.CompletedTask;
+    }
+
+    [Fact]
+    public async Task Services_that_were_registered_first_start_with_the_restored_data()
+    {
+        var builder = Host.CreateEmptyApplicationBuilder(null);
+        builder.Configuration.AddInMemoryCollection([new("RaftKv:RestoreFrom", Backups), new("RaftKv:RestoreAt", $"{_early:O}")]);
+        AddKeys(builder.Services).AddHostedService<EarlyService>().AddRaftKv(builder.Configuration.GetSection("RaftKv")).AddTenant("orders")
+            .AddRaftKv(o => SmallNode.Configure(o, _home, FreePorts.Take()));
+        using var host = builder.Build();
+        await host.StartAsync();
+        Assert.Equal("early", host.Services.GetServices<IHostedService>().OfType<EarlyService>().Single().Seen);
+        Assert.Equal("secret", host.Services.GetDataProtector("card").Unprotect(_secret));
+        await host.StopAsync();
+    }
+
+    [Fact]
+    public async Task Three_nodes_restore_once_and_start_again_without_the_path()
+    {
+        await using var cluster = await TestCluster.StartAsync(3, o => o.RestoreFrom = Backups);
+        foreach (var node in cluster.Nodes)
+            Assert.Equal("late", await ReadAsync(node.Node));
+        await cluster.Nodes[0].Node.Tenants.Open("orders").DeleteAsync("k");
+        Directory.Delete(Backups, recursive: true);
+        await cluster.Nodes[1].KillAsync();
+        await cluster.Nodes[1].RestartAsync();
+        Assert.Null(await ReadAsync(cluster.Nodes[1].Node));
+    }
+
+    [Fact]
+    public async Task A_wrong_path_fails_the_start_and_the_next_start_restores()
+    {
+        var options = SmallNode.Options(_home);
+        options.RestoreAt = _early;
+        Assert.Matches("only with RestoreFrom", Assert.ThrowsAny<ArgumentException>(options.Validate).Message);
+        (options.RestoreFrom, options.ArchiveDirectory) = (Backups + "-typo", Backups);
+        Assert.Matches("-typo does not exist", (await Assert.ThrowsAsync<RaftKvStartException>(() => RaftKvNode.StartAsync(options))).Message);
+        Assert.Equal(2, Directory.GetFiles(Backups).Length);
+        options.RestoreFrom = Backups;
+        await using var node = await RaftKvNode.StartAsync(options);
+        Assert.Equal("early", await ReadAsync(node));
+    }
+
+    [Theory]
+    [InlineData("default")]
+    [InlineData("other")]
+    public async Task A_cluster_with_data_is_left_alone_also_after_it_is_emptied(string name)
+    {
+        await using var cluster = await TestCluster.StartAsync();
+        var node = cluster.Nodes[0].Node;
+        var tenant = name == "default" ? cluster.Tenant : await node.Tenants.CreateAsync(name);
+        await tenant.PutAsync("k", "mine");
+        await RunAsync(node);
+        await _log.ExpectAsync("Warning", "already had data");
+        Assert.True(await tenant.DeleteAsync("k"));
+        await RunAsync(node);
+        await Assert.ThrowsAsync<UnknownTenantException>(() => node.Tenants.DescribeAsync("orders"));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task The_empty_tenant_the_backup_and_the_key_of_an_instance_without_the_option_are_no_data(bool hasKey)
+    {
+        await using var cluster = await TestCluster.StartAsync();
+        var node = cluster.Nodes[0].Node;
+        await using var services = AddKeys(new ServiceCollection().AddRaftKv(cluster.Nodes[0])).AddTenant("orders", new() { Partitions = 2 })
+            .BuildServiceProvider();
+        var orders = services.GetRequiredKeyedService<Tenant>("orders");
+        Assert.Null(await orders.GetAsync("k"));
+        if (hasKey)
+            services.GetDataProtector("card").Protect("new");
+        await node.BackupAsync(Backups);
+        await RunAsync(node);
+        Assert.Equal("late", (await orders.GetAsync("k"))?.Text);
+    }
+
+    [Fact]
+    public async Task Another_node_takes_over_if_the_restoring_one_dies()
+    {
+        await using var cluster = await TestCluster.StartAsync(3);
+        var (dying, other) = (cluster.Nodes[0], cluster.Nodes[1].Node);
+        var loading = new CutOffWhileLoading(dying);
+        var interrupted = dying.Node.RestoreAsync(Backups, new RestoreOptions { IsInitial = true, Progress = loading });
+        await loading.Reached.Task;
+        await dying.KillAsync();
+        await Assert.ThrowsAnyAsync<RaftKvException>(() => interrupted);
+        await RunAsync(other);
+        Assert.Equal("late", await ReadAsync(other));
+    }
+
+    private static IServiceCollection AddKeys(IServiceCollection services) =>
+        services.AddDataProtection().SetApplicationName("shop").PersistKeysToRaftKv().Services;
+
+    private static async Task<string?> ReadAsync(RaftKvNode node) => (await node.Tenants.Open("orders").GetAsync("k"))?.Text;
+
+    private Task RunAsync(RaftKvNode node) => new InitialRestore(node, Backups, _log).RunAsync(default).WaitAsync(TimeSpan.FromMinutes(1));
+
+    private sealed class CutOffWhileLoading(TestNode node) : IProgress<RestoreProgress>
+    {
+        public TaskCompletionSource Reached { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+        public void Report(RestoreProgress value)
+        {
+            node.CutOff();
+            Reached.TrySetResult();
+        }
+    }
+
+    /// <summary>Writes in its constructor, and reads in the first phase of the start.</summary>
+    private sealed class EarlyService(Tenant tenant, [FromKeyedServices("orders")] Tenant orders) : IHostedLifecycleService
+    {
+        private readonly Task _written = Task.WhenAll(tenant.PutAsync("new", "1").AsTask(), orders.PutAsync("new", "1").AsTask());
+
+        public string? Seen { get; private set; }
+
+        public async Task StartingAsync(CancellationToken cancellationToken) =>
+            Seen = (await orders.GetAsync("k", cancellationToken: cancellationToken))?.Text;
+
+        public Task StartAsync(CancellationToken cancellationToken) => _written;
+
+        public Task StartedAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+
+        public Task StoppingAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+
+        public Task StopAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+
+        public Task StoppedAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+    }
+}
