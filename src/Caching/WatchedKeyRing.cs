@@ -64,7 +64,9 @@ internal sealed partial class WatchedKeyRing(
                 {
                     if (!isFirst && batch.Changes.Count == 0)
                         continue;
-                    await store.RepairAsync(stop).ConfigureAwait(false);
+                    // A tenant that an operator has emptied for a restore stays empty.
+                    if (!tenant.MustBeEmptyForRestore || await tenant.ScanAsync("", cancellationToken: stop).AnyAsync(stop).ConfigureAwait(false))
+                        await store.RepairAsync(stop).ConfigureAwait(false);
                     Reload();
                     (isFirst, failures) = (false, 0);
                 }

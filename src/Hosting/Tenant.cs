@@ -88,6 +88,9 @@ public sealed partial class Tenant
     /// <summary>Name of the tenant whose quota applies; null for the node's own use.</summary>
     internal string? QuotaName => _limiter?.Name;
 
+    /// <summary>True at the feature levels whose restores refuse a default tenant with any key, also one of the library.</summary>
+    internal bool MustBeEmptyForRestore => _executor.FeatureLevel is 2 or 3;
+
     /// <summary>Opens the cluster's catalogue, for records of the library that neither FLUSHALL nor a restore may remove.</summary>
     internal Tenant OpenCatalogue() => new(_executor, new FixedRoute(PartitionRoute.Catalogue), CommandLimits.Default, _timeout);
 

@@ -1,5 +1,6 @@
 using System.Text;
 using RaftKv.Consensus.Tenants;
+using RaftKv.Engine.State;
 using RaftKv.Hosting.Requests;
 using RestoreException = RaftKv.Hosting.Backup.RestoreException;
 
@@ -81,6 +82,7 @@ public sealed partial class TenantDirectory
                 return true;
         }
 
+        var level = _executor.FeatureLevel;
         try
         {
             await CheckCanRestoreAsync(TenantRecord.Default, cancellationToken).ConfigureAwait(false);
@@ -88,7 +90,8 @@ public sealed partial class TenantDirectory
         }
         catch (RestoreException)
         {
-            return true;
+            // A new cluster recognizes the library's keys only when it has its level.
+            return level != FeatureLevel.First ? true : throw new UnavailableException("The cluster has not raised its feature level yet.");
         }
     }
 }

@@ -138,7 +138,12 @@ public sealed class InitialRestoreTests : IAsyncLifetime
 
     private static async Task<string?> ReadAsync(RaftKvNode node) => (await node.Tenants.Open("orders").GetAsync("k"))?.Text;
 
-    private Task RunAsync(RaftKvNode node) => new InitialRestore(node, Backups, _log).RunAsync(default).WaitAsync(TimeSpan.FromMinutes(1));
+    private async Task RunAsync(RaftKvNode node)
+    {
+        using var patience = new CancellationTokenSource(TimeSpan.FromMinutes(1));
+        var failure = await Record.ExceptionAsync(() => new InitialRestore(node, Backups, _log).RunAsync(patience.Token));
+        Assert.True(failure is null, string.Join('\n', [.. _log.Lines, $"{failure}"]));
+    }
 
     private sealed class CutOffWhileLoading(TestNode node) : IProgress<RestoreProgress>
     {
@@ -146,6 +151,8 @@ public sealed class InitialRestoreTests : IAsyncLifetime
 
         public void Report(RestoreProgress value)
         {
+            if (value.Keys == 0)
+                return;
             node.CutOff();
             Reached.TrySetResult();
         }
