@@ -1,13 +1,14 @@
 using System.Collections.Immutable;
 using Microsoft.Extensions.Logging;
 using RaftKv.Engine.Io;
+using RaftKv.Hosting.Settings;
 
 namespace RaftKv.Hosting.Backup;
 
 /// <summary>
 /// Keeps the archive of a node: a full backup, then an increment after each interval, and a new full backup when the increments are many or long.
 /// Several nodes can share a directory; each keeps its own chains, and removes no others. Errors are logged once and never disturb clients.
-/// Invariant: every moment within <see cref="ArchiveOptions.Keep"/> can be restored, also after a failed removal (<c>ArchiveKeeperTests</c>).
+/// Invariant: expired backups are removed also while no new one can be written (<c>ArchiveKeeperTests</c>).
 /// </summary>
 /// <remarks>
 /// The archive has no log entries: they would take as many bytes as clients write, and a restore would have to run the state machine.
@@ -26,15 +27,14 @@ internal sealed partial class ArchiveKeeper(ArchiveOptions options, IFileSystem 
     /// <summary>Time between two attempts after a failure, if the interval is not shorter.</summary>
     private static readonly TimeSpan RetryInterval = TimeSpan.FromMinutes(1);
 
-    /// <summary>
-    /// Maximum time between two moments that counts for the age of earlier ones, unless the interval is longer. If the only node was off, its
-    /// wall clock alone tells for how long, and it can be wrong.
-    /// </summary>
-    private static readonly TimeSpan MaxGap = TimeSpan.FromDays(1);
+    /// <summary>Time between two searches for expired backups, if the time to keep is not shorter. A search reads every file's header.</summary>
+    private static readonly TimeSpan RetentionInterval = TimeSpan.FromHours(1);
 
     /// <summary>Free space that the archive leaves on its disk. A node on the same disk needs it.</summary>
     private const long MinFreeBytes = 512 << 20;
 
+    private readonly ArchiveRetention _retention = new(options, files, backup, logger);
+    private long _searchedAt;
     private Chain? _chain;
     private bool _isRead;
     private string? _problem;
@@ -46,17 +46,20 @@ internal sealed partial class ArchiveKeeper(ArchiveOptions options, IFileSystem 
     public TimeSpan Age => backup.Clock.GetElapsedTime(State.Newest);
 
     /// <summary>
-    /// Describes an archive whose last attempt has failed because of its directory, or whose newest moment is old; null if it is neither. A group
-    /// without a leader usually has one before the next attempt.
+    /// Describes an archive whose last attempt has failed because of its directory, whose newest moment is old, or whose expired backups stay;
+    /// otherwise null. A group without a leader usually has one before the next attempt.
     /// </summary>
     public string? Problem => Age is var age && age > UnusualAge + (2 * options.Interval)
         ? $"the newest backup in {options.Directory} is {(long)age.TotalMinutes} min old{(State.Problem is { } problem ? $": {problem}" : "")}"
         : State is { IsDirectoryFaulty: true, Problem: { } fault } ? $"the archive in {options.Directory} gets no new backups: {fault}"
+        : _retention.Problem is { } kept ? $"the archive in {options.Directory} grows: older backups are kept, because {kept}"
         : null;
 
     /// <summary>Adds moments until the node stops.</summary>
     public async Task RunAsync(CancellationToken cancellationToken)
     {
+        var (every, keep) = (QuantityText.OfTime(options.Interval), QuantityText.OfTime(options.Keep));
+        LogStarted(logger, options.Directory, every, keep);
         await Task.Yield();
         while (!cancellationToken.IsCancellationRequested)
         {
@@ -78,8 +81,20 @@ internal sealed partial class ArchiveKeeper(ArchiveOptions options, IFileSystem 
                 throw new IOException($"{options.Directory} does not exist: create it, or mount its disk");
             if (!_isRead)
                 await ReadStateAsync(cancellationToken).ConfigureAwait(false);
-            if (!await TryContinueAsync(cancellationToken).ConfigureAwait(false))
-                await BeginAsync(cancellationToken).ConfigureAwait(false);
+            // Before the write, which may need the space.
+            if (IsFullBackupDue() || (backup.Clock.GetElapsedTime(_searchedAt) is var since && (since >= RetentionInterval || since >= options.Keep)))
+                await RemoveExpiredAsync(cancellationToken).ConfigureAwait(false);
+            try
+            {
+                await WriteNextAsync(cancellationToken).ConfigureAwait(false);
+            }
+            catch (DiskFullException)
+            {
+                if (!await RemoveExpiredAsync(cancellationToken).ConfigureAwait(false))
+                    throw;
+                await WriteNextAsync(cancellationToken).ConfigureAwait(false);
+            }
+
             State = State with { Problem = null, IsDirectoryFaulty = false };
             if (_problem is not null)
                 LogWorksAgain(logger, options.Directory);
@@ -114,31 +129,20 @@ internal sealed partial class ArchiveKeeper(ArchiveOptions options, IFileSystem 
         _isRead = true;
     }
 
-    /// <summary>Writes an increment. Returns false if a full backup is due.</summary>
-    private async Task<bool> TryContinueAsync(CancellationToken cancellationToken)
+    private bool IsFullBackupDue() => _chain is not { IsDamaged: false } chain || chain.Files.Count > MaxIncrements
+        || chain.IncrementBytes >= Math.Max(chain.FullBytes, MinIncrementBytes) || !chain.Files.IsSubsetOf(files.List(options.Directory));
+
+    /// <summary>Writes an increment, or a full backup if one is due.</summary>
+    private async Task WriteNextAsync(CancellationToken cancellationToken)
     {
-        if (_chain is not { } chain || chain.Files.Count > MaxIncrements
-            || chain.IncrementBytes >= Math.Max(chain.FullBytes, MinIncrementBytes) || !chain.Files.IsSubsetOf(files.List(options.Directory)))
-            return false;
         try
         {
-            await WriteAsync(chain, cancellationToken).ConfigureAwait(false);
-            return true;
+            await WriteAsync(IsFullBackupDue() ? null : _chain, cancellationToken).ConfigureAwait(false);
         }
         catch (ChangesLostException)
         {
-            return false;
+            await WriteAsync(null, cancellationToken).ConfigureAwait(false);
         }
-    }
-
-    /// <summary>Removes what is no longer needed, and writes a full backup.</summary>
-    private async Task BeginAsync(CancellationToken cancellationToken)
-    {
-        // First, because the new backup may need their space. It is written even if they cannot be removed.
-        var removing = RemoveOldAsync(cancellationToken);
-        await removing.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        await WriteAsync(null, cancellationToken).ConfigureAwait(false);
-        await removing.ConfigureAwait(false);
     }
 
     private async Task WriteAsync(Chain? chain, CancellationToken cancellationToken)
@@ -165,49 +169,16 @@ internal sealed partial class ArchiveKeeper(ArchiveOptions options, IFileSystem 
         State = State with { Newest = began, Bytes = State.Bytes + file.Length };
     }
 
-    /// <summary>
-    /// Removes the chains before the newest full backup that is older than the time to keep, once that backup has proved to be sound. The newest
-    /// files go first, so that the rest can always be restored.
-    /// </summary>
-    private async Task RemoveOldAsync(CancellationToken cancellationToken)
+    /// <summary>Removes the expired backups; true if there were some. Also notices a damaged header in the current chain.</summary>
+    private async Task<bool> RemoveExpiredAsync(CancellationToken cancellationToken)
     {
         var (directory, own) = await ReadOwnAsync(cancellationToken).ConfigureAwait(false);
-        DateTimeOffset now;
-        await using (var cut = await backup.OpenAsync(cancellationToken).ConfigureAwait(false))
-            now = cut.ClusterTime;
-        var first = FindFirstToKeep(own, now);
-        // A chain that a wrong clock has put between others stays as long as its last moment.
-        var kept = own.Skip(first).Select(m => m.First.Header!.Id).ToHashSet();
-        var old = own.Take(first).Where(m => !kept.Contains(m.First.Header!.Id)).Reverse().ToList();
-        if (old.Count > 0)
-        {
-            var verified = await directory.VerifyAsync(own[first].Backup, backup.Master, null, cancellationToken).ConfigureAwait(false);
-            var compared = await directory.With([verified]).CompareAsync(backup.Master, cancellationToken).ConfigureAwait(false);
-            if ((compared.Moments is [var full] ? full.Problem : $"{verified.Name} is missing") is { } problem)
-                throw new InvalidDataException($"older backups are kept, because {problem}");
-            foreach (var moment in old)
-                files.DeleteFile(moment.Backup.Path);
-            BackupFile.TrySyncDirectory(files, options.Directory);
-        }
-
-        State = State with { Bytes = own.Except(old).Sum(m => m.Backup.Length) };
-    }
-
-    /// <summary>Returns the position of the newest full backup that is older than the time to keep; 0 if there is none.</summary>
-    private int FindFirstToKeep(List<BackupMoment> own, DateTimeOffset now)
-    {
-        var (age, later) = (TimeSpan.Zero, now);
-        var longest = options.Interval > MaxGap ? options.Interval : MaxGap;
-        for (var i = own.Count - 1; i > 0; i--)
-        {
-            var gap = later - own[i].OrderTime;
-            age += gap < TimeSpan.Zero ? TimeSpan.Zero : gap < longest ? gap : longest;
-            if (age >= options.Keep && own[i].Header.Previous is null)
-                return i;
-            later = own[i].OrderTime;
-        }
-
-        return 0;
+        if (_chain is { } chain)
+            _chain = chain with { IsDamaged = !own.Exists(m => m.Header.Id == chain.Id && m.Problem is null) };
+        var removed = await _retention.RemoveExpiredAsync(directory, own, _chain?.Id, cancellationToken).ConfigureAwait(false);
+        State = State with { Bytes = own.Sum(m => m.Backup.Length) - removed };
+        _searchedAt = backup.Clock.GetTimestamp();
+        return removed > 0;
     }
 
     private async Task<(BackupDirectory Directory, List<BackupMoment> Own)> ReadOwnAsync(CancellationToken cancellationToken)
@@ -222,13 +193,20 @@ internal sealed partial class ArchiveKeeper(ArchiveOptions options, IFileSystem 
     [LoggerMessage(2, LogLevel.Information, "the archive in {directory} gets new backups again")]
     private static partial void LogWorksAgain(ILogger logger, string directory);
 
+    [LoggerMessage(381, LogLevel.Information, "the archive in {directory} gets a backup every {interval}, and keeps each restore point for {keep}")]
+    private static partial void LogStarted(ILogger logger, string directory, string interval, string keep);
+
     /// <summary>The backups that the next increment continues.</summary>
     /// <param name="Id">Id of the last backup.</param>
     /// <param name="Cut">Its cut.</param>
     /// <param name="Files">Names of all files. A restore needs each of them.</param>
     /// <param name="FullBytes">Length of the full backup.</param>
     /// <param name="IncrementBytes">Length of the increments after it.</param>
-    private sealed record Chain(Guid Id, EarlierCut Cut, ImmutableHashSet<string> Files, long FullBytes, long IncrementBytes);
+    private sealed record Chain(Guid Id, EarlierCut Cut, ImmutableHashSet<string> Files, long FullBytes, long IncrementBytes)
+    {
+        /// <summary>True if one of the files cannot be read, so that further increments could not be restored.</summary>
+        public bool IsDamaged { get; init; }
+    }
 }
 
 /// <summary>Options of a node's archive.</summary>

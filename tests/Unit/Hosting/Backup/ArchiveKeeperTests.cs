@@ -125,6 +125,7 @@ public sealed class ArchiveKeeperTests
         _cuts.Put(0, "key"u8.ToArray(), [1]);
         await new ArchiveKeeper(new(Home, TimeSpan.FromDays(1), TimeSpan.FromDays(7)), _files, "n1", Backup(1), _log).RunAsync(stop.Token);
         Assert.Equal([TimeSpan.FromMinutes(1), TimeSpan.FromDays(1)], attempts.Zip(attempts.Skip(1), (a, b) => b - a));
+        Assert.Matches("the archive in /archive gets a backup every 1 days?, and keeps each restore point for 7 days", _log.Lines[0]);
     }
 
     [Fact]
@@ -141,7 +142,7 @@ public sealed class ArchiveKeeperTests
     {
         for (var run = 0; run < 2; run++)
         {
-            var keeper = Keeper("n1", keep: TimeSpan.FromMinutes(1));
+            var keeper = Keeper("n1");
             for (var i = 0; i < 3; i++)
                 await AddAsync(keeper);
         }
@@ -151,6 +152,79 @@ public sealed class ArchiveKeeperTests
         await AddAsync(Keeper("n1", keep: TimeSpan.FromMinutes(1)));
         Assert.Empty(_log.Lines);
         Assert.Equal(4, (await OpenAsync()).Moments.Count);
+    }
+
+    [Fact]
+    public async Task A_disk_that_stays_full_gets_space_when_backups_expire_and_keeps_the_last_chain()
+    {
+        await AddAsync(Keeper("n1"));
+        await AddAsync(Keeper("n1"));
+        var keeper = Keeper("n1");
+        await AddAsync(keeper);
+        var before = _files.List(Home);
+        _files.Capacity = (512 << 20) + _files.Used - 1;
+        for (var day = 1; day <= 7; day++)
+        {
+            Assert.Equal(before, _files.List(Home));
+            _clock.Advance(TimeSpan.FromDays(1));
+            await AddAsync(keeper);
+            Assert.Equal(day == 7, keeper.Problem is null);
+        }
+
+        Assert.Equal(
+            before.Take(2).Select(name => $"the archive in /archive has removed backups that are older than 7 days: {name} to {name}, 1 in all"),
+            _log.Removals);
+        _files.Capacity = _files.Used;
+        _clock.Advance(TimeSpan.FromDays(100));
+        await AddAsync(keeper);
+        Assert.Equal([null, null], (await OpenAsync()).Moments.Select(m => m.Problem));
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task Expired_backups_are_removed_after_a_refusal_for_space_or_within_an_hour(bool isFull)
+    {
+        await AddAsync(Keeper("n1"));
+        var keeper = Keeper("n1", keep: TimeSpan.FromMinutes(90));
+        for (var minute = 0; minute < 100; minute++)
+            await AddAsync(keeper);
+        Assert.Empty(_log.Removals);
+        if (isFull)
+            _files.FailWrite(1, new DiskFullException("The disk is full"));
+        else
+            _clock.Advance(TimeSpan.FromMinutes(30));
+        await AddAsync(keeper);
+        Assert.Single(_log.Removals);
+        Assert.Empty(_log.Lines);
+        Assert.Equal(_files.List(Home).Sum(name => _files.ReadAll($"{Home}/{name}").Length), keeper.State.Bytes);
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task The_last_sound_chain_stays_and_the_damaged_backup_behind_it_is_named(bool isInHeader)
+    {
+        for (var run = 0; run < 3; run++)
+            await AddAsync(Keeper("n1"));
+        var (before, damaged) = (_files.List(Home), (await OpenAsync()).Moments[^1].Backup);
+        _files.FlipBit(damaged.Path, 8 * (isInHeader ? 40 : damaged.Length - 30));
+        _files.Capacity = _files.Used;
+        await AddAsync(Keeper("n1", keep: TimeSpan.FromMinutes(1)));
+        Assert.Equal(before.Skip(1), _files.List(Home));
+        Assert.Single(_log.Lines, line => line.Contains(damaged.Name, StringComparison.Ordinal));
+    }
+
+    [Fact]
+    public async Task A_chain_with_an_unreadable_file_is_not_continued_for_more_than_an_hour()
+    {
+        var keeper = Keeper("n1");
+        await AddAsync(keeper);
+        await AddAsync(keeper);
+        _files.FlipBit((await OpenAsync()).Moments[0].Backup.Path, 8 * 40);
+        _clock.Advance(TimeSpan.FromHours(1));
+        await AddAsync(keeper);
+        Assert.Null((await OpenAsync()).Moments[^1].Problem);
     }
 
     [Fact]
@@ -399,12 +473,14 @@ public sealed class ArchiveKeeperTests
     {
         public List<string> Lines { get; } = [];
 
+        public List<string> Removals { get; } = [];
+
         public IDisposable? BeginScope<TState>(TState state)
             where TState : notnull => null;
 
         public bool IsEnabled(LogLevel logLevel) => true;
 
         public void Log<TState>(LogLevel logLevel, EventId eventId, TState state, Exception? exception, Func<TState, Exception?, string> formatter) =>
-            Lines.Add(formatter(state, exception));
+            (eventId.Id == 382 ? Removals : Lines).Add(formatter(state, exception));
     }
 }

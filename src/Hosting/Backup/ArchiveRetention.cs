@@ -1,0 +1,140 @@
+using Microsoft.Extensions.Logging;
+using RaftKv.Engine.Io;
+using RaftKv.Hosting.Settings;
+
+namespace RaftKv.Hosting.Backup;
+
+/// <summary>Removes the expired chains of a node's archive: those before a full backup that is older than the time to keep.</summary>
+/// <remarks>
+/// Tests of all invariants: <c>ArchiveKeeperTests</c>.
+/// Invariant: every moment within <see cref="ArchiveOptions.Keep"/> can be restored, also after a failed removal.
+/// Invariant: a chain is removed only when all of a later full backup has just been read and is sound. So the last sound chain stays.
+/// Invariant: a file whose header cannot be read is never removed, and never the reason for a removal.
+/// </remarks>
+internal sealed partial class ArchiveRetention(ArchiveOptions options, IFileSystem files, ClusterBackup backup, ILogger logger)
+{
+    /// <summary>
+    /// Maximum time between two moments that counts for the age of earlier ones, unless the interval is longer. If the only node was off, its
+    /// wall clock alone tells for how long, and it can be wrong.
+    /// </summary>
+    private static readonly TimeSpan MaxGap = TimeSpan.FromDays(1);
+
+    private readonly long _startedAt = backup.Clock.GetTimestamp();
+    private HashSet<string> _unreadable = [];
+
+    /// <summary>Why the last attempt has left expired backups; null if it has not.</summary>
+    public string? Problem { get; private set; }
+
+    /// <summary>Removes the expired chains, and returns their bytes. A failure of the directory becomes the <see cref="Problem"/>.</summary>
+    /// <param name="directory">The archive's directory.</param>
+    /// <param name="own">The moments that this node has written.</param>
+    /// <param name="continued">Id of the backup that the next increment continues; null if there is none.</param>
+    /// <param name="cancellationToken">Ends the call.</param>
+    /// <exception cref="RaftKvException">The cluster did not tell its time.</exception>
+    public async Task<long> RemoveExpiredAsync(
+        BackupDirectory directory, List<BackupMoment> own, Guid? continued, CancellationToken cancellationToken)
+    {
+        LogUnreadableFiles(directory);
+        var removed = 0L;
+        string? problem = null;
+        try
+        {
+            foreach (var first in await FindOldFullBackupsAsync(own, cancellationToken).ConfigureAwait(false))
+            {
+                // A chain that a wrong clock has put between others stays as long as its last moment.
+                var kept = own.Where((m, i) => i >= first || m.Header.Id == continued).Select(m => m.First.Path).ToHashSet();
+                var expired = own.GroupBy(m => m.First.Path).Where(chain => !kept.Contains(chain.Key)).ToList();
+                if (expired.Count > 0 && await FindDamageAsync(directory, own[first].Backup, cancellationToken).ConfigureAwait(false) is { } damage)
+                {
+                    problem ??= damage;
+                    continue;
+                }
+
+                foreach (var chain in expired)
+                    Remove([.. chain], ref removed);
+                break;
+            }
+        }
+        catch (Exception e) when (e is not (RaftKvException or OperationCanceledException))
+        {
+            // New backups are written even if old ones cannot be removed.
+            problem = e.Message.TrimEnd('.');
+        }
+
+        if (problem is not null && problem != Problem)
+            LogNotRemoved(logger, options.Directory, problem);
+        Problem = problem;
+        return removed;
+    }
+
+    /// <summary>Returns the positions of the full backups that follow other moments and are older than the time to keep, newest first.</summary>
+    private async Task<List<int>> FindOldFullBackupsAsync(List<BackupMoment> own, CancellationToken cancellationToken)
+    {
+        var found = new List<int>();
+        if (own.Skip(1).All(m => m.Header.Previous is not null))
+            return found;
+        DateTimeOffset later;
+        await using (var cut = await backup.OpenAsync(cancellationToken).ConfigureAwait(false))
+            later = cut.ClusterTime;
+        var (age, running) = (TimeSpan.Zero, backup.Clock.GetElapsedTime(_startedAt));
+        for (var i = own.Count - 1; i > 0; i--)
+        {
+            // The time since the node's start counts in full, also without backups: the monotonic clock has measured it.
+            var longest = Math.Max(options.Interval.Ticks, MaxGap.Ticks) + Math.Max(0, (running - age).Ticks);
+            age += TimeSpan.FromTicks(Math.Clamp((later - own[i].OrderTime).Ticks, 0, longest));
+            if (age >= options.Keep && own[i].Header.Previous is null)
+                found.Add(i);
+            later = own[i].OrderTime;
+        }
+
+        return found;
+    }
+
+    private async Task<string?> FindDamageAsync(BackupDirectory directory, StoredBackup full, CancellationToken cancellationToken)
+    {
+        var verified = await directory.VerifyAsync(full, backup.Master, null, cancellationToken).ConfigureAwait(false);
+        var compared = await directory.With([verified]).CompareAsync(backup.Master, cancellationToken).ConfigureAwait(false);
+        return compared.Moments is [var moment] ? moment.Problem : $"{verified.Name} is missing";
+    }
+
+    /// <summary>Removes the newest files of a chain first, so that the rest can always be restored.</summary>
+    private void Remove(List<BackupMoment> chain, ref long bytes)
+    {
+        var (left, keep) = (chain.Count, QuantityText.OfTime(options.Keep));
+        try
+        {
+            for (; left > 0; left--)
+            {
+                files.DeleteFile(chain[left - 1].Backup.Path);
+                bytes += chain[left - 1].Backup.Length;
+            }
+        }
+        finally
+        {
+            if (left < chain.Count)
+                LogRemoved(logger, options.Directory, keep, chain[left].Backup.Name, chain[^1].Backup.Name, chain.Count - left);
+        }
+
+        BackupFile.TrySyncDirectory(files, options.Directory);
+    }
+
+    private void LogUnreadableFiles(BackupDirectory directory)
+    {
+        // Another node may have removed its files while the directory was read.
+        var unreadable = directory.Backups.Where(b => b.Header is null && files.FileExists(b.Path)).ToList();
+        if (unreadable.Find(b => !_unreadable.Contains(b.Path)) is { } found)
+            LogUnreadable(logger, options.Directory, unreadable.Count, found.Name, found.Problem);
+        _unreadable = [.. unreadable.Select(b => b.Path)];
+    }
+
+    [LoggerMessage(382, LogLevel.Information,
+        "the archive in {directory} has removed backups that are older than {keep}: {first} to {last}, {count} in all")]
+    private static partial void LogRemoved(ILogger logger, string directory, string keep, string first, string last, int count);
+
+    [LoggerMessage(383, LogLevel.Error, "the archive in {directory} grows: older backups are kept, because {problem}")]
+    private static partial void LogNotRemoved(ILogger logger, string directory, string problem);
+
+    [LoggerMessage(384, LogLevel.Warning,
+        "the archive in {directory} cannot read {count} of its files, and does not remove them. One is {name}: {problem}")]
+    private static partial void LogUnreadable(ILogger logger, string directory, int count, string name, string? problem);
+}
