@@ -7,7 +7,7 @@ namespace RaftKv.Hosting.Cluster;
 /// <param name="Address">Address at which its peers reach it.</param>
 /// <param name="Alive">True if the answering node is connected to it.</param>
 /// <param name="ClockAheadMs">Milliseconds by which its wall clock is ahead of the time that a majority's clocks have
-/// reached, by its latest report; null if unknown.</param>
+/// reached, by its latest report. Null if unknown: for an unreachable node, and in the first seconds of a difference of 1 s or more.</param>
 public sealed record NodeDescription([property: JsonPropertyName("id")] string Name, string Address, bool Alive, long? ClockAheadMs = null)
 {
     /// <summary>Version of its program; null if it has not connected since the answering node started.</summary>

@@ -80,7 +80,7 @@ internal static class StatusCommand
         var nodes = new TextTable("node", "address", "state", "leads", "clock", "version");
         foreach (var node in cluster.Nodes)
             nodes.Add(node.Name, node.Address, StateOf(node), Cell.Number(cluster.Groups.Count(g => g.Leader == node.Name)),
-                DescribeClock(node.ClockAheadMs), node.Version ?? "?");
+                DescribeClock(node), node.Version ?? "?");
         console.WriteTable(nodes);
         console.WriteLine();
         var groups = new TextTable("group", "leader", "term", "commit", "applied", "voters", "time");
@@ -128,6 +128,9 @@ internal static class StatusCommand
         (true, null) => Cell.State("alive", Tone.Good),
         _ => Cell.State("alive", Tone.Warning) with { Shown = "impaired" },
     };
+
+    /// <summary>Describes the clock of a node. Earlier versions answer with the last report of an unreachable node.</summary>
+    public static Cell DescribeClock(NodeDescription node) => DescribeClock(node.Alive ? node.ClockAheadMs : null);
 
     /// <summary>Describes the offset of a clock from the wall clocks of a majority, if it is notable.</summary>
     public static Cell DescribeClock(long? milliseconds) => milliseconds switch

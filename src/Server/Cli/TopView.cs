@@ -47,7 +47,7 @@ internal sealed record TopView(LiveStatus Status, string? Problem = null)
         foreach (var node in Status.Cluster.Nodes)
             table.Add(node.Name, StatusCommand.StateOf(node),
                 Cell.Numbers([.. StatusCommand.GroupsOf(Status.Cluster).Where(g => g.Leader == node.Name).Select(g => g.Id)]),
-                StatusCommand.DescribeClock(node.ClockAheadMs), node.Version ?? "?");
+                StatusCommand.DescribeClock(node), node.Version ?? "?");
         return table;
     }
 

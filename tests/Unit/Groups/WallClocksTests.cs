@@ -106,6 +106,59 @@ public class WallClocksTests
         Assert.Empty(_lines);
     }
 
+    [Fact]
+    public void A_thread_that_stands_still_between_its_reads_of_the_clocks_sees_no_jump()
+    {
+        var clocks = Make(1);
+        for (var i = 0; i < 4; i++)
+        {
+            var turn = _clock.Now += Second;
+            _clock.Now += i % 2 * 3 * Second;
+            clocks.UpdateOwn(turn);
+        }
+
+        Assert.Empty(_lines);
+        Assert.Equal(Start * 1000, clocks.Reference);
+    }
+
+    /// <summary>All reports of ten seconds arrive at once and late, and then the peers stand still.</summary>
+    [Fact]
+    public void Late_reports_make_no_clock_look_wrong()
+    {
+        var clocks = Make(3);
+        _clock.Now += 12 * Second;
+        for (var i = 0; i < 20; i++)
+            clocks.OnReport(2 + ((ulong)i % 2), Start + (i / 2 * 1000), _clock.Now);
+        for (var second = 0; second < 10; second++)
+        {
+            clocks.UpdateOwn(_clock.Now += Second);
+            Assert.Null(clocks.ConfirmedErrorOf(1));
+        }
+
+        Assert.Empty(_lines);
+    }
+
+    [Theory]
+    [InlineData(1, 2_000)]
+    [InlineData(1, -2_000)]
+    [InlineData(2, 2_000)]
+    [InlineData(2, -2_000)]
+    public void A_lasting_difference_is_reported_within_five_seconds(ulong wrong, long error)
+    {
+        _clock.Jump = wrong == 1 ? error : 0;
+        var clocks = Make(3);
+        for (var second = 0; second < 5; second++)
+        {
+            for (ulong peer = 2; peer <= 3; peer++)
+                clocks.OnReport(peer, Start + (second * 1000) + (peer == wrong ? error : 0), _clock.Now);
+            clocks.UpdateOwn(_clock.Now += Second);
+        }
+
+        Assert.Equal(error, clocks.ConfirmedErrorOf(wrong));
+        Assert.Equal(0, clocks.ConfirmedErrorOf(3));
+        Assert.Equal(wrong == 1 ? 1 : 0, _lines.Count);
+    }
+
     private WallClocks Make(int nodes) => new(
         new NodeConfiguration
         {

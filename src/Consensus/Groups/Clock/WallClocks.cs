@@ -8,6 +8,7 @@ namespace RaftKv.Consensus.Groups.Clock;
 /// Invariant: <see cref="Reference"/> is a time that the clocks of a majority have reached. A minority of clocks that
 /// are ahead does not change it. Clocks that are behind change it only if the correct, known clocks are no majority. A
 /// late report counts as a clock that is behind (WallClocksTests).
+/// Invariant: neither a late report nor a thread that stands still causes a warning (WallClocksTests).
 /// </remarks>
 internal sealed partial class WallClocks
 {
@@ -16,6 +17,12 @@ internal sealed partial class WallClocks
 
     private const long SmallestJump = 500_000;
 
+    /// <summary>Microseconds between the reads of the two clocks above which they are read again.</summary>
+    private const long LongestRead = 100_000;
+
+    private const int MaxReads = 5;
+
+    private readonly WrongClocks _wrong = new();
     private readonly IClock _clock;
     private readonly ILogger _logger;
     private readonly NodeConfiguration _configuration;
@@ -72,6 +79,9 @@ internal sealed partial class WallClocks
         return reference == LogClock.Unknown || offset == LogClock.Unknown ? null : (offset - reference) / 1000;
     }
 
+    /// <summary>Returns <see cref="ErrorOf"/> for operators; null while a late report can be the reason for a large error.</summary>
+    public long? ConfirmedErrorOf(ulong node) => ErrorOf(node) is { } error && (WrongClocks.IsSmall(error) || _wrong.Contains(node)) ? error : null;
+
     /// <summary>
     /// Returns the milliseconds by which the majority's time is ahead of a log time; null if the log time is unknown. Without a
     /// majority of clocks it is 0: a node can reach its leader and no other node.
@@ -92,16 +102,23 @@ internal sealed partial class WallClocks
         Recompute();
     }
 
-    /// <summary>Reads this node's own clock, about once a second. Logs a warning if the clock was set.</summary>
+    /// <summary>Reads this node's own clock, about once a second. Logs a warning if the clock was set, or is wrong.</summary>
     public void UpdateOwn(long now)
     {
         var (offset, before) = ((Own * 1000) - (now / 1000), _table.OffsetOf(_configuration.Self));
+        // The thread may have stood still since the caller has read the monotonic clock.
+        if (before == LogClock.Unknown || Math.Abs(offset - before) > LongestRead)
+            offset = ReadOwnOffset();
         _table.Set(_configuration.Self, offset);
         var allowed = SmallestJump + ((now - _updatedAt) / 1000 / 1000 * _configuration.Raft.DriftPerMille);
         _updatedAt = now;
-        if (before != LogClock.Unknown && Math.Abs(offset - before) > allowed)
+        var hasJumped = before != LogClock.Unknown && Math.Abs(offset - before) > allowed;
+        if (hasJumped)
             LogJump(Direction(offset - before), Seconds(offset - before));
         Recompute();
+        _wrong.OnReport(_configuration.Self);
+        _wrong.EndRound(this);
+        LogOwnError(isConfirmed: hasJumped || _wrong.Contains(_configuration.Self));
     }
 
     /// <summary>Records the wall clock of a peer, as the peer has sent it.</summary>
@@ -110,6 +127,7 @@ internal sealed partial class WallClocks
         if (peer == _configuration.Self || unixMilliseconds is < 0 or > LogClock.LastMillisecond)
             return;
         _table.Set(peer, (unixMilliseconds * 1000) - (now / 1000));
+        _wrong.OnReport(peer);
         Recompute();
     }
 
@@ -132,10 +150,21 @@ internal sealed partial class WallClocks
         var reference = ReachedByMajority(sorted);
         Volatile.Write(ref _reference, reference);
         Volatile.Write(ref _allKnown, sorted[0] != LogClock.Unknown);
-        if (reference == LogClock.Unknown)
-            return;
-        var error = _table.OffsetOf(_configuration.Self) - reference;
-        if (Math.Abs(error) >= LargestIgnoredError == _isWrong)
+    }
+
+    private long ReadOwnOffset()
+    {
+        for (var reads = 1; ; reads++)
+        {
+            var (before, wall, after) = (_clock.Now / 1000, Own * 1000, _clock.Now / 1000);
+            if (after - before <= LongestRead || reads == MaxReads)
+                return wall - after;
+        }
+    }
+
+    private void LogOwnError(bool isConfirmed)
+    {
+        if (ErrorOf(_configuration.Self) * 1000 is not { } error || Math.Abs(error) >= LargestIgnoredError == _isWrong || !(_isWrong || isConfirmed))
             return;
         _isWrong = !_isWrong;
         if (_isWrong)

@@ -132,7 +132,7 @@ public sealed partial class NodeRuntime : IOperationExecutor, ITransportHandler,
     /// Returns the milliseconds by which a node's wall clock is ahead of the majority's time; null if either is
     /// unknown.
     /// </summary>
-    public long? WallClockErrorOf(ulong node) => _wallClocks.ErrorOf(node);
+    public long? WallClockErrorOf(ulong node) => IsConnected(node) ? _wallClocks.ConfirmedErrorOf(node) : null;
 
     /// <summary>Longest command that nodes can send each other, in bytes.</summary>
     public int LongestCommand => PeerOutbox.LargestCommandIn(_transport.MaxFrameBytes);

@@ -117,6 +117,15 @@ public class TableLayoutTests
         Assert.False(StatusCommand.HasLeaders(cluster with { Groups = [], Meta = cluster.Groups[0] }));
     }
 
+    [Fact]
+    public void Status_does_not_know_the_clock_of_an_unreachable_node()
+    {
+        using var text = new StringWriter();
+        StatusCommand.Show(new ClusterDescription([new("n1", "a:1", true, 0), new("n2", "b:1", false, 0)], 1, []), Console(text, 100));
+        Assert.Contains("alive\t0\tok", text.ToString(), StringComparison.Ordinal);
+        Assert.Contains("unreachable\t0\t?", text.ToString(), StringComparison.Ordinal);
+    }
+
     private static List<string> Render(TextTable table, int width) => TableLayout.Render(table, width, (text, _) => text);
 
     private static IAnsiConsole Console(StringWriter text, int width)
