@@ -75,6 +75,9 @@ public sealed record NodeConfiguration
     /// </summary>
     public long OverdueAfter(long usual) => Math.Max(usual, Raft.ElectionTimeout);
 
+    /// <summary>Memory of a shard for the changes since earlier cuts. Beyond it, the next backup has all records of some groups.</summary>
+    public long MaxKeptCutBytes { get; init; } = 1L << 30;
+
     /// <summary>Size at which a shard submits its log batch before the end of the turn.</summary>
     public int MaxBatchBytes { get; init => field = Allowed.AtLeast(value, 1); } = 64 << 20;
 

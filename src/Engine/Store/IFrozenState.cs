@@ -34,8 +34,8 @@ public interface IFrozenState : IDisposable
 /// <summary>Keys of a state, each with the address of its record.</summary>
 public interface IFrozenKeys
 {
-    /// <summary>Number of keys in all spaces.</summary>
-    long Count { get; }
+    /// <summary>Returns the memory that these keys do not share with the present state. For the applying thread.</summary>
+    long MeasureUnsharedBytes();
 
     /// <summary>True if a space has a record with this key.</summary>
     bool Contains(Space space, ReadOnlySpan<byte> key);

@@ -21,7 +21,8 @@ internal sealed class MemoryFrozenState<T>(
 
     public IFrozenKeys Keys => this;
 
-    public long Count { get; } = records.Values.Sum(space => (long)space.Length);
+    /// <summary>Returns the memory of the copy, which has two references for each record.</summary>
+    public long MeasureUnsharedBytes() => records.Values.Sum(space => 2L * IntPtr.Size * space.Length);
 
     public bool Contains(Space space, ReadOnlySpan<byte> key)
     {

@@ -5,6 +5,7 @@ using RaftKv.Engine.State.Commands.Cuts;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
 using RaftKv.Engine.Store;
+using RaftKv.Tests.Unit.Transport;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Groups;
@@ -78,10 +79,26 @@ public sealed class CutKeeperTests : IDisposable
         var (first, second) = (Cut(), Cut());
         _node.Answer(new UpdateCutCommand(first, StaysOpen: false, KeptAs: 7, 0).Encode);
         Assert.Equal([second], Cuts.Open);
-        Assert.True(Cuts.KeptKeys > 0);
+        Assert.True(Cuts.KeptCount > 0);
         _node.Answer(new UpdateCutCommand(second, StaysOpen: false, 0, Forgotten: 7).Encode);
         Assert.Empty(Cuts.Open);
-        Assert.Equal(0, Cuts.KeptKeys);
+        Assert.Equal(0, Cuts.KeptCount);
+    }
+
+    [Theory]
+    [InlineData(1, 0)]
+    [InlineData(1 << 20, 1)]
+    public void Kept_keys_above_the_memory_limit_are_forgotten_with_a_warning(int limit, int kept)
+    {
+        var log = new LineLogger();
+        using var node = new ShardFixture(logger: log, maxKeptCutBytes: limit) { FeatureLevel = FeatureLevel.Current };
+        node.Run(1_000);
+        var cut = new CommandResult(node.Answer(into => CutCommand.Encode(into, 1, Hold))).Revision;
+        node.Answer(new UpdateCutCommand(cut, StaysOpen: false, KeptAs: 7, 0).Encode);
+        node.Write("x", "1");
+        node.Run(11_000);
+        Assert.Equal(kept, node.Replica.Machine.Cuts.KeptCount);
+        Assert.Equal(1 - kept, log.Lines.Count(line => line.Contains("can have all records of group 1", StringComparison.Ordinal)));
     }
 
     /// <summary>A group that this node has no replica for is read from any of the others.</summary>
@@ -113,14 +130,14 @@ public sealed class CutKeeperTests : IDisposable
         var (kept, _) = (Cut(), Cut());
         _node.Answer(new UpdateCutCommand(kept, StaysOpen: false, KeptAs: 7, 0).Encode);
         Assert.Single(Cuts.Open);
-        Assert.True(Cuts.KeptKeys > 0);
+        Assert.True(Cuts.KeptCount > 0);
         _node.Answer(into => CompareStatesCommand.Encode(into, default));
         var own = _node.Replica.Machine.StateMark;
         _node.Ask(into => CompareStatesCommand.Encode(into, own with { Hash = ~own.Hash }));
         _node.Run(5);
         Assert.Equal(StateRequest.Differs, _node.Replica.Halt?.StateRequest);
         Assert.Empty(Cuts.Open);
-        Assert.Equal(0, Cuts.KeptKeys);
+        Assert.Equal(0, Cuts.KeptCount);
     }
 
     private ulong Cut(ulong reader = 1)

@@ -36,7 +36,8 @@ internal sealed class ShardFixture : IShardHost, IClock, ITransport, IDisposable
     private long _now;
 
     public ShardFixture(
-        int members = 1, long quiesceAfter = 0, long retainedLogBytes = 64 << 20, long electionTimeout = 300_000_000, ILogger? logger = null)
+        int members = 1, long quiesceAfter = 0, long retainedLogBytes = 64 << 20, long electionTimeout = 300_000_000, ILogger? logger = null,
+        long maxKeptCutBytes = 1 << 30)
     {
         var configuration = new NodeConfiguration
         {
@@ -48,6 +49,7 @@ internal sealed class ShardFixture : IShardHost, IClock, ITransport, IDisposable
             Seed = 1,
             CheckpointBytes = 256 << 20,
             RetainedLogBytes = retainedLogBytes,
+            MaxKeptCutBytes = maxKeptCutBytes,
         };
         _log = WriteAheadLog.Open(new SimulatedFileSystem(), "/node/wal", new WalOptions { SegmentSize = 65536, FirstSegmentSize = 65536 },
             new WalIdentity(Guid.Empty, 1));

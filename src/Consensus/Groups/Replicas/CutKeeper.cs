@@ -1,3 +1,4 @@
+using Microsoft.Extensions.Logging;
 using RaftKv.Consensus.Raft;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Cuts;
@@ -11,7 +12,7 @@ namespace RaftKv.Consensus.Groups.Replicas;
 /// an open cut keeps the store's log from shrinking. Used by the shard's thread only.
 /// </summary>
 /// <remarks>Invariant: no cut stays open without its reader (CutKeeperTests).</remarks>
-internal sealed class CutKeeper(Replica replica, ReplicaContext context)
+internal sealed partial class CutKeeper(Replica replica, ReplicaContext context)
 {
     /// <summary>Nanoseconds after which a cut ends that its reader has not kept open. Less would end backups to a slow disk or link.</summary>
     public const long IdleTime = 120_000_000_000;
@@ -22,14 +23,15 @@ internal sealed class CutKeeper(Replica replica, ReplicaContext context)
     /// <summary>Nanoseconds between two checks of the open cuts.</summary>
     private const long CheckInterval = 1_000_000_000;
 
-    /// <summary>
-    /// Maximum number of keys that all groups of a shard keep of earlier cuts. Only keys that have changed since take memory, about 50 bytes
-    /// each. Beyond it the next cut has to return all records.
-    /// </summary>
-    private const long MaxKeptKeys = 16_000_000;
+    /// <summary>Nanoseconds between two measurements of the kept keys. They grow only with writes, so an idle group needs no turn for it.</summary>
+    private const long MeasureInterval = 10_000_000_000;
 
     // Time at which each open cut ends.
     private readonly Dictionary<ulong, long> _endsAt = [];
+
+    // Memory of the kept keys when they were last measured.
+    private long _keptBytes;
+    private long _nextMeasurement = long.MinValue;
 
     /// <summary>Monotonic time of the next <see cref="Tick"/>.</summary>
     public long NextDeadline { get; private set; } = long.MaxValue;
@@ -64,6 +66,8 @@ internal sealed class CutKeeper(Replica replica, ReplicaContext context)
     /// <summary>Ends the cuts that are not read, or all if the disk is nearly full.</summary>
     public void Tick(long now)
     {
+        if (now >= _nextMeasurement && Cuts.KeptCount > 0)
+            LimitKeptKeys();
         if (now < NextDeadline)
             return;
         foreach (var cut in Cuts.Open)
@@ -79,6 +83,7 @@ internal sealed class CutKeeper(Replica replica, ReplicaContext context)
     public void EndAll()
     {
         _endsAt.Clear();
+        _keptBytes = 0;
         Cuts.EndAll();
     }
 
@@ -101,10 +106,27 @@ internal sealed class CutKeeper(Replica replica, ReplicaContext context)
             Cuts.Keep(update.Index, update.KeptAs);
         if (update.Forgotten != 0)
             Cuts.Forget(update.Forgotten);
-        while (Cuts.KeptKeys > 0 && context.Replicas.Sum(r => r.Machine.Cuts.KeptKeys) > MaxKeptKeys)
-            Cuts.Forget(0);
+        _keptBytes = Cuts.MeasureKeptBytes();
         End(update.Index, CutEnd.Unknown);
     }
+
+    /// <summary>While the shard is above its limit, forgets the oldest cut of the group whose kept keys need the most memory.</summary>
+    private void LimitKeptKeys()
+    {
+        (_keptBytes, _nextMeasurement) = (Cuts.MeasureKeptBytes(), context.Now + MeasureInterval);
+        var limit = context.Configuration.MaxKeptCutBytes;
+        while (context.Replicas.Sum(r => r.Cuts._keptBytes) > limit)
+        {
+            var largest = context.Replicas.MaxBy(r => r.Cuts._keptBytes)!;
+            largest.Machine.Cuts.Forget(0);
+            largest.Cuts._keptBytes = largest.Machine.Cuts.MeasureKeptBytes();
+            LogChangesLost(context.Logger, limit >> 20, largest.Group);
+        }
+    }
+
+    [LoggerMessage(380, LogLevel.Warning, "the changes since earlier backups need more than {mebibytes} MiB of memory, so the archive's next backup "
+        + "can have all records of group {group}. If this repeats, shorten archiveInterval or give the node more memory")]
+    private static partial void LogChangesLost(ILogger logger, long mebibytes, uint group);
 
     private void Extend(ulong index)
     {

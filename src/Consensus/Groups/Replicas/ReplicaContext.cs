@@ -1,3 +1,4 @@
+using Microsoft.Extensions.Logging;
 using RaftKv.Consensus.Groups.Status;
 using RaftKv.Consensus.Groups.Turns;
 using RaftKv.Engine.State.Changes;
@@ -17,6 +18,8 @@ internal sealed class ReplicaContext : ShardContext
 
     /// <summary>State of the disks under the node.</summary>
     public required DiskHealth Health { get; init; }
+
+    public required ILogger Logger { get; init; }
 
     public required LeadershipLog Leadership { get; init; }
 

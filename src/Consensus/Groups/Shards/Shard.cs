@@ -93,6 +93,7 @@ internal sealed partial class Shard : IWalCompletion
             Replicas = replicas,
             Histories = new HistoryBudget(configuration.ChangeHistoryBytes / configuration.Shards),
             Health = health,
+            Logger = logger,
             Leadership = new LeadershipLog(configuration.Self, node => Context!.Members.NameOf(node), logger, clock.Now)
             {
                 ElectionTimeout = configuration.Raft.ElectionTimeout,

@@ -39,8 +39,8 @@ public sealed class GroupCuts
     /// <summary>Log indexes of the open cuts.</summary>
     public ICollection<ulong> Open => _open.Keys;
 
-    /// <summary>Keys that are kept of earlier cuts.</summary>
-    public long KeptKeys => _kept.Sum(k => k.Keys.Count);
+    /// <summary>Number of earlier cuts whose keys are kept.</summary>
+    public int KeptCount => _kept.Count;
 
     /// <summary>True if a cut can be resumed.</summary>
     internal bool AnyToResume => _toResume.Count > 0;
@@ -75,6 +75,9 @@ public sealed class GroupCuts
         if (_open.TryGetValue(index, out var cut))
             _kept = [.. _kept.Where(k => k.Id != id).TakeLast(MaxRemembered - 1), new KeptCut(id, cut)];
     }
+
+    /// <summary>Returns the memory that only the keys of earlier cuts need. Parts that several of them share count for each.</summary>
+    public long MeasureKeptBytes() => _kept.Sum(k => k.Keys.MeasureUnsharedBytes());
 
     /// <summary>Forgets the keys of an earlier cut.</summary>
     /// <param name="id">Number of the cut in the cluster; 0 for the oldest one.</param>

@@ -8,13 +8,14 @@ namespace RaftKv.Engine.Store.Faster;
 /// The state of a group at one moment: frozen key indexes, and the addresses of the records in the log. Compaction does not truncate the
 /// log while the state is open or being read.
 /// </summary>
+/// <param name="findPresent">Returns the index that a frozen one was taken from; null if its space was dropped since.</param>
 internal sealed class FasterFrozenState(
     AppliedPosition position, FasterStateStore store, long ticket, IReadOnlyList<FrozenSpace> spaces, Dictionary<Space, IndexNode> indexes,
-    Dictionary<Space, IndexNode> expiries)
+    Dictionary<Space, IndexNode> expiries, Func<Space, KeyIndex?> findPresent)
     : IFrozenState
 {
     private readonly Lock _gate = new();
-    private readonly FrozenIndexes _keys = new(indexes, spaces.Sum(s => s.Keys));
+    private readonly FrozenIndexes _keys = new(indexes, findPresent);
 
     // Number of records lists that are not disposed.
     private int _readers;
@@ -86,11 +87,11 @@ internal sealed class FasterFrozenState(
     }
 
     /// <summary>Frozen key indexes by space.</summary>
-    private sealed class FrozenIndexes(Dictionary<Space, IndexNode> indexes, long count) : IFrozenKeys
+    private sealed class FrozenIndexes(Dictionary<Space, IndexNode> indexes, Func<Space, KeyIndex?> findPresent) : IFrozenKeys
     {
         private static readonly IndexNode Empty = new IndexLeaf(0);
 
-        public long Count => count;
+        public long MeasureUnsharedBytes() => indexes.Sum(i => i.Value.FrozenBytes - (findPresent(i.Key)?.BytesSharedWith(i.Value) ?? 0));
 
         public bool Contains(Space space, ReadOnlySpan<byte> key) => KeyIndex.TryGet(RootOf(space), key, out _);
 

@@ -263,7 +263,7 @@ internal sealed class FasterGroupState : IGroupState, IDisposable
         return hash.Value;
     }
 
-    public IFrozenState Freeze() => _store.Freeze(Applied, Spaces);
+    public IFrozenState Freeze() => _store.Freeze(Applied, Spaces, GetSpace);
 
     public ISnapshotReader OpenSnapshot(int level = int.MaxValue) => _store.OpenSnapshot(Applied, level, Spaces);
 

@@ -444,15 +444,17 @@ public sealed class FasterStateStore : IStateStore
     }
 
     /// <summary>Returns the current state of some spaces, which never changes.</summary>
-    internal FasterFrozenState Freeze(AppliedPosition position, IEnumerable<StoreSpace> spaces)
+    internal FasterFrozenState Freeze(AppliedPosition position, IEnumerable<StoreSpace> spaces, Func<Space, StoreSpace?> findSpace)
     {
         ThrowIfFailed();
         using var slot = EpochSlot.Hold();
         _kv.Log.ShiftReadOnlyAddress(_kv.Log.TailAddress, wait: false);
         var found = spaces.Where(space => space.Keys.Count > 0).ToList();
+        var incarnations = found.ToDictionary(space => space.Name, space => space.Incarnation);
         return new FasterFrozenState(position, this, _tickets.Open(), [.. found.Select(s => new FrozenSpace(s.Name, s.Keys.Count, s.DataBytes))],
             found.ToDictionary(space => space.Name, space => space.Keys.FreezeRoot()),
-            found.Where(space => space.Expiries.Count > 0).ToDictionary(space => space.Name, space => space.Expiries.FreezeRoot()));
+            found.Where(space => space.Expiries.Count > 0).ToDictionary(space => space.Name, space => space.Expiries.FreezeRoot()),
+            name => findSpace(name) is { } present && present.Incarnation == incarnations[name] ? present.Keys : null);
     }
 
     /// <summary>Allows compaction to truncate the log below this snapshot. Any thread.</summary>

@@ -16,6 +16,9 @@ internal sealed class IndexInner : IndexNode
     /// <summary>Maximum number of children.</summary>
     public const int MaxChildren = 64;
 
+    /// <summary>Memory of a node with its three arrays.</summary>
+    private const int ObjectBytes = 1_700;
+
     private readonly ulong[] _heads = new ulong[MaxChildren];
     private int _common;
 
@@ -44,6 +47,8 @@ internal sealed class IndexInner : IndexNode
 
     /// <summary>Separator i is greater than all keys of child i and not greater than any key of child i + 1.</summary>
     public byte[]?[] Separators { get; } = new byte[]?[MaxChildren];
+
+    public override long FrozenBytes => field != 0 ? field : field = ObjectBytes + Children.Take(Count).Sum(child => child!.FrozenBytes);
 
     public override bool IsSparse => Count < MaxChildren / 4;
 

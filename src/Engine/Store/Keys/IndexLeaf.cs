@@ -20,6 +20,9 @@ internal sealed class IndexLeaf(int generation) : IndexNode(generation)
     private const int FirstSlab = 128;
     private const int Slot = 16;
 
+    /// <summary>Memory of a leaf without the content of its array.</summary>
+    private const int ObjectBytes = 88;
+
     /// <summary>Addresses are multiples of eight, so 46 bits are enough for all of FASTER's addresses.</summary>
     private const int AddressShift = 3;
 
@@ -46,6 +49,8 @@ internal sealed class IndexLeaf(int generation) : IndexNode(generation)
         get => Count;
         set => throw new InvariantViolationException("a leaf counts its keys itself");
     }
+
+    public override long FrozenBytes => ObjectBytes + _slab.Length;
 
     public override bool IsSparse => BytesOf(Count, _live) < MaxSlab / 4;
 

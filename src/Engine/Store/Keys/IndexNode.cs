@@ -26,6 +26,9 @@ internal abstract class IndexNode(int generation)
     /// <summary>Number of keys in the node and below it.</summary>
     public abstract long Keys { get; set; }
 
+    /// <summary>Approximate memory of the node and those below it. Only for frozen nodes, on the thread that uses the tree.</summary>
+    public abstract long FrozenBytes { get; }
+
     /// <summary>True if the node is small enough to try a merge.</summary>
     public abstract bool IsSparse { get; }
 

@@ -142,6 +142,9 @@ internal sealed class KeyIndex
         return _root;
     }
 
+    /// <summary>Returns the memory that a snapshot of this index still shares with it. Visits only changed nodes and their children.</summary>
+    public long BytesSharedWith(IndexNode snapshot) => BytesUpTo(_root, snapshot.Generation);
+
     /// <summary>Returns a cursor at the first key. It is valid until the next change.</summary>
     public Cursor First() => new(_root);
 
@@ -155,6 +158,17 @@ internal sealed class KeyIndex
     }
 
     private IndexNode MakeWritable(IndexNode node) => node.Generation == _generation ? node : node.Clone(_generation);
+
+    /// <summary>Returns the memory of the nodes up to a generation. No node is of a later generation than its parent.</summary>
+    private static long BytesUpTo(IndexNode node, int generation)
+    {
+        if (node.Generation <= generation)
+            return node.FrozenBytes;
+        var bytes = 0L;
+        for (var i = 0; node is IndexInner inner && i < inner.Count; i++)
+            bytes += BytesUpTo(inner.Children[i]!, generation);
+        return bytes;
+    }
 
     private static IndexLeaf LeafFor(IndexNode node, ReadOnlySpan<byte> key)
     {
