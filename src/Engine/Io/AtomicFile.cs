@@ -17,7 +17,9 @@ public static class AtomicFile
     /// <exception cref="IOException">The disk failed.</exception>
     public static byte[]? ReadDurable(IFileSystem files, string path, int maxBytes)
     {
-        if (!files.FileExists(path))
+        // FileExists is also false for a file whose metadata cannot be read. Its directory still lists it.
+        var directory = Path.GetDirectoryName(path)!;
+        if (!files.FileExists(path) && !(files.DirectoryExists(directory) && files.List(directory).Contains(Path.GetFileName(path))))
             return null;
         var content = ReadAll(files, path, maxBytes);
         // The rename may exist in the page cache only, if the writing process was killed before its last sync, or because that
@@ -30,7 +32,7 @@ public static class AtomicFile
         {
             // A full disk must not keep a node from starting. The rename is metadata, and journaling file systems do not report success
             // after a failed metadata write.
-            files.SyncDirectory(Path.GetDirectoryName(path)!);
+            files.SyncDirectory(directory);
         }
 
         return content;
@@ -57,6 +59,12 @@ public static class AtomicFile
     /// <exception cref="IOException">The disk failed. The file has its old or its new content.</exception>
     public static void Replace(IFileSystem files, string path, ReadOnlySpan<byte> content)
     {
+        if (files is RepairingFileSystem repairing)
+        {
+            repairing.Replace(path, content);
+            return;
+        }
+
         var temporary = path + TemporarySuffix;
         using (var file = files.Open(temporary, OpenMode.OpenOrCreate))
         {

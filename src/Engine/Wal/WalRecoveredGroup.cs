@@ -22,6 +22,9 @@ public sealed record WalRecoveredGroup
     /// <summary>Term of the entry at <see cref="StartIndex"/>.</summary>
     public ulong StartTerm { get; init; }
 
+    /// <summary>True if only a damaged frame had <see cref="StartTerm"/>. The log can take it from the group's checkpoint.</summary>
+    public bool IsStartTermLost { get; init; }
+
     /// <summary>Index of the last entry. Equal to <see cref="StartIndex"/> if the log is empty.</summary>
     public ulong LastIndex { get; init; }
 

@@ -1,7 +1,7 @@
 namespace RaftKv.Engine.Wal;
 
 /// <summary>Result of opening a log.</summary>
-public sealed class WalRecovery
+public sealed record WalRecovery
 {
     public required IReadOnlyDictionary<uint, WalRecoveredGroup> Groups { get; init; }
 
@@ -13,4 +13,7 @@ public sealed class WalRecovery
     /// begin behind their checkpoints.
     /// </summary>
     public string? LeftOutDamage { get; init; }
+
+    /// <summary>Describes damage that recovery has repaired without a loss, without a full stop; null if there was none.</summary>
+    public string? RepairedDamage { get; init; }
 }

@@ -166,6 +166,8 @@ internal sealed class DirectoryInspection
             if (log.Recovery.LeftOutDamage is { } damage)
                 _report.Findings.Add(new($"the write-ahead log is damaged: {damage}",
                     "check the disk and copy the directory, then start the node: it leaves out the damaged part, unless it needs these entries"));
+            if (log.Recovery.RepairedDamage is { } repaired)
+                _report.Findings.Add(new(repaired, "check the disk, then start the node: it writes the header again"));
             return log.Recovery.Groups;
         }
         catch (Exception e) when (e is WalDamagedException or WalForeignDataException)

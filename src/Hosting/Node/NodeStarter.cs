@@ -98,7 +98,7 @@ internal static class NodeStarter
         NodeEnvironment environment = null!;
         environment = new NodeEnvironment
         {
-            Files = files,
+            Files = new RepairingFileSystem(files),
             Locks = FileLocks.Instance,
             Clock = clock,
             Instruments = instruments,
@@ -246,7 +246,9 @@ internal static class NodeStarter
             own.FinalizeAlone();
             if (log.Recovery.LeftOutDamage is { } leftOut)
                 NodeLog.LogDamageLeftOut(loggers.CreateLogger<RaftKvNode>(), leftOut);
-            return new OpenNode(runtime, directory, own) { Peers = registry };
+            if (log.Recovery.RepairedDamage is { } repaired)
+                NodeLog.DamageRestored(loggers.CreateLogger<RaftKvNode>(), repaired);
+            return new OpenNode(runtime, directory, own) { Peers = registry, Files = files as RepairingFileSystem };
         }
         catch
         {
@@ -321,6 +323,7 @@ internal static class NodeStarter
         RetainedLogBytes = ShareOf(options.RetainedLogBytes, directory.Identity.Groups),
         ChangeHistoryBytes = options.ChangeHistoryBytes,
         MaxBatchBytes = (int)Fit(64 << 20),
+        MaxKeptCutBytes = MemoryBudget.Available / 4 / directory.Stores,
         // Two frames of the maximum length fit on every machine.
         MaxInboxBytes = Math.Max(2 * new TransportOptions { Listen = new IPEndPoint(IPAddress.Loopback, 0) }.MaxFrameBytes, Fit(256 << 20)),
         Seed = seed,

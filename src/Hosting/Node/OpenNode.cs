@@ -2,6 +2,7 @@ using RaftKv.Consensus.Groups.Node;
 using RaftKv.Consensus.Placement;
 using RaftKv.Consensus.Transport;
 using RaftKv.Consensus.Transport.Security;
+using RaftKv.Engine.Io;
 
 namespace RaftKv.Hosting.Node;
 
@@ -15,6 +16,9 @@ internal sealed record OpenNode(NodeRuntime Runtime, DataDirectory Directory, Ow
 
     /// <summary>The data directories of the peers.</summary>
     public IPeerRegistry? Peers { get; init; }
+
+    /// <summary>The file system of the data directory; null for a simulated node.</summary>
+    public RepairingFileSystem? Files { get; init; }
 
     /// <summary>Assigns partitions to groups. A change of the groups' weights replaces the object.</summary>
     public HashRing Ring

@@ -3,12 +3,14 @@ using Microsoft.Extensions.Logging;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Raft;
 using RaftKv.Engine;
+using RaftKv.Engine.Io;
 using RaftKv.Engine.Store;
+using RaftKv.Engine.Store.Faster;
 
 namespace RaftKv.Hosting.Node;
 
 /// <summary>
-/// Reads the log and the stores again from the disk, slowly and all the time, so that damage is found while other nodes still have the data.
+/// Reads all that a start needs again from the disk, slowly and all the time, so that damage is found while other nodes still have the data.
 /// </summary>
 /// <remarks>
 /// A damaged store ends the node as soon as the other nodes can do without it. The next start replaces the store (<see cref="DamagedStores"/>).
@@ -25,7 +27,7 @@ internal sealed class Scrubber(OpenNode open, long bytesPerSecond, ILogger logge
     /// <summary>Minimum pause after a pass.</summary>
     private static readonly TimeSpan ShortestPause = TimeSpan.FromSeconds(5);
 
-    /// <summary>The pause is this many times as long as the pass, so that little data is checked often and costs little.</summary>
+    /// <summary>The pause is this many times as long as the pass takes at the rate, so that little data is checked often.</summary>
     private const int PauseShare = 10;
 
     /// <summary>Time between two attempts to leave the data to the other nodes.</summary>
@@ -84,16 +86,21 @@ internal sealed class Scrubber(OpenNode open, long bytesPerSecond, ILogger logge
     {
         while (true)
         {
-            var start = Stopwatch.GetTimestamp();
             var pause = LongestPause;
             try
             {
                 Volatile.Write(ref _bytes, 0);
+                if (open.Files is { } files)
+                {
+                    RepairSmallFiles(files);
+                    CheckManifests(files);
+                }
+
                 await CheckLogAsync().ConfigureAwait(false);
                 await CheckStoresAsync().ConfigureAwait(false);
                 Volatile.Write(ref _completedAt, DateTimeOffset.UtcNow.ToUnixTimeSeconds());
                 if (DamagedLog + DamagedStores == 0)
-                    pause = PauseAfter(Stopwatch.GetElapsedTime(start));
+                    pause = PauseAfter(TimeSpan.FromSeconds((double)Bytes / bytesPerSecond));
             }
             catch (IOException e)
             {
@@ -109,15 +116,51 @@ internal sealed class Scrubber(OpenNode open, long bytesPerSecond, ILogger logge
     private static TimeSpan PauseAfter(TimeSpan pass) =>
         TimeSpan.FromTicks(Math.Clamp(pass.Ticks * PauseShare, ShortestPause.Ticks, LongestPause.Ticks));
 
+    private void RepairSmallFiles(RepairingFileSystem files)
+    {
+        try
+        {
+            foreach (var path in files.Repair())
+                NodeLog.DamageRestored(logger, $"{path} is damaged");
+        }
+        catch (DiskFullException e)
+        {
+            NodeLog.ScrubFailed(logger, e.Message);
+        }
+        catch (IOException e)
+        {
+            // A later sync of the directory would not report this failure again.
+            open.Runtime.Fail(e);
+        }
+    }
+
+    /// <summary>Requests a checkpoint of each store with a damaged manifest. It writes a new manifest from memory.</summary>
+    private void CheckManifests(RepairingFileSystem files)
+    {
+        foreach (var shard in open.Runtime.Shards)
+        {
+            var store = open.Directory.StorePath(shard.Number);
+            var manifests = files.List(store).Where(FasterStateStore.Format.IsOf).Select(name => Path.Combine(store, name));
+            foreach (var path in manifests.Where(path => files.IsDamaged(path)))
+            {
+                shard.Inbox.Post(shard.Checkpoints.Request);
+                if (_restored.Add(path))
+                    NodeLog.DamageRestored(logger, $"{path} is damaged");
+            }
+        }
+    }
+
     private async Task CheckLogAsync()
     {
         var damage = await FindDamageAsync(open.Runtime.RereadLog()).ConfigureAwait(false);
-        if (damage.Count > 0)
+        if (damage is [var first, ..])
         {
             await open.Runtime.CheckpointAsync(Timeout.InfiniteTimeSpan).WaitAsync(_stopping.Token).ConfigureAwait(false);
             for (var began = Stopwatch.GetTimestamp(); open.Runtime.IsLogDamaged && Stopwatch.GetElapsedTime(began) < MaxRepair;)
                 await Task.Delay(RetryInterval / 10, _stopping.Token).ConfigureAwait(false);
             damage = await FindDamageAsync(open.Runtime.RereadLog()).ConfigureAwait(false);
+            if (damage.Count == 0)
+                NodeLog.DamageRestored(logger, first);
         }
 
         Volatile.Write(ref _damagedLog, damage.Count);

@@ -95,18 +95,22 @@ public sealed class WalModel
     }
 
     /// <summary>Reads a log completely and returns its content as text.</summary>
-    public static string Describe(WriteAheadLog log)
+    /// <param name="log">The log.</param>
+    /// <param name="starts">Entries up to the starts of this model are left out. A log has them if its record of a start is damaged.</param>
+    public static string Describe(WriteAheadLog log, WalModel? starts = null)
     {
         ArgumentNullException.ThrowIfNull(log);
         var text = new StringBuilder();
         var entries = new List<WalEntry>();
         foreach (var group in log.Recovery.Groups.Values.OrderBy(g => g.Group))
         {
-            Head(text, group.Group, group.Term, group.Vote, group.Replica, group.StartIndex, group.StartTerm, group.LastIndex);
             entries.Clear();
             if (group.LastIndex > group.StartIndex)
                 log.Read(group.Group, group.StartIndex + 1, group.LastIndex, long.MaxValue, entries);
-            foreach (var entry in entries)
+            var start = Math.Max(group.StartIndex, starts?.Groups.GetValueOrDefault(group.Group)?.Start ?? 0);
+            var startTerm = start == group.StartIndex ? group.StartTerm : entries.Find(e => e.Index == start).Term;
+            Head(text, group.Group, group.Term, group.Vote, group.Replica, start, startTerm, group.LastIndex);
+            foreach (var entry in entries.Where(e => e.Index > start))
                 Entry(text, entry);
             CheckSummary(group, entries);
         }

@@ -55,6 +55,8 @@ public sealed class WalScript(SeededRandom random, int groups, int maxPayload)
                 Start(batch, model, group, last + (ulong)random.Between(1, 9), ++_term);
                 break;
             case < 97:
+                // As in Raft, index and term identify an entry for ever.
+                _term++;
                 batch.RemoveGroup(group);
                 model.RemoveGroup(group);
                 break;

@@ -48,11 +48,9 @@ public sealed class LogBitRot
                     // All entries of an opened log must be readable.
                     var log = WriteAheadLog.Open(life.Files, Directory, LogCrashes.Options(segment, seed), LogCrashes.Identity);
                     // With the saved groups, the log may begin behind the damage.
-                    var shorter = life.Model.WithLaterStartsOf(log);
-                    Assert.True(
-                        WalModel.Describe(log) == (shorter ?? life.Model).Describe(), $"RAFTKV_SEED={seed}: {what} changed what the log holds");
+                    var expected = Check(log, life.Model, random, $"RAFTKV_SEED={seed}: {what}");
                     harmless++;
-                    leftOut += shorter is null ? 0 : 1;
+                    leftOut += expected == life.Model ? 0 : 1;
                 }
                 catch (WalDamagedException)
                 {
@@ -64,6 +62,47 @@ public sealed class LogBitRot
         }
 
         Assert.True(found > 0 && harmless > 0 && leftOut > 0);
+    }
+
+    /// <summary>Damages headers and frames, then writes, compacts and starts again: the second start must have all that the first had.</summary>
+    [SeededProperty(200)]
+    public void A_log_opens_and_goes_on_after_damage_that_is_older_than_the_saved_groups(Seed seed)
+    {
+        var random = new SeededRandom(seed);
+        var options = LogCrashes.Options(16384, seed);
+        var life = new LogLife(new SimulatedFileSystem("/node"), random, options);
+        life.Run(random.Between(5, 60));
+        life.Log!.SaveGroups();
+        var old = life.Log.Index.Segments.Select(s => (s.Path, s.End)).ToList();
+        life.Run(random.Below(8));
+        life.Log.Write(new WalBatch());
+        for (var i = random.Between(1, 4); i > 0; i--)
+        {
+            var (path, end) = old[random.Below(old.Count)];
+            // The first frame shows that a segment with a damaged header belongs to the log.
+            var frames = (int)end - WalSegmentHeader.Size - WalFrameHeader.Size;
+            var at = frames <= 0 || random.Chance(200) ? random.Below(WalSegmentHeader.Format.HeaderBytes) : end - 1 - random.Below(frames);
+            if (life.Files.FileExists(path))
+                life.Files.FlipBit(path, (at * 8) + random.Below(8));
+        }
+
+        var log = WriteAheadLog.Open(life.Files, Directory, options, LogCrashes.Identity);
+        var model = Check(log, life.Model, random, "the damage");
+        var batch = new WalBatch();
+        foreach (var (number, group) in model.Groups)
+        {
+            batch.AppendEntry(number, group.Last + 1, uint.MaxValue, 0, 0, []);
+            model.AppendEntry(number, new WalEntry(group.Last + 1, uint.MaxValue, 0, 0, default));
+        }
+
+        log.Write(batch);
+        for (var i = random.Below(4); i > 0 && log.CollectCopies() is { } copies; i--)
+            log.Write(copies);
+        if (random.Chance(500))
+            log.SaveGroups();
+        LiveRecordCheck.Check(log);
+        var again = WriteAheadLog.Open(life.Files.Crash(seed), Directory, options, LogCrashes.Identity);
+        Assert.Equal(model.Describe(), WalModel.Describe(again, model));
     }
 
     [SeededProperty(60)]
@@ -116,13 +155,33 @@ public sealed class LogBitRot
         }
     }
 
+    /// <summary>Gives the log some checkpoints and compares it with the model. Returns the model without the entries that were left out.</summary>
+    private static WalModel Check(WriteAheadLog log, WalModel model, SeededRandom random, string what)
+    {
+        foreach (var lost in log.Recovery.Groups.Values.Where(g => g.IsStartTermLost))
+        {
+            var group = model.Groups[lost.Group];
+            var (index, term) = group.Entries.TryGetValue(lost.StartIndex, out var entry) && random.Chance(500)
+                ? (entry.Index, entry.Term) : (group.Start, group.StartTerm);
+            Assert.Equal(index == lost.StartIndex ? index : lost.StartIndex + 1, log.ResolveStart(lost.Group, index, term).StartIndex);
+        }
+
+        LiveRecordCheck.Check(log);
+        var isLeftOut = log.Recovery.LeftOutDamage is not null;
+        var expected = isLeftOut ? model.WithLaterStartsOf(log) ?? model : model;
+        var (found, wanted) = (WalModel.Describe(log, isLeftOut ? expected : null), expected.Describe());
+        Assert.True(found == wanted, $"after {what} ({log.Recovery.LeftOutDamage}), the log holds\n{found}\nbut should hold\n{wanted}");
+        Assert.All(model.Groups, g => Assert.Equal(g.Value.Last, log.Recovery.Groups[g.Key].LastIndex));
+        return expected;
+    }
+
     private static Action Rot(SimulatedFileSystem files, SeededRandom random, out string what)
     {
         // A start deletes the kept files without reading them.
         var names = files.List(Directory).Where(name => !WalSegmentHeader.IsKeptName(name)).ToList();
         var path = Path.Combine(Directory, names[random.Below(names.Count)]);
         var before = files.ReadAll(path);
-        var at = random.Chance(300) ? random.Below(4096) : random.Below(before.Length);
+        var at = random.Chance(300) ? random.Below(random.Chance(500) ? WalSegmentHeader.UsedBytes : 4096) : random.Below(before.Length);
         switch (random.Below(3))
         {
             case 0:

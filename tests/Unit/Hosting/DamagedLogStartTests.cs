@@ -41,6 +41,31 @@ public sealed class DamagedLogStartTests
         Assert.Contains(log.Lines, line => line.StartsWith($"Warning: {finding.Problem}", StringComparison.Ordinal));
     }
 
+    [Fact]
+    public async Task A_node_starts_if_the_first_entry_behind_the_damage_continues_its_checkpoint()
+    {
+        await using var cluster = new TestCluster(1, options => options.ManualUpgrade = true);
+        await cluster.StartAllAsync();
+        await cluster[0].DefaultTenant.PutAsync("a", "1");
+        await cluster.StopAsync(0);
+        var identity = NodeStarter.WalIdentityOf(DataDirectory.Identify(_files, cluster.DirectoryOf(0))!);
+        using (var log = WriteAheadLog.Open(_files, Path.Combine(cluster.DirectoryOf(0), "wal"), new WalOptions(), identity))
+        {
+            // A run that began a term, and was killed before a checkpoint.
+            var (batch, group, segment) = (new WalBatch(), log.Recovery.Groups[1], log.Index.Segments[^1]);
+            var frame = segment.End;
+            log.Write(batch);
+            batch.SetHardState(1, group.Term + 1, group.Vote, group.Replica);
+            batch.AppendEntry(1, group.LastIndex + 1, group.Term + 1, (byte)RaftKv.Consensus.Raft.EntryKind.NoOp, 0, []);
+            log.Write(batch);
+            log.SaveGroups();
+            segment.File.Write(frame, "damage"u8);
+        }
+
+        await cluster.StartAsync(0);
+        Assert.Equal("1", (await cluster[0].DefaultTenant.GetAsync("a"))?.Text);
+    }
+
     /// <summary>The group would wait for its state forever, and the first write would drop the segments with its entries.</summary>
     [Fact]
     public async Task A_start_is_refused_if_it_leaves_out_entries_of_a_group_without_another_replica()
@@ -72,8 +97,7 @@ public sealed class DamagedLogStartTests
 
         var refusal = await Assert.ThrowsAsync<RaftKvStartException>(() => SurvivorRecovery.Open(directory).RunAsync(CancellationToken.None));
         Assert.Equal(before, DataDirectory.Identify(_files, directory)!.Cluster);
-        // All entries before the damage are left out, and each group can have got one after the last checkpoint.
-        Assert.Matches("^node n1 has lost entries of group [012] that its store does not contain", refusal.Message);
+        Assert.Matches("^node n1 has lost entries of group 1 that its store does not contain", refusal.Message);
     }
 
     /// <summary>Adds a frame to the log of a stopped node, saves the groups, and changes a byte of that frame.</summary>

@@ -132,6 +132,30 @@ public sealed class DamagedStoreTests
         Assert.Equal(Keys, await CountAsync(node));
     }
 
+    [Fact]
+    public async Task A_running_node_repairs_the_small_files_that_its_next_start_needs()
+    {
+        await using var cluster = new TestCluster(1, o => (o.Shards, o.ScrubRate, o.ManualUpgrade) = (1, 0, true));
+        await cluster.StartAllAsync();
+        await cluster[0].DefaultTenant.PutAsync("a", "1");
+        await cluster[0].Runtime.CheckpointAsync(Patience);
+        var directory = cluster.DirectoryOf(0);
+        var manifests = Manifests();
+        foreach (var name in (string[])["identity", "members", "starts", .. manifests])
+            await File.WriteAllBytesAsync(Path.Combine(directory, name), new byte[100]);
+        await using (var scrubber = new Scrubber(cluster[0].Running.Open, 1L << 40, Microsoft.Extensions.Logging.Abstractions.NullLogger.Instance))
+        {
+            scrubber.Start();
+            Assert.True(SpinWait.SpinUntil(() => scrubber.CompletedAt > 0 && Manifests().Except(manifests).Any(), Patience));
+        }
+
+        await cluster.StopAsync(0);
+        await cluster.StartAsync(0);
+        Assert.Equal("1", (await cluster[0].DefaultTenant.GetAsync("a"))?.Text);
+
+        string[] Manifests() => Directory.GetFiles(Path.Combine(directory, "store-0"), "manifest-*");
+    }
+
     private static async Task FillAsync(TestCluster cluster)
     {
         for (var i = 0; i < Keys; i++)

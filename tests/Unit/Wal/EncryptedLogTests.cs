@@ -127,3 +127,9 @@ public sealed class EncryptedKilledLogTests : KilledLogTests
 {
     protected override KeyRing? Keys => TestKeys.Ring;
 }
+
+/// <summary>Damaged headers of encrypted segments.</summary>
+public sealed class EncryptedSegmentHeaderTests : SegmentHeaderTests
+{
+    protected override KeyRing? Keys => TestKeys.Ring;
+}

@@ -165,7 +165,7 @@ public class LogDamageTests : WalFixture
     [InlineData(1)]
     [InlineData(2)]
     [InlineData(3)]
-    public void A_start_goes_on_without_the_frames_up_to_damage_before_the_groups_were_saved(int damaged)
+    public void A_start_goes_on_without_a_frame_that_was_damaged_before_the_groups_were_saved(int damaged)
     {
         var log = Open();
         log.Write(HardState(1, 5, 2));
@@ -191,7 +191,7 @@ public class LogDamageTests : WalFixture
 
         void Check(WriteAheadLog log)
         {
-            var (one, two) = (log.Recovery.Groups[1], log.Recovery.Groups[2]);
+            var (one, two) = (log.ResolveStart(1, 0, 0), log.Recovery.Groups[2]);
             Assert.Equal((5UL, 2UL, 3UL), (one.Term, one.Vote, one.Replica));
             Assert.Equal((7UL, 3UL), (two.Term, two.Vote));
             Assert.InRange(one.StartIndex, 0UL, 5UL);
@@ -225,7 +225,7 @@ public class LogDamageTests : WalFixture
         log.Write(Entries(1, 4, 5, term: 7));
         log.Seal();
         Files.FlipBit(SegmentPath(1), (FirstFrame + WalFrameHeader.Size + 3) * 8);
-        var group = Open().Recovery.Groups[1];
+        var group = Open().ResolveStart(1, 0, 0);
         Assert.Equal((4UL, 7UL, 5UL), (group.StartIndex, group.StartTerm, group.LastIndex));
     }
 
@@ -241,8 +241,59 @@ public class LogDamageTests : WalFixture
         log.Seal();
         Files.FlipBit(SegmentPath(2), (FirstFrame + WalFrameHeader.Size + 3) * 8);
         var groups = Open().Recovery.Groups;
-        Assert.Equal((6UL, 5UL, 6UL), (groups[1].StartIndex, groups[1].StartTerm, groups[1].LastIndex));
+        Assert.Equal((0UL, 0UL, 6UL), (groups[1].StartIndex, groups[1].StartTerm, groups[1].LastIndex));
         Assert.Equal(8UL, groups[2].LastIndex);
+    }
+
+    [Theory]
+    [InlineData(12, 5, 12, 5)]
+    [InlineData(11, 5, 13, 6)]
+    [InlineData(13, 6, 13, 6)]
+    // A snapshot has replaced the log.
+    [InlineData(12, 7, 13, 6)]
+    public void The_first_entry_behind_damage_stays_if_it_continues_the_checkpoint(ulong index, ulong term, ulong start, ulong startTerm)
+    {
+        var log = Open();
+        log.Write(Entries(1, 1, 12, term: 5));
+        log.Write(Entries(1, 13, 13, term: 6));
+        log.SaveGroups();
+        Files.FlipBit(SegmentPath(1), (FirstFrame + WalFrameHeader.Size + 3) * 8);
+        log = Open();
+        Check(log.ResolveStart(1, index, term));
+        log.Write(HardState(1, 7, 1));
+        Check(Open().Recovery.Groups[1]);
+
+        void Check(WalRecoveredGroup g) => Assert.Equal((start, startTerm, 13UL, false), (g.StartIndex, g.StartTerm, g.LastIndex, g.IsStartTermLost));
+    }
+
+    /// <summary>The shard of a quiet group takes no checkpoints. Each start begins a term, and saves the groups again.</summary>
+    [Fact]
+    public void Entries_before_damage_to_another_group_stay_at_every_start()
+    {
+        var log = Open();
+        log.Write(Entries(1, 1, 2, term: 5));
+        log.Write(Entries(2, 1, 2, term: 5));
+        log.Seal();
+        Files.FlipBit(SegmentPath(1), (FirstFrame + 512 + WalFrameHeader.Size + 3) * 8);
+        for (ulong last = 2; last < 5; last++)
+        {
+            log.SaveGroups();
+            log = Open();
+            Assert.Equal((int)last, Read(log, 1, 1, last).Count);
+            log.Write(Entries(1, last + 1, last + 1, term: last + 4));
+        }
+    }
+
+    [Fact]
+    public void An_entry_that_a_damaged_frame_has_replaced_does_not_return()
+    {
+        var log = Open();
+        log.Write(Entries(1, 1, 2, term: 5));
+        log.Write(Entries(1, 2, 2, term: 6));
+        log.Write(Entries(1, 3, 3, term: 6));
+        log.SaveGroups();
+        Files.FlipBit(SegmentPath(1), (FirstFrame + 512 + WalFrameHeader.Size + 3) * 8);
+        Assert.Equal(3UL, Open().ResolveStart(1, 1, 5).StartIndex);
     }
 
     [Fact]

@@ -20,6 +20,20 @@ public sealed class RereadTests : WalFixture
     }
 
     [Fact]
+    public void A_pass_ends_although_the_log_grows_faster_than_it_is_read()
+    {
+        var log = Open();
+        log.Write(Entries(1, 1, 1));
+        var last = 1UL;
+        foreach (var part in log.Reread())
+        {
+            Assert.Null(part.Damage);
+            Assert.InRange(++last, 2UL, 10UL);
+            log.Write(Entries(1, last, last, size: 12_000));
+        }
+    }
+
+    [Fact]
     public void A_segment_that_leaves_the_log_meanwhile_is_skipped()
     {
         var log = Open();

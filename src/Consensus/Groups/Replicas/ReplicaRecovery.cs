@@ -35,6 +35,8 @@ internal static class ReplicaRecovery
             throw new InvalidDataException($"the store holds group {group} up to entry {applied.Index}, and the log has no entry of it: "
                 + "the log was lost, so this node must not continue under its identity");
         var recovered = known ?? new WalRecoveredGroup { Group = group };
+        if (recovered.IsStartTermLost)
+            recovered = log.ResolveStart(group, applied.Index, applied.Term);
         var isOnlyVoter = context.Configuration.IsOnlyVoter;
         var isStateLost = applied.Index < recovered.StartIndex;
         if (isStateLost && (isOnlyVoter || context.Members.Members.Count == 1))

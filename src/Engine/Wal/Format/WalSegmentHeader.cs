@@ -21,6 +21,12 @@ internal static class WalSegmentHeader
         HeaderBytes = KeyOffset, KeyOffset = KeyOffset,
     };
 
+    /// <summary>Bytes at the start of the header that have a meaning.</summary>
+    public const int UsedBytes = KeyChecksumOffset + sizeof(uint);
+
+    /// <summary>Bytes of a spare segment whose damage can refuse a start: the header and the page of the first frame.</summary>
+    public const int SpareBytes = 2 * Size;
+
     private const uint Plain = 1, Encrypted = 2;
     private const int ChecksumOffset = 48;
     private const int KeyOffset = ChecksumOffset + sizeof(uint);
@@ -54,12 +60,12 @@ internal static class WalSegmentHeader
         return name.Length == 24 && ulong.TryParse(name.AsSpan(4, 16), NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out number);
     }
 
-    /// <summary>True if a file has the header of an encrypted segment.</summary>
+    /// <summary>True if a file has the intact header of an encrypted segment.</summary>
     public static bool IsEncrypted(IFileSystem files, string path)
     {
         using var file = files.OpenForReading(path);
-        Span<byte> head = stackalloc byte[FileFormat.HeadBytes];
-        return file.Read(0, head) == head.Length && head.SequenceEqual(Format.Head(Encrypted));
+        Span<byte> head = stackalloc byte[KeyOffset];
+        return FileFormat.TryRead(file, 0, head) && Format.IsWhole(head) && head.StartsWith(Format.Head(Encrypted));
     }
 
     /// <summary>
@@ -115,8 +121,23 @@ internal static class WalSegmentHeader
             return false;
         if (keys is null)
             return true;
-        if (BinaryPrimitives.ReadUInt32LittleEndian(source[KeyChecksumOffset..]) == Crc32C.Compute(source[KeyOffset..KeyChecksumOffset]))
+        if (HasKey(source))
             cipher = keys.OpenCipher(source[KeyOffset..]);
         return cipher is not null;
     }
+
+    /// <summary>True if the checksums of a header are right, whichever segment it belongs to.</summary>
+    public static bool IsWhole(ReadOnlySpan<byte> source, KeyRing? keys) => Format.IsWhole(source[..KeyOffset]) && (keys is null || HasKey(source));
+
+    /// <summary>Copies the key of a damaged header to a new one, and returns its cipher. Null if the key is damaged too.</summary>
+    public static FileCipher? CopyKey(ReadOnlySpan<byte> damaged, Span<byte> target, KeyRing keys)
+    {
+        if (!HasKey(damaged) || keys.OpenCipher(damaged[KeyOffset..]) is not { } cipher)
+            return null;
+        damaged[KeyOffset..UsedBytes].CopyTo(target[KeyOffset..]);
+        return cipher;
+    }
+
+    private static bool HasKey(ReadOnlySpan<byte> source) =>
+        BinaryPrimitives.ReadUInt32LittleEndian(source[KeyChecksumOffset..]) == Crc32C.Compute(source[KeyOffset..KeyChecksumOffset]);
 }

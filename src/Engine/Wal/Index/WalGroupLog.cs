@@ -22,6 +22,9 @@ internal sealed class WalGroupLog(uint group)
 
     public ulong StartTerm { get; set; }
 
+    /// <summary>True if only a damaged frame had <see cref="StartTerm"/>. It is false before the log writes again.</summary>
+    public bool IsStartTermLost { get; set; }
+
     /// <summary>Segment of the latest start record; 0 for none.</summary>
     public ulong StartSegment { get; set; }
 

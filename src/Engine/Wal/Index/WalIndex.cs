@@ -109,25 +109,30 @@ internal sealed class WalIndex
     /// <summary>Discards the groups that were staged for a frame.</summary>
     public void ClearStaged() => _staged.Clear();
 
-    /// <summary>
-    /// Completes a group of which recovery has read only the latest records. The others are damaged.
-    /// </summary>
-    /// <param name="hardState">The group's hard state.</param>
-    /// <param name="last">Index and term of the group's last entry.</param>
-    /// <param name="segment">Counts the restored records until they are written again.</param>
-    public void Restore(in WalRecord hardState, in WalRecord last, WalSegment segment)
+    /// <summary>Removes and returns all groups. For recovery, when it meets damaged frames that may have changed any of them.</summary>
+    public Dictionary<uint, WalGroupLog> RemoveGroups()
     {
-        Apply(hardState, segment, 0);
-        var group = _groups[hardState.Group];
-        // First entry behind which none is missing.
-        var first = last.Index + 1;
-        while (group.Entries.Contains(first - 1) && !group.Entries[first - 1].IsHole)
-            first--;
-        if (first <= group.Start + 1)
-            return;
-        // The term before that entry may be unknown, so the log begins behind it.
-        Apply(first > last.Index ? last with { Type = WalRecordType.Reset }
-            : last with { Type = WalRecordType.Start, Index = first, Term = group.Entries[first].Term }, segment, 0);
+        var removed = new Dictionary<uint, WalGroupLog>(_groups);
+        _groups.Clear();
+        _segments.ForEach(segment => segment.LiveRecords = segment.LiveBytes = 0);
+        LiveBytes = 0;
+        return removed;
+    }
+
+    /// <summary>Adds a missing entry that recovery has found before damaged frames.</summary>
+    public void AddRecoveredEntry(WalGroupLog group, ulong index, in WalEntryLocation location)
+    {
+        group.Entries.Set(index, location);
+        group.OldestSegment = Math.Min(group.OldestSegment, location.Segment);
+        CountLive(GetSegment(location.Segment), location.Size);
+    }
+
+    /// <summary>Lets a group begin behind a damaged entry. The last segment counts the start until it is written.</summary>
+    /// <param name="term">Term of that entry; null if it is unknown.</param>
+    public void SetRecoveredStart(WalGroupLog group, ulong index, ulong? term)
+    {
+        Apply(new WalRecord(WalRecordType.Start, 0, group.Group, index, term ?? 0, 0, 0), _segments[^1], 0);
+        group.IsStartTermLost = term is null;
     }
 
     /// <summary>
@@ -168,8 +173,8 @@ internal sealed class WalIndex
 
         switch (record.Type)
         {
-            // The start of a log never moves back, except that recovery may have left out entries (Restore). Later records can concern these:
-            // they are replaced, or a checkpoint or compaction has kept them.
+            // The start of a log never moves back, except after a recovery that could not read a later start. That frame may be readable
+            // again, and the records behind it can concern earlier entries.
             case WalRecordType.Entry when record.Index <= group.Start:
                 Apply(record with { Type = WalRecordType.Reset }, segment, offset);
                 break;

@@ -29,6 +29,9 @@ internal sealed class WalSegment(ulong number, string path, IFile file, long siz
     /// <summary>Encrypts the frames; null for a plain segment.</summary>
     public FileCipher? Cipher { get; set; }
 
+    /// <summary>The header as the file must have it; empty if it was lost with the segment's key.</summary>
+    public byte[] Header { get; set; } = [];
+
     /// <summary>Offset of the next frame.</summary>
     public long End { get; set; } = WalSegmentHeader.Size;
 

@@ -41,6 +41,7 @@ public sealed class WriteAheadLog : IDisposable
     private readonly long _compactAbove;
     private readonly WalBatch _empty = new();
     private readonly List<WalSegment> _removed = [];
+    private readonly List<(uint Group, ulong Index)> _entriesToRestore;
 
     private WalSegment _current;
     private ulong _sequence;
@@ -65,7 +66,7 @@ public sealed class WriteAheadLog : IDisposable
         _index = replay.Index;
         _allocator = allocator;
         _index.Sequence = _sequence = replay.LastSequence;
-        _mustRestore = replay.HasLeftOut;
+        (_mustRestore, _entriesToRestore) = (replay.Salvage is not null, replay.Salvage?.EntriesToCopy ?? []);
         if (_index.Segments.Count == 0)
             _index.AddSegment(_allocator.TakeSegment(0, mayUseReserve: true));
         _current = _index.Segments[^1];
@@ -78,7 +79,7 @@ public sealed class WriteAheadLog : IDisposable
     }
 
     /// <summary>The groups that <see cref="Open"/> found.</summary>
-    public WalRecovery Recovery { get; }
+    public WalRecovery Recovery { get; private set; }
 
     /// <summary>True if <see cref="Compact"/> has work. For the writing thread.</summary>
     public bool NeedsCompaction => !_mustRestore && _compactor.IsNeeded(IsDiskTight);
@@ -188,8 +189,32 @@ public sealed class WriteAheadLog : IDisposable
     /// <exception cref="IOException">The disk failed.</exception>
     public void Read(uint group, ulong first, ulong last, long maxBytes, List<WalEntry> into) => _reader.Read(group, first, last, maxBytes, into);
 
-    /// <summary>Reads all durable frames again from the disk, part by part, to find damage. Any thread.</summary>
-    public IEnumerable<RereadPart> Reread() => new WalRereader(_index).Read();
+    /// <summary>Reads headers and durable frames again from the disk, part by part, to find damage. Any thread.</summary>
+    public IEnumerable<RereadPart> Reread() => new WalRereader(_index, _allocator.GetReady, _allocator.TryRequestRepair).Read();
+
+    /// <summary>
+    /// Completes and returns a group with <see cref="WalRecoveredGroup.IsStartTermLost"/>. If the group's checkpoint ends right before its first
+    /// entry, the checkpoint supplies the term. Otherwise that entry becomes the start, as it does at the first write without this call.
+    /// </summary>
+    public WalRecoveredGroup ResolveStart(uint group, ulong checkpointIndex, ulong checkpointTerm)
+    {
+        lock (_index.Gate)
+        {
+            if (_index.TryGet(group, out var log) && log.IsStartTermLost)
+            {
+                var firstTerm = log.Entries[log.Start + 1].Term;
+                // A checkpoint with a later term is a snapshot that has replaced these entries.
+                if (checkpointIndex == log.Start && checkpointTerm <= firstTerm)
+                    _index.SetRecoveredStart(log, log.Start, checkpointTerm);
+                else
+                    _index.SetRecoveredStart(log, log.Start + 1, firstTerm);
+                var groups = new Dictionary<uint, WalRecoveredGroup>(Recovery.Groups) { [group] = WalRecoveryReport.Describe(log) };
+                Recovery = Recovery with { Groups = groups };
+            }
+
+            return Recovery.Groups[group];
+        }
+    }
 
     /// <summary>
     /// Makes batches durable with one frame and returns their number, at least one. A frame ends at the end of its segment or at
@@ -397,8 +422,18 @@ public sealed class WriteAheadLog : IDisposable
     /// </summary>
     private void RestoreGroups()
     {
+        foreach (var group in Recovery.Groups.Keys)
+            ResolveStart(group, 0, 0);
         var groups = new WalBatch();
         WalGroupsFile.Describe(_index, starts: true, groups);
+        foreach (var (group, index) in _entriesToRestore.Where(e => e.Index > Recovery.Groups[e.Group].StartIndex))
+        {
+            var read = new List<WalEntry>();
+            Read(group, index, index, long.MaxValue, read);
+            var (_, term, kind, timestamp, payload) = read[0];
+            groups.AppendCopy(new WalRecord(WalRecordType.Entry, kind, group, index, term, timestamp, payload.Length), payload.Span);
+        }
+
         _mustRestore = false;
         try
         {

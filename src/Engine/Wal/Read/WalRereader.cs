@@ -5,9 +5,14 @@ using RaftKv.Engine.Wal.Index;
 
 namespace RaftKv.Engine.Wal.Read;
 
-/// <summary>Reads all durable frames again from the disk, on any thread, also during writes.</summary>
-/// <remarks>Invariant: a segment is pinned while it is read, so it is not reused (RereadTests).</remarks>
-internal sealed class WalRereader(WalIndex index)
+/// <summary>Reads the headers of all segments and all durable frames again from the disk, on any thread, also during writes.</summary>
+/// <remarks>
+/// Invariant: a segment is pinned while it is read, so it is not reused (RereadTests).
+/// Invariant: a pass ends where the log ended at its beginning, however fast the log grows (RereadTests).
+/// </remarks>
+/// <param name="getSpares">Returns the spare segments.</param>
+/// <param name="tryRepairSpare">Requests the repair of a spare segment; false if it has become a part of the log.</param>
+internal sealed class WalRereader(WalIndex index, Func<WalSegment[]> getSpares, Func<WalSegment, bool> tryRepairSpare)
 {
     /// <summary>About as many bytes are read for each part.</summary>
     private const int PartBytes = 1 << 20;
@@ -15,56 +20,80 @@ internal sealed class WalRereader(WalIndex index)
     /// <summary>Reads one part after the other. Segments that leave the log meanwhile are skipped.</summary>
     public IEnumerable<RereadPart> Read()
     {
-        for (ulong next = 0; Pin(next) is { } segment;)
+        List<(WalSegment Segment, long End)> segments;
+        lock (index.Gate)
+            segments = [.. index.Segments.Select(s => (s, s.End))];
+        foreach (var (segment, end) in segments)
         {
-            var offset = (long)WalSegmentHeader.Size;
-            next = segment.Number + 1;
-            for (var pinned = segment; pinned is not null;)
+            for (var offset = 0L; offset < end && TryPin(segment);)
             {
                 RereadPart part;
-                bool isDone;
                 try
                 {
-                    part = ReadPart(pinned, ref offset);
-                    isDone = offset >= pinned.End;
+                    part = offset == 0 ? ReadHeader(segment, WalSegmentHeader.Size) : ReadFrames(segment, offset, end);
                 }
                 finally
                 {
-                    lock (index.Gate)
-                        pinned.Pins--;
+                    Unpin(segment);
                 }
 
+                offset += part.Bytes;
                 if (part.Damage is not null)
-                    index.AddDamage(pinned);
+                    index.AddDamage(segment);
                 yield return part;
-                // The reader pauses between two parts, and the segment may be dropped meanwhile.
-                pinned = isDone ? null : Pin(segment.Number);
-                if (pinned?.Number != segment.Number && pinned is not null)
-                {
-                    lock (index.Gate)
-                        pinned.Pins--;
-                    pinned = null;
-                }
             }
+        }
+
+        foreach (var spare in getSpares().Where(TryPin))
+        {
+            RereadPart part;
+            try
+            {
+                part = ReadHeader(spare, (int)Math.Min(spare.Size, WalSegmentHeader.SpareBytes));
+            }
+            finally
+            {
+                Unpin(spare);
+            }
+
+            if (part.Damage is null || tryRepairSpare(spare))
+                yield return part with { IsRestored = true };
         }
     }
 
-    /// <summary>Pins and returns the first segment from a number on; null if there is none.</summary>
-    private WalSegment? Pin(ulong from)
+    /// <summary>Pins a segment. False if it has left the log.</summary>
+    private bool TryPin(WalSegment segment)
     {
         lock (index.Gate)
         {
-            var segment = index.Segments.FirstOrDefault(s => s.Number >= from);
-            if (segment is not null)
-                segment.Pins++;
-            return segment;
+            if (segment.Number < index.Segments[0].Number)
+                return false;
+            segment.Pins++;
+            return true;
         }
     }
 
-    /// <summary>Reads frames until the part is long enough. Behind a damaged frame, it continues with the next intact header.</summary>
-    private static RereadPart ReadPart(WalSegment segment, ref long offset)
+    private void Unpin(WalSegment segment)
     {
-        var (from, end) = (offset, segment.End);
+        lock (index.Gate)
+            segment.Pins--;
+    }
+
+    /// <summary>Reads the header, and zeros up to a length. A start can do without the header of a plain segment.</summary>
+    private static RereadPart ReadHeader(WalSegment segment, int length)
+    {
+        using var reader = new ReadAhead(segment.File, 0, length);
+        var bytes = new byte[length];
+        var isIntact = reader.TryRead(0, bytes)
+            && segment.Header.AsSpan().StartsWith(bytes.AsSpan(0, WalSegmentHeader.UsedBytes))
+            && !bytes.AsSpan(WalSegmentHeader.Size).ContainsAnyExcept((byte)0);
+        return new RereadPart(length, isIntact ? null : $"the header of {segment.Path} is damaged") { IsRestored = segment.Cipher is null };
+    }
+
+    /// <summary>Reads frames until the part is long enough. Behind a damaged frame, it continues with the next intact header.</summary>
+    private static RereadPart ReadFrames(WalSegment segment, long from, long end)
+    {
+        var offset = from;
         using var reader = new ReadAhead(segment.File, from, (int)Math.Clamp(end - from, 0, PartBytes));
         string? damage = null;
         Span<byte> head = stackalloc byte[WalFrameHeader.Size];

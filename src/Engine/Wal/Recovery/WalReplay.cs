@@ -1,4 +1,3 @@
-using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Io;
 using RaftKv.Engine.Wal.Format;
 using RaftKv.Engine.Wal.Index;
@@ -13,7 +12,7 @@ namespace RaftKv.Engine.Wal.Recovery;
 /// 1. An intact frame with a higher sequence number exists behind it: the missing frame was durable. Damage.
 /// 2. The bytes in its place cannot come from a torn write (<see cref="WalScanner.IsCertainlyDamaged"/>): damage.
 /// 3. Otherwise it was the last write, and it was never acknowledged: it is overwritten with zeros.
-/// Damage is refused, unless <see cref="WalGroupsFile"/> is later than the last damaged frame. The log then begins behind that frame.
+/// Damage is refused, unless <see cref="WalGroupsFile"/> is later than the last damaged frame: see <see cref="WalSalvage"/>.
 /// Invariant: nothing is changed on disk before the whole log was read and found intact (LogDamageTests).
 /// Invariant: a log is refused if its first needed segment is missing (LogDamageTests).
 /// Invariant: everything that recovery returns is durable, even if the last sync of the previous process failed (KilledLogTests,
@@ -29,9 +28,10 @@ internal sealed class WalReplay(IFileSystem files, string directory, WalOptions 
     private readonly List<(ulong Segment, string Description, ulong Through)> _damage = [];
     private readonly List<WalScanner> _tail = [];
     private readonly List<string> _obsolete = [];
+    private readonly WalSegmentLoader _loader = new(identity, options.Keys);
 
-    /// <summary>Buffers for the content of segments. Reused, because new memory costs more time than reading a file.</summary>
-    private readonly Stack<byte[]> _buffers = new();
+    /// <summary>Segments whose damaged header can be written again.</summary>
+    private readonly List<WalSegment> _withNewHeader = [];
 
     /// <summary>Segments that exist only under their unfinished name. Nothing was ever written to them.</summary>
     private readonly SortedSet<ulong> _unfinished = [];
@@ -40,12 +40,6 @@ internal sealed class WalReplay(IFileSystem files, string directory, WalOptions 
     private readonly List<WalSegment> _neverUsed = [];
 
     private ulong _firstNeeded;
-
-    /// <summary>Content of the <see cref="WalGroupsFile"/> if the log is read without damaged frames, until it has been applied.</summary>
-    private (ulong Sequence, List<WalRecord> Records)? _groups;
-
-    /// <summary>Sequence number of the last frame that is left out.</summary>
-    private ulong _leftOut;
 
     /// <summary>
     /// Position of the last frame, in the segment of the first scanner in <see cref="_tail"/>. Length 0 if there is no frame.
@@ -67,9 +61,12 @@ internal sealed class WalReplay(IFileSystem files, string directory, WalOptions 
     public bool IsNeverWritten => _unfinished.Contains(1);
 
     /// <summary>
-    /// True if damaged frames were left out. Some of the recovered hard states and starts are not in the log, and must be written again.
+    /// Null unless damaged frames were left out. Some of the recovered hard states and starts are then not in the log, and must be written again.
     /// </summary>
-    public bool HasLeftOut => _leftOut > 0;
+    public WalSalvage? Salvage { get; private set; }
+
+    /// <summary>Describes the first damage that <see cref="Repair"/> removes; null if there is none.</summary>
+    public string? RepairedDamage => _withNewHeader is [var first, ..] ? $"the header of {first.Path} is damaged" : null;
 
     /// <summary>Describes the first damage that was left out; null if there is none.</summary>
     public string? LeftOutDamage { get; private set; }
@@ -98,8 +95,8 @@ internal sealed class WalReplay(IFileSystem files, string directory, WalOptions 
                 Replay(segments);
             }
 
-            if (_damage.Count > 0)
-                LeaveOutDamage(segments);
+            if (_damage.Count > 0 || _withNewHeader.Count > 0)
+                ConsultSavedGroups(segments);
             CheckGroups();
             if (_damage.Count > 0)
             {
@@ -126,6 +123,7 @@ internal sealed class WalReplay(IFileSystem files, string directory, WalOptions 
     {
         if (_lastFrame.Length > 0)
             _tail[0].Segment.File.Write(_lastFrame.Offset, _tail[0].Content.Slice((int)_lastFrame.Offset, _lastFrame.Length));
+        WriteHeaders();
         ZeroTornTail();
         foreach (var scanner in _tail)
             scanner.Segment.File.SyncData();
@@ -161,6 +159,26 @@ internal sealed class WalReplay(IFileSystem files, string directory, WalOptions 
     }
 
     /// <summary>
+    /// Replaces damaged headers. An encrypted spare segment can get another key, which must not stay in the page cache only. So after a failed
+    /// sync, the file <see cref="WalSegmentHeader.CutName"/> tells the next process to write such headers again.
+    /// </summary>
+    private void WriteHeaders()
+    {
+        var mark = Path.Combine(directory, WalSegmentHeader.CutName);
+        if (_withNewHeader.Count == 0 && !files.FileExists(mark))
+            return;
+        var unused = _tail.Select(scanner => scanner.Segment).Where(s => s is { Cipher: not null, End: WalSegmentHeader.Size }).ToList();
+        if (unused.Exists(_withNewHeader.Contains))
+        {
+            files.Open(mark, OpenMode.OpenOrCreate).Dispose();
+            files.SyncDirectory(directory);
+        }
+
+        foreach (var segment in _withNewHeader.Union(unused))
+            segment.File.WriteDurably(0, segment.Header);
+    }
+
+    /// <summary>
     /// Zeroes the torn write behind the last frame. If the sync of the zeros fails, the next process reads zeros
     /// although the disk still has the torn write. The file <see cref="WalSegmentHeader.CutName"/> tells that process
     /// to write the zeros again. The file is durable before the first zero is written.
@@ -187,27 +205,21 @@ internal sealed class WalReplay(IFileSystem files, string directory, WalOptions 
     }
 
     /// <summary>
-    /// Reads the log again without the frames up to the last damaged one, if the terms, votes and last entries of all groups are known from a
-    /// later time.
+    /// Reads the log again without its damaged frames, if the terms, votes and last entries of all groups are known from a later time.
     /// </summary>
-    private void LeaveOutDamage(List<WalSegment> segments)
+    private void ConsultSavedGroups(List<WalSegment> segments)
     {
-        var last = _damage.Max(d => d.Through);
-        if (last >= LastSequence || WalGroupsFile.Read(files, directory, identity, options.Keys) is not { } groups
-            || groups.Sequence < last || groups.Sequence > LastSequence)
+        if (WalGroupsFile.Read(files, directory, identity, options.Keys) is not { } groups)
+            return;
+        if (groups.Sequence > LastSequence)
+            _damage.Add((segments[^1].Number, $"the batches behind {LastSequence} are missing.", ulong.MaxValue));
+        if (_damage.Count == 0 || _damage.Exists(d => d.Through > groups.Sequence))
             return;
         Sometimes.Reached(Sometimes.LogDamageLeftOut);
-        (_groups, _leftOut, LeftOutDamage) = (groups, last, _damage[0].Description.TrimEnd('.'));
+        (Salvage, LeftOutDamage) = (new WalSalvage(groups.Sequence, groups.Records), _damage[0].Description.TrimEnd('.'));
         Replay(segments);
-        _damage.RemoveAll(d => d.Through <= last);
-    }
-
-    private void RestoreGroups(WalSegment segment)
-    {
-        var records = _groups!.Value.Records;
-        _groups = null;
-        for (var i = 0; i < records.Count; i += 2)
-            Index.Restore(records[i], records[i + 1], segment);
+        Salvage.Complete(Index, _firstNeeded);
+        _damage.RemoveAll(d => d.Through <= groups.Sequence);
     }
 
     private List<WalSegment> OpenSegments()
@@ -253,7 +265,8 @@ internal sealed class WalReplay(IFileSystem files, string directory, WalOptions 
     private void SkipSparesBehindUnfinished(List<WalSegment> segments)
     {
         var first = segments.FindIndex(s => _unfinished.Contains(s.Number - 1) && !segments.Exists(before => before.Number == s.Number - 1));
-        if (first < 0 || segments.Skip(first).Any(s => Load(s) is not { } scanner || scanner.TryReadFrame(out _) || scanner.SkipToNextFrame()))
+        if (first < 0
+            || segments.Skip(first).Any(s => _loader.Load(s) is not { } scanner || scanner.TryReadFrame(out _) || scanner.SkipToNextFrame()))
             return;
         Sometimes.Reached(Sometimes.SpareBehindUnfinishedSegment);
         _neverUsed.AddRange(segments.Skip(first));
@@ -272,6 +285,7 @@ internal sealed class WalReplay(IFileSystem files, string directory, WalOptions 
         Index = new WalIndex();
         Spares.Clear();
         _damage.Clear();
+        _withNewHeader.Clear();
         _tail.Clear();
         LastSequence = 0;
         _firstNeeded = 0;
@@ -281,12 +295,16 @@ internal sealed class WalReplay(IFileSystem files, string directory, WalOptions 
         WalSegment? last = null;
         (ulong Segment, long Offset)? hole = null;
         (ulong Segment, string Description, ulong Through)? doubt = null;
+        var isSpare = false;
         foreach (var segment in segments)
         {
             segment.End = WalSegmentHeader.Size;
             segment.LiveRecords = segment.LiveBytes = 0;
             segment.ClearFrames();
-            var scanner = Load(segment);
+            var scanner = _loader.Load(segment, followsSpare: isSpare);
+            isSpare = false;
+            if (scanner is { HasNewHeader: true })
+                _withNewHeader.Add(segment);
             if (scanner is null)
             {
                 hole ??= (segment.Number, 0);
@@ -330,19 +348,27 @@ internal sealed class WalReplay(IFileSystem files, string directory, WalOptions 
             // A frame proves everything before it.
             if (inSegment > 0)
             {
-                _tail.ForEach(settled => _buffers.Push(settled.ReleaseContent()));
+                _tail.ForEach(_loader.Release);
                 _tail.Clear();
             }
 
             if (scanner is null)
                 continue;
             _tail.Add(scanner);
-            // A spare segment: its zeros need not stay in memory.
-            if (inSegment == 0 && scanner.GetTornEnd() == scanner.Position)
-                _buffers.Push(scanner.ReleaseContent());
+            if (scanner.IsKeyLost)
+            {
+                AddDamage(segment.Number, $"segment {segment.Number} has no valid header.", inSegment > 0 ? LastSequence : ulong.MaxValue);
+                // The next frame needs another segment.
+                segment.End = segment.Size;
+            }
+
+            isSpare = inSegment == 0 && scanner.GetTornEnd() == scanner.Position;
+            // Its zeros need not stay in memory.
+            if (isSpare)
+                _loader.Release(scanner);
         }
 
-        _buffers.Clear();
+        _loader.Clear();
         FinishTail(segments, last, doubt);
     }
 
@@ -371,63 +397,15 @@ internal sealed class WalReplay(IFileSystem files, string directory, WalOptions 
             _damage.Add((_firstNeeded, $"segments {_firstNeeded} to {segments[0].Number - 1} are missing.", ulong.MaxValue));
         }
 
-        if (_groups is not null)
-            RestoreGroups(last);
-
         Spares.AddRange(segments.Where(s => s.Number > last.Number));
-    }
-
-    private WalScanner? Load(WalSegment segment)
-    {
-        if (!_buffers.TryPop(out var content) || content.Length != segment.Size)
-            MemoryAdvice.UseHugePages(content = GC.AllocateUninitializedArray<byte>((int)segment.Size));
-        var read = ReadAll(segment.File, content);
-        // The buffer contains old bytes where the file is shorter than expected.
-        content.AsSpan(read).Clear();
-        segment.Size = read & ~(WalFrameHeader.Sector - 1L);
-        if (!WalSegmentHeader.Check(content, identity, segment.Number, segment.Path, options.Keys, out var cipher))
-            return null;
-        segment.Cipher = cipher;
-        return new WalScanner(segment, content);
-    }
-
-    /// <summary>Fills the buffer from the start of a file. Parts that the disk cannot read become damage.</summary>
-    private static int ReadAll(IFile file, Span<byte> content)
-    {
-        const int Block = 4096;
-        try
-        {
-            return file.Read(0, content);
-        }
-        catch (IOException)
-        {
-            var length = (int)Math.Min(file.Length, content.Length);
-            for (var at = 0; at < length; at += Block)
-            {
-                var block = content[at..Math.Min(at + Block, length)];
-                try
-                {
-                    file.Read(at, block);
-                }
-                catch (IOException)
-                {
-                    // Zeros would look like a part that was never written.
-                    block.Fill(byte.MaxValue);
-                }
-            }
-
-            return length;
-        }
     }
 
     private void ApplyFrame(WalScanner scanner, in WalFrameHeader header)
     {
         LastSequence = header.Sequence;
         _firstNeeded = header.FirstSegment;
-        if (header.Sequence <= _leftOut)
+        if (scanner.IsKeyLost)
             return;
-        if (header.Sequence > _groups?.Sequence)
-            RestoreGroups(scanner.Segment);
         var body = scanner.Body;
         var offset = 0;
         for (var i = 0; i < header.Records; i++)
@@ -441,6 +419,7 @@ internal sealed class WalReplay(IFileSystem files, string directory, WalOptions 
                     + "is invalid.");
             }
 
+            Salvage?.OnRecord(Index, header.Sequence, record);
             Index.Apply(record, scanner.Segment, scanner.BodyOffset + offset);
             offset += (int)record.Size;
         }
@@ -463,7 +442,17 @@ internal sealed class WalReplay(IFileSystem files, string directory, WalOptions 
     private void AddDamage((ulong Segment, long Offset) at, ulong from, ulong through)
     {
         var what = from == 0 ? $"batches before {through + 1}" : from >= through ? $"batch {from}" : $"batches {from} to {through}";
-        _damage.Add((at.Segment, $"{what} at offset {at.Offset} of segment {at.Segment} cannot be read, although later ones can.", through));
+        AddDamage(at.Segment, $"{what} at offset {at.Offset} of segment {at.Segment} cannot be read, although later ones can.",
+            // A misplaced copy of an earlier frame stands where the due one should be.
+            Math.Max(from, through));
+    }
+
+    /// <summary>Notes damaged frames. They may have changed any group, so the frames behind them are replayed without the earlier ones.</summary>
+    private void AddDamage(ulong segment, string description, ulong through)
+    {
+        _damage.Add((segment, description, through));
+        var before = Index.RemoveGroups();
+        Salvage?.AddRun(before);
     }
 
     /// <summary>Finds groups with missing entries.</summary>

@@ -15,6 +15,12 @@ internal sealed class WalScanner(WalSegment segment, byte[] content)
     /// <summary>Content of the segment as it was read.</summary>
     public ReadOnlySpan<byte> Content => _content;
 
+    /// <summary>True if the segment's header is damaged, and <see cref="WalSegment.Header"/> must replace it.</summary>
+    public bool HasNewHeader { get; init; }
+
+    /// <summary>True if the segment's key was lost with its header. Frames are then returned without a <see cref="Body"/>.</summary>
+    public bool IsKeyLost { get; init; }
+
     /// <summary>Offset at which the next frame should begin.</summary>
     public long Position { get; private set; } = WalSegmentHeader.Size;
 
@@ -39,7 +45,11 @@ internal sealed class WalScanner(WalSegment segment, byte[] content)
             return false;
         var body = _content.AsSpan((int)Position + WalFrameHeader.Size, header.BodyLength);
         var seals = 0;
-        if (Segment.Cipher is { } cipher)
+        if (IsKeyLost)
+        {
+            seals = body.Length;
+        }
+        else if (Segment.Cipher is { } cipher)
         {
             seals = WalEncryptedBody.SealsIn(body.Length);
             if (_decrypted.Length < body.Length)
@@ -82,12 +92,12 @@ internal sealed class WalScanner(WalSegment segment, byte[] content)
     /// <summary>
     /// True if the bytes at <see cref="Position"/> cannot come from a torn write. Sectors that were not written are
     /// zero, and a device writes a sector whole or not at all. So these cases are damage:
-    /// 1. a first sector that is neither zero nor an intact header;
+    /// 1. a first sector that is neither an intact header nor zero, apart from one byte: a header has many more;
     /// 2. a wrong body with no more zero sectors than the header counts.
     /// </summary>
     public bool IsCertainlyDamaged()
     {
-        if (Position >= Segment.Size || IsZero(Position, WalFrameHeader.Sector))
+        if (Position >= Segment.Size || _content.AsSpan((int)Position, WalFrameHeader.Sector).Count((byte)0) >= WalFrameHeader.Sector - 1)
             return false;
         if (!TryReadHeader(Position, out var header) || header.FrameSize > Segment.Size - Position)
             return true;
@@ -127,7 +137,4 @@ internal sealed class WalScanner(WalSegment segment, byte[] content)
         return position + WalFrameHeader.Size <= Segment.Size
             && WalFrameHeader.TryDecode(_content.AsSpan((int)position, WalFrameHeader.Size), Segment.Seed, Segment.Number, out header);
     }
-
-    private bool IsZero(long offset, int count) =>
-        _content.AsSpan((int)offset, (int)Math.Min(count, Segment.Size - offset)).IndexOfAnyExcept((byte)0) < 0;
 }

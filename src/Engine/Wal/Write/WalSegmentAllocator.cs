@@ -36,6 +36,9 @@ internal sealed class WalSegmentAllocator : IDisposable
     private readonly List<WalSegment> _retired = [];
     private readonly List<WalSegment> _kept = [];
 
+    /// <summary>Ready segments with damage. They are not taken before they are repaired.</summary>
+    private readonly List<WalSegment> _damaged = [];
+
     /// <summary>Guards the queues. Never held during I/O. The index uses the same lock.</summary>
     private readonly Lock _queues;
 
@@ -92,6 +95,27 @@ internal sealed class WalSegmentAllocator : IDisposable
     /// <summary>True if the log writes to the reserved segment, and there is no space for another one. For the writing thread.</summary>
     public bool IsReserveInUse => (_isReserveLast || IsDiskFull) && ReadyCount == 0;
 
+    /// <summary>Returns the prepared segments. Any thread.</summary>
+    public WalSegment[] GetReady()
+    {
+        lock (_queues)
+            return [.. _ready];
+    }
+
+    /// <summary>
+    /// Makes <see cref="RunStep"/> write the header and the first zeros of a prepared segment again. False if the log has taken it. Any thread.
+    /// </summary>
+    public bool TryRequestRepair(WalSegment segment)
+    {
+        lock (_queues)
+        {
+            if (!_ready.Contains(segment))
+                return false;
+            _damaged.Add(segment);
+            return true;
+        }
+    }
+
     /// <summary>Takes back segments that the log no longer needs.</summary>
     public void Retire(List<WalSegment> segments)
     {
@@ -110,6 +134,7 @@ internal sealed class WalSegmentAllocator : IDisposable
             return false;
         try
         {
+            RepairReady();
             if ((ReadyCount < Target && TryPrepare(out var isDone)) ? isDone : (TryKeep() || DeleteSurplus()))
                 return true;
             Volatile.Write(ref _freeBytes, _files.FreeBytes(_directory));
@@ -146,6 +171,7 @@ internal sealed class WalSegmentAllocator : IDisposable
         {
             while (ReadyCount < MinReadyCount(mayUseReserve))
                 PrepareOrFree();
+            RepairReady();
             var segment = Peek();
             if (segment.Size - segment.End < bytes)
                 Extend(segment, segment.End + bytes);
@@ -156,7 +182,8 @@ internal sealed class WalSegmentAllocator : IDisposable
             throw;
         }
 
-        return TryTakeReady(bytes, mayUseReserve)!;
+        // Damage may have been found meanwhile.
+        return TryTakeReady(bytes, mayUseReserve) ?? TakeSegment(bytes, mayUseReserve);
     }
 
     /// <summary>
@@ -168,7 +195,7 @@ internal sealed class WalSegmentAllocator : IDisposable
         bool isLast;
         lock (_queues)
         {
-            if (_ready.Count < MinReadyCount(mayUseReserve) || _ready.Peek() is var next && next.Size - next.End < bytes)
+            if (_damaged.Count > 0 || _ready.Count < MinReadyCount(mayUseReserve) || _ready.Peek() is var next && next.Size - next.End < bytes)
                 return null;
             taken = _ready.Dequeue();
             isLast = _ready.Count == 0;
@@ -223,6 +250,21 @@ internal sealed class WalSegmentAllocator : IDisposable
             return _ready.Peek();
     }
 
+    private void RepairReady()
+    {
+        WalSegment[] damaged;
+        lock (_queues)
+            damaged = [.. _damaged];
+        foreach (var segment in damaged)
+        {
+            var start = new byte[Math.Min(segment.Size, WalSegmentHeader.SpareBytes)];
+            segment.Header.CopyTo(start, 0);
+            segment.File.WriteDurably(0, start);
+            lock (_queues)
+                _damaged.Remove(segment);
+        }
+    }
+
     /// <summary>Runs <see cref="Prepare"/>. False if there is no space.</summary>
     private bool TryPrepare(out bool isDone)
     {
@@ -262,7 +304,7 @@ internal sealed class WalSegmentAllocator : IDisposable
 
         if (!_isNamed)
         {
-            Span<byte> header = stackalloc byte[WalSegmentHeader.Size];
+            var header = segment.Header = new byte[WalSegmentHeader.Size];
             segment.Cipher = WalSegmentHeader.Encode(header, _identity, segment.Number, _options.Keys);
             segment.File.WriteDurably(0, header);
             _files.Rename(Path.Combine(_directory, WalSegmentHeader.UnfinishedName(segment.Number)), segment.Path);
