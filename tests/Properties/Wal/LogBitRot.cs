@@ -35,7 +35,9 @@ public sealed class LogBitRot
                 life.Run(random.Below(20));
             }
 
-            life.Log!.Seal();
+            // A log that was just opened writes no empty frame by itself.
+            if (!life.Log!.Seal())
+                life.Log.Write(new WalBatch());
             while (life.Log.RunBackgroundStep())
             {
             }
