@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Text;
 using RaftKv.Consensus.Tenants;
+using RaftKv.Engine.Sockets;
 using RaftKv.Redis.Channels;
 using RaftKv.Redis.Execution;
 using RaftKv.Redis.Protocol;
@@ -49,7 +50,7 @@ internal static class ConfigCommands
         ("maxmemory", static _ => "0"),
         ("maxmemory-policy", static _ => "noeviction"),
         ("timeout", static _ => "0"),
-        ("tcp-keepalive", static _ => "0"),
+        ("tcp-keepalive", static _ => $"{ClientKeepAlive.IdleSeconds}"),
         ("maxclients", static s => Text(s.Clients.MaxClients)),
         ("maxmemory-clients", static s => Text(s.Clients.MaxHeldBytes)),
         ("io-threads", static _ => "1"),

@@ -1,7 +1,9 @@
 using System.Net;
 using System.Net.Sockets;
 using Microsoft.AspNetCore.Connections;
+using Microsoft.AspNetCore.Connections.Features;
 using RaftKv.Engine.Io;
+using RaftKv.Engine.Sockets;
 using RaftKv.Redis.Connections;
 
 namespace RaftKv.Redis.Listeners;
@@ -43,6 +45,8 @@ internal sealed class CappedTransport(IConnectionListenerFactory sockets, IReadO
             while (true)
             {
                 var connection = await listener.AcceptAsync(cancellationToken);
+                if (connection?.Features.Get<IConnectionSocketFeature>() is { } kestrel)
+                    ClientKeepAlive.Enable(kestrel.Socket);
                 if (connection is null || (!DescriptorReserve.IsShort && capped.Slots.TryAcquire()))
                     return connection;
                 await RefuseAsync(connection);

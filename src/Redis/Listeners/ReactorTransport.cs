@@ -92,6 +92,7 @@ internal sealed class ReactorTransport(IReadOnlyList<Reactor> reactors, int back
         public Connection(Socket socket, Reactor reactor)
         {
             socket.NoDelay = true;
+            ClientKeepAlive.Enable(socket);
             (LocalEndPoint, RemoteEndPoint) = (socket.LocalEndPoint, socket.RemoteEndPoint);
             _socket = new ReactorSocket(reactor, socket, _input.OnReadable, _output.OnWritable);
             _input.Socket = _output.Socket = _socket;
