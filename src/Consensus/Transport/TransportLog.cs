@@ -64,6 +64,9 @@ internal static partial class TransportLog
     [LoggerMessage(19, LogLevel.Warning, "the certificate in {File} expires on {Time}, and other nodes refuse this one then: replace the file")]
     public static partial void CertificateExpires(ILogger logger, string file, string time);
 
+    [LoggerMessage(340, LogLevel.Warning, "check the cluster secret in {File}: {Warning}")]
+    public static partial void SecretDoubtful(ILogger logger, string file, string warning);
+
     [LoggerMessage(22, LogLevel.Warning, "every user of this machine can read the cluster secret in {File}; to change that: {Command}")]
     public static partial void SecretReadable(ILogger logger, string file, string command);
 

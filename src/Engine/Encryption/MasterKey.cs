@@ -39,21 +39,17 @@ public sealed class MasterKey
     /// <summary>
     /// Reads keys from text, one a line: 32 bytes in Base64, with the standard or the URL-safe alphabet, or in hexadecimal digits.
     /// </summary>
-    /// <param name="text">The text. Blank lines have no meaning.</param>
+    /// <param name="text">The text. Blank lines, comments, quotes and <c>NAME=</c> have no meaning.</param>
     /// <param name="source">Where the text comes from, in words for a message.</param>
     /// <exception cref="MasterKeyException">There is no key, or a line is none.</exception>
     public static MasterKey Parse(string text, string source)
     {
         ArgumentNullException.ThrowIfNull(text);
         var master = new MasterKey(source);
-        var number = 0;
-        foreach (var line in text.TrimStart('\uFEFF').Split('\n'))
+        foreach (var line in SecretLine.Split(text).Where(line => !line.IsComment))
         {
-            number++;
-            if (line.Trim() is not { Length: > 0 } trimmed)
-                continue;
-            var key = Decode(trimmed) ?? throw new MasterKeyException(
-                $"line {number} of {source} is not a key of 32 bytes in Base64 or hexadecimal digits; {HowToCreate}");
+            var key = Decode(line.Text) ?? Decode(line.Value) ?? throw new MasterKeyException(
+                $"line {line.Number} of {source} is not a key of 32 bytes in Base64 or hexadecimal digits; {HowToCreate}");
             var id = Convert.ToHexStringLower(HKDF.DeriveKey(HashAlgorithmName.SHA256, key, 4, info: "raftkv key id"u8.ToArray()));
             master._keys.Add((new FileCipher(key, []), id));
         }
@@ -67,6 +63,8 @@ public sealed class MasterKey
     {
         // A key file is short. A limit keeps a wrong path from filling the memory.
         const int MaxBytes = 64 << 10;
+        if (SecretText.IsSecretInsteadOfPath(path))
+            throw new MasterKeyException("the path of the key file looks like the key itself: write the key into a file, and give its path");
         try
         {
             using var stream = new FileStream(path, FileMode.Open, FileAccess.Read, FileShare.ReadWrite);

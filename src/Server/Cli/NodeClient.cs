@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.Text;
 using System.Text.Json;
+using RaftKv.Engine;
 using RaftKv.Server.Http;
 
 namespace RaftKv.Server.Cli;
@@ -33,8 +34,8 @@ internal static class NodeClient
         {
             UseProxy = false, AllowAutoRedirect = false, UseCookies = false, SslOptions = ServerTrust.CreateOptions(),
         };
-        // A file from Windows may begin with a byte order mark.
-        var token = Environment.GetEnvironmentVariable(TokenVariable)?.TrimStart('\uFEFF').Trim();
+        // The variable can have the whole text of a token's file. A single line is sent as it is: a node of an earlier version may accept it.
+        var token = SecretLine.Split(Environment.GetEnvironmentVariable(TokenVariable) ?? "").MinBy(line => line.IsComment)?.Text;
         if (token is not null && token.Any(c => !char.IsBetween(c, ' ', '~')))
             throw CommandLineException.Usage($"{TokenVariable} does not contain a valid token");
         return new HttpClient(string.IsNullOrEmpty(token) ? handler : new TokenSender(handler, token, Console.Error)) { Timeout = timeout };

@@ -27,10 +27,12 @@ internal sealed partial class AdministratorToken : IAdministratorToken
 
     private readonly string _path;
     private readonly ILogger _logger;
-    private bool _isProblemLogged;
 
-    // Hash of the token at the last read; null without a valid file.
-    private volatile string? _hash;
+    // The problem or the warnings of the last read, which are logged only when they change.
+    private string _logged = "";
+
+    // Hashes of the tokens at the last read; empty without a valid file.
+    private volatile string[] _hashes = [];
 
     /// <summary>Uses the file in a data directory, and creates it with a random token if it does not exist.</summary>
     /// <exception cref="IOException">The file cannot be written.</exception>
@@ -46,7 +48,7 @@ internal sealed partial class AdministratorToken : IAdministratorToken
             return;
         }
 
-        _hash = HashOf(Encoding.UTF8.GetBytes(CreateFile(_path)));
+        _hashes = [HashOf(Encoding.UTF8.GetBytes(CreateFile(_path)))];
     }
 
     /// <summary>Creates a file with a random token, and returns the token.</summary>
@@ -81,42 +83,53 @@ internal sealed partial class AdministratorToken : IAdministratorToken
         new TokenGrant(FileName, TokenRole.Administrator) { Hash = HashOf(token) } is var grant && IsValid(grant) ? grant : null;
 
     /// <summary>True if the file had the token at the last read.</summary>
-    public bool IsValid(TokenGrant grant) => _hash is { Length: HashLength } known && grant.Hash is { Length: HashLength } shown
-        && CryptographicOperations.FixedTimeEquals(Encoding.ASCII.GetBytes(known), Encoding.ASCII.GetBytes(shown));
+    public bool IsValid(TokenGrant grant) => grant.Hash is { Length: HashLength } shown
+        && _hashes.Any(known => CryptographicOperations.FixedTimeEquals(Encoding.ASCII.GetBytes(known), Encoding.ASCII.GetBytes(shown)));
 
     /// <summary>Reads the file again.</summary>
-    public void Refresh() => _hash = Read() is { } token ? HashOf(Encoding.UTF8.GetBytes(token)) : null;
+    public void Refresh() => _hashes = [.. Read().Select(token => HashOf(Encoding.UTF8.GetBytes(token.Text)))];
 
-    /// <summary>Returns the token; null if the file has no valid one. The problem is logged once.</summary>
-    private string? Read()
+    /// <summary>Returns the tokens; none if the file is invalid. Each problem is logged once.</summary>
+    private IReadOnlyList<SecretLine> Read()
     {
         string problem;
         try
         {
-            var token = File.ReadAllText(_path).Trim();
-            if (token.Length >= MinTokenLength)
+            var text = new SecretText(File.ReadAllText(_path), MinTokenLength);
+            if ((text.Problem ?? FindHeading(text)) is not { } found)
             {
-                Volatile.Write(ref _isProblemLogged, false);
-                return token;
+                var warnings = string.Join("; ", text.Warnings);
+                if (Interlocked.Exchange(ref _logged, warnings) != warnings && warnings.Length > 0)
+                    LogDoubtful(_logger, _path, warnings);
+                return text.Secrets;
             }
 
-            problem = $"the token has {token.Length} characters; the minimum is {MinTokenLength}";
+            problem = $"it {found}";
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
             problem = e.Message;
         }
 
-        if (!Interlocked.Exchange(ref _isProblemLogged, true))
+        if (Interlocked.Exchange(ref _logged, problem) != problem)
             LogInvalidFile(_logger, _path, problem);
-        return null;
+        return [];
     }
+
+    /// <summary>Describes a sentence beside a token, which must not become a second token; null if there is none.</summary>
+    private static string? FindHeading(SecretText text) =>
+        text.Secrets.Count > 1 && text.Secrets.FirstOrDefault(line => line.WithoutComment.Any(char.IsWhiteSpace)) is { } words
+            ? $"has two tokens, and spaces in line {words.Number}; if the line is a comment, begin it with #"
+            : null;
 
     private static string HashOf(byte[] token) => Convert.ToBase64String(SHA256.HashData(token));
 
     [LoggerMessage(50, LogLevel.Warning,
         "all users of this machine can read the administrator's token; make the node's user the owner of the file, then run: chmod 600 {file}")]
     private static partial void LogReadable(ILogger logger, string file);
+
+    [LoggerMessage(341, LogLevel.Warning, "check the administrator's token in {file}: {warnings}")]
+    private static partial void LogDoubtful(ILogger logger, string file, string warnings);
 
     [LoggerMessage(51, LogLevel.Warning, "no administrator can use HTTP, because {file} is invalid: {problem}")]
     private static partial void LogInvalidFile(ILogger logger, string file, string problem);

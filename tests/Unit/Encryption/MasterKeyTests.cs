@@ -15,7 +15,8 @@ public sealed class MasterKeyTests
 
     public static TheoryData<string> Spellings { get; } =
         [Text, Text + "\n", Text + "\r\n", "\uFEFF" + Text, $"\n  {Text}\t\n\n", Text.TrimEnd('='), Text.Replace('+', '-').Replace('/', '_'),
-            Convert.ToHexString(Bytes), Convert.ToHexStringLower(Bytes) + "\n"];
+            Convert.ToHexString(Bytes), Convert.ToHexStringLower(Bytes) + "\n", $"# key\r{Text}\r", $"{Text} # since May", $"\"{Text}\"",
+            $"export RAFTKV_KEY='{Text}'", $"key: {Text}", $"KEY={Text}"];
 
     [Theory]
     [MemberData(nameof(Spellings))]

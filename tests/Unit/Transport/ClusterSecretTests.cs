@@ -25,23 +25,26 @@ public sealed class ClusterSecretTests : IDisposable
         {
             File.WriteAllText(_file, content, encoding);
             var context = Context(7);
-            Assert.Equal(Read(Secret).Prove(context, true), ClusterSecret.ReadAll(_file)[0].Prove(context, true));
-            File.WriteAllText(_file, content, encoding);
-            Assert.Equal(content.Contains(Next, StringComparison.Ordinal) ? 2 : 1, ClusterSecret.ReadAll(_file).Length);
+            var secrets = ClusterSecret.ReadFile(_file).Secrets;
+            Assert.Equal(Read(Secret).Prove(context, true), new ClusterSecret(secrets[0]).Prove(context, true));
+            Assert.Equal(content.Contains(Next, StringComparison.Ordinal) ? 2 : 1, secrets.Count);
         }
     }
 
     [Theory]
     [InlineData("", "is empty; it needs the cluster's secret: create one with: openssl rand -hex 32")]
     [InlineData("\r\n\r\n", "is empty")]
-    [InlineData("password", "a secret in FILE has 8 characters, at least 32 are needed")]
+    [InlineData("password", "FILE has 8 characters in line 1, at least 32 are needed")]
     [InlineData($"{Secret}\nshort", "has 5 characters")]
-    [InlineData("-----BEGIN PRIVATE KEY-----\n0123456789abcdef0123456789abcdef\n-----END PRIVATE KEY-----", "has 3 lines")]
+    [InlineData("-----BEGIN PRIVATE KEY-----\n0123456789abcdef0123456789abcdef\n-----END PRIVATE KEY-----", "PEM file in line 1")]
+    [InlineData($"{Secret}\n{Next}\n{Secret}", "has 3 lines")]
+    [InlineData("# This file is managed centrally; do not edit it.", "has only comments, the last one in line 1")]
+    [InlineData("password # replace this by the output of openssl", "has 8 characters in line 1")]
     [InlineData("0123456789abcdef\u00010123456789abcdef", "is not text")]
     public void A_useless_file_is_refused_without_showing_its_content(string content, string reason)
     {
         File.WriteAllText(_file, content);
-        var message = Assert.Throws<InvalidDataException>(() => ClusterSecret.ReadAll(_file)).Message
+        var message = Assert.Throws<InvalidDataException>(() => ClusterSecret.ReadFile(_file)).Message
             .Replace(_file, "FILE", StringComparison.Ordinal);
         Assert.Contains(reason, message, StringComparison.Ordinal);
         Assert.DoesNotContain("password", message, StringComparison.Ordinal);
@@ -51,7 +54,7 @@ public sealed class ClusterSecretTests : IDisposable
     public void Random_bytes_are_refused()
     {
         File.WriteAllBytes(_file, [.. Enumerable.Range(0, 32).Select(i => (byte)(0x90 + i))]);
-        Assert.Contains("is not text", Assert.Throws<InvalidDataException>(() => ClusterSecret.ReadAll(_file)).Message, StringComparison.Ordinal);
+        Assert.Contains("is not text", Assert.Throws<InvalidDataException>(() => ClusterSecret.ReadFile(_file)).Message, StringComparison.Ordinal);
     }
 
     [Fact]
@@ -69,7 +72,7 @@ public sealed class ClusterSecretTests : IDisposable
     private ClusterSecret Read(string text)
     {
         File.WriteAllText(_file, text);
-        return ClusterSecret.ReadAll(_file)[0];
+        return new ClusterSecret(ClusterSecret.ReadFile(_file).Secrets[0]);
     }
 
     private static ProofContext Context(byte number) => new()

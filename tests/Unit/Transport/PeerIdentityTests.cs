@@ -54,6 +54,28 @@ public sealed class PeerIdentityTests : IDisposable
     }
 
     [Fact]
+    public async Task A_shared_comment_does_not_make_nodes_members()
+    {
+        const string Comment = "# This file is managed centrally; do not edit it.";
+        await using var one = Node(1, WithSecret("n1", Comment, Secret));
+        await using var two = Node(2, WithSecret("n2", Comment, OtherSecret));
+        TestNode.Start(one, two);
+        await AssertRefusedAsync(one, two, "the refused node has another cluster secret");
+    }
+
+    [Fact]
+    public void Two_secrets_are_logged_at_the_start_and_after_a_change()
+    {
+        var (options, log) = (WithSecret("n1", Secret, OtherSecret), new LineLogger());
+        using var security = new PeerSecurity(options);
+        security.Start(log);
+        Assert.Single(log.Lines, line => line.Contains("lines 1 and 2 are two secrets", StringComparison.Ordinal));
+        File.WriteAllLines(options.SecretFile!, ["# new", OtherSecret, Secret]);
+        security.Reload(log);
+        Assert.Single(log.Lines, line => line.Contains("lines 2 and 3 are two secrets", StringComparison.Ordinal));
+    }
+
+    [Fact]
     public async Task A_node_without_a_secret_is_refused_by_one_with_a_secret()
     {
         await using var one = Node(1, Proofs("n1", "certificate"));

@@ -1,5 +1,6 @@
 using System.Security.Cryptography;
 using System.Text;
+using RaftKv.Engine;
 using RaftKv.Engine.Sockets;
 
 namespace RaftKv.Consensus.Transport.Security;
@@ -18,35 +19,20 @@ internal sealed class ClusterSecret
     public const int ProofBytes = HMACSHA256.HashSizeInBytes;
 
     private const int MinCharacters = 32;
-    private const int MaxSecrets = 2;
     private const string Remedy = "create one with: openssl rand -hex 32";
 
     private readonly byte[] _key;
 
-    private ClusterSecret(string text) => _key = Encoding.UTF8.GetBytes(text);
+    public ClusterSecret(SecretLine line) => _key = Encoding.UTF8.GetBytes(line.Text);
 
-    /// <summary>
-    /// Reads a file with one secret a line. The first one proves, all are accepted. Empty lines and white space around a secret do not
-    /// count.
-    /// </summary>
+    /// <summary>Reads a file with one secret a line. This node authenticates with the first secret and accepts any of them from a peer.</summary>
     /// <exception cref="InvalidDataException">The file has no valid secret. The message does not contain its content.</exception>
     /// <exception cref="IOException">The file cannot be read.</exception>
     /// <exception cref="UnauthorizedAccessException">The file cannot be read.</exception>
-    public static ClusterSecret[] ReadAll(string path)
+    public static SecretText ReadFile(string path)
     {
-        var text = CertificateFiles.ReadText(path);
-        // A replacement character stands for bytes that are no UTF-8.
-        if (text.Any(c => c == '\uFFFD' || (char.IsControl(c) && !char.IsWhiteSpace(c))))
-            throw new InvalidDataException($"the cluster secret in {path} is not text; {Remedy}");
-        var secrets = text.Split(['\r', '\n'], StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries);
-        if (secrets.Length == 0)
-            throw new InvalidDataException($"{path} is empty; it needs the cluster's secret: {Remedy}");
-        if (secrets.Length > MaxSecrets)
-            throw new InvalidDataException($"{path} has {secrets.Length} lines; it can have the cluster's secret and the next or previous one");
-        return Array.Find(secrets, s => s.Length < MinCharacters) is { } tooShort
-            ? throw new InvalidDataException(
-                $"a secret in {path} has {tooShort.Length} characters, at least {MinCharacters} are needed; {Remedy}")
-            : [.. secrets.Select(s => new ClusterSecret(s))];
+        var text = new SecretText(CertificateFiles.ReadText(path), MinCharacters);
+        return text.Problem is { } problem ? throw new InvalidDataException($"{path} {problem}; it needs the cluster's secret: {Remedy}") : text;
     }
 
     /// <summary>Computes the proof of one end.</summary>

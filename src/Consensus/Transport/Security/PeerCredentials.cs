@@ -1,6 +1,7 @@
 using System.Net.Security;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
+using RaftKv.Engine;
 using RaftKv.Engine.Sockets;
 
 namespace RaftKv.Consensus.Transport.Security;
@@ -8,9 +9,13 @@ namespace RaftKv.Consensus.Transport.Security;
 /// <summary>The content of the files in <see cref="PeerSecurityOptions"/>. Immutable.</summary>
 internal sealed class PeerCredentials
 {
-    private PeerCredentials(SslStreamCertificateContext certificate, ClusterSecret[] secrets, X509Certificate2Collection? authorities) =>
-        (Certificate, Secrets, Authorities, CertificateHash) =
-            (certificate, secrets, authorities, SHA256.HashData(certificate.TargetCertificate.RawDataMemory.Span));
+    private PeerCredentials(SslStreamCertificateContext certificate, SecretText? secrets, X509Certificate2Collection? authorities)
+    {
+        (Certificate, Authorities, CertificateHash) = (certificate, authorities, SHA256.HashData(certificate.TargetCertificate.RawDataMemory.Span));
+        Secrets = [.. (secrets?.Secrets ?? []).Select(line => new ClusterSecret(line))];
+        FirstComment = secrets?.Comments is [var comment, ..] ? new ClusterSecret(comment) : null;
+        Warnings = [.. secrets?.Warnings ?? []];
+    }
 
     /// <summary>Certificate that this node shows, with its key.</summary>
     public SslStreamCertificateContext Certificate { get; }
@@ -20,6 +25,12 @@ internal sealed class PeerCredentials
 
     /// <summary>Accepted secrets. The first one proves. Empty without a cluster secret.</summary>
     public ClusterSecret[] Secrets { get; }
+
+    /// <summary>The comment that a node of version 0.3 or earlier would take for its secret. It only explains a refusal.</summary>
+    public ClusterSecret? FirstComment { get; }
+
+    /// <summary>Warnings about lines of the secret's file.</summary>
+    public IReadOnlyList<string> Warnings { get; }
 
     /// <summary>Certificates of the cluster's CA; null if the certificates of peers prove nothing.</summary>
     public X509Certificate2Collection? Authorities { get; }
@@ -32,7 +43,7 @@ internal sealed class PeerCredentials
     /// <exception cref="UnauthorizedAccessException">A file cannot be read.</exception>
     public static PeerCredentials Read(PeerSecurityOptions options)
     {
-        ClusterSecret[] secrets = options.SecretFile is { } secret ? ClusterSecret.ReadAll(secret) : [];
+        var secrets = options.SecretFile is { } secret ? ClusterSecret.ReadFile(secret) : null;
         if (options.CertificateFile is not { } path)
             return new PeerCredentials(CreateCertificate(options.Node), secrets, null);
         var pair = new CertificateFiles(path, options.KeyFile!).Context;

@@ -29,6 +29,10 @@ internal sealed class PeerSecurity : IDisposable
         "the refused node does not use TLS: start it with the cluster's secret (--cluster-secret) or a certificate (--peer-cert); "
             + "while a running cluster changes to TLS, its nodes need --peer-tls allow";
 
+    private const string ProvesWithComment =
+        "the refused node runs an earlier version, which takes the comment in its secret file for the secret: "
+            + "on all such nodes, move the comment below the secret";
+
     private static readonly TimeSpan ReloadInterval = TimeSpan.FromSeconds(10), WarnBefore = TimeSpan.FromDays(14), WarnAgain = TimeSpan.FromDays(1);
 
     private readonly PeerSecurityOptions _options;
@@ -67,6 +71,7 @@ internal sealed class PeerSecurity : IDisposable
     {
         if (_options.SecretFile is { } secret && PrivateAccess.IsReadableByOthers(secret))
             TransportLog.SecretReadable(logger, secret, AccessAdvice.ForThisProcess.CommandToRestrict(secret, "o="));
+        WarnOfLines(logger);
         WarnOfExpiry(logger);
         // Watching the files would miss changes: Kubernetes swaps a symbolic link of a directory above them.
         _reloading = new Timer(_ => Reload(logger), null, ReloadInterval, ReloadInterval);
@@ -86,6 +91,7 @@ internal sealed class PeerSecurity : IDisposable
                     // Only now: a certificate that is not valid yet is read again until it is.
                     _content = content;
                     TransportLog.CredentialsReloaded(logger, string.Join(", ", _options.Files));
+                    WarnOfLines(logger);
                 }
 
                 _lastProblem = null;
@@ -239,6 +245,7 @@ internal sealed class PeerSecurity : IDisposable
         if (used is null && own.Authorities is null)
             throw new RefusalException(RefusalCode.Identity, proof.IsEmpty
                 ? "the refused node has no cluster secret (--cluster-secret)"
+                : own.FirstComment?.IsProven(context, isDialler, proof) == true ? ProvesWithComment
                 : "the refused node has another cluster secret, or a program between the two nodes reads their connection");
         if (used is null && shown.Problem is { } problem)
             throw new RefusalException(RefusalCode.Identity, problem);
@@ -292,6 +299,12 @@ internal sealed class PeerSecurity : IDisposable
         }
 
         return hash.GetHashAndReset();
+    }
+
+    private void WarnOfLines(ILogger logger)
+    {
+        foreach (var warning in _current.Warnings)
+            TransportLog.SecretDoubtful(logger, _options.SecretFile!, warning);
     }
 
     private void WarnOfExpiry(ILogger logger)

@@ -114,7 +114,7 @@ public sealed class ServerHostTests
             await File.WriteAllTextAsync(file, "");
             foreach (var any in new[] { "Bearer ", "Bearer x", $"Bearer {token}" })
                 Assert.Equal(HttpStatusCode.Unauthorized, await GetAsync("/v1/cluster", any));
-            var useless = $"Warning: no administrator can use HTTP, because {file} is invalid: the token has 0 characters; the minimum is 16";
+            var useless = $"Warning: no administrator can use HTTP, because {file} is invalid: it is empty";
             Assert.Equal([useless], log.Lines);
             // The operator sees the invalid file at the start, before a client is refused.
             _ = new AdministratorToken(directory, log);

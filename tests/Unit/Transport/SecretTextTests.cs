@@ -1,0 +1,87 @@
+using RaftKv.Engine;
+using RaftKv.Server.Http;
+using Xunit;
+
+namespace RaftKv.Tests.Unit.Transport;
+
+/// <summary>The grammar that the files of secrets, keys and tokens share.</summary>
+public sealed class SecretTextTests
+{
+    private const string Secret = "0123456789abcdef0123456789abcdef", Other = "fedcba9876543210fedcba9876543210";
+    private const string Words = "This file is managed centrally, do not edit it";
+
+    public static TheoryData<string> Comments { get; } =
+    [
+        $"# {Words}", $"#{Words}", $"  ; {Words}", $"//{Words}", $"-- {Words}", $"--{Words}", $"% {Words}", $"REM {Words}", $":: {Words}",
+        $"' {Words}", $"/* {Words} */", $"/*\n{Words}\n*/", $"<!--\n{Words}\n-->", $"<#\n{Words} #>", $"\uFEFF# {Words}", "# ge\uFFFDndert",
+        $"#{Other}", $"//{Other}", "#managed-by-ansible-do-not-edit-this-file", "[cluster]", "The secret of the cluster in production:",
+        new string('#', 40), new string('/', 40), new string('=', 40), new string('-', 40),
+    ];
+
+    [Theory]
+    [MemberData(nameof(Comments))]
+    public void A_comment_is_never_a_secret(string comment)
+    {
+        var text = new SecretText($"{comment}\r\n{Secret}\n{comment}", 32);
+        Assert.Equal((null, Secret), (text.Problem, Assert.Single(text.Secrets).Text));
+        Assert.Empty(text.Warnings);
+        Assert.StartsWith("has only comments", new SecretText(comment, 32).Problem, StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData(24)]
+    [InlineData(32)]
+    public void Base64_is_a_secret_whatever_it_begins_with(int length)
+    {
+        var bytes = new byte[length];
+        for (var start = 0; start < 1 << 12; start++)
+        {
+            (bytes[0], bytes[1]) = ((byte)(start >> 4), (byte)(start << 4));
+            var plain = Convert.ToBase64String(bytes);
+            foreach (var secret in new[] { plain, plain.TrimEnd('='), plain.Replace('+', '-').Replace('/', '_') })
+            {
+                var text = new SecretText(secret, 32);
+                Assert.Equal((null, secret, false), (text.Problem, text.Secrets.SingleOrDefault()?.Text, text.Warnings.Any()));
+            }
+        }
+    }
+
+    [Theory]
+    [InlineData($"{Secret} # since May", "the comment at its end")]
+    [InlineData($"\"{Secret}\"", "its quotes")]
+    [InlineData($"SECRET={Secret}", "the name before its value")]
+    [InlineData($"{Secret}\u200B", "invisible characters")]
+    [InlineData(Words, "its spaces")]
+    [InlineData($"#aB$c{Secret}", "its first sign")]
+    public void A_released_spelling_keeps_its_meaning_and_gets_a_warning(string line, string extra)
+    {
+        var text = new SecretText($"\n{line}\n", 32);
+        Assert.Equal((null, line), (text.Problem, Assert.Single(text.Secrets).Text));
+        var warning = Assert.Single(text.Warnings);
+        Assert.Matches($"whole line 2, .*{extra}", warning);
+        Assert.DoesNotContain(Secret, warning, StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData($"# {Words}\n{Secret}", Secret, null)]
+    [InlineData($"{Secret}\r\n{Other}", $"{Secret} {Other}", "lines 1 and 2 are two secrets")]
+    [InlineData($"# {Words}", "", "has only comments")]
+    [InlineData($"{Words}\n{Secret}", "", "spaces in line 1")]
+    public void The_administrators_file_has_the_same_grammar(string content, string accepted, string? logged)
+    {
+        var (directory, log) = (Directory.CreateTempSubdirectory("raftkv-test-").FullName, new LineLogger());
+        try
+        {
+            var file = new AdministratorToken(directory, log);
+            File.WriteAllText(Path.Combine(directory, AdministratorToken.FileName), content);
+            string[] tried = [Secret, Other, Words, $"# {Words}"];
+            Assert.Equal(accepted, string.Join(' ', tried.Where(token => file.Find($"Bearer {token}") is not null)));
+            Assert.Equal(logged is null ? 0 : 1, log.Lines.Count);
+            Assert.All(log.Lines, line => Assert.Contains(logged!, line, StringComparison.Ordinal));
+        }
+        finally
+        {
+            Directory.Delete(directory, recursive: true);
+        }
+    }
+}
