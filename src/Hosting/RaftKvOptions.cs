@@ -119,7 +119,7 @@ public sealed class RaftKvOptions
     /// </remarks>
     [Setting(
         "Where a new node finds its cluster: the address of a member, or all nodes as dns:NAME:PORT or as a list",
-        Placeholder = AddressRule, HasVariable = false)]
+        Placeholder = AddressRule, IsList = true, HasVariable = false)]
     public string? Join
     {
         get;
@@ -335,7 +335,7 @@ public sealed class RaftKvOptions
     /// <remarks>0 switches it off: damage is then found when a request or a start reads the data.</remarks>
     [Setting(
         "Bytes per second at which the node reads its data again, to find damage on the disk", Minimum = 0, Unit = SettingUnit.Bytes,
-        Default = "10 MB")]
+        Default = "10 MB", NeedsUnitBelow = 10_000)]
     public long ScrubRate { get; set => field = InRange(value); } = 10_000_000;
 
     /// <summary>
@@ -410,7 +410,7 @@ public sealed class RaftKvOptions
     /// <summary>Time for which each backup of the archive can be restored. Defaults to 7 days. Allowed: 1 min to 3650 days.</summary>
     [Setting(
         "Time for which each backup of the archive can be restored",
-        Key = "archiveKeep", Minimum = 60, Maximum = 3650L * 86_400, Unit = SettingUnit.Seconds)]
+        Key = "archiveKeep", Minimum = 60, Maximum = 3650L * 86_400, Unit = SettingUnit.Seconds, NeedsUnitBelow = 86_400)]
     public TimeSpan ArchiveKeep { get; set => field = InRange(value); } = TimeSpan.FromDays(7);
 
     /// <summary>
@@ -434,6 +434,9 @@ public sealed class RaftKvOptions
     /// but not for a new data directory: it would be created in the wrong place, or without encryption for good.
     /// </summary>
     internal IList<string> WithoutValue { get; } = [];
+
+    /// <summary>Findings of the code that has read these options from texts.</summary>
+    internal SettingNotes Notes { get; } = new();
 
     /// <summary>Changes settings of the transport that have no option. For tests.</summary>
     internal Func<TransportOptions, TransportOptions> AdjustTransport { get; init; } = static transport => transport;
@@ -499,6 +502,8 @@ public sealed class RaftKvOptions
         else if (!HasNoAddress)
             CheckMembers();
         CheckPeerSecurity();
+        RefuseSecretAsPath(ClusterSecretFile, nameof(ClusterSecretFile));
+        RefuseSecretAsPath(KeyFile, nameof(KeyFile));
         Check(
             HeartbeatInterval >= TimeSpan.FromMilliseconds(1) && HeartbeatInterval <= ElectionTimeout / 3,
             nameof(HeartbeatInterval),
@@ -562,6 +567,12 @@ public sealed class RaftKvOptions
     {
         SettingAttribute.Of(typeof(RaftKvOptions), option).Require(option, value);
         return value;
+    }
+
+    private static void RefuseSecretAsPath(string? path, string option)
+    {
+        if (SecretText.IsSecretInsteadOfPath(path))
+            throw new ArgumentException($"{option} names no file, and looks like the secret itself: write it into a file, and give the path.");
     }
 
     private static string? PathOrNull(string? path, [CallerMemberName] string option = "")

@@ -66,6 +66,7 @@ internal static class NodeStarter
         CancellationToken cancellationToken)
     {
         var files = new RetryingFileSystem(disk);
+        options.Notes.Log(loggers.CreateLogger<RaftKvNode>(), hasMasterKey: (options.KeyFile ?? options.MasterKey) is not null);
         // An existing node may continue, as it could in earlier versions. The log has a warning of low memory then.
         if ((MemoryBudget.Refuse(MemoryBudget.Available) ?? RefuseWithoutValue(options)) is { } problem
             && DataDirectory.Identify(files, options.DataDirectory) is null)
@@ -433,7 +434,7 @@ internal static class NodeStarter
     private static string? RefuseWithoutValue(RaftKvOptions options) => options.WithoutValue is [var first, ..]
         ? $"{first} has no value, and there is no data in {Path.GetFullPath(options.DataDirectory)} yet: give the value, or remove the setting for "
             + "a new data directory without it"
-        : null;
+        : options.Notes.NewDirectoryRefusal;
 
     /// <summary>
     /// Returns the address of a node's last start, where other members look for it; any free port of this machine for a new node. Changes

@@ -35,9 +35,15 @@ internal static class ConfiguredOptions
             {
                 if (declared.Placeholder is "FILE" or "DIR")
                     options.WithoutValue.Add(field.Path);
+                if (declared.Placeholder is "FILE" or "DIR" || SettingText.IsQuantity(property.PropertyType))
+                    options.Notes.Warnings.Add($"{field.Path} has no value, and is ignored");
                 continue;
             }
 
+            if (value is IList<RaftKvMember> && !string.IsNullOrEmpty(field.Value))
+                options.Notes.Warnings.Add($"the text in {field.Path} is ignored; allowed: {MemberForm}");
+            if (SettingText.IsQuantity(property.PropertyType) && QuantityWarning.Of(field.Path, field.Value!, value, declared) is { } warning)
+                options.Notes.Warnings.Add(warning);
             try
             {
                 property.SetValue(options, value, BindingFlags.DoNotWrapExceptions, null, null, CultureInfo.InvariantCulture);
@@ -57,6 +63,10 @@ internal static class ConfiguredOptions
             return parts.ConvertAll(m => new RaftKvMember(m.Key,
                 // A list of texts for --cluster has '='.
                 m.Value is { } address && !address.Contains('=') ? address : throw Refuse(m, MemberForm)));
+        // With a value beside the list, as from a variable over a file, one of the two would be ignored.
+        if (declared.IsList && parts.Count > 0 && string.IsNullOrEmpty(field.Value)
+            && parts.TrueForAll(part => part.Key.All(char.IsAsciiDigit) && part.Value is not null))
+            return string.Join(',', parts.Select(part => part.Value));
         if (parts.Count > 0)
             throw Refuse(parts[0], $"one value for {field.Path}");
         if (string.IsNullOrEmpty(field.Value))

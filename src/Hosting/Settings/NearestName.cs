@@ -16,6 +16,9 @@ internal static class NearestName
             : names.FirstOrDefault(n => Plain(n).Contains(plain, StringComparison.Ordinal) || plain.Contains(Plain(n), StringComparison.Ordinal));
     }
 
+    /// <summary>True if a text is a name, apart from letter case, separators and one typing error.</summary>
+    public static bool IsSpellingOf(string typed, string name) => typed.Length <= 64 && Changes(Plain(typed), Plain(name)) <= 1;
+
     /// <summary>Returns a name in lower case without separators: election_timeout_ms becomes electiontimeoutms.</summary>
     public static string Plain(string name) => string.Concat(name.Where(c => c is not ('-' or '_' or ' ')).Select(char.ToLowerInvariant));
 

@@ -30,6 +30,9 @@ internal sealed class SettingAttribute(string description) : Attribute
     /// <summary>Unit of the limits, and of a number without a unit in the configuration file.</summary>
     public SettingUnit Unit { get; init; }
 
+    /// <summary>A smaller number without a unit gets a warning, because its author probably thought of a larger unit.</summary>
+    public long NeedsUnitBelow { get; init; }
+
     /// <summary>
     /// The allowed values in words, for an option that <see cref="Minimum"/> and <see cref="Maximum"/> do not describe.
     /// </summary>

@@ -44,6 +44,7 @@ internal static partial class CommandLineRoot
         }
         try
         {
+            CommandWarnings.Print(CommandWarnings.Find(parsed), error);
             // serve and dev handle signals themselves, because an orderly stop takes longer than the library would
             // wait.
             return await parsed.InvokeAsync(new InvocationConfiguration { EnableDefaultExceptionHandler = false, ProcessTerminationTimeout = null });

@@ -52,7 +52,10 @@ internal static class ConfigCommand
                 new(isMissing ? $"to be given by {setting.Flag}" : settings.SourceOf(setting) ?? "default", Fit.Wrap));
         }
 
+        foreach (var name in options.Notes.UnusedVariables)
+            table.Add(new Cell(name, Fit.Wrap), new("ignored: no setting", Fit.Wrap), new("variable", Fit.Wrap));
         Terminal.Create().WriteTable(table);
+        CommandWarnings.Print(options.Notes.Warnings, Console.Error);
 
         // Host names are not resolved: they may be known only on the node's machine.
         IPEndPoint? ReadAddress(string name, string text) =>

@@ -1,6 +1,7 @@
 using System.Text;
 using System.Text.Json;
 using RaftKv.Server.Cli.Texts;
+using RaftKv.Server.Http;
 
 namespace RaftKv.Server.Cli;
 
@@ -10,8 +11,6 @@ namespace RaftKv.Server.Cli;
 internal static class ConfigurationFile
 {
     private const int MaxBytes = 1 << 20;
-
-    private static readonly JsonReaderOptions Tolerant = new() { CommentHandling = JsonCommentHandling.Skip, AllowTrailingCommas = true };
 
     /// <summary>Returns the fields of the file with their line numbers.</summary>
     /// <exception cref="CommandLineException">The file cannot be read, or does not contain a JSON object.</exception>
@@ -74,7 +73,7 @@ internal static class ConfigurationFile
     {
         if (text.Trim(" \t\r\n"u8).IsEmpty)
             throw CommandLineException.Usage($"{path} is empty");
-        var reader = new Utf8JsonReader(text, Tolerant);
+        var reader = new Utf8JsonReader(text, JsonSyntax.Tolerant);
         var fields = new List<(string, int, JsonElement)>();
         try
         {
@@ -93,8 +92,7 @@ internal static class ConfigurationFile
         }
         catch (JsonException e)
         {
-            var cause = e.Message.Split(" LineNumber:")[0].TrimEnd('.');
-            throw CommandLineException.Usage($"{path}, line {e.LineNumber + 1}: not valid JSON: {cause}");
+            throw CommandLineException.Usage($"{path}, line {e.LineNumber + 1}: not valid JSON: {JsonSyntax.Describe(e)}");
         }
         catch (InvalidOperationException)
         {

@@ -58,15 +58,16 @@ internal static class DevCommand
                 given = given.With("logLevel", "info");
             foreach (var (setting, flag) in flags.Where(f => parsed.GetResult(f.Flag) is not null))
                 given = given.With(setting.Key, parsed.GetValue(flag)!);
-            var settings = given.Over(ServeSettings.FromEnvironment()).Over(ServeSettings.None.With("logLevel", QuietLevel)).ToHostSettings();
+            var settings = given.Over(ServeSettings.FromEnvironment()).Over(ServeSettings.None.With("logLevel", QuietLevel));
             var nodePorts = parsed.GetValue(ports) is { } list ? DevPorts.Parse(ports.Name, list, Nodes) : null;
             return RunAsync(LocalPath.Resolve(data.Name, parsed.GetValue(data)!), nodePorts, settings);
         }));
         return command;
     }
 
-    private static Task<int> RunAsync(string directory, IReadOnlyList<int>? ports, HostSettings settings)
+    private static Task<int> RunAsync(string directory, IReadOnlyList<int>? ports, ServeSettings given)
     {
+        var settings = given.ToHostSettings();
         var resp = ListenAddress.Parse("--resp", settings.Resp);
         var http = ListenAddress.Parse("--http", settings.Http);
         var name = DevClusterName.ReadOrCreate(directory);
@@ -81,6 +82,11 @@ internal static class DevCommand
             Shards = 1,
             StoreMemoryBytes = 128 << 20,
         }).ToList();
+        IgnoredVariables.OfProcess.AddTo(nodes[0], given);
+        // These nodes never encrypt, so a correct name of a key's variable would change nothing.
+        nodes[0].Notes.NewDirectoryRefusal = null;
+        nodes[0].Notes.Warnings.AddRange(Setting.All.Where(s => s.IsOfNode && given.SourceOf(s) is not null)
+            .Select(s => $"the variable {s.Variable} is ignored: only raftkv serve reads it"));
         var run = new HostRun(new ClientEndpoints(resp, http), nodes, settings) { HoldsLogUntilReady = settings.MinimumLevel >= LogLevel.Warning };
         return run.RunAsync(async (node, endpoints, cancellation) =>
         {

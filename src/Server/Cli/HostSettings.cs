@@ -61,7 +61,9 @@ internal sealed class HostSettings
     public string Otlp
     {
         get;
-        set => field = Allowed.If(value == OtlpExport.None || OtlpExport.IsCollector(value), value, CollectorRule);
+        set => field = value == OtlpExport.None || OtlpExport.IsCollector(value) ? value
+            // The message must not show a password.
+            : Allowed.If(false, value.LastIndexOf('@') is >= 0 and var at ? $"...{value[at..]}" : value, CollectorRule);
     } = OtlpExport.None;
 
     [Setting(

@@ -8,7 +8,7 @@ internal static class MasterKeyVariable
     public const string Name = "RAFTKV_KEY";
 
     /// <summary>Variable of <see cref="RaftKvOptions.KeyFile"/>.</summary>
-    private const string FileName = "RAFTKV_KEY_FILE";
+    public const string FileName = "RAFTKV_KEY_FILE";
 
     /// <summary>Adds the key to the options, unless they name a key file.</summary>
     public static void AddTo(RaftKvOptions options) => AddTo(options, Environment.GetEnvironmentVariable);

@@ -25,7 +25,7 @@ internal sealed class ServeSettings
         foreach (var setting in Setting.All)
         {
             if (setting.Variable is { } name && Environment.GetEnvironmentVariable(name) is { Length: > 0 } text)
-                given[setting] = new Given(setting.Read(name, text), name, name);
+                given[setting] = new Given(setting.Read(name, text), text, name, name);
         }
 
         return new ServeSettings(given.ToImmutable());
@@ -46,8 +46,7 @@ internal sealed class ServeSettings
                 throw CommandLineException.Usage($"{place} occurs twice, first on line {lines[setting]}");
             try
             {
-                if (setting.Read(place, value) is { } known)
-                    given[setting] = new Given(known, $"{path}, line {line}: {setting.Key}", $"line {line}");
+                given[setting] = new Given(setting.Read(place, value), value.ToString(), $"{path}, line {line}: {setting.Key}", $"line {line}");
             }
             catch (InvalidOperationException)
             {
@@ -63,18 +62,19 @@ internal sealed class ServeSettings
     public ServeSettings With(string key, string text)
     {
         var setting = Setting.Find(key)!;
-        return new ServeSettings(_given.SetItem(setting, new Given(setting.Read(setting.Flag, text), setting.Flag, setting.Flag)));
+        return new ServeSettings(_given.SetItem(setting, new Given(setting.Read(setting.Flag, text), text, setting.Flag, setting.Flag)));
     }
 
     /// <summary>Returns these values, and those of <paramref name="other"/> for settings without one.</summary>
-    public ServeSettings Over(ServeSettings other) => new(other._given.SetItems(_given));
+    public ServeSettings Over(ServeSettings other) =>
+        new(other._given.SetItems(_given.Where(g => g.Value.Value is not null || !other._given.ContainsKey(g.Key))));
 
     public object? Get(string key) => _given.GetValueOrDefault(Setting.Find(key)!).Value;
 
     /// <summary>
     /// Returns the source of a setting's value, such as <c>line 3</c> or <c>RAFTKV_DRAIN</c>; null if it has none.
     /// </summary>
-    public string? SourceOf(Setting setting) => _given.GetValueOrDefault(setting).Source;
+    public string? SourceOf(Setting setting) => _given.GetValueOrDefault(setting) is { Value: not null } given ? given.Source : null;
 
     /// <summary>Returns a setting's name for messages: the flag, the variable, or the line and the key in the file.</summary>
     public string NameOf(Setting setting) => _given.GetValueOrDefault(setting).Name ?? setting.Flag;
@@ -95,6 +95,8 @@ internal sealed class ServeSettings
             options.KeyFile = ToPath("keyFile", key);
         MasterKeyVariable.AddTo(options);
         options.Validate();
+        options.Notes.Warnings.AddRange(Setting.All.Where(_given.ContainsKey).Select(FindWarning).OfType<string>());
+        IgnoredVariables.OfProcess.AddTo(options, this);
     });
 
     /// <summary>Returns the address of a setting; null for none.</summary>
@@ -110,6 +112,10 @@ internal sealed class ServeSettings
             (host.TlsCert, host.TlsKey) = (ToPath("tlsCert", host.TlsCert), ToPath("tlsKey", host.TlsKey));
     });
 
+    private string? FindWarning(Setting setting) => _given[setting] is { Value: { } value } given
+        ? setting.FindWarning(given.Name, given.Text, value)
+        : $"{NameOf(setting)} is null, which means the default: {setting.Default ?? "none"}";
+
     private string ToPath(string key, string text) => LocalPath.Resolve(NameOf(Setting.Find(key)!), text);
 
     private T Apply<T>(T target, Action<T> complete)
@@ -117,8 +123,8 @@ internal sealed class ServeSettings
     {
         try
         {
-            foreach (var setting in Setting.All.Where(_given.ContainsKey))
-                setting.SetOn(target, _given[setting].Value);
+            foreach (var setting in Setting.All.Where(s => SourceOf(s) is not null))
+                setting.SetOn(target, _given[setting].Value!);
             complete(target);
             return target;
         }
@@ -158,7 +164,8 @@ internal sealed class ServeSettings
         NearestName.Of(key, Setting.All.Select(s => s.Key)) is { } near ? $"; the nearest one is '{near}'" : "";
 
     /// <summary>
-    /// A value, the name of its setting in messages, and its source in the table of <c>raftkv config check</c>.
+    /// A value, its text, the name of its setting in messages, and its source in the table of <c>raftkv config check</c>. The value is
+    /// null for a field with null, which counts as missing.
     /// </summary>
-    private readonly record struct Given(object Value, string Name, string Source);
+    private readonly record struct Given(object? Value, string Text, string Name, string Source);
 }

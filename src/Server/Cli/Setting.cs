@@ -59,6 +59,9 @@ internal sealed class Setting
     /// <summary>The default of an embedded node, in words, for a required setting; null for the others.</summary>
     public string? EmbeddedDefault => _declared.EmbeddedDefault;
 
+    /// <summary>True for an option of the node, false for one of its host process.</summary>
+    public bool IsOfNode => _property.DeclaringType == typeof(RaftKvOptions);
+
     public Type Type => _property.PropertyType;
 
     /// <summary>
@@ -110,9 +113,16 @@ internal sealed class Setting
                 ?? throw CommandLineException.Usage($"{name} must be a string as for {Flag}, or an object with the address of each node"),
             JsonValueKind.Array when _declared.IsList && value.EnumerateArray().All(text => text.ValueKind == JsonValueKind.String) =>
                 string.Join(',', value.EnumerateArray().Select(text => text.GetString())),
+            _ when _declared.IsList => throw CommandLineException.Usage($"{name} must be a string, or a list of strings"),
             _ => throw CommandLineException.Usage($"{name} must be {(isText ? "a string" : Type == typeof(bool) ? "true or false" : "a number")}"),
         };
     }
+
+    /// <summary>Returns a warning if a text, which was read as <paramref name="value"/>, was probably meant in another way.</summary>
+    public string? FindWarning(string name, string text, object value) =>
+        SettingText.IsQuantity(Type) ? QuantityWarning.Of(name, text, value, _declared)
+        : value is "" && _declared.Placeholder is "FILE" or "DIR" ? $"{name} is empty, and names no file"
+        : null;
 
     /// <summary>Sets the property that declares the setting, if <paramref name="target"/> has it.</summary>
     /// <exception cref="ArgumentException">The value is not allowed. The message begins with the name of the
@@ -132,7 +142,7 @@ internal sealed class Setting
     /// </summary>
     public string Describe(RaftKvOptions options, HostSettings host)
     {
-        var value = _property.GetValue(_property.DeclaringType == typeof(RaftKvOptions) ? options : host);
+        var value = _property.GetValue(IsOfNode ? options : host);
         return _declared.Default is { } words && value is null or "" or 0 or TimeSpan { Ticks: 0 } ? words : Show(value);
     }
 

@@ -75,7 +75,15 @@ internal static class TenantCommand
                     tenant.Name);
             }
 
-            return await SendAndShowAsync(parsed, name, endpoint, json, HttpMethod.Patch, request, cancellation);
+            var answer = await NodeClient.SendAsync(at, HttpMethod.Patch, path, ClusterJson.ToText(request), cancellation);
+            var changed = NodeClient.Print<TenantDescription>(at, answer, parsed.GetValue(json), shown => Show([shown]));
+            if (changed.Groups.Count < request.Partitions)
+            {
+                await Console.Error.WriteLineAsync($"raftkv: the split still runs: {changed.Name} has {changed.Groups.Count} of "
+                    + $"{request.Partitions} partitions; 'raftkv group moves' shows the progress");
+            }
+
+            return ExitCode.Ok;
         });
         return command;
     }

@@ -67,7 +67,8 @@ internal static class TransactionCommand
             await using var file = path == "-" ? Console.OpenStandardInput() : File.OpenRead(LocalPath.Resolve("--file", path));
             using var text = new MemoryStream();
             await file.CopyToAsync(text, cancellation);
-            return ClusterJson.Deserialize<TransactionRequest>(EncodedText.ToUtf8(text.ToArray()));
+            return RequestJson.Read<TransactionRequest>(
+                EncodedText.ToUtf8(text.ToArray()), warning => CommandWarnings.Print([$"{path}: {warning}"], Console.Error));
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException or DecoderFallbackException)
         {
@@ -75,8 +76,7 @@ internal static class TransactionCommand
         }
         catch (JsonException e)
         {
-            throw CommandLineException.Usage($"{path} does not contain a valid transaction (line "
-                + $"{e.LineNumber + 1}{(e.Path is null or "$" ? "" : $", {e.Path.TrimStart('$', '.')}")})");
+            throw CommandLineException.Usage($"{path} does not contain a valid transaction: {e.Message}");
         }
     }
 

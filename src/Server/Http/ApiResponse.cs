@@ -25,7 +25,10 @@ internal static class ApiResponse
     /// <summary>Returns the JSON in the body of a request; null if it has no body.</summary>
     public static async Task<T?> ReadJsonAsync<T>(HttpContext context)
         where T : class =>
-        await ReadAsync(context) is { } body ? ClusterJson.Deserialize<T>(body) : null;
+        await ReadAsync(context) is { } body ? ParseJson<T>(context, body) : null;
+
+    /// <summary>Returns the JSON in a body. The response gets the warnings about it.</summary>
+    public static T ParseJson<T>(HttpContext context, byte[] body) => RequestJson.Read<T>(body, warning => IgnoredInput.Warn(context, warning));
 
     /// <summary>Returns the body of a request; null if it has none.</summary>
     /// <param name="grow">

@@ -30,6 +30,8 @@ internal static class AuditApi
             if (TextOf("since") is { } text)
                 since = TryReadTime(text, clock.GetUtcNow(), out var time) ? time
                     : throw new ArgumentException($"The parameter 'since' is '{text}'; it must be {Times}.");
+            if (QuantityWarning.Of("The parameter 'since'", TextOf("since") ?? "") is { } warning)
+                IgnoredInput.Warn(context, warning);
             return ApiResponse.Ok(await trail.ListAsync(since, TextOf("action"), (int)limit, context.RequestAborted));
 
             string? TextOf(string name) => query.BytesOf(name) is { } bytes ? Encoding.UTF8.GetString(bytes) : null;

@@ -19,6 +19,7 @@ namespace RaftKv.Server.Http;
 /// </summary>
 [JsonSourceGenerationOptions(PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase, RespectNullableAnnotations = true,
     RespectRequiredConstructorParameters = true, AllowDuplicateProperties = false,
+    ReadCommentHandling = JsonCommentHandling.Skip, AllowTrailingCommas = true,
     Converters = [typeof(RequestIdConverter), typeof(TransactionStatusConverter), typeof(ProblemCodeConverter), typeof(ProblemOutcomeConverter)])]
 [JsonSerializable(typeof(ClusterDescription))]
 [JsonSerializable(typeof(ReadinessDescription))]

@@ -32,7 +32,7 @@ internal static class GroupApi
         app.MapPatch("/v1/groups", (HttpContext context) => ApiResponse.WriteAsync(context, async () =>
         {
             await groups.SetReplicationFactorAsync(
-                ClusterJson.Deserialize<GroupsRequest>(await ApiResponse.ReadAsync(context) ?? []).ReplicationFactor,
+                ApiResponse.ParseJson<GroupsRequest>(context, await ApiResponse.ReadAsync(context) ?? []).ReplicationFactor,
                 context.RequestAborted);
             return await ListAsync(context, groups);
         })).WithMetadata(new RouteDescription("setReplicationFactor", "Sets the number of nodes that hold each group.", typeof(List<GroupSummary>))
@@ -81,8 +81,8 @@ internal static class GroupApi
     private static async Task<(int Status, byte[] Body)> ChangeAsync(HttpContext context, GroupCatalogue groups, uint group)
     {
         var request = await ReadAsync(context);
-        if (request.Weight is { } planned && ApiResponse.IsTrue(context, DryRun.Name))
-            return await PlanAsync(context, groups, group, planned);
+        if (ApiResponse.IsTrue(context, DryRun.Name))
+            return request.Weight is { } planned ? await PlanAsync(context, groups, group, planned) : await DescribeAsync(context, groups, group);
         if (request.Leader is { } leader)
             await groups.TransferLeadershipAsync(group, leader.Length == 0 ? null : leader, context.RequestAborted);
         if (request.Weight is { } weight)

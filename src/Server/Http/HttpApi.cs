@@ -40,6 +40,7 @@ internal static class HttpApi
         if (node.Administrators is { } administrators)
             app.Use(new AccessGuard(administrators, node.Tenants, log, logins, uses).RunAsync);
         app.Use(new ActionLog(log).RunAsync);
+        app.Use(IgnoredInput.RunAsync);
         // Answers requests without a handler for the path or the method.
         app.UseStatusCodePages(answered => DescribeStatus(answered.HttpContext).WriteAsync(answered.HttpContext));
         app.MapMethods("/v1/cluster", Methods,

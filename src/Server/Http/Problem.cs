@@ -52,7 +52,7 @@ internal sealed record Problem(ProblemCode Code, string Detail)
     public static Problem Of(Exception failure) => failure switch
     {
         ProblemException e => e.Problem,
-        JsonException e => new(ProblemCode.InvalidRequest, JsonError.Describe(e)),
+        JsonException e => new(ProblemCode.InvalidRequest, $"the body is invalid: {e.Message}"),
         OutcomeUnknownException e => new(ProblemCode.OutcomeUnknown, e.Message) { Request = e.Request.ToString() },
         BadHttpRequestException { StatusCode: StatusCodes.Status413PayloadTooLarge } => new(ProblemCode.TooLong, failure.Message),
         BadHttpRequestException e => new(ProblemCode.InvalidRequest, e.Message) { Status = e.StatusCode },

@@ -62,7 +62,7 @@ internal static class TransactionApi
         var tenant = tenants.Open(name);
         var held = body.Length > ApiResponse.MaxBody ? (CostOfByte * (long)body.Length) + (CostOfObject * body.AsSpan().Count((byte)'{')) : 0;
         await HoldAsync(held);
-        var request = ClusterJson.Deserialize<TransactionRequest>(body);
+        var request = ApiResponse.ParseJson<TransactionRequest>(context, body);
         using var batch = tenant.CreateBatch();
         using var otherwise = tenant.CreateBatch();
         var (conditions, success, failure) = (request.Conditions ?? [], request.Success ?? [], request.Failure ?? []);

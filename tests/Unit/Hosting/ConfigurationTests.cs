@@ -48,6 +48,23 @@ public sealed class ConfigurationTests
     public void A_wrong_value_is_refused_with_its_key_and_the_limit(string key, string value, string message) =>
         Assert.Equal(message, Assert.ThrowsAny<ArgumentException>(() => Read((key, value))).Message);
 
+    [Theory]
+    [InlineData("24:00:00", 24 * 24 * 60, "is '24:00:00': .NET reads that as 24 days")]
+    [InlineData("05:00", 5 * 60, "is '05:00': .NET reads that as 5 h")]
+    [InlineData("3M", 3, "is '3M': M means minutes, not months")]
+    [InlineData("", 10, "has no value, and is ignored")]
+    [InlineData("23:00:00", 23 * 60, null)]
+    [InlineData("2.00:00:00", 48 * 60, null)]
+    public void An_ambiguous_time_keeps_its_meaning_and_gets_a_warning(string text, int minutes, string? warning)
+    {
+        var options = Read(("ReplaceLostNodesAfter", text));
+        Assert.Equal(TimeSpan.FromMinutes(minutes), options.ReplaceLostNodesAfter);
+        Assert.Equal(warning is null ? null : $"RaftKv:ReplaceLostNodesAfter {warning}", options.Notes.Warnings.SingleOrDefault()?.Split(';')[0]);
+    }
+
+    [Fact]
+    public void Join_can_be_a_list() => Assert.Equal("a:1,b:2", Read(("Join:0", "a:1"), ("Join:1", "b:2")).Join);
+
     /// <summary>A node with default options would begin an empty store, for example where appsettings.json was not found.</summary>
     [Fact]
     public void A_missing_section_is_refused() =>

@@ -74,6 +74,16 @@ public sealed class OpenApiDocumentTests : IAsyncLifetime
             Operations().Select(o => ManualRules.RouteOf(o.Method, o.Path)).Order(StringComparer.Ordinal));
 
     [Fact]
+    public async Task A_dry_run_does_not_set_the_leader_of_a_group()
+    {
+        var group = _app.Urls.First() + "/v1/groups/1";
+        using var body = new StringContent("""{"leader":"n1"}""");
+        using var answer = await Client.PatchAsync(new Uri(group + "?dryRun=true"), body);
+        answer.EnsureSuccessStatusCode();
+        Assert.DoesNotContain("preferredLeader", await Client.GetStringAsync(new Uri(group)), StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task Answers_have_the_described_status_and_JSON()
     {
         var tested = new HashSet<string>();

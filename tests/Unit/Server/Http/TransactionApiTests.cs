@@ -129,7 +129,7 @@ public sealed class TransactionApiTests : IAsyncLifetime, IDisposable
     [InlineData("""{"base64":true,"success":[{"get":"?"}]}""", HttpStatusCode.BadRequest, "success[0] has a key or value that is not base64.")]
     [InlineData("""{"success":[{"put":"a","value":"1","ttlMs":-1}]}""", HttpStatusCode.BadRequest, "success[0].ttlMs is -1; it must be 0 or more.")]
     [InlineData("""{"succes":[]}""", HttpStatusCode.BadRequest,
-        "the body is invalid: succes is unknown or has a value of the wrong type (line 1)")]
+        "the body is invalid: succes is unknown; the nearest field is 'success' (line 1)")]
     [InlineData("""{"success":[],"success":[{"get":"a"}]}""", HttpStatusCode.BadRequest,
         "the body is invalid: success occurs twice (line 1)")]
     [InlineData("""{"success":[{"put":"a","value":"1","value":"2"}]}""", HttpStatusCode.BadRequest,
