@@ -59,7 +59,7 @@ internal static class BackupApi
     private static BackupOptions ReadOptions(IQueryCollection query)
     {
         if (query.Keys.FirstOrDefault(k => k is not ("tenant" or "rate")) is { } unknown)
-            throw new ArgumentException($"The parameter '{unknown}' is unknown; allowed are tenant and rate.");
+            throw new ArgumentException($"The parameter '{unknown}' is unknown; allowed: tenant, rate.");
         var rate = 0L;
         if (query.TryGetValue("rate", out var text)
             && (!long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out rate) || rate < BackupOptions.MinBytesPerSecond))

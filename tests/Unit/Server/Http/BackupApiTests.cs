@@ -108,7 +108,7 @@ public sealed class BackupApiTests : IDisposable
         foreach (var (query, problem) in new[]
         {
             ("rate=fast", "The parameter 'rate' is 'fast'; it must be a number of bytes, 1000000 or more."),
-            ("tenants=a", "The parameter 'tenants' is unknown; allowed are tenant and rate."),
+            ("tenants=a", "The parameter 'tenants' is unknown; allowed: tenant, rate."),
         })
         {
             using var refused = await http.PostAsync(new Uri($"/v1/backup?{query}", UriKind.Relative), null);
