@@ -47,6 +47,44 @@ public sealed class QueueStorageTests : IAsyncLifetime
         }
     }
 
+    [Theory]
+    [InlineData("shop", true)]
+    [InlineData("default", true)]
+    [InlineData("shop", false)]
+    public async Task A_restore_ends_the_deliveries_in_its_backup_and_costs_them_no_attempt(string name, bool replaces)
+    {
+        var node = _cluster.Nodes[0].Node;
+        if (name != "default")
+            await node.Tenants.CreateAsync(name);
+        var tenant = name == "default" ? Tenant : node.Tenants.Open(name);
+        var queue = tenant.Queue("q", new QueueOptions { MaxAttempts = 1, LeaseTime = 12 * Hour });
+        for (var i = 0; i < 3; i++)
+            await queue.EnqueueAsync($"{i}");
+        var (completed, transacted, renewed) = (await queue.DequeueAsync(), await queue.DequeueAsync(), await queue.DequeueAsync());
+        using var backup = new MemoryStream();
+        await node.BackupAsync(backup, new BackupOptions { Tenants = [name] });
+        if (!replaces)
+            await node.Tenants.DropAsync(name);
+        backup.Position = 0;
+        await node.RestoreAsync(backup, new RestoreOptions { Tenants = [name], Replace = replaces });
+
+        Assert.False(await completed.CompleteAsync());
+        await Assert.ThrowsAsync<MessageLostException>(() => tenant.TransactAsync(tx =>
+        {
+            transacted.Complete(tx);
+            return Task.CompletedTask;
+        }));
+        await _cluster.Clock.AdvanceAsync(5 * Hour);
+        await Hosting.NodeWaits.UntilAsync(() => renewed.Lost.IsCancellationRequested);
+        await _cluster.Clock.AdvanceAsync(8 * Hour);
+        for (var i = 0; i < 3; i++)
+        {
+            var again = await queue.TryDequeueAsync();
+            Assert.Equal(($"{i}", 1, null), (again?.Value, again?.Attempt, again?.Error));
+            Assert.True(await again!.CompleteAsync());
+        }
+    }
+
     [Fact]
     public async Task Clearing_removes_all_messages_and_ids_but_no_dead_letters()
     {

@@ -271,6 +271,54 @@ public sealed class QueueCommandTests : IDisposable
     }
 
     [Theory]
+    [InlineData(0)]
+    [InlineData(1e15)]
+    public void A_member_that_the_application_adds_to_a_queue_with_messages_stays(double score)
+    {
+        _group.Run(Add("a"));
+        _group.Run(into => SortedSetAddCommand.Encode(into, "q:due"u8, "bill"u8, score));
+        foreach (var next in new[] { "b", "c" })
+        {
+            var taken = Assert.Single(TakeNow(9));
+            _group.Run(Settle(Settlement.Complete, Text(taken.Number), taken.State.Token));
+            Assert.Equal(int.MaxValue, _group.Run(Peek).Number);
+            Assert.Equal(ResultStatus.Ok, _group.Run(Add(next)).Status);
+        }
+
+        Assert.Equal(ResultStatus.WrongKind, _group.Run(Clear).Status);
+        Assert.Contains(Convert.ToHexString("bill"u8), Contents()[0], StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData(256, ResultStatus.Ok)]
+    [InlineData(257, ResultStatus.WrongKind)]
+    public void A_take_passes_a_bounded_number_of_the_application_s_members(int count, ResultStatus status)
+    {
+        _group.Run(Add("a"));
+        for (var i = 0; i < count; i++)
+            _group.Apply(into => SortedSetAddCommand.Encode(into, "q:due"u8, Bytes($"bill {i}"), -1));
+        Assert.Equal(0, _group.Run(Peek).Number);
+        Assert.Equal(status, _group.Run(Take(1)).Status);
+        Assert.Equal(status == ResultStatus.Ok ? Lease : 0, _group.Run(Peek).Number);
+    }
+
+    [Theory]
+    [InlineData("q:messages", 2)]
+    [InlineData("q:messages", 600)]
+    [InlineData("q:ids", 2)]
+    public void A_field_of_the_application_between_those_of_the_queue_stays(string key, int messages)
+    {
+        for (var i = 0; i < messages; i++)
+            _group.Apply(Add("a", id: i == 0 ? "z" : $"{i}"));
+        _group.Run(Put(key, "title=mine"));
+        Assert.Equal(ResultStatus.WrongKind, _group.Run(Clear).Status);
+        _group.Run(Delete("q:due"));
+        Assert.Equal(ResultStatus.WrongKind, _group.Run(Add("b")).Status);
+        _group.Run(Remove(key, "title"));
+        Assert.Equal(ResultStatus.Ok, _group.Run(Clear).Status);
+    }
+
+    [Theory]
     [InlineData(3, 0, ResultStatus.Ok)]
     [InlineData(4, 1, ResultStatus.WrongKind)]
     public void Earlier_attempts_and_the_check_of_the_keys_begin_with_level_4(int level, uint attempts, ResultStatus beside)

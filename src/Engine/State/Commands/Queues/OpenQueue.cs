@@ -11,9 +11,10 @@ namespace RaftKv.Engine.State.Commands.Queues;
 /// <remarks>
 /// Invariant: kinds, guards and the quota are checked for all keys before the first write, so a command changes all of them or none
 /// (<c>QueueCommandTests</c>).
-/// Invariant: no content of the collections blocks the queue, because Redis clients can change them (<c>QueueCommandTests</c>).
+/// Invariant: no damaged message blocks the queue, because Redis clients can change the collections (<c>QueueCommandTests</c>).
 /// Invariant: a queue without its sorted set or its messages is empty, and <see cref="Save"/> removes its other keys (<c>QueueCommandTests</c>).
 /// Invariant: from level 4, a collection that only has the name of such a key refuses the command (<c>QueueCommandTests</c>).
+/// Invariant: from level 4, members that the application has added to the sorted set stay (<c>QueueCommandTests</c>).
 /// </remarks>
 internal sealed class OpenQueue
 {
@@ -24,6 +25,9 @@ internal sealed class OpenQueue
     private const int ElementOverhead = 8;
 
     private const int NumberDigits = 21;
+
+    /// <summary>Number of the application's members that a take passes, and of the ids that are checked. A constant of the format.</summary>
+    private const int MaxInspected = 256;
 
     private static readonly SearchValues<byte> HexDigits = SearchValues.Create("0123456789abcdef"u8);
 
@@ -39,6 +43,9 @@ internal sealed class OpenQueue
 
     /// <summary>Bytes of the names and values of the changes.</summary>
     public long ChangedBytes { get; private set; }
+
+    /// <summary>True if <see cref="TakeDue"/> has found no message among too many members of the application.</summary>
+    public bool IsBlocked { get; private set; }
 
     /// <summary>Returns null if the command ends here; its result is written then.</summary>
     /// <param name="clears">True if <see cref="Save"/> is to remove all keys.</param>
@@ -61,7 +68,8 @@ internal sealed class OpenQueue
 
         for (var first = 0; first < queue._keys.Count; first += Target)
         {
-            var isKept = !clears && queue._keys[first + Due].Header.Revision != 0 && queue._keys[first + Messages].Header.Revision != 0;
+            var isKept = !clears && queue._keys[first + Due].Header.Revision != 0
+                && (queue._keys[first + Messages].Header.Revision != 0 || (context.Level >= 4 && !queue.OwnsKey(first + Due)));
             if (context.Level >= 4 && !(isKept ? queue.IsQueue(first) : Enumerable.Range(first, Target).All(queue.OwnsKey)))
             {
                 context.Reply.Refuse(ResultStatus.WrongKind);
@@ -79,8 +87,14 @@ internal sealed class OpenQueue
     public static int GetWait(CommandContext context)
     {
         var now = context.Time - QueueClock.ShiftOf(context.Collection.Header);
-        return TryGetDue(context.Collection, 0, out var name)
-            ? (int)Math.Clamp(Math.Ceiling(SortedSetFormat.ScoreOf(name, []) - now), 0, int.MaxValue) : int.MaxValue;
+        for (var index = 0; TryGetDue(context.Collection, index, out var name); index++)
+        {
+            var wait = (int)Math.Clamp(Math.Ceiling(SortedSetFormat.ScoreOf(name, []) - now), 0, int.MaxValue);
+            if (wait > 0 || context.Level < 4 || index == MaxInspected || IsNumber(SortedSetFormat.MemberOf(name)))
+                return wait;
+        }
+
+        return int.MaxValue;
     }
 
     /// <summary>Returns the result of the other overload, after <see cref="Save"/>.</summary>
@@ -94,9 +108,18 @@ internal sealed class OpenQueue
     /// <summary>Removes the first messages that are due from the sorted set, and returns their numbers one by one.</summary>
     public IEnumerable<byte[]> TakeDue()
     {
+        var passed = 0;
         for (var index = 0; TryGetDue(Open(Due), index, out var found) && SortedSetFormat.ScoreOf(found, []) <= NowOf(Due); index++)
         {
             var (name, number) = (found.ToArray(), SortedSetFormat.MemberOf(found).ToArray());
+            if (_context.Level >= 4 && !IsNumber(number) && !Has(number))
+            {
+                if (passed++ < MaxInspected)
+                    continue;
+                IsBlocked = _changes.Count == 0;
+                yield break;
+            }
+
             Change(Due, name, null);
             Change(Due, [SortedSetFormat.ByMember, .. number], null);
             yield return number;
@@ -114,6 +137,9 @@ internal sealed class OpenQueue
         // Replicas of earlier versions take such bytes for no state.
         if (state.EarlierAttempts != 0 && _context.Level < 4)
             state = default;
+        // The writes of the worker were rolled back, so its delivery has not happened.
+        if (_context.Level >= 4 && QueueLease.PrecedesRestore(state.Token, _context.Revision))
+            state = state with { Token = 0, Attempts = Math.Max(state.Attempts, 1) - 1 };
         return state with { AddedAt = unchecked(state.AddedAt + ShiftOf(Due)) };
     }
 
@@ -203,19 +229,35 @@ internal sealed class OpenQueue
     private static bool IsNumber(ReadOnlySpan<byte> text) => text.Length == NumberDigits && !text.ContainsAnyExcept(HexDigits);
 
     /// <summary>True if a sorted set and a hash are a queue, however damaged. Its clock mostly shows that without a read.</summary>
-    private bool IsQueue(int first) => OwnsKey(first + Due) || OwnsKey(first + Messages)
+    private bool IsQueue(int first) => QueueClock.IsSet(_keys[first + Due].Header) || OwnsKey(first + Due)
+        || (_keys[first + Messages].Header.Revision != 0 && OwnsKey(first + Messages))
         || (TryGetDue(Open(first + Due), 0, out var name) && ValueName(SortedSetFormat.MemberOf(name)) is var value
             && Open(first + Messages).GetLength(value) >= 0);
 
-    /// <summary>True if a key is absent, has the clock of a queue, or begins and ends with elements that only a queue writes.</summary>
-    private bool OwnsKey(int key) => _keys[key].Header.Revision == 0 || (key % Target == Due && QueueClock.IsSet(_keys[key].Header))
-        || (OwnsElement(key, 0) && OwnsElement(key, Open(key).Count - 1));
+    /// <summary>True if a key is absent, or has only elements that a queue writes.</summary>
+    /// <remarks>
+    /// Members, states and values are runs in the order of their numbers, so other names are at their ends. Ids have no such order.
+    /// </remarks>
+    private bool OwnsKey(int key)
+    {
+        if (_keys[key].Header.Revision == 0)
+            return true;
+        var last = Math.Max(Open(key).Count - 1, 0);
+        if (key % Target == Ids)
+        {
+            return Open(key).TryGetNameAt(0, out var id) && IsNumber(Get(key, id.ToArray(), NumberCeiling))
+                && Enumerable.Range(1, MaxInspected).Select(i => i * last / MaxInspected).Distinct().All(position => OwnsElement(key, position));
+        }
+
+        var secondRun = Open(key).CountBelow(key % Target == Due ? [SortedSetFormat.ByScore] : ValueName([]));
+        return new[] { 0, secondRun - 1, secondRun, last }.All(position => OwnsElement(key, Math.Clamp(position, 0, last)));
+    }
 
     private bool OwnsElement(int key, long position) => Open(key).TryGetNameAt(position, out var name) && (key % Target) switch
     {
         Due => IsNumber(SortedSetFormat.MemberOf(name)),
         Messages => (name.StartsWith(ValueName([])) || name.StartsWith(StateName([]))) && IsNumber(name[(name.IndexOf((byte)':') + 1)..]),
-        _ => IsNumber(Get(key, name.ToArray(), NumberCeiling)),
+        _ => Open(key).GetLength(name.ToArray()) == NumberDigits,
     };
 
     /// <summary>Makes all keys of a queue appear absent, until <see cref="Save"/> removes them.</summary>

@@ -15,4 +15,10 @@ public static class QueueLease
     /// <summary>Returns the milliseconds that <see cref="Of"/> adds.</summary>
     public static long SpreadOf(long requested, ReadOnlySpan<byte> number, uint attempts) =>
         attempts < 2 || requested is <= 0 or > uint.MaxValue ? 0 : (long)(XxHash3.HashToUInt64(number, attempts) % (ulong)requested);
+
+    /// <summary>
+    /// True if a delivery is older than a restore or a recovery. These raise revisions by at least 2^40, and no handler lasts for half as many
+    /// entries. A move into a group that has dropped a restored tenant can raise them too, which only repeats the handlers. Part of the format.
+    /// </summary>
+    internal static bool PrecedesRestore(ulong token, ulong revision) => token != 0 && token < revision && revision - token >= 1UL << 39;
 }

@@ -25,7 +25,7 @@ public enum Settlement : byte
 
 /// <summary>
 /// Renews deliveries of a work queue, or ends one. A delivery is valid until its message has another token, also after the end of its lease.
-/// No quota refuses the command.
+/// From level 4, a restore ends it too (<c>QueueStorageTests</c>). No quota refuses the command.
 /// Result: Ok, and for each delivery whether it was valid (1). Except for a renewal, an invalid one ends the command as MessageLost.
 /// Body: <see cref="QueueKeys"/>, <see cref="Settlement"/> (1), milliseconds (8), error (length, bytes; empty keeps the last one). For each
 /// delivery: token (8), number (length, bytes).

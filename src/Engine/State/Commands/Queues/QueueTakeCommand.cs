@@ -109,6 +109,12 @@ public readonly ref struct QueueTakeCommand : ICommand<QueueTakeCommand>
                 break;
         }
 
+        if (queue.IsBlocked)
+        {
+            context.Reply.Refuse(ResultStatus.WrongKind);
+            return;
+        }
+
         if (!queue.Save())
             return;
         var result = context.Reply.Buffer;
