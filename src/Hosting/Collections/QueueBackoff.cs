@@ -14,11 +14,15 @@ internal sealed class QueueBackoff(TimeProvider time)
     /// <summary>Number of refused messages at which all are forgotten. Most of them have ended long ago.</summary>
     private const int MaxMessages = 10_000;
 
+    /// <summary>Number of refusals that earlier successes can outweigh.</summary>
+    private const int MaxCredit = 32;
+
     private static readonly TimeSpan LongestDelay = TimeSpan.FromMinutes(5);
 
     private readonly Lock _gate = new();
     private readonly Dictionary<string, long> _firstRefusals = [];
     private long? _pausedAt;
+    private int _credit;
 
     /// <summary>Returns the time before a worker may take a message; not positive if it may now. Workers count from 0.</summary>
     public TimeSpan WaitOf(int worker)
@@ -33,6 +37,13 @@ internal sealed class QueueBackoff(TimeProvider time)
             _pausedAt = time.GetTimestamp();
     }
 
+    /// <summary>Spares the workers one pause. A queue can serve many tenants, and one that is full or missing must not slow the others.</summary>
+    public void NoteSuccess()
+    {
+        lock (_gate)
+            _credit = Math.Min(_credit + 1, MaxCredit);
+    }
+
     /// <summary>Notes that the store has refused the handler of a message. Returns the delay: half the time since its first refusal.</summary>
     public TimeSpan NoteRefusal(string id, Obstacle obstacle)
     {
@@ -40,8 +51,11 @@ internal sealed class QueueBackoff(TimeProvider time)
         {
             if (_firstRefusals.Count == MaxMessages)
                 _firstRefusals.Clear();
-            if (_firstRefusals.TryAdd(id, time.GetTimestamp()) || obstacle == Obstacle.Throttled)
+            var isFirst = _firstRefusals.TryAdd(id, time.GetTimestamp());
+            if (obstacle == Obstacle.Throttled || (isFirst && _credit == 0))
                 PauseTakes();
+            else if (isFirst)
+                _credit--;
             return TimeSpan.FromTicks(Math.Clamp(time.GetElapsedTime(_firstRefusals[id]).Ticks / 2, Pause.Ticks, LongestDelay.Ticks));
         }
     }

@@ -99,7 +99,9 @@ internal sealed class QueueProcessor<T>(TenantQueue<T> queue, StoredQueue stored
             return;
         }
 
-        if (failure is not null && !((isStopped || isLost) && failure is OperationCanceledException))
+        if (failure is null)
+            _backoff.NoteSuccess();
+        else if (!((isStopped || isLost) && failure is OperationCanceledException))
             QueueLog.HandlerFailed(delivery, failure);
         // A loss counts, because the handler may cause it at each attempt.
         var (settlement, delay, error) = isStopped || !hasBegun ? (Settlement.Release, TimeSpan.Zero, null)

@@ -37,6 +37,21 @@ public sealed class QueueBackoffTests
     }
 
     [Fact]
+    public void One_full_tenant_pauses_no_worker_while_as_many_other_messages_succeed()
+    {
+        var backoff = new QueueBackoff(_clock);
+        for (var i = 0; i < 100; i++)
+        {
+            backoff.NoteSuccess();
+            backoff.NoteRefusal($"{i}", Obstacle.Full);
+        }
+
+        Assert.Equal(10, CountWorking(backoff));
+        backoff.NoteRefusal("one more", Obstacle.Full);
+        Assert.Equal(0, CountWorking(backoff));
+    }
+
+    [Fact]
     public void Problems_end_by_themselves_are_logged_once_a_minute_and_take_bounded_memory()
     {
         var problems = new ServiceProblems(_clock);
