@@ -29,6 +29,9 @@ internal sealed class SchedulePlanner(Singleton singleton, CronSchedule cron, Te
     /// <summary>Number of runs that can wait in a full tenant. Runs that the store refuses stay in the queue.</summary>
     private const int MaxRunsBeyondQuota = 4;
 
+    /// <summary>Number of dead letters from which the quota applies to new runs. Each run that fails adds one.</summary>
+    private const int MaxDeadLettersBeyondQuota = 1_000;
+
     private const string TimeFormat = "yyyy-MM-dd'T'HH:mm:ssK";
 
     /// <summary>If the clocks go back by less, the schedule waits for them, and repeats no occurrence.</summary>
@@ -115,6 +118,7 @@ internal sealed class SchedulePlanner(Singleton singleton, CronSchedule cron, Te
         if (cron.LastBetween(planned, now) is { } due)
         {
             isSkipped = await queue.CountAsync().ConfigureAwait(false) < MaxRunsBeyondQuota
+                && await queue.DeadLetters.CountAsync().ConfigureAwait(false) < MaxDeadLettersBeyondQuota
                 ? !await queue.EnqueueBeyondQuotaAsync(transaction, Format(due), MessageId).ConfigureAwait(false)
                 : !await queue.In(transaction).EnqueueAsync(Format(due), new EnqueueOptions { Id = MessageId }).ConfigureAwait(false);
             planned = due;
