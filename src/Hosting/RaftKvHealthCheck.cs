@@ -1,4 +1,5 @@
 using Microsoft.Extensions.Diagnostics.HealthChecks;
+using RaftKv.Hosting.AppSettings;
 
 namespace RaftKv.Hosting;
 
@@ -9,17 +10,13 @@ namespace RaftKv.Hosting;
 /// Invariant: a background service that waits does not change the status: <c>BackgroundServiceTests</c>. A readiness probe would otherwise
 /// take all instances from all tenants because of one.
 /// </remarks>
-internal sealed class RaftKvHealthCheck(RaftKvNode node) : IHealthCheck
+internal sealed class RaftKvHealthCheck(RaftKvNode node, IEnumerable<SettingsSource> settings) : IHealthCheck
 {
-    /// <summary>Number of services in the description. The data has all.</summary>
-    private const int MaxDescribed = 5;
-
     public Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default)
     {
-        var (result, problems) = (Check(), node.DefaultTenant.Queues!.Problems.List());
-        var description = result.Description + string.Concat(problems.Take(MaxDescribed).Select(p => $"; {p.Service}: {p.Reason.TrimEnd('.')}"))
-            + (problems.Count > MaxDescribed ? $"; {problems.Count} services wait in all" : "");
-        return Task.FromResult(new HealthCheckResult(result.Status, description, data: problems.ToDictionary(p => p.Service, p => (object)p.Reason)));
+        var (result, services) = (Check(), new ServicesHealthCheck(node).Check());
+        return Task.FromResult(services.Status == HealthStatus.Healthy
+            ? result : new HealthCheckResult(result.Status, $"{result.Description}; {services.Description}", data: services.Data));
     }
 
     private HealthCheckResult Check()
@@ -28,6 +25,8 @@ internal sealed class RaftKvHealthCheck(RaftKvNode node) : IHealthCheck
         if (node.Failure.IsCompleted)
             return new(node.AwaitsStop ? HealthStatus.Degraded : HealthStatus.Unhealthy, $"node {node.Name} has failed: {node.Failure.Result}");
         var readiness = node.DescribeReadiness();
+        if (readiness.Ready && settings.FirstOrDefault(source => !source.IsLoaded && !source.WasAbsent) is { } unread)
+            return HealthCheckResult.Degraded($"node {node.Name} is ready, but the settings {unread} are not loaded");
         return readiness.Ready
             ? HealthCheckResult.Healthy($"node {node.Name} is ready")
             : HealthCheckResult.Degraded($"node {node.Name} is not ready: {readiness.Explain(node.Describe())}");

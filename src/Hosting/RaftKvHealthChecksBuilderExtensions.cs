@@ -1,5 +1,7 @@
+using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
+using RaftKv.Hosting.AppSettings;
 
 namespace RaftKv.Hosting;
 
@@ -11,7 +13,8 @@ public static class RaftKvHealthChecksBuilderExtensions
     /// <list type="bullet">
     /// <item><see cref="HealthStatus.Unhealthy"/>: the node has failed and does not recover without a restart.</item>
     /// <item><see cref="HealthStatus.Degraded"/>: the node is not ready. A group has no leader, for example, or the disk is
-    /// full, or the node was removed and a restart would make it join again. The description has the reason.</item>
+    /// full, or the node was removed and a restart would make it join again. It is also the status until the application's
+    /// settings from the cluster are loaded. The description has the reason.</item>
     /// </list>
     /// ASP.NET Core answers 200 for a degraded application, as a liveness probe needs it: a restart would not bring back a
     /// lost quorum. For a readiness probe, map <see cref="HealthStatus.Degraded"/> to 503.
@@ -23,7 +26,20 @@ public static class RaftKvHealthChecksBuilderExtensions
     public static IHealthChecksBuilder AddRaftKv(this IHealthChecksBuilder builder, params IEnumerable<string> tags)
     {
         ArgumentNullException.ThrowIfNull(builder);
+        return builder.Add(new HealthCheckRegistration("raftkv", Create, failureStatus: null, tags));
+
+        static RaftKvHealthCheck Create(IServiceProvider services) =>
+            new(services.GetRequiredService<RaftKvNode>(), services.GetServices<IConfiguration>().SelectMany(SettingsSource.FindIn));
+    }
+
+    /// <summary>Adds the health check <c>raftkv-services</c>, which is degraded while a background service of this process waits.</summary>
+    /// <remarks>Use it for alerts. Keep it out of readiness probes, because one tenant can degrade it in all instances.</remarks>
+    /// <param name="builder">Result of <c>services.AddHealthChecks()</c>.</param>
+    /// <param name="tags">Tags by which the endpoints of the application choose their checks.</param>
+    public static IHealthChecksBuilder AddRaftKvServices(this IHealthChecksBuilder builder, params IEnumerable<string> tags)
+    {
+        ArgumentNullException.ThrowIfNull(builder);
         return builder.Add(new HealthCheckRegistration(
-            "raftkv", provider => new RaftKvHealthCheck(provider.GetRequiredService<RaftKvNode>()), failureStatus: null, tags));
+            "raftkv-services", provider => new ServicesHealthCheck(provider.GetRequiredService<RaftKvNode>()), failureStatus: null, tags));
     }
 }

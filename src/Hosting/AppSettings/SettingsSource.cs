@@ -23,6 +23,9 @@ internal sealed class SettingsSource(string tenant, byte[] prefix) : Configurati
     /// <summary>True after the first <see cref="Replace"/>.</summary>
     public bool IsLoaded { get; private set; }
 
+    /// <summary>True once the cluster has answered that the tenant does not exist. The application may need a request to create it.</summary>
+    public bool WasAbsent { get; set; }
+
     /// <summary>Returns the sources in a configuration, and in those that are chained into it.</summary>
     public static IEnumerable<SettingsSource> FindIn(IConfiguration configuration) =>
         ((configuration as IConfigurationRoot)?.Providers ?? []).SelectMany(provider => provider switch

@@ -81,6 +81,7 @@ internal sealed partial class SettingsWatcher(SettingsSource source, RaftKvNode 
             var reason = e is OperationCanceledException ? "the cluster has not answered in time" : e.Message;
             if (ReportProblem($"settings {source}", reason))
                 LogUnreadable(source, reason);
+            source.WasAbsent |= Obstacles.Of(e) == Obstacle.NoTenant;
             LoadSaved();
             // If the replica cannot answer either, the round ends with its exception, and the next one tries again.
             if (!source.IsLoaded && !_isTooLarge && Obstacles.Of(e) != Obstacle.NoTenant)

@@ -4,6 +4,7 @@ using Microsoft.AspNetCore.Hosting.Server;
 using Microsoft.AspNetCore.Http.Features;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
@@ -196,6 +197,21 @@ public sealed class AppSettingsTests
     }
 
     [Fact]
+    public async Task An_instance_is_not_ready_until_it_has_its_settings_or_knows_that_there_are_none()
+    {
+        await using var cluster = await StartClusterAsync();
+        await cluster.Tenant.PutAsync("s:huge", new string('x', SettingsScan.MaxBytes));
+        using var host = await StartHostAsync(cluster.Nodes[0], c => c.AddRaftKv("s:").AddRaftKv("", "absent"));
+        var health = host.Services.GetRequiredService<HealthCheckService>();
+        await UntilAsync(async () => (await HealthCheckTests.CheckAsync(cluster.Nodes[0].Node)).Status == HealthStatus.Healthy);
+        var entry = (await health.CheckHealthAsync()).Entries["raftkv"];
+        Assert.Equal(HealthStatus.Degraded, entry.Status);
+        Assert.Contains("'s:' of tenant default are not loaded", entry.Description, StringComparison.Ordinal);
+        await cluster.Tenant.DeleteAsync("s:huge");
+        await UntilAsync(async () => (await health.CheckHealthAsync()).Status == HealthStatus.Healthy);
+    }
+
+    [Fact]
     public async Task A_tenant_can_be_created_after_the_start_and_again_after_a_drop()
     {
         await using var cluster = await StartClusterAsync();
@@ -315,6 +331,7 @@ public sealed class AppSettingsTests
         var builder = Host.CreateEmptyApplicationBuilder(null);
         configure(builder.Configuration);
         builder.Services.AddSingleton<ILoggerProvider>(_ => new EventLog(_log));
+        builder.Services.AddHealthChecks().AddRaftKv();
         builder.Services.AddSingleton(times ?? Patient).AddRaftKv(node).AddOptions<Shop>().BindConfiguration("Shop");
         var host = builder.Build();
         await host.StartAsync();

@@ -109,17 +109,35 @@ public sealed class BackgroundServiceTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task The_dead_letters_of_a_schedule_do_not_grow_for_ever_in_a_full_tenant()
+    {
+        await BuildAsync("shop");
+        var dead = _shop.Queue("schedule:purge").DeadLetters;
+        await Task.WhenAll(Enumerable.Range(0, 1_000).Select(async _ => await dead.EnqueueAsync("")));
+        await Node.Tenants.AlterAsync("shop", s => s with { MaxBytes = 1 });
+        await _host.StartAsync();
+        await AdvanceUntilAsync(() => Task.FromResult(
+            Volatile.Read(ref _runs) > 0 || _shop.Queues!.Problems.List().Exists(p => p.Reason.Contains("quota", StringComparison.Ordinal))));
+        Assert.Equal(0, _runs);
+        Assert.True(await (await dead.DequeueAsync()).CompleteAsync());
+        await AwaitRunAsync();
+    }
+
+    [Fact]
     public async Task Workers_wait_while_a_key_of_their_queue_has_another_kind()
     {
         await BuildAsync("default");
         await _shop.PutAsync("{orders}:due", "text");
         await _host.StartAsync();
         await AwaitProblemsAsync("queue {orders}");
+        var health = _host.Services.GetRequiredService<HealthCheckService>();
+        Assert.Equal(HealthStatus.Degraded, (await health.CheckHealthAsync()).Status);
         await _shop.DeleteAsync("{orders}:due");
         await FillAsync();
         await UntilAsync(async () => await _shop.Hash("labels").CountAsync() == 1);
         await _cluster.Clock.AdvanceAsync(TimeSpan.FromMinutes(2));
         Assert.DoesNotContain("{orders}", (await HealthCheckTests.CheckAsync(Node)).Reason, StringComparison.Ordinal);
+        await AdvanceUntilAsync(async () => (await health.CheckHealthAsync()).Status == HealthStatus.Healthy);
     }
 
     private async Task BuildAsync(string tenant)
@@ -130,6 +148,7 @@ public sealed class BackgroundServiceTests : IAsyncLifetime
             .AddRaftKvSchedule(
                 "purge", "* * * * *", "UTC", (_, _, _) => Task.FromResult(Interlocked.Increment(ref _runs)), new SingletonOptions { Tenant = named })
             .AddHybridCache(o => o.DefaultEntryOptions = new() { Expiration = TimeSpan.FromDays(9), LocalCacheExpiration = TimeSpan.FromDays(9) });
+        builder.Services.AddHealthChecks().AddRaftKvServices();
         if (named is not null)
             builder.Services.AddTenant(named);
         _host = builder.Build();
