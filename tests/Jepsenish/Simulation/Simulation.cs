@@ -35,10 +35,12 @@ internal sealed class Simulation
             (WorkloadKinds.Notifications, () => new NotificationWorkload(_cluster)), (WorkloadKinds.Tenants, () => new TenantWorkload(_cluster)),
             (WorkloadKinds.Cuts, () => new CutWorkload(_cluster)), (WorkloadKinds.Restores, () => new RestoreWorkload(_cluster, backup)),
             (WorkloadKinds.Hashes, () => new HashWorkload(_cluster)), (WorkloadKinds.Collections, () => new CollectionWorkload(_cluster)),
-            (WorkloadKinds.Queues, () => new WorkQueueWorkload(_cluster)),
+            (WorkloadKinds.Queues, () => new WorkQueueWorkload(_cluster)), (WorkloadKinds.Rollbacks, () => new RollbackWorkload(_cluster, _faults)),
         ];
         _workloads = [.. all.Where(w => options.Workloads.HasFlag(w.Kind)).Select(w => w.Make())];
     }
+
+    private bool HasRestores => _workloads.Any(w => w is RestoreWorkload or RollbackWorkload);
 
     /// <summary>Runs to the end or to the first violation.</summary>
     /// <param name="options">Options of the run.</param>
@@ -125,7 +127,7 @@ internal sealed class Simulation
         _clientsStop = true;
         // Some clients hold a lock for a while and write again after its expected end.
         // A restore of many tenants is hundreds of requests in a row.
-        var patience = (10 * options.ElectionTimeout) + ((_workloads.Any(w => w is RestoreWorkload) ? 60 : 15) * Second);
+        var patience = (10 * options.ElectionTimeout) + ((HasRestores ? 60 : 15) * Second);
         Await(() => _clientsRunning == 0, patience, () => $"{_clientsRunning} clients still wait for an answer");
         // Short-lived keys have expired by now, whatever the nodes' clocks showed.
         RunUntil(_cluster.StandsSince + ExpiryWorkload.LongestShortLife + (2 * Second));
@@ -237,7 +239,7 @@ internal sealed class Simulation
         }
 
         // An abandoned restore ends after 15 s.
-        var patience = (_cluster.Options.Workloads.HasFlag(WorkloadKinds.Restores) ? 300 : 30) * Second;
+        var patience = (HasRestores ? 300 : 30) * Second;
         Await(() => done == readers, patience, () => $"{readers - done} of {readers} readers did not come to an end when all was mended");
     }
 

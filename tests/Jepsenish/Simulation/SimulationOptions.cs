@@ -21,6 +21,9 @@ internal sealed record SimulationOptions
     /// <summary>The same for work queues.</summary>
     private const ulong QueueStream = 9;
 
+    /// <summary>The same for rollbacks.</summary>
+    private const ulong RollbackStream = 85;
+
     /// <summary>Seed of all random choices.</summary>
     public required ulong Seed { get; init; }
 
@@ -264,6 +267,8 @@ internal sealed record SimulationOptions
             options = WithDataTypes(options, WorkloadKinds.Hashes | WorkloadKinds.Collections, hashes);
         else if (queues.Chance(50))
             options = WithDataTypes(options, WorkloadKinds.Queues, queues);
+        else if (Randomness.Fork(seed, "rollbacks", RollbackStream) is var rollbacks && rollbacks.Chance(50))
+            options = WithRollbacks(options, rollbacks);
         options = options with { UsesCustomCommands = Randomness.Fork(seed, "custom commands").Chance(300) };
         options = options with { EncryptedPerMille = Randomness.Fork(seed, "encryption").Pick([0, 0, 0, 500, 1000]) };
         options = options with { HasTlsRoundTrips = Randomness.Fork(seed, "TLS").Chance(200) };
@@ -361,6 +366,22 @@ internal sealed record SimulationOptions
         options = options with { Groups = Math.Clamp(options.Groups, 2, 3), MovesPartitions = true };
         options = options with { Faults = FaultPlan.Draw(options, random) };
         return share < 750 ? options : WithRestores(options with { UpgradedAt = 0 });
+    }
+
+    /// <summary>Makes a run with rollbacks, in some beside another tenant of the same groups. Its clients are never idle.</summary>
+    private static SimulationOptions WithRollbacks(SimulationOptions options, SeededRandom random)
+    {
+        options = WithRestores(options) with
+        {
+            Workloads = WorkloadKinds.Rollbacks | random.Pick<WorkloadKinds>([0, 0, WorkloadKinds.Bank]),
+            Groups = Math.Clamp(options.Groups, 2, 4),
+            Clients = Math.Max(options.Clients, 7),
+            ThinkTime = 40 * Millisecond,
+            IdleTime = 0,
+            MovesPartitions = false,
+            UpgradedAt = 0,
+        };
+        return options with { Faults = FaultPlan.Draw(options, random) };
     }
 
     /// <summary>Adds restores. Their commands have up to 128 KiB, so frames have their real limits.</summary>

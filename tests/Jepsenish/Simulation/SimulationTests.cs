@@ -68,6 +68,10 @@ public sealed class SimulationTests(ITestOutputHelper output)
 
     [Fact]
     [Trait(Tier.Name, Tier.Gate)]
+    public void Every_promise_holds_for_rollbacks() => RunAll([.. SeedRun.With(WorkloadKinds.Rollbacks, (ulong)Number("RAFTKV_SEED_FROM", 1), 6)]);
+
+    [Fact]
+    [Trait(Tier.Name, Tier.Gate)]
     public void Every_promise_holds_in_seeds_that_failed_once() => RunAll([.. SeedList.Read(SeedList.File).Select(s => s.Seed)]);
 
     [Theory]

@@ -45,6 +45,9 @@ internal enum WorkloadKinds
     /// <summary>Work queues with leases and dead letters.</summary>
     Queues = 4096,
 
+    /// <summary>Restores that replace a tenant while its clients work.</summary>
+    Rollbacks = 8192,
+
     /// <summary>The workloads that share most runs. The others are chosen separately.</summary>
     All = Registers | Bank | Lists | Expiry | Locks,
 }
