@@ -3,6 +3,7 @@ using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Commands.Cuts;
+using RaftKv.Engine.State.Commands.Elements;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Locks;
 using RaftKv.Engine.State.Commands.Strings;
@@ -114,6 +115,30 @@ public sealed class DefaultImportTests : IDisposable
         Assert.Equal("v", Encoding.UTF8.GetString(new CommandResult(_group.Query(into => GetCommand.Encode(into, "x"u8))).Value));
         _group.Apply(into => DeleteCommand.Encode(into, "x"u8));
         Assert.Equal(ResultStatus.Ok, Begin());
+    }
+
+    [Theory]
+    [InlineData("cache:products", ValueKind.Hash, 20_000)]
+    [InlineData("cache:image", ValueKind.Bytes, 100)]
+    [InlineData("{schedule:7}:messages", ValueKind.Hash, 1)]
+    [InlineData("{schedule:7}:ids", ValueKind.Bytes, 1)]
+    [InlineData("{schedule:7}:due", ValueKind.Bytes, 1)]
+    [InlineData("{schedule:7}:planned", ValueKind.Bytes, 1)]
+    public void Data_that_only_has_a_name_of_the_library_is_not_discarded(string name, ValueKind kind, int length)
+    {
+        var (key, value) = (Encoding.UTF8.GetBytes(name), Enumerable.Repeat((byte)1, length).ToArray());
+        _group.Apply(kind == ValueKind.Bytes
+            ? into => PutCommand.Encode(into, key, value) : into => ElementPutCommand.Encode(into, kind, key, "field"u8, value));
+        Assert.Equal(ResultStatus.ConditionFailed, Begin());
+    }
+
+    [Fact]
+    public void Watches_learn_that_an_abandoned_import_has_discarded_the_keys_of_the_library()
+    {
+        var written = new CommandResult(_group.Apply(into => PutCommand.Encode(into, "cache:page"u8, [1, .. new byte[20]]))).Revision;
+        Assert.Equal(ResultStatus.Ok, Begin());
+        End(Order);
+        Assert.Equal(ResultStatus.Ok, Status(_group.Query(into => WatchCommand.Encode(into, written, 1 << 20, false, "cache:"u8))));
     }
 
     [Fact]

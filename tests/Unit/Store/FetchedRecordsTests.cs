@@ -4,6 +4,7 @@ using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Commands.Elements;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Strings;
+using RaftKv.Engine.State.Commands.Transfers;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
 using RaftKv.Engine.State.Machine;
@@ -114,6 +115,26 @@ public sealed class FetchedRecordsTests : IDisposable
         }
 
         static string Text(ReadOnlySpan<byte> key) => System.Text.Encoding.UTF8.GetString(key);
+    }
+
+    [Fact]
+    public void The_search_for_a_key_of_the_application_runs_a_few_times_only()
+    {
+        Apply(ClearCommand.Encode);
+        for (var i = 0; i < Keys; i++)
+            Apply(into => PutCommand.Encode(into, [.. "cache:"u8, .. StoreFixture.Key(i)], [1, .. new byte[200]]));
+        FindApplicationKeyCommand.Encode(_command);
+        var (fetched, runs) = (new FetchedRecords(), 1);
+        for (; runs < 20 && !_machine.TryQuery(_command.Span, _result, fetched); runs++)
+        {
+            var part = fetched.TakeMissing(_machine.State, 1)[0];
+            part.Read(() => false);
+            fetched.Add(part);
+        }
+
+        fetched.Release();
+        Assert.InRange(runs, 2, 10);
+        Assert.Equal(ResultStatus.NotFound, new CommandResult(_result.Span).Status);
     }
 
     [Fact]

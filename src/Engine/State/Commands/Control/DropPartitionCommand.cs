@@ -61,6 +61,9 @@ public static class DropPartitionCommand
         if (transfer.Order > order || context.Partition.IsPaused)
             return 0;
         var removed = transfer.IsServed ? 0 : context.PartitionWriter.Clear();
+        // Watches have not heard that the import has discarded the keys of the library.
+        if (!transfer.IsServed && removed == 0 && context.Level >= 4)
+            context.Records.History.Remove(0, ChangeKind.Cleared, []);
         // The order stays, so that a late BeginImport does nothing.
         context.PartitionWriter.Write(0, context.Partition.Quota, transfer.AtRest with { Order = order });
         return removed;

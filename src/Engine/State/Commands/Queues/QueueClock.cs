@@ -20,7 +20,10 @@ internal static class QueueClock
     private const long MaxShift = 10_000_000_000_000;
 
     /// <summary>Returns the milliseconds by which log time is ahead of the queue's time, from the header of the sorted set.</summary>
-    public static long ShiftOf(in RecordHeader due) => due.ExpireAt is > Anchor - MaxShift and < Anchor + MaxShift ? due.ExpireAt - Anchor : 0;
+    public static long ShiftOf(in RecordHeader due) => IsSet(due) ? due.ExpireAt - Anchor : 0;
+
+    /// <summary>True if a sorted set has the expiry that a queue gives it.</summary>
+    public static bool IsSet(in RecordHeader due) => due.ExpireAt is > Anchor - MaxShift and < Anchor + MaxShift;
 
     /// <summary>Returns milliseconds that fit a date and a duration. A client can store any score.</summary>
     public static long Limit(double milliseconds) => (long)Math.Clamp(milliseconds, 0, Anchor);
