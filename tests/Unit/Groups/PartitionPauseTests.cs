@@ -1,9 +1,12 @@
 using RaftKv.Consensus.Groups.Transactions;
 using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State.Commands.Batches;
 using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Strings;
+using RaftKv.Engine.State.Commands.Transactions;
 using RaftKv.Engine.State.Commands.Transfers;
+using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Locks;
 using RaftKv.Tests.Harness.State;
 using Xunit;
@@ -47,6 +50,22 @@ public sealed class PartitionPauseTests : IDisposable
         Assert.True(pause.TryHold(Put));
         pause.OnRetry();
         Assert.False(pause.TryHold(Put));
+    }
+
+    [Fact]
+    public void No_write_overtakes_a_batch_that_waits_for_another_partition()
+    {
+        var batch = Encode(into => new BatchBuilder(into).Add(Put)).AsMemory(CommandEnvelope.Size);
+        var later = Put.ToArray();
+        CommandEnvelope.SetPartition(later, 3);
+        var pause = new PartitionPause(_group.Machine);
+        _group.ApplyRaw(Pause);
+        Assert.False(pause.TryHold(later));
+        Assert.True(pause.TryHold(Encode(into => GroupBatchCommand.Encode(into, [(0, batch), (3, batch)]))));
+        Assert.True(pause.TryHold(later), "the later write goes first");
+        _group.ApplyRaw(Replace);
+        pause.OnRetry();
+        Assert.False(pause.TryHold(later));
     }
 
     [Fact]

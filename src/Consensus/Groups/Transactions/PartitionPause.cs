@@ -18,20 +18,18 @@ internal sealed class PartitionPause(StateMachine machine)
     // Partitions that are paused whatever the state says: until an entry is applied, and the waiting commands are checked again.
     private readonly Dictionary<uint, ulong> _until = [];
 
-    /// <summary>True if a command uses keys of a paused partition. It then waits, and so do later ones for these partitions.</summary>
+    /// <summary>True if a command uses keys of a paused partition. It then waits, and so do later ones for any of its partitions.</summary>
     public bool TryHold(ReadOnlySpan<byte> command)
     {
         // A paused partition refuses a transaction. One that waited would hold its keys in other partitions, which could then not pause.
         if ((_until.Count == 0 && !machine.IsAnyPaused) || CommandEnvelope.Kind(command) is CommandKind.Pause or CommandKind.PrepareTransaction)
             return false;
-        var isHeld = false;
-        foreach (var partition in PartitionsOf(command).Where(p => _until.ContainsKey(p) || machine.IsPaused(p)))
-        {
+        var partitions = PartitionsOf(command);
+        if (!partitions.Exists(p => _until.ContainsKey(p) || machine.IsPaused(p)))
+            return false;
+        foreach (var partition in partitions)
             _until.TryAdd(partition, 0);
-            isHeld = true;
-        }
-
-        return isHeld;
+        return true;
     }
 
     /// <summary>True if a query uses keys of a paused partition.</summary>
