@@ -12,6 +12,9 @@ internal sealed class StreamFollower(Tenant tenant, byte[] key, CancellationToke
 {
     private IAsyncEnumerator<ChangeBatch>? _changes;
 
+    // True if the last wait has ended because changes are missing, as they are after a restore.
+    private bool _hasLostChanges;
+
     /// <summary>Lists the entries behind an id. Without one, it begins at the first present entry, or behind the last one.</summary>
     /// <exception cref="HistoryCompactedException">The next entry was trimmed.</exception>
     public static async IAsyncEnumerable<(StreamId Id, byte[] Fields)> FollowAsync(
@@ -30,8 +33,8 @@ internal sealed class StreamFollower(Tenant tenant, byte[] key, CancellationToke
                 (var before, known) = (known, head);
                 if (before is not null && head.Identity != before.Value.Identity)
                 {
-                    // The ids of a new stream under the same key can be smaller.
-                    after = default(StreamId);
+                    // The ids of a new stream under the same key can be smaller. A restored one was trimmed before it came here.
+                    after = follower._hasLostChanges ? head.MaxTrimmedId : default;
                     continue;
                 }
 
@@ -65,6 +68,7 @@ internal sealed class StreamFollower(Tenant tenant, byte[] key, CancellationToke
     /// <summary>Returns when the key may have changed since a revision. That is at once if the watch of the key has only just begun.</summary>
     private async ValueTask WaitAsync(ulong revision)
     {
+        _hasLostChanges = false;
         try
         {
             while (_changes is not null && await _changes.MoveNextAsync().ConfigureAwait(false))
@@ -76,6 +80,7 @@ internal sealed class StreamFollower(Tenant tenant, byte[] key, CancellationToke
         catch (HistoryCompactedException)
         {
             // A slow reader has lost changes of the key. The stream may still have their entries.
+            _hasLostChanges = true;
         }
 
         await DisposeAsync().ConfigureAwait(false);

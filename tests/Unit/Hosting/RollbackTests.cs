@@ -140,6 +140,27 @@ public sealed class RollbackTests
     }
 
     [Fact]
+    public async Task A_reader_goes_on_with_a_restored_stream_whose_first_entries_were_trimmed()
+    {
+        await using var cluster = await Cluster.StartAsync();
+        var stream = cluster.Tenant.Stream("events");
+        await stream.AppendAsync("trimmed");
+        await stream.AppendAsync("restored", maxCount: 1);
+        var backup = await BackupAsync(cluster);
+        await stream.ClearAsync();
+        await stream.AppendAsync("first");
+        using var patience = new CancellationTokenSource(Patience);
+        await using var events = stream.WatchAsync("0-0", patience.Token).GetAsyncEnumerator();
+        await events.MoveNextAsync();
+        // The reader has a watch of the key when it gets the second entry.
+        await stream.AppendAsync("second");
+        await events.MoveNextAsync();
+        await cluster.Nodes[0].Node.RestoreAsync(new MemoryStream(backup), Replace);
+        Assert.True(await events.MoveNextAsync());
+        Assert.Equal("restored", events.Current.Value);
+    }
+
+    [Fact]
     public async Task Only_keys_of_the_application_keep_the_default_tenant_from_being_restored()
     {
         await using var cluster = await Cluster.StartAsync();
