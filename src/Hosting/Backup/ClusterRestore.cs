@@ -81,6 +81,7 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantDirector
         await using var renewing = renewal.ConfigureAwait(false);
         var requests = new ImportRequests(executor, timeout, Patience, reporter);
         var (loads, isCommitting, leftOut) = (new List<TenantLoad>(), false, (IReadOnlyList<string>)[]);
+        var isCommitted = default(bool?);
         try
         {
             loads.AddRange(restore.Tenants.Select(target => new TenantLoad(
@@ -101,7 +102,7 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantDirector
         catch (Exception e)
         {
             await renewal.StopAsync().ConfigureAwait(false);
-            var isCommitted = await TryEndAsync(restore).ConfigureAwait(false);
+            isCommitted = await TryEndAsync(restore).ConfigureAwait(false);
             if (isCommitted is null && isCommitting)
                 throw new OutcomeUnknownException(
                     "It is not known whether the restore was completed. "
@@ -119,7 +120,9 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantDirector
             loads.ForEach(load => load.Dispose());
         }
 
-        await (restore.Note.Replaced is null ? TryEndAsync(restore) : SwitchAsync(restore, reporter, cancellationToken)).ConfigureAwait(false);
+        // The caller cannot cancel the first attempt, because requests wait until the switch is complete.
+        if ((isCommitted ?? await TryEndAsync(restore).ConfigureAwait(false)) is null && restore.Note.Replaced is not null)
+            await SwitchAsync(restore, reporter, cancellationToken).ConfigureAwait(false);
         return new RestoreReport
         {
             Time = backup.Header.Time,
@@ -139,9 +142,10 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantDirector
     }
 
     private async Task<BegunRestore> BeginAsync(
-        IReadOnlyList<RestoredTenant> targets, BackupHeader backup, RestoreOptions options, RestoreReporter reporter,
+        IReadOnlyList<RestoredTenant> planned, BackupHeader backup, RestoreOptions options, RestoreReporter reporter,
         CancellationToken cancellationToken)
     {
+        var targets = planned;
         if (options.Replace)
         {
             await RequireLevelAsync(FeatureLevel.Of(CommandKind.Replace), "A restore that replaces tenants needs", reporter, cancellationToken)
@@ -151,7 +155,15 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantDirector
                 targets = [.. targets.Select(RestorePlan.WithoutOwnTokens)];
         }
 
-        return await tenants.BeginRestoreAsync(targets, cancellationToken).ConfigureAwait(false) with { IsInitial = options.IsInitial };
+        try
+        {
+            return await tenants.BeginRestoreAsync(targets, cancellationToken).ConfigureAwait(false) with { IsInitial = options.IsInitial };
+        }
+        catch (TenantExistsException) when (options.Replace)
+        {
+            // A service has created the tenant since the match.
+            return await BeginAsync(planned, backup, options, reporter, cancellationToken).ConfigureAwait(false);
+        }
     }
 
     /// <summary>Waits until the replaced tenants serve the restored data. A write before that moment is lost with the old data.</summary>
@@ -304,7 +316,7 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantDirector
         {
             return await tenants.EndRestoreAsync(restore.Note.Key, late.Token).ConfigureAwait(false);
         }
-        catch (Exception e) when (e is RaftKvException or OperationCanceledException)
+        catch (Exception e) when (e is RaftKvException or OperationCanceledException or ObjectDisposedException)
         {
             return null;
         }

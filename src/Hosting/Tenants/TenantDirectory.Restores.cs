@@ -362,11 +362,11 @@ public sealed partial class TenantDirectory
 
         var keys = (await SendAsync(PartitionRoute.Default, OperationKind.Read, UsageCommand.Encode, cancellationToken).ConfigureAwait(false)).Keys;
         var example = "";
-        // A new cluster gets its level within seconds, and a write waits for that.
+        // A new cluster gets its level within seconds, and the import waits for that.
         if (keys > 0 && _executor.FeatureLevel is FeatureLevel.First or >= 4)
         {
             var (status, key) = await PendingOperation<(ResultStatus, string)>.SendAsync(
-                _executor, PartitionRoute.Default, OperationKind.Write, _timeout, FindApplicationKeyCommand.Encode, ReadKey, cancellationToken)
+                _executor, PartitionRoute.Default, OperationKind.Read, _timeout, FindApplicationKeyCommand.Encode, ReadKey, cancellationToken)
                 .ConfigureAwait(false);
             (keys, example) = (status == ResultStatus.NotFound ? 0 : keys, status == ResultStatus.Ok ? $", such as '{key}'" : "");
         }

@@ -1,4 +1,5 @@
 using RaftKv.Consensus.Groups;
+using RaftKv.Consensus.Groups.Status;
 using RaftKv.Consensus.Placement;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Engine.State;
@@ -81,6 +82,51 @@ public sealed class ReplaceTests
     }
 
     [Fact]
+    public async Task A_caller_that_cancels_during_the_pause_leaves_no_request_waiting()
+    {
+        using var cluster = await Cluster.CreateAsync();
+        using var cancellation = new CancellationTokenSource();
+        var slow = new HeldUpExecutor(cluster.Groups)
+        {
+            Before = operation => operation.Command.Span[0] == (byte)CommandKind.Pause ? cancellation.CancelAsync : null,
+        };
+        await RestoreAsync(slow, cancellationToken: cancellation.Token);
+        Assert.Empty(await cluster.Tenants.ListRestoresAsync(ReadConsistency.Linearizable, default));
+        Assert.True(await cluster.EndAsync());
+    }
+
+    [Fact]
+    public async Task A_tenant_that_a_starting_service_creates_meanwhile_is_replaced_too()
+    {
+        using var cluster = await Cluster.CreateAsync();
+        await cluster.Tenants.DropAsync("orders");
+        var creations = 0;
+        var slow = new HeldUpExecutor(cluster.Groups)
+        {
+            // The number of the cluster is drawn after the tenants were matched.
+            Before = operation => operation.Command.Span[0] == (byte)CommandKind.Put && creations++ == 0
+                ? () => cluster.Tenants.CreateAsync("orders", new() { Partitions = 2 }) : null,
+        };
+        await RestoreAsync(slow);
+        Assert.Equal(2, (await cluster.Tenants.ListPartitionsAsync("orders", default)).Count);
+        Assert.True(await cluster.EndAsync());
+    }
+
+    [Fact]
+    public async Task A_restore_of_many_partitions_is_removed_from_the_disk_that_it_has_filled()
+    {
+        using var cluster = await Cluster.CreateAsync();
+        var record = new TenantRecord
+        {
+            Id = 1, InitialPartitionCount = 64, Partitions = [.. Enumerable.Range(1, 64).Select(p => new TenantPartition((uint)p, 1))],
+        };
+        await cluster.Tenants.BeginRestoreAsync([.. Enumerable.Range(0, 50).Select(i => new RestoredTenant($"t{i}", 0, record))], default);
+        cluster.Groups[0].Fault = operation => operation.Kind == OperationKind.Write && !DiskHealth.NeedsNoSpace(0, operation.Command.Span)
+            ? (OperationStatus.Unavailable, "the disk is full") : null;
+        Assert.False(await cluster.EndAsync());
+    }
+
+    [Fact]
     public async Task A_guard_that_needs_one_partition_is_not_spread_over_several()
     {
         using var cluster = await Cluster.CreateAsync();
@@ -98,10 +144,20 @@ public sealed class ReplaceTests
         Assert.False(await cluster.EndAsync());
     }
 
+    /// <summary>A write of a later level would wait at the leader, and the writes of all tenants behind it.</summary>
+    [Fact]
+    public async Task The_refusal_of_a_default_tenant_with_keys_needs_no_write()
+    {
+        using var cluster = await Cluster.CreateAsync(FeatureLevel.First);
+        cluster.Groups[1].Fault = operation => operation.Kind == OperationKind.Write ? (OperationStatus.Unavailable, "the level is too low") : null;
+        await Assert.ThrowsAsync<RestoreException>(
+            () => cluster.Tenants.BeginRestoreAsync([new RestoredTenant("default", 0, TenantRecord.CreateDefault())], default));
+    }
+
     private static TenantDirectory DirectoryOf(IOperationExecutor groups) => new(
         groups, () => new HashRing([new(1), new(2), new(3)], virtualNodes: 16), new CommandLimits(), TimeSpan.FromSeconds(5));
 
-    private static async Task RestoreAsync(IOperationExecutor groups, PartitionGuards? guards = null)
+    private static async Task RestoreAsync(IOperationExecutor groups, PartitionGuards? guards = null, CancellationToken cancellationToken = default)
     {
         var backup = new MemoryBackup();
         BackupTenant[] tenants =
@@ -109,7 +165,7 @@ public sealed class ReplaceTests
         foreach (var (tenant, i) in tenants.SelectMany(tenant => Enumerable.Range(0, Keys).Select(i => (tenant, i))))
             backup.Put(tenant, $"k{i}", "restored");
         await new ClusterRestore(groups, DirectoryOf(groups), TimeSpan.FromSeconds(5)) { Patience = TimeSpan.Zero }
-            .RunAsync(new MemoryStream(await backup.WriteAsync()), new() { Replace = true }, default);
+            .RunAsync(new MemoryStream(await backup.WriteAsync()), new() { Replace = true }, cancellationToken);
 
         static TenantRecord RecordOf(uint id) => new() { Id = id, InitialPartitionCount = 1, Partitions = [new TenantPartition(id, 9)] };
     }

@@ -1,4 +1,5 @@
 using RaftKv.Engine.Io;
+using RaftKv.Engine.State;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Machine;
 
@@ -84,11 +85,12 @@ internal sealed class DiskHealth(Action<bool> onLogRefuses, Action onMayLeadChan
 
     /// <summary>
     /// True for a command that is accepted although the store is nearly full: one that removes data, or a short one for
-    /// the catalogue, where a tenant is dropped.
+    /// the catalogue, where a tenant is dropped. The compare-and-set that cancels a restore lists all its partitions, so it can be longer.
     /// </summary>
     public static bool NeedsNoSpace(uint group, ReadOnlySpan<byte> command) =>
         command.Length >= CommandEnvelope.Size
-        && (CommandEnvelope.Kind(command).NeedsNoSpace() || (group == NodeConfiguration.MetaGroup && command.Length <= SmallCommand));
+        && (CommandEnvelope.Kind(command).NeedsNoSpace() || (group == NodeConfiguration.MetaGroup
+            && (command.Length <= SmallCommand || CommandEnvelope.Kind(command) == CommandKind.CompareAndSet)));
 
     /// <summary>Records the state of the log.</summary>
     /// <param name="refusal">The reason why the log refused the last batch; null if it did not.</param>
