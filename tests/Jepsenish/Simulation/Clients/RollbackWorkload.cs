@@ -3,6 +3,7 @@ using System.Runtime.CompilerServices;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Engine;
+using RaftKv.Engine.State;
 using RaftKv.Engine.Store;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Backup;
@@ -28,6 +29,7 @@ internal sealed class RollbackWorkload(Cluster cluster, FaultDriver faults) : IW
     private readonly ConditionalWeakTable<Process, TenantNode> _nodes = new();
     private readonly SimulatedArchive _archive = new();
     private readonly int _partitions = Randomness.Fork(cluster.Options.Seed, "ledger").Between(3, 8);
+    private readonly SeededRandom _delays = Randomness.Fork(cluster.Options.Seed, "late switches");
     private long _restores;
     private bool _isRestoring, _isCutting, _isFinishing, _hasFinished;
 
@@ -153,6 +155,11 @@ internal sealed class RollbackWorkload(Cluster cluster, FaultDriver faults) : IW
             (uint)random.Between(1, options.Groups), random.Time(Millisecond, Second), random.Next())]);
     }
 
+    /// <summary>Lets partitions pause and resume at different times. After a long delay, the keeper may have completed the restore.</summary>
+    private long DelayOf(Operation operation) =>
+        operation.Command.Span is [(byte)CommandKind.Pause or (byte)CommandKind.Replace, ..] && _delays.Chance(120)
+            ? _delays.Time(1, _delays.Chance(50) ? 2 * Second : 100 * Millisecond) : 0;
+
     private Task<bool> TransferAsync(TenantNode node, SeededRandom random)
     {
         var (from, amount) = (random.Pick(RollbackLedger.Accounts), random.Between(1, 9));
@@ -227,6 +234,6 @@ internal sealed class RollbackWorkload(Cluster cluster, FaultDriver faults) : IW
 
     /// <summary>Returns any running node. All nodes get their keepers here, because any of them can come to lead the meta group.</summary>
     private TenantNode? Pick(SeededRandom random) =>
-        cluster.Running.Select(process => _nodes.GetValue(process, static p => new TenantNode(p))).ToList() is [_, ..] nodes
+        cluster.Running.Select(process => _nodes.GetValue(process, p => new TenantNode(p, DelayOf))).ToList() is [_, ..] nodes
             ? random.Pick(nodes) : null;
 }

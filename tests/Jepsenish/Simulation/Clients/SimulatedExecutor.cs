@@ -23,6 +23,9 @@ internal sealed class SimulatedExecutor(Process process) : ICallerTime
 
     public TimeProvider Clock { get; } = new ProcessTimers(process);
 
+    /// <summary>Returns the nanoseconds by which an operation leaves late.</summary>
+    public Func<Operation, long>? DelayOf { get; init; }
+
     /// <summary>Runs an action of the process until it ends. Returns false if the process has ended before.</summary>
     public async Task<bool> RunAsync(Func<Task> action)
     {
@@ -42,7 +45,10 @@ internal sealed class SimulatedExecutor(Process process) : ICallerTime
     public void Submit(Operation operation)
     {
         CheckThread();
-        Node.Submit(operation);
+        if (DelayOf?.Invoke(operation) is > 0 and var delay)
+            process.After(delay, () => Node.Submit(operation));
+        else
+            Node.Submit(operation);
     }
 
     public void Continue(IThreadPoolWorkItem caller) => process.After(Microsecond, caller.Execute);

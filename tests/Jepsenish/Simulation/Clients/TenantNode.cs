@@ -23,9 +23,9 @@ internal sealed class TenantNode
     private readonly SimulatedExecutor _executor;
     private readonly KeeperLoop _keepers;
 
-    public TenantNode(Process process)
+    public TenantNode(Process process, Func<Operation, long>? delayOf = null)
     {
-        (_process, _executor) = (process, new SimulatedExecutor(process));
+        (_process, _executor) = (process, new SimulatedExecutor(process) { DelayOf = delayOf });
         Tenants = new TenantDirectory(_executor, () => GroupRing.Of(process.Node.Runtime.Groups), new CommandLimits(), Timeout);
         Catalogue = new Tenant(_executor, new FixedRoute(PartitionRoute.Catalogue), CommandLimits.Default, Timeout);
         _keepers = new KeeperLoop(
