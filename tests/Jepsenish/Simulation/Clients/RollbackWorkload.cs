@@ -7,6 +7,7 @@ using RaftKv.Engine.State;
 using RaftKv.Engine.Store;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Backup;
+using RaftKv.Hosting.Requests;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.Io;
 using RaftKv.Tests.Jepsenish.Histories;
@@ -128,7 +129,12 @@ internal sealed class RollbackWorkload(Cluster cluster, FaultDriver faults) : IW
         if (random.Chance(250))
             DisturbSwitch(number, node, random);
         var bytes = await backup.WriteAsync();
-        var outcome = await RunAsync(node, "rollback", () => node.RestoreAsync(bytes, new RestoreOptions { Replace = true }));
+        var outcome = await RunAsync(node, "rollback", async () =>
+        {
+            // The restore would draw a number that does not depend on the seed.
+            await node.Catalogue.PutAsync(CatalogueKeys.BackupCluster, "1"u8.ToArray());
+            await node.RestoreAsync(bytes, new RestoreOptions { Replace = true });
+        });
         if (outcome == EventType.Ok)
             _ledger.OnRestored(number);
         else if (outcome == EventType.Fail)
