@@ -35,6 +35,16 @@ public sealed record DataGroup(uint Number, int Weight, IReadOnlyList<ulong> Fir
     /// <summary>True if a node holds a replica, or must hold one.</summary>
     public bool IsOn(ulong node) => Replicas.Contains(node) || Former.Contains(node);
 
+    /// <summary>
+    /// True if some nodes are a majority of the voters. During a move only the group knows its voters. The result is then true if the nodes
+    /// can be a majority of those from before the move.
+    /// </summary>
+    public bool HasMajorityAmong(Func<ulong, bool> isIncluded) =>
+        (Former.Count == 0 ? Replicas : Former) is var holders && 2 * holders.Count(isIncluded) > Math.Min(holders.Count, Replicas.Count);
+
+    /// <summary>True if most voters have left the cluster, so that the group can never elect a leader again.</summary>
+    public bool IsGivenUp(Membership members) => !HasMajorityAmong(node => node > members.HighestNumber || members.Find(node) is not null);
+
     /// <summary>Returns the group with other nodes that must hold it.</summary>
     public DataGroup MoveTo(IEnumerable<ulong> replicas) =>
         this with { Replicas = [.. replicas.Order()], Former = [.. Former.Union(Replicas).Order()] };

@@ -12,6 +12,8 @@ namespace RaftKv.Consensus.Placement;
 /// clearly more load (ReplicaPlannerProperties).
 /// Invariant: replicas move only to connected nodes, and a node that is disconnected for a short time keeps its
 /// replicas (ReplicaPlannerProperties).
+/// Invariant: a group without a connected majority keeps its plan, which it could not carry out, and delays no other
+/// group (ReplicaPlannerProperties).
 /// </summary>
 public static class ReplicaPlanner
 {
@@ -52,6 +54,7 @@ public static class ReplicaPlanner
         private readonly HashSet<ulong> _members;
         private readonly HashSet<ulong> _eligible;
         private readonly HashSet<ulong> _connected;
+        private readonly List<DataGroup> _movable;
         private readonly Dictionary<ulong, int> _groupCounts;
         private readonly int _replicaCount;
         private int _moving;
@@ -66,8 +69,10 @@ public static class ReplicaPlanner
             _groupCounts = _members.Concat(map.Groups.SelectMany(g => g.Replicas)).Distinct()
                 .ToDictionary(n => n, n => map.Groups.Count(g => g.Replicas.Contains(n)));
             _replicaCount = ReplicaPlacement.VoterCount(nodes.Count(n => !n.IsDraining), map.ReplicationFactor);
-            _moving = map.Groups.Count(g => g.Former.Count > 0);
-            _movingLoad = map.Groups.Where(g => g.Former.Count > 0).Sum(g => g.Load);
+            var running = nodes.Where(n => n.IsConnected).Select(n => n.Number).ToHashSet();
+            _movable = [.. map.Groups.Where(g => g.HasMajorityAmong(running.Contains))];
+            var moving = map.Groups.Where(g => 2 * g.Former.Count(running.Contains) > g.Former.Count).ToList();
+            (_moving, _movingLoad) = (moving.Count, moving.Sum(g => g.Load));
         }
 
         public List<DataGroup> Changed { get; } = [];
@@ -81,7 +86,7 @@ public static class ReplicaPlanner
 
         public void Repair()
         {
-            foreach (var group in _map.Groups)
+            foreach (var group in _movable)
             {
                 // A moving group may need a new target, because the node that should receive its replica can be lost
                 // too.
@@ -104,7 +109,7 @@ public static class ReplicaPlanner
                 var (most, least) = (_eligible.Order().MaxBy(n => _groupCounts[n]), _connected.Order().MinBy(n => _groupCounts[n]));
                 if (_groupCounts[most] - _groupCounts[least] < 2)
                     return;
-                var group = _map.Groups
+                var group = _movable
                     .Where(g => g.Former.Count == 0 && g.Replicas.Contains(most) && !g.Replicas.Contains(least))
                     .Where(g => !Changed.Any(c => c.Number == g.Number))
                     .MaxBy(g => ReplicaPlacement.RendezvousHash(g.Number, least));
@@ -127,8 +132,8 @@ public static class ReplicaPlanner
             var difference = most.Value - least.Value;
             if (difference < Math.Max(2, loads.Values.Average() / 4))
                 return;
-            var given = _map.Groups.Where(g => g.Replicas.Contains(most.Key) && !g.Replicas.Contains(least.Key)).DistinctBy(g => g.Load);
-            var taken = _map.Groups.Where(g => g.Replicas.Contains(least.Key) && !g.Replicas.Contains(most.Key)).DistinctBy(g => g.Load).ToList();
+            var given = _movable.Where(g => g.Replicas.Contains(most.Key) && !g.Replicas.Contains(least.Key)).DistinctBy(g => g.Load);
+            var taken = _movable.Where(g => g.Replicas.Contains(least.Key) && !g.Replicas.Contains(most.Key)).DistinctBy(g => g.Load).ToList();
             var best = given
                 .SelectMany(_ => taken, (g, t) => (Given: g, Taken: t, Left: Math.Abs(difference - (2 * (g.Load - t.Load)))))
                 .DefaultIfEmpty()

@@ -45,6 +45,10 @@ public class ReplicaPlannerProperties
 
             var fit = c.Nodes.Where(n => n is { IsDraining: false, IsLost: false }).Select(n => n.Number).ToList();
             var reachable = c.Nodes.Where(n => n is { IsDraining: false, IsLost: false, IsConnected: true }).Select(n => n.Number).ToList();
+            // All groups begin on the same nodes. Without a majority of them, none can move.
+            var first = c.Start.Groups[0].Replicas;
+            if (2 * c.Nodes.Count(n => n.IsConnected && first.Contains(n.Number)) <= first.Count)
+                return map == c.Start;
             // With enough connected nodes, lost and draining nodes have no replicas.
             if (reachable.Count >= 5 && !map.Groups.All(g => g.Replicas.All(fit.Contains)))
                 return false;
@@ -127,6 +131,16 @@ public class ReplicaPlannerProperties
         while (ReplicaPlanner.Next(map, Nodes(4)) is var next && next != map)
             map = Arrived(next);
         Assert.Equal(6, map.Groups.Count(g => g.Replicas.Contains(1UL)));
+    }
+
+    [Fact]
+    public void Groups_without_a_majority_keep_their_plans_and_delay_no_repair()
+    {
+        var stalled = Enumerable.Range(1, ReplicaPlanner.MaxMovingGroups).Select(g => DataGroup.New((uint)g, 1, [1, 4, 5]).MoveTo([1, 2, 5]));
+        var map = new GroupMap(1, 9, 3, [.. stalled, DataGroup.New(8, 1, [1, 4, 5]), DataGroup.New(9, 1, [1, 2, 5])]);
+        var next = ReplicaPlanner.Next(map, [.. Nodes(3), new(4, false, false, IsLost: true), new(5, false, false, IsLost: true)]);
+        Assert.Equal(map.Groups.SkipLast(1), next.Groups.SkipLast(1));
+        Assert.Equal([1UL, 2UL, 3UL], next.Find(9)!.Replicas);
     }
 
     /// <summary>Otherwise a third of the groups would be left to the disconnected node.</summary>
