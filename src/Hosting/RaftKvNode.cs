@@ -85,7 +85,7 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
             Queues = DefaultTenant.Queues,
             Stopping = _stopping.Token,
         };
-        Members = new MemberDirectory(_starting, _link, Options.RequestTimeout, Audit);
+        Members = new MemberDirectory(_starting, _link, Options, Audit);
         Groups = new GroupCatalogue(_starting, _link, Members, Tenants, Options.ReplicationFactor, Options.RequestTimeout, Audit);
         Transactions = new TransactionDirectory(_starting, Groups, Options.RequestTimeout);
     }
@@ -193,7 +193,7 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
     /// <summary>True if this node serves linearizable reads and writes of all its groups.</summary>
     /// <remarks>
     /// The value becomes true after 250 ms without a problem, and false after 500 ms with one. A full disk, a failure and
-    /// a stop count at once.
+    /// a stop count at once. A node that has replaced a member is not ready before the replicas of that member are replaced.
     /// </remarks>
     public bool IsReady => _running is { IsReady: true };
 

@@ -98,9 +98,9 @@ public sealed class RaftKvOptions
     /// Where a new node finds its cluster: the address of a member, or all nodes as dns:NAME:PORT or as a list. Defaults to none.
     /// </summary>
     /// <remarks>
-    /// The option has an effect only while <see cref="DataDirectory"/> is new, so it can stay for later starts.
+    /// The option can stay for later starts: a member that finds no leader asks there for the addresses of the others.
     /// <see cref="Members"/> needs this node only. The node replaces a member of the same name that the cluster cannot
-    /// reach: this is how a node that has lost its disk returns.
+    /// reach, if each of its groups has a majority without it: this is how a node that has lost its disk returns.
     /// <para>
     /// With <c>dns:NAME:PORT</c>, or with two or more addresses and commas, the node asks all addresses until it has a cluster. It joins the
     /// cluster of any of them. If all of them answer and none has a cluster, <see cref="ExpectedNodes"/> or more empty nodes create one.
@@ -367,6 +367,11 @@ public sealed class RaftKvOptions
     /// </summary>
     public string? MasterKey { get; set; }
 
+    /// <summary>Lets a new node without a master key become a member of an encrypted cluster. Defaults to false.</summary>
+    /// <remarks>The node then stores the cluster's data in plain text. The option counts only while the data directory is new.</remarks>
+    [Setting("Lets a new node without a master key become a member of an encrypted cluster", HasVariable = false)]
+    public bool AllowUnencrypted { get; set; }
+
     /// <summary>
     /// Keeps the cluster's feature level until an operator raises it, so that all nodes can return to the previous
     /// version. Defaults to false.
@@ -441,6 +446,10 @@ public sealed class RaftKvOptions
     /// <summary>True if the options leave it to the node to choose its address.</summary>
     private bool HasNoAddress => Members is { Count: 0 } && ListenAddress is null
         && (Join is null ? NodeName is "" : HostPort.TryParse(Join, AddressUse.Advertise, out var member, out _) && member.IsLoopback);
+
+    /// <summary>The encryption that the node announces to others.</summary>
+    internal DataEncryption Encryption =>
+        (KeyFile ?? MasterKey) is not null ? DataEncryption.Encrypted : AllowUnencrypted ? DataEncryption.Unchecked : DataEncryption.Plain;
 
     /// <summary>True if <see cref="Join"/> is a DNS name or a list.</summary>
     internal bool SearchesCluster => _join is { IsSearched: true };

@@ -57,7 +57,7 @@ internal sealed class RunningNode : IAsyncDisposable
         Failovers = new FailoverDirectory(Runtime, node.Tenants, number => Runtime.Members.PastNameOf(number), node.Options.RequestTimeout);
         _scrubber = new Scrubber(open, IsInMemory ? 0 : node.Options.ScrubRate, _logger);
         _timer = new RoundTimer(RunKeepers);
-        _membership = new MembershipKeeper(node.Members, open, node.Options, _logger) { CanAskAddresses = !IsInMemory };
+        _membership = new MembershipKeeper(node.Members, open, node.Options, _logger);
         _keepers = new KeeperLoop(CreateKeepers(firstReady), CreateLeaderKeepers, Task.Run, LogDefect, stopping);
         node.Renewer.OnDefect = LogDefect;
     }
@@ -97,13 +97,14 @@ internal sealed class RunningNode : IAsyncDisposable
     /// <summary>Starts the keepers, the scrubber and the archive, and answers nodes that ask to join.</summary>
     public void Start()
     {
-        Runtime.Admission = _node.Members.AnswerJoinRequestAsync;
+        Runtime.Admission = _node.Members.Admission.AnswerAsync;
         Runtime.Readiness.HealthChanged = _timer.RunSoon;
         Runtime.CatalogueChanged = _timer.RunSoon;
         Runtime.StoreDamaged = _scrubber.OnDamagedRead;
         ObserveMetrics();
         _scrubber.Start();
         _timer.Start();
+        _ = ClosePortOnFailureAsync();
         if (_node.Options is { ArchiveDirectory: { } directory } options)
             _archiving = RunArchiveAsync(new(directory, options.ArchiveInterval, options.ArchiveKeep) { MaxBytesPerSecond = options.ArchiveRate });
     }
@@ -213,6 +214,13 @@ internal sealed class RunningNode : IAsyncDisposable
                 : "no checkpoint was taken, so the next start replays the log");
     }
 
+    /// <summary>Sends the Redis clients to other nodes. The application of a removed node runs on, and would keep them.</summary>
+    private async Task ClosePortOnFailureAsync()
+    {
+        await _node.Failure.ConfigureAwait(false);
+        await _node.Port.CloseAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+    }
+
     /// <summary>Creates the keepers that run on every node.</summary>
     private IKeeper[] CreateKeepers(TaskCompletionSource firstReady)
     {
@@ -223,6 +231,7 @@ internal sealed class RunningNode : IAsyncDisposable
             new LimitsKeeper(_node.Tenants, _node.Limiters, Runtime),
             new GroupKeeper(_node.Groups, Open, _logger),
             _membership,
+            new ReplacementKeeper(_node.Members.Records, Open),
             absences,
             new PlacementKeeper(_node.Groups, _membership, absences, Open, options.ReplaceLostNodesAfter, _logger),
             new LoadKeeper(_node.Groups, Runtime, Number),

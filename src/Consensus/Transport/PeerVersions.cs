@@ -30,6 +30,9 @@ public sealed class PeerVersions
     /// <summary>True if an operator raises the cluster's feature level. One such node is enough.</summary>
     public bool IsUpgradeManual { get; init; }
 
+    /// <summary>Encryption of this node's data directory.</summary>
+    public DataEncryption Encryption { get; init; }
+
     /// <summary>
     /// Feature level of the cluster, as far as this node knows it; initially <see cref="FeatureLevel.First"/>. A
     /// change applies to later handshakes, not to open connections.
@@ -55,6 +58,11 @@ public sealed class PeerVersions
         : $"{node} runs {(version.Program.Length == 0 ? "an older RaftKv" : $"RaftKv {version.Program}")}, "
             + $"which reads feature level {version.Level}; the cluster uses level {_clusterLevel}: start the node with a later version of RaftKv";
 
+    /// <summary>Returns the reason why a new node without a master key cannot be a member beside a node that has one.</summary>
+    public static string MissingKey(string plain, string encrypted) =>
+        $"node {encrypted} encrypts its data, and node {plain} would store it in plain text: give {plain} a master key (--key-file FILE, KeyFile), "
+            + "or start it with --allow-unencrypted (AllowUnencrypted)";
+
     /// <summary>Shortens the commit in a version.</summary>
     internal static string Shorten(string version) =>
         version.IndexOf('+', StringComparison.Ordinal) is var plus and >= 0 && version.Length > plus + 1 + CommitLength
@@ -72,4 +80,7 @@ public sealed record PeerVersion(int Level, string Program)
 {
     /// <summary>True if the node leaves raising the feature level to an operator.</summary>
     public bool IsUpgradeManual { get; init; }
+
+    /// <summary>Encryption of the node's data directory.</summary>
+    public DataEncryption Encryption { get; init; }
 }

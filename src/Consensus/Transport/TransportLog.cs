@@ -44,7 +44,9 @@ internal static partial class TransportLog
     [LoggerMessage(12, LogLevel.Information, "{Name} ({Remote}) stopped normally")]
     public static partial void PeerStopped(ILogger logger, string name, string remote);
 
-    [LoggerMessage(13, LogLevel.Warning, "{Name} ({Remote}) has been unreachable for {Milliseconds} ms; still trying: {Reason}")]
+    [LoggerMessage(13, LogLevel.Warning,
+        "{Name} ({Remote}) has been unreachable for {Milliseconds} ms; still trying: {Reason}; if it has a new address, name that in --cluster "
+            + "(Members)")]
     public static partial void LongUnreachable(ILogger logger, string name, string remote, long milliseconds, string reason);
 
     [LoggerMessage(15, LogLevel.Information, "connections between nodes use TLS; nodes prove their membership with {How}")]

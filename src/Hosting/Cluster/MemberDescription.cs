@@ -15,6 +15,10 @@ public sealed record MemberDescription(string Name, string Address, bool Alive, 
     /// <summary>Version of its program; null if it has not connected since the answering node started.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public string? Version { get; init; }
+
+    /// <summary>Reason why the votes of a draining member cannot move now; null if none is known.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public string? DrainObstacle { get; init; }
 }
 
 /// <summary>The change of the members is not possible. The message has the reason. Nothing was changed.</summary>

@@ -22,11 +22,6 @@ internal sealed class MembershipKeeper(MemberDirectory directory, OpenNode node,
     private bool _hasSeenLeader;
     private volatile bool _awaitsStop;
 
-    /// <summary>
-    /// True if the node asks known addresses for the current members while it finds no leader. The addresses of a test cluster do not exist.
-    /// </summary>
-    public bool CanAskAddresses { get; init; } = true;
-
     /// <summary>Numbers of the members that should hold no replica; null until the members were read. Thread-safe.</summary>
     public IReadOnlySet<ulong>? Drained => _drained;
 
@@ -46,16 +41,20 @@ internal sealed class MembershipKeeper(MemberDirectory directory, OpenNode node,
             await RequestMembersAsync(cancellationToken).ConfigureAwait(false);
         if (!round.HasCatalogueChanged)
             return;
-        var record = await directory.ReadLocalAsync(cancellationToken).ConfigureAwait(false);
+        var record = await directory.Records.ReadLocalAsync(cancellationToken).ConfigureAwait(false);
         await ApplyMembersAsync(record).ConfigureAwait(false);
         _drained = record?.Members.Where(m => m.Drains).Select(m => m.Number).ToHashSet() ?? new HashSet<ulong>();
+        // Nodes that find each other have no list of addresses, so the catalogue must have the present ones.
+        if (options.SearchesCluster && _runtime.Meta.IsLeaderReachable && _runtime.Members.Find(_self) is { } self
+            && record?.Version == _runtime.Members.Version && record.Members.Any(m => m.Number == _self && m.Address != self.Address))
+            await directory.Records.SetAddressAsync(_self, self.Address, cancellationToken).ConfigureAwait(false);
     }
 
-    private bool ShouldAsk(KeeperRound round) => CanAskAddresses && round.Now >= _askAt;
+    private bool ShouldAsk(KeeperRound round) => node.CanAskAddresses && !_runtime.Failure.IsCompleted && round.Now >= _askAt;
 
     /// <summary>
-    /// Asks known addresses for the current members. While this node was down, all members that it knows can have left,
-    /// or it can have been removed. Then no connection succeeds.
+    /// Asks known addresses for the current members. While this node was down, all members that it knows can have left or
+    /// moved, or it can have been removed. Then no connection succeeds.
     /// </summary>
     private async Task RequestMembersAsync(CancellationToken cancellationToken)
     {
@@ -65,14 +64,18 @@ internal sealed class MembershipKeeper(MemberDirectory directory, OpenNode node,
             var others = _runtime.Members.Members.Where(m => m.Number != _self).Select(m => m.Address);
             if (options.Join is { } join)
                 others = others.Concat(await JoinAddresses.Parse(join).ResolveAsync(cancellationToken).ConfigureAwait(false));
-            await ApplyMembersAsync(
-                await ClusterJoin.FindMembersAsync(
-                    others,
-                    _runtime.Members.Version,
-                    new JoinRequest(self.Name, self.Address, MemberOf: identity.Cluster, Number: _self),
-                    options.ElectionTimeout,
-                    node.Security,
-                    cancellationToken).ConfigureAwait(false)).ConfigureAwait(false);
+            var request = new JoinRequest(self.Name, self.Address, MemberOf: identity.Cluster, Number: _self);
+            foreach (var address in others.Distinct())
+            {
+                var answer = await ClusterJoin.TrySendRequestAsync(address, request, options.ElectionTimeout, node.Security, cancellationToken)
+                    .ConfigureAwait(false);
+                var isNewer = answer?.Members?.Version > _runtime.Members.Version;
+                await ApplyMembersAsync(answer?.Members).ConfigureAwait(false);
+                if (answer?.Sender is { } sender && !_runtime.Failure.IsCompleted)
+                    directory.Admission.LearnAddress(sender);
+                if (isNewer)
+                    return;
+            }
         }
         finally
         {
@@ -109,13 +112,13 @@ internal sealed class MembershipKeeper(MemberDirectory directory, OpenNode node,
             return;
         if (!options.SearchesCluster || !record.Left.Any(m => m.Number == _self && m.EmptiedIncarnation == node.Own.Current.Incarnation))
         {
-            _runtime.Leave();
+            _runtime.Leave("it comes back, as a new member, with an empty directory and --join (Join); keep this directory until every group "
+                + "has a leader");
             return;
         }
 
-        node.Directory.Retire(NodeStarter.RandomNumber());
+        node.Directory.Retire(NodeStarter.RandomNumber(), record.ToMembership());
         _awaitsStop = _hasSeenLeader;
-        _runtime.Fail($"this node was removed from the cluster{(_awaitsStop ? ", and waits to be stopped" : "")}; "
-            + "its next start joins as a new member");
+        _runtime.Leave($"{(_awaitsStop ? "it waits to be stopped, and " : "")}its next start joins as a new member");
     }
 }

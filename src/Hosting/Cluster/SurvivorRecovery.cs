@@ -95,6 +95,7 @@ internal sealed class SurvivorRecovery
         var lost = Inspect().Lost.ToHashSet();
         var members = WithDirectory(directory =>
         {
+            RecoveryMark.Set(_files, _directory);
             directory.ChangeCluster(BinaryPrimitives.ReadUInt64LittleEndian(RandomNumberGenerator.GetBytes(sizeof(ulong))) | 1);
             return directory.Members.Current;
         });

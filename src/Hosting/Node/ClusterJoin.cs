@@ -47,7 +47,8 @@ internal static class ClusterJoin
                     options.Groups == 0 ? null : options.Groups,
                     Level: FeatureLevel.Current,
                     Program: PeerVersions.Program,
-                    CommandsHash: CommandsRecord.HashOf(options.Commands.Names)),
+                    CommandsHash: CommandsRecord.HashOf(options.Commands.Names),
+                    Encryption: options.Encryption),
                 options.ElectionTimeout,
                 security,
                 cancellationToken)
@@ -75,26 +76,18 @@ internal static class ClusterJoin
     public static RaftKvStartException Refused(string node, string member, JoinAnswer answer) =>
         new($"node {node} cannot join the cluster of {member}: {answer.Refusal}") { IsFinalRefusal = answer.IsFinal };
 
-    /// <summary>Asks some addresses for the current members. Returns the first list with a later version; null if there is none.</summary>
-    public static async Task<MembersRecord?> FindMembersAsync(
-        IEnumerable<string> addresses, ulong version, JoinRequest request, TimeSpan electionTimeout, PeerSecurity? security,
-        CancellationToken cancellationToken)
+    /// <summary>Like <see cref="SendRequestAsync"/>, but also returns null if no node answers at the address.</summary>
+    public static async Task<JoinAnswer?> TrySendRequestAsync(
+        string address, JoinRequest request, TimeSpan electionTimeout, PeerSecurity? security, CancellationToken cancellationToken)
     {
-        foreach (var address in addresses)
+        try
         {
-            try
-            {
-                var answer = await SendRequestAsync(address, request, electionTimeout, security, cancellationToken);
-                if (answer?.Members is { } members && members.Version > version)
-                    return members;
-            }
-            catch (Exception e) when (e is IOException or SocketException or JsonException)
-            {
-                // No node answers there. Try the next address.
-            }
+            return await SendRequestAsync(address, request, electionTimeout, security, cancellationToken).ConfigureAwait(false);
         }
-
-        return null;
+        catch (Exception e) when (e is IOException or SocketException or JsonException)
+        {
+            return null;
+        }
     }
 
     /// <summary>Sends a request. Returns null if the node cannot answer now.</summary>

@@ -1,5 +1,7 @@
 using System.Text.Json;
 using System.Text.Json.Serialization;
+using RaftKv.Consensus.Groups;
+using RaftKv.Consensus.Transport;
 
 namespace RaftKv.Hosting.Node;
 
@@ -15,6 +17,8 @@ namespace RaftKv.Hosting.Node;
 /// <param name="CommandsHash">Identifies the custom commands of the program: <see cref="CommandsRecord.HashOf"/>.</param>
 /// <param name="Candidate">The node, if it only asks whether the receiver belongs to a cluster.</param>
 /// <param name="Incarnation">Incarnation of the candidate's provisional identity; 0 without one.</param>
+/// <param name="Encryption">Encryption of the joining node's data directory.</param>
+/// <param name="Removes">Number of the receiver, if the asking member is about to remove it; otherwise 0.</param>
 internal sealed record JoinRequest(
     string Name,
     string Address,
@@ -26,7 +30,9 @@ internal sealed record JoinRequest(
     string? Program = null,
     uint CommandsHash = 0,
     Candidate? Candidate = null,
-    ulong Incarnation = 0)
+    ulong Incarnation = 0,
+    DataEncryption Encryption = DataEncryption.Unchecked,
+    ulong Removes = 0)
 {
     /// <summary>Returns the request of a <see cref="ClusterSearch"/>. Earlier versions refuse its empty name, and change nothing.</summary>
     public static JoinRequest ForSearch(Candidate self, ulong incarnation) => new("", "", Candidate: self, Incarnation: incarnation);
@@ -41,8 +47,10 @@ internal sealed record Candidate(string Name, string Address, bool CanFound = fa
 /// </summary>
 /// <remarks>
 /// <c>IsFinal</c> is true if the refusal cannot end without an operator. Earlier versions never set it, so they are asked again.
-/// The last three fields answer a search. <c>Candidate</c> is the answering node if it has no cluster. <c>IsFounder</c> is true if the
+/// Three fields answer a search. <c>Candidate</c> is the answering node if it has no cluster. <c>IsFounder</c> is true if the
 /// cluster was created with the data directory of the asking node. <c>HasNoLeader</c> is true if the cluster can admit no node now.
+/// Two fields answer a member. <c>Sender</c> is the answering node with its present address. <c>DrainMs</c> is the time for which it still
+/// wants to serve its clients before its removal.
 /// </remarks>
 internal sealed record JoinAnswer(
     string? Refusal = null,
@@ -55,7 +63,9 @@ internal sealed record JoinAnswer(
     bool IsFinal = false,
     Candidate? Candidate = null,
     bool IsFounder = false,
-    bool HasNoLeader = false);
+    bool HasNoLeader = false,
+    Member? Sender = null,
+    long DrainMs = 0);
 
 /// <summary>JSON serializers for records of the catalogue and for messages of joining nodes. The compiler generates them.</summary>
 [JsonSourceGenerationOptions(

@@ -17,6 +17,7 @@ namespace RaftKv.Hosting.Node;
 /// 2. Every node that this one knows as a member, or has proposed as a founder before, has answered that it has no cluster. The provisional
 /// identity keeps the proposed founders over a restart.
 /// 3. The list has all nodes that answered and can be founders, this one among them, and at least the expected number.
+/// 4. No cluster has removed this node. Such a node also asks the last members of its cluster, and can only join.
 /// <para>
 /// So a cluster is created only by nodes that have all found the same founders, and no cluster. Take two clusters, A and later B:
 /// - A founder of A that still has its directory is no founder of B. By 2, B would need all founders of A, but one of them has a final identity.
@@ -39,6 +40,9 @@ internal sealed class ClusterSearch(Candidate self, int expected)
     /// <summary>Addresses at which a node answered in the last round. They are asked again, also if DNS omits them.</summary>
     private List<string> _answered = [];
 
+    /// <summary>Id and addresses of the cluster of rule 4; null if there is none.</summary>
+    private (ulong Cluster, IReadOnlyList<string> Addresses)? _former;
+
     /// <summary>
     /// False for a pod of a StatefulSet whose ordinal is not below the expected number. Such a pod has the address POD.SERVICE, and its name
     /// ends with the ordinal.
@@ -55,10 +59,18 @@ internal sealed class ClusterSearch(Candidate self, int expected)
         || ordinal < expected;
 
     /// <summary>Takes over the founders from the provisional identity of an earlier attempt, which may have created the cluster.</summary>
-    public void Remember(NodeIdentity provisional) => _awaited.UnionWith(provisional.Founders.Split(','));
+    /// <param name="provisional">The identity.</param>
+    /// <param name="lastMembers">Members of the cluster that has removed this node; null if none has.</param>
+    public void Remember(NodeIdentity provisional, Membership? lastMembers = null)
+    {
+        _awaited.UnionWith(provisional.Founders.Split(','));
+        if (lastMembers is not null)
+            _former = (provisional.Cluster, [.. lastMembers.Members.Select(m => m.Address)]);
+    }
 
     /// <summary>Returns the addresses to ask in a round.</summary>
-    public IReadOnlyList<string> AddressesToAsk(IReadOnlyList<string> resolved) => [.. resolved.Union(_answered).Order(StringComparer.Ordinal)];
+    public IReadOnlyList<string> AddressesToAsk(IReadOnlyList<string> resolved) =>
+        [.. resolved.Union(_answered).Union(_former?.Addresses ?? []).Order(StringComparer.Ordinal)];
 
     /// <summary>Ends a round.</summary>
     /// <param name="resolved">Addresses of the name in this round.</param>
@@ -66,8 +78,13 @@ internal sealed class ClusterSearch(Candidate self, int expected)
     public SearchResult Decide(IReadOnlyList<string> resolved, IReadOnlyList<SearchReply> replies)
     {
         _answered = [.. replies.Where(r => r.Answer is not null || r.IsBusy).Select(r => r.Address)];
-        if (replies.Where(r => r.Answer is { Candidate: null }).ToList() is [_, ..] members)
+        // Another cluster can have the address of a last member by now.
+        bool IsWanted(SearchReply r) => _former is not { } known || r.Answer!.Cluster == known.Cluster || resolved.Contains(r.Address);
+        if (replies.Where(r => r.Answer is { Candidate: null } && IsWanted(r)).ToList() is [_, ..] members)
             return ChooseMembers(members);
+        if (_former is { } former)
+            return new($"it was removed from the cluster of {string.Join(", ", former.Addresses)}, and waits for a member; "
+                + "to create a new cluster, start it with an empty data directory");
         if (resolved.Count == 0)
             return new("the name has no address");
         if (replies.Where(r => r.Answer is null && (r.IsBusy || resolved.Contains(r.Address))).ToList() is [_, ..] silent)

@@ -26,6 +26,10 @@ internal sealed record MembersRecord(ulong Version, IReadOnlyList<MemberRecord> 
 
     public MemberRecord? Find(string name) => Members.FirstOrDefault(m => m.Name == name);
 
+    /// <summary>Returns the record with a member among the former ones.</summary>
+    public MembersRecord Without(MemberRecord member) =>
+        this with { Members = [.. Members.Where(m => m.Number != member.Number)], Left = [.. Left, member] };
+
     /// <summary>Converts the record to the form that nodes use.</summary>
     /// <exception cref="ArgumentException">The record is not valid.</exception>
     public Membership ToMembership() => new(Version, Members.Select(m => m.ToMember()), Left.Select(m => m.ToMember()));

@@ -3,6 +3,7 @@ using System.Net;
 using System.Net.Sockets;
 using System.Text.Json;
 using Microsoft.Extensions.Logging;
+using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Node;
 using RaftKv.Consensus.Transport;
 using RaftKv.Consensus.Transport.Security;
@@ -22,11 +23,11 @@ internal sealed class NodeDiscovery : ITransportHandler
 
     private readonly RaftKvOptions _options;
     private readonly JoinAddresses _addresses;
-    private readonly Candidate _self;
     private readonly ClusterSearch _search;
     private readonly ILoggerFactory _loggers;
     private readonly ILogger _logger;
     private readonly Action<string> _onState;
+    private Candidate _self;
     private string? _state;
     private long _warnedAt = Stopwatch.GetTimestamp();
     private TimeSpan _pause = FirstPause;
@@ -84,15 +85,18 @@ internal sealed class NodeDiscovery : ITransportHandler
 
     /// <summary>Returns when a cluster has admitted the node, or when it has founders to try. Listens at the node's port until then.</summary>
     /// <param name="provisional">Identity of an earlier attempt in the data directory; null if there is none.</param>
+    /// <param name="lastMembers">Members of the cluster that has removed this node; null if none has.</param>
     /// <param name="listen">The listening socket, which this method closes.</param>
     /// <param name="security">Proves the membership; null without TLS.</param>
     /// <param name="cancellationToken">Ends the search.</param>
     /// <exception cref="RaftKvStartException">The cluster refuses the node for a reason that does not end by itself.</exception>
     public async Task<Admission> FindPlaceAsync(
-        NodeIdentity? provisional, Socket listen, PeerSecurity? security, CancellationToken cancellationToken)
+        NodeIdentity? provisional, Membership? lastMembers, Socket listen, PeerSecurity? security, CancellationToken cancellationToken)
     {
         if (provisional is not null)
-            _search.Remember(provisional);
+            _search.Remember(provisional, lastMembers);
+        if (lastMembers is not null)
+            _self = _self with { CanFound = false };
         var transport = new TransportOptions { Listen = (IPEndPoint)listen.LocalEndPoint!, Bound = listen, Security = security };
         var listener = new Listener(transport.For(_options.ElectionTimeout), null, _ => null, this, _loggers.CreateLogger<TcpTransport>());
         await using (listener.ConfigureAwait(false))

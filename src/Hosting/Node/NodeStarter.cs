@@ -126,13 +126,14 @@ internal static class NodeStarter
             ? ClusterJoin.JoinAsync(options, options.Join!, self, bound is null ? listen : null, security, loggers, cancellationToken)
             : discovery.FindPlaceAsync(
                 DataDirectory.IdentifyProvisional(files, options.DataDirectory),
+                DataDirectory.FindLastMembers(files, options.DataDirectory),
                 Listen(self, options.ListenAddress ?? self.Address, listen),
                 security,
                 cancellationToken);
         OpenNode? node = null;
         try
         {
-            node = Open(options, environment, loggers) with { Security = security };
+            node = Open(options, environment, loggers) with { Security = security, CanAskAddresses = !isAlone };
             files.StopWaiting();
             node.Runtime.Start();
             transport?.Start();
@@ -181,6 +182,8 @@ internal static class NodeStarter
                 UnixMilliseconds = () => environment.Clock.UnixMilliseconds,
             });
             opened.Push(directory);
+            if (!environment.IsAlone)
+                RecoveryMark.Check(files, directory);
             if (!directory.IsNew)
                 ChangeShards(options.Shards, environment, directory, loggers.CreateLogger<RaftKvNode>());
             directory.DeleteUnusedStores();
@@ -223,7 +226,10 @@ internal static class NodeStarter
                 registry.RememberFounders(founders);
                 directory.MakeFinal(final);
             });
-            var versions = new PeerVersions { ClusterLevel = directory.Level, IsUpgradeManual = options.ManualUpgrade };
+            var versions = new PeerVersions
+            {
+                ClusterLevel = directory.Level, IsUpgradeManual = options.ManualUpgrade, Encryption = options.Encryption,
+            };
             var starts = directory.BeginStart(environment.RandomNumber());
             var runtime = new NodeRuntime(
                 environment.Adjust(Configuration(options, directory, environment.RandomNumber()) with

@@ -13,6 +13,9 @@ internal sealed record OpenNode(NodeRuntime Runtime, DataDirectory Directory, Ow
     /// <summary>TLS and proof of membership between nodes; null without them.</summary>
     public PeerSecurity? Security { get; init; }
 
+    /// <summary>False for a node of a test cluster, whose members' addresses do not exist.</summary>
+    public bool CanAskAddresses { get; init; }
+
     /// <summary>The data directories of the peers.</summary>
     public IPeerRegistry? Peers { get; init; }
 

@@ -74,9 +74,10 @@ internal sealed partial class HostRun(ClientEndpoints endpoints, IReadOnlyList<R
             };
             await using var app = Build(started[0], certificate, loggers.CreateLogger(LogCategories.Clients), administration);
             await StartAsync(app, signals.Token);
+            var bound = endpoints.BoundBy(app);
             try
             {
-                await ready(started[0], endpoints.BoundBy(app), signals.Token);
+                await ready(started[0], bound, signals.Token);
             }
             catch (CommandLineException e)
             {
@@ -86,14 +87,20 @@ internal sealed partial class HostRun(ClientEndpoints endpoints, IReadOnlyList<R
 
             held?.Release();
             var failed = await WaitAsync(started, signals.Token);
-            if (started[0].AwaitsStop)
-                failed = await WaitAsync([], signals.Token);
             // Before clients are disconnected, so that they notice nothing. Nodes that stop together have no other node
             // to transfer to.
             if (failed is null && started.Count == 1)
                 await started[0].DrainAsync();
             using var drain = new CancellationTokenSource(failed is null ? RespListeners.DrainTime : RespListeners.FailedDrainTime);
             await app.StopAsync(drain.Token);
+            if (failed is not null && started[0].AwaitsStop)
+            {
+                await using var probes = ProbeHost.Build(
+                    context => HttpApi.AnswerAsRemoved(context, started[0].DescribeReadiness()), bound, certificate);
+                await StartAsync(probes, signals.Token);
+                failed = await WaitAsync([], signals.Token);
+            }
+
             return failed is null ? ExitCode.Ok
                 : started.Exists(n => n.RecoversByRestart) && Stopwatch.GetElapsedTime(began) > MinRunTime ? null
                 : throw new CommandLineException(ExitCode.Failed, failed);

@@ -1,12 +1,17 @@
 using System.CommandLine;
+using System.Diagnostics;
 using RaftKv.Hosting.Cluster;
 using RaftKv.Server.Cli.Tables;
+using RaftKv.Server.Http;
 
 namespace RaftKv.Server.Cli;
 
 internal static class NodeCommand
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(250);
+
+    /// <summary>Time for which a drain can stand still before the command fails with the reason.</summary>
+    private static readonly TimeSpan ObstacleTime = TimeSpan.FromSeconds(10);
 
     public static Command Create() => new("node", """
         Lists, drains and removes nodes of a running cluster. A new node joins with 'raftkv serve --join'.
@@ -18,7 +23,7 @@ internal static class NodeCommand
           raftkv node remove n2
         """)
     {
-        CreateList(), CreateDrain(), CreateRemove(),
+        CreateList(), CreateDrain(), CreateRemove(), CreateGiveUp(),
     };
 
     private static Command CreateList()
@@ -69,8 +74,51 @@ internal static class NodeCommand
                 parsed.GetValue(name));
             await NodeClient.SendAsync(at, HttpMethod.Put, path + "/drain", null, cancellation);
             await WaitUntilDrainedAsync(at, parsed.GetValue(name)!, cancellation);
-            await NodeClient.SendAsync(at, HttpMethod.Delete, path, null, cancellation);
+            await RemoveDrainedAsync(at, path, cancellation);
             Console.Out.WriteLine($"removed {parsed.GetValue(name)}");
+            return ExitCode.Ok;
+        });
+        return command;
+    }
+
+    /// <summary>Repeats the request while it is not finished: the node's drain time can be longer than one request may take.</summary>
+    private static async Task RemoveDrainedAsync(string endpoint, string path, CancellationToken cancellation)
+    {
+        using var progress = new Progress();
+        for (var isRepeated = false; ; isRepeated = true)
+        {
+            try
+            {
+                await NodeClient.SendAsync(endpoint, HttpMethod.Delete, path, null, cancellation);
+                return;
+            }
+            catch (CommandLineException e) when (isRepeated && e.Status == StatusCodes.Status404NotFound)
+            {
+                return;
+            }
+            catch (CommandLineException e) when (e.Message.Contains(NodeApi.ServesClients, StringComparison.Ordinal))
+            {
+                progress.Report($"the node {NodeApi.ServesClients}");
+            }
+        }
+    }
+
+    private static Command CreateGiveUp()
+    {
+        var (name, endpoint, yes) = (Name(), NodeClient.EndpointOption(), Confirmation.Option());
+        var command = new Command("give-up",
+            "Removes a node whose data is lost for good, although groups have no majority without it. A group never serves its keys again "
+                + "once most of its voters are given up. The other groups go on, and a new node can join with the name. To get the keys "
+                + "back, restore a backup into a new cluster, or use 'raftkv recover'.")
+        {
+            name, yes, endpoint,
+        };
+        command.SetAction(async (parsed, cancellation) =>
+        {
+            Confirmation.Require(parsed, yes,
+                $"This gives up the data of node {parsed.GetValue(name)} for good: groups that need it never serve again.", parsed.GetValue(name));
+            await NodeClient.SendAsync(parsed.GetValue(endpoint)!, HttpMethod.Post, PathOf(parsed, name) + "/give-up", null, cancellation);
+            Console.Out.WriteLine($"gave up {parsed.GetValue(name)}");
             return ExitCode.Ok;
         });
         return command;
@@ -80,13 +128,18 @@ internal static class NodeCommand
     private static async Task<string> WaitUntilDrainedAsync(string endpoint, string name, CancellationToken cancellation)
     {
         using var progress = new Progress();
-        var most = 0;
+        var (most, blocked) = (0, Stopwatch.StartNew());
         while (true)
         {
             var answer = await NodeClient.SendAsync(endpoint, HttpMethod.Get, "/v1/nodes", null, cancellation);
-            var votes = NodeClient.Read<List<MemberDescription>>(endpoint, answer).Find(m => m.Name == name)?.Votes ?? 0;
-            if (votes == 0)
+            if (NodeClient.Read<List<MemberDescription>>(endpoint, answer).Find(m => m.Name == name) is not { Votes: > 0 and var votes } node)
                 return answer;
+            if (!node.Draining)
+                throw new CommandLineException(ExitCode.Failed, $"{name} was not drained: another request lets it vote again");
+            if (node.DrainObstacle is null)
+                blocked.Restart();
+            else if (blocked.Elapsed > ObstacleTime)
+                throw new CommandLineException(ExitCode.Failed, $"{name} still votes, and keeps draining: {Terminal.Printable(node.DrainObstacle)}");
             most = Math.Max(most, votes);
             progress.Report($"{name} still votes in {votes} of {most} groups");
             await Task.Delay(PollInterval, cancellation);

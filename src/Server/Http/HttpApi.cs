@@ -146,6 +146,15 @@ internal static class HttpApi
     /// <summary>True for the paths that load balancers and supervisors use without a token.</summary>
     public static bool IsPublic(PathString path) => path == "/healthz" || path == "/readyz";
 
+    /// <summary>Answers a request to a removed node, and ends the connection, so that the client's next one goes to another node.</summary>
+    public static Task AnswerAsRemoved(HttpContext context, ReadinessDescription readiness)
+    {
+        context.Response.Headers.Connection = "close";
+        return context.Request.Path == "/healthz" ? WriteText(context, StatusCodes.Status200OK, "ok")
+            : context.Request.Path == "/readyz" ? WriteAsync(context, StatusCodes.Status503ServiceUnavailable, Json, ClusterJson.Serialize(readiness))
+            : new Problem(ProblemCode.Unavailable, "this node was removed from the cluster: use another one").WriteAsync(context);
+    }
+
     public static Task WriteText(HttpContext context, int status, string text) =>
         WriteAsync(context, status, Text, Encoding.UTF8.GetBytes(text + "\n"));
 

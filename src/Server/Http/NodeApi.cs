@@ -4,12 +4,15 @@ namespace RaftKv.Server.Http;
 
 /// <summary>
 /// Members of the cluster: POST /v1/cluster/upgrade; GET /v1/nodes; PUT (drain) and DELETE (undo) /v1/nodes/NAME/drain;
-/// DELETE /v1/nodes/NAME.
+/// DELETE /v1/nodes/NAME; POST /v1/nodes/NAME/give-up.
 /// Errors: 404 for an unknown member, 409 for an impossible change, 503 if the meta group does not answer or the member
 /// is not drained in time.
 /// </summary>
 internal static class NodeApi
 {
+    /// <summary>Part of the answer to a removal that is not finished. The command line then repeats the request.</summary>
+    public const string ServesClients = "serves its clients for its drain time";
+
     public static void Map(WebApplication app, MemberDirectory members)
     {
         app.MapPost("/v1/cluster/upgrade",
@@ -26,6 +29,11 @@ internal static class NodeApi
         app.MapDelete("/v1/nodes/{name}",
             (HttpContext context, string name) => ApiResponse.WriteAsync(context, () => RemoveAsync(context, members, name)))
             .WithMetadata(new RouteDescription("removeNode", "Drains and removes a node."));
+        app.MapPost("/v1/nodes/{name}/give-up", (HttpContext context, string name) => ApiResponse.WriteAsync(context, async () =>
+        {
+            await members.GiveUpAsync(name, context.RequestAborted);
+            return ApiResponse.NoContent;
+        })).WithMetadata(new RouteDescription("giveUpNode", "Removes a dead node although groups have no majority without it."));
     }
 
     private static Task<(int Status, byte[] Body)> UpgradeAsync(HttpContext context, MemberDirectory members) =>
@@ -41,7 +49,7 @@ internal static class NodeApi
                 await members.RemoveAsync(name, cancellation);
                 return ApiResponse.NoContent;
             },
-            $"node {name} still votes, because its replacements are catching up",
+            $"node {name} still votes, because its replacements are catching up, or it {ServesClients}",
             context.RequestAborted);
 
     private static async Task<(int Status, byte[] Body)> DrainAsync(HttpContext context, MemberDirectory members, string name, bool drain)

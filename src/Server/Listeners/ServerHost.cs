@@ -90,7 +90,7 @@ internal static partial class ServerHost
     public static WebApplication Build(RespServer server, NodeView node, IPEndPoint? resp, IPEndPoint? http) =>
         Build(server, node, new ClientEndpoints(resp, http));
 
-    private static void ServeHttps(ListenOptions listen, CertificateFiles certificate)
+    public static void ServeHttps(ListenOptions listen, CertificateFiles certificate)
     {
         // The limits of a connection count on one request at a time.
         listen.Protocols = HttpProtocols.Http1;
@@ -107,7 +107,7 @@ internal static partial class ServerHost
     private static partial void LogFewDescriptors(ILogger logger, long limit, int clients, int http);
 
     /// <summary>The command handles signals, because it also stops the nodes.</summary>
-    private sealed class NoLifetime : IHostLifetime
+    internal sealed class NoLifetime : IHostLifetime
     {
         public Task WaitForStartAsync(CancellationToken cancellationToken) => Task.CompletedTask;
 

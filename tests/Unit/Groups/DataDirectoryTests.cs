@@ -64,20 +64,23 @@ public sealed class DataDirectoryTests
 
     /// <summary>With the starts of its former peers, the node would make the members of a new cluster take themselves for old copies.</summary>
     [Fact]
-    public void A_retired_directory_keeps_nothing_of_its_cluster()
+    public void A_retired_directory_keeps_only_the_last_members_and_creates_no_cluster()
     {
         Found();
         using (var member = Open())
         {
             member.BeginStart(5);
-            member.Retire(2000);
+            member.Retire(2000, Nodes("n1,n2,n3").Without(1));
         }
 
         foreach (var name in "peers groups clocks keys starts.tmp".Split(' '))
             _files[PathOf(name)] = [1];
-        using var opened = Open();
+        AssertRefused("was removed from its cluster, and creates no other one");
+        var admitted = Nodes("n1,n2,n3").Without(1).With(new(4, "n1", "n1:7001"));
+        using var opened = Open(Request() with { Join = () => new Admission(77, "", "n1,n2,n3", 8, admitted) });
         Assert.Equal((true, 2000UL), (opened.IsNew, opened.Identity.Incarnation));
-        Assert.Equal(["identity"], _files.List(Home));
+        Assert.Equal(["identity", "members"], _files.List(Home).Order());
+        Assert.Equal(["n2", "n3"], DataDirectory.FindLastMembers(_files, opened.FullPath)!.Members.Select(m => m.Name));
     }
 
     [Fact]

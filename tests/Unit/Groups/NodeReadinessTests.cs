@@ -34,6 +34,21 @@ public sealed class NodeReadinessTests
     }
 
     [Fact]
+    public void An_announced_removal_makes_the_node_unready_until_it_lapses()
+    {
+        using var node = new ShardFixture();
+        var readiness = Of(node);
+        Run(node, readiness, 2_000);
+        Assert.True(readiness.IsReady);
+        Assert.Equal((0, 5), (readiness.AnnounceRemoval(0), readiness.AnnounceRemoval(5)));
+        Run(node, readiness, 1);
+        Assert.Equal((false, "this node is being removed from the cluster"), (readiness.IsReady, readiness.Reason));
+        Run(node, readiness, 30_000);
+        Assert.True(readiness.IsReady);
+        Assert.Equal(0, readiness.AnnounceRemoval(2 * NodeReadiness.RemovalLapsesAfter));
+    }
+
+    [Fact]
     public void A_node_without_connections_is_not_ready()
     {
         using var node = new ShardFixture(members: 3);
@@ -241,7 +256,7 @@ public sealed class NodeReadinessTests
     }
 
     private static NodeReadiness Of(ShardFixture node, Func<string?>? stops = null) =>
-        new(() => GroupDirectory.Empty.With(node.Shard, node.Replica.View), stops ?? (() => null));
+        new(() => GroupDirectory.Empty.With(node.Shard, node.Replica.View), _ => false, stops ?? (() => null));
 
     private static void Run(ShardFixture node, NodeReadiness readiness, int milliseconds)
     {

@@ -29,6 +29,20 @@ public sealed class ClusterSearchTests
     }
 
     [Fact]
+    public void A_removed_node_proposes_no_founders_and_asks_the_last_members_of_its_cluster()
+    {
+        var (search, last) = (new ClusterSearch(Named("a"), Expected), new Membership(5, [new(4, "x", "x:1")]));
+        search.Remember(new NodeIdentity(7, 1, "a", 9) { Founders = "a,b,c", IsFinal = false }, last);
+        Assert.Equal(["a:1", "x:1"], search.AddressesToAsk(["a:1"]));
+        Assert.Null(Round(search, "a", "b", "c").Founding);
+        Assert.Empty(AnsweredBy(cluster: 8).Members);
+        Assert.Single(AnsweredBy(cluster: 7).Members);
+
+        SearchResult AnsweredBy(ulong cluster) =>
+            search.Decide(["a:1"], [Empty("a"), new("x:1", new JoinAnswer(Cluster: cluster, Members: MembersRecord.Of(last)))]);
+    }
+
+    [Fact]
     public void A_node_that_has_seen_a_cluster_creates_none_until_all_its_members_answer_without_data()
     {
         var search = new ClusterSearch(Named("c"), Expected);

@@ -42,7 +42,7 @@ public sealed class CustomCommandJoinTests : IDisposable
     {
         await using var node = await StartAsync("n1", join: null);
         await using var joined = await StartAsync("n2", node.Options.Members[0].Address);
-        var members = await node.Members.ReadLocalAsync(CancellationToken.None);
+        var members = await node.Members.Records.ReadLocalAsync(CancellationToken.None);
         Assert.Equal(CommandsRecord.HashOf(["ping"]), members?.Find("n2")?.CommandsHash);
     }
 
@@ -66,7 +66,7 @@ public sealed class CustomCommandJoinTests : IDisposable
     {
         var request = new JoinRequest(
             name, $"127.0.0.1:{FreePorts.Take()}", Level: FeatureLevel.Current, CommandsHash: CommandsRecord.HashOf(commands));
-        await node.Members.AnswerJoinRequestAsync(ClusterMessages.Serialize(request), names: null, CancellationToken.None);
+        await node.Members.Admission.AnswerAsync(ClusterMessages.Serialize(request), names: null, CancellationToken.None);
         Assert.True(SpinWait.SpinUntil(() => node.Runtime.Members.Find(name) is not null, Patience));
     }
 

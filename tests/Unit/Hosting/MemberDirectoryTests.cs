@@ -61,7 +61,7 @@ public sealed class MemberDirectoryTests
     [Fact]
     public async Task A_node_that_lost_its_disk_rejoins_as_a_new_member_under_its_old_name()
     {
-        await using var cluster = new TestCluster(3);
+        await using var cluster = new TestCluster(3, o => o.Groups = 16);
         await cluster.StartAllAsync();
         await cluster[0].DefaultTenant.PutAsync("k", "1");
         await cluster.StopAsync(2);
@@ -69,8 +69,25 @@ public sealed class MemberDirectoryTests
         await cluster[0].AwaitMembersAsync(members => !members[2].Alive);
         var back = await cluster.JoinAsync("n3");
         await back.FirstReady.WaitAsync(Patience);
+        // Ready means that the next node may be stopped.
+        Assert.All(back.Runtime.Views, view => Assert.True(view.HasReplica && Majorities.Votes(back.Running.Number, view.Configuration)));
+        await cluster.StopAsync(0);
         Assert.Equal("1", (await back.DefaultTenant.GetAsync("k"))?.Text);
         Assert.Equal(["n1", "n2", "n3"], (await cluster[1].Members.ListAsync()).Select(m => m.Name));
+    }
+
+    [Fact]
+    public async Task A_node_is_unready_and_serves_for_its_drain_time_before_it_is_removed()
+    {
+        await using var cluster = new TestCluster(1);
+        await cluster.StartAllAsync();
+        var leaving = await cluster.JoinAsync("n2", o => o.DrainTime = TimeSpan.FromHours(1));
+        await leaving.FirstReady.WaitAsync(Patience);
+        var removal = cluster[0].Members.RemoveAsync("n2");
+        await NodeWaits.UntilAsync(() => leaving.DescribeReadiness().Reason == "this node is being removed from the cluster");
+        await leaving.DefaultTenant.PutAsync("k", "1");
+        await cluster[0].Members.DrainAsync("n2", drain: false);
+        await Assert.ThrowsAsync<MembershipException>(() => removal.WaitAsync(Patience));
     }
 
     [Fact]

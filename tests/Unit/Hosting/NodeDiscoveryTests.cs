@@ -62,6 +62,44 @@ public sealed class NodeDiscoveryTests : IDisposable
     }
 
     [Fact]
+    public async Task A_removed_founder_joins_the_nodes_that_have_its_cluster_although_its_list_lacks_them()
+    {
+        await using var founder = await StartAloneAsync();
+        await TestCluster.PutAsync(founder, "k", "v");
+        await using var heir = await RaftKvNode.StartAsync(Options(1)).WaitAsync(Patience);
+        await heir.FirstReady.WaitAsync(Patience);
+        await RemoveAsync(heir, "n0").WaitAsync(Patience);
+        await founder.Failure.WaitAsync(Patience);
+        await founder.StopAsync();
+        await using var back = await StartAloneAsync();
+        Assert.Equal("v", await TestCluster.GetAsync(back, "k"));
+    }
+
+    [Fact]
+    public async Task Members_find_each_other_after_all_addresses_have_changed()
+    {
+        // Any change makes the catalogue hold the addresses.
+        await RunAsync(node => node.Members.Records.ChangeAsync(record => record with { }, default));
+        for (var i = 0; i < 3; i++)
+            _addresses[i] = $"127.0.0.1:{FreePorts.Take()}";
+        await RunAsync(node => node.AwaitMembersAsync(all => all.Where(m => m.Alive).Select(m => m.Address).SequenceEqual(_addresses[..3])));
+
+        async Task RunAsync(Func<RaftKvNode, Task> use)
+        {
+            var nodes = await Task.WhenAll(Enumerable.Range(0, 3).Select(i => RaftKvNode.StartAsync(Options(i)))).WaitAsync(Patience);
+            try
+            {
+                await Task.WhenAll(nodes.Select(n => n.FirstReady)).WaitAsync(Patience);
+                await use(nodes[0]);
+            }
+            finally
+            {
+                await Task.WhenAll(nodes.Select(n => n.DisposeAsync().AsTask()));
+            }
+        }
+    }
+
+    [Fact]
     public async Task One_expected_node_creates_a_cluster_alone_which_refuses_another_cluster_name()
     {
         await using var node = await StartAloneAsync();
@@ -200,7 +238,7 @@ public sealed class NodeDiscoveryTests : IDisposable
 
     private static async Task<JoinAnswer> AskAsync(RaftKvNode member, JoinRequest request)
     {
-        var answer = await member.Members.AnswerJoinRequestAsync(ClusterMessages.Serialize(request), null, CancellationToken.None);
+        var answer = await member.Members.Admission.AnswerAsync(ClusterMessages.Serialize(request), null, CancellationToken.None);
         return JsonSerializer.Deserialize(answer, ClusterMessages.Default.JoinAnswer)!;
     }
 

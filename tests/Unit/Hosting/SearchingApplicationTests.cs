@@ -57,6 +57,28 @@ public sealed class SearchingApplicationTests : IDisposable
     }
 
     [Fact]
+    public async Task The_application_of_a_removed_node_runs_on_and_disconnects_its_Redis_clients()
+    {
+        await using var cluster = await StartClusterAsync();
+        using var host = Build(AnyPort);
+        await StartAsync(host);
+        await PortOf(host).OpenAsync().WaitAsync(Patience);
+        var node = host.Services.GetRequiredService<RaftKvNode>();
+        await node.FirstReady.WaitAsync(Patience);
+        using var client = new TcpClient();
+        await client.ConnectAsync(PortOf(host).EndPoint!);
+        using var replies = new StreamReader(client.GetStream());
+        await client.GetStream().WriteAsync("PING\r\n"u8.ToArray());
+        Assert.Equal("+PONG", await replies.ReadLineAsync());
+
+        await cluster.Members.RemoveAsync("n2").WaitAsync(Patience);
+        Assert.Null(await replies.ReadLineAsync().WaitAsync(Patience));
+        var refusal = await Assert.ThrowsAsync<UnavailableException>(async () => await node.DefaultTenant.PutAsync("k", "v"));
+        Assert.Contains("was removed from the cluster", refusal.Message, StringComparison.Ordinal);
+        Assert.False(host.Services.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping.IsCancellationRequested);
+    }
+
+    [Fact]
     public async Task A_port_that_cannot_open_after_the_search_stops_the_application()
     {
         using var other = new TcpListener(IPAddress.Loopback, 0);

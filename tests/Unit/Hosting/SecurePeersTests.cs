@@ -63,7 +63,7 @@ public sealed class SecurePeersTests : IDisposable
             o.PeerCertificateFile = PeerCertificates.CertificateOf(_ca.Folder, "stolen");
             o.PeerKeyFile = PeerCertificates.KeyOf(_ca.Folder, "stolen");
         });
-        var answer = await cluster[0].Members.AnswerJoinRequestAsync(
+        var answer = await cluster[0].Members.Admission.AnswerAsync(
             ClusterMessages.Serialize(new JoinRequest("n3", "127.0.0.1:7003")), ["n2", "stolen"], default);
         Assert.Contains("the certificate of the node does not have its name, n3", Encoding.UTF8.GetString(answer), StringComparison.Ordinal);
     }

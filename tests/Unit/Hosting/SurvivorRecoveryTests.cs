@@ -142,5 +142,7 @@ public sealed class SurvivorRecoveryTests
             SurvivorRecovery.Open(cluster.DirectoryOf(0)).RunAsync(default).WaitAsync(Patience));
         Assert.StartsWith(
             $"a partition of tenant orders was moving from group {held.Group} to group {3 - held.Group}", refused.Message, StringComparison.Ordinal);
+        var halfRecovered = await Assert.ThrowsAsync<RaftKvStartException>(() => cluster.StartAsync(0));
+        Assert.Contains("was interrupted: repeat 'raftkv recover'", halfRecovered.Message, StringComparison.Ordinal);
     }
 }

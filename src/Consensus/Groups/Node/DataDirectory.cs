@@ -18,6 +18,7 @@ namespace RaftKv.Consensus.Groups.Node;
 /// an identity is not the result of a crash.
 /// Invariant: a final identity never changes while its node is a member. A provisional one belongs to a start that has made no promise to
 /// a peer. The next start removes its files and replaces it.
+/// Invariant: a retired directory creates no cluster. It keeps its list of members until the node has joined again.
 /// Invariant: a directory with a file of a later format is refused before any file is changed.
 /// Invariant: only the process that holds the lock changes a file.
 /// Invariant: the incarnation stays the same from the first start, also while the identity is provisional. The first
@@ -131,7 +132,12 @@ public sealed class DataDirectory : IDisposable
                 }
 
                 incarnation = found.Incarnation;
-                RemoveLeftovers(files, path);
+                var wasMember = FindLastMembers(files, path) is not null;
+                if (wasMember && request.Join is null)
+                    throw new DataDirectoryException(
+                        $"data directory {path} belongs to a node that was removed from its cluster, and creates no other one: start it with "
+                            + "--join (Join), or give an empty directory for a new cluster");
+                RemoveLeftovers(files, path, keepsMembers: wasMember);
             }
 
             var admission = request.Join?.Invoke();
@@ -228,15 +234,26 @@ public sealed class DataDirectory : IDisposable
     /// identity, and so begins without data.
     /// </summary>
     /// <param name="incarnation">A random number, not 0. A peer that has missed the removal must not take the empty node for the old one.</param>
+    /// <param name="remaining">The members after the removal, which the next start asks.</param>
     /// <exception cref="IOException">The disk failed: the directory may be given up or not.</exception>
-    internal void Retire(ulong incarnation)
+    internal void Retire(ulong incarnation, Membership remaining)
     {
         var retired = new NodeIdentity(Identity.Cluster, Identity.Number, Identity.Name, incarnation)
         {
             ClusterName = Identity.ClusterName, Founders = Identity.Founders, Groups = Identity.Groups, IsFinal = false,
         };
         AtomicFile.Replace(_files, Path.Combine(FullPath, IdentityFile.Name), IdentityFile.Encode(retired, Stores, Level));
+        // Written second: a node with a final identity cannot start with a list that lacks it.
+        AtomicFile.Replace(_files, Path.Combine(FullPath, MemberFile.Name), MemberFile.Encode(remaining));
     }
+
+    /// <summary>
+    /// Returns the members of the cluster to which a directory with a provisional identity has belonged; null if it knows of no cluster.
+    /// Version 1 proves none: a founder writes it before the cluster exists.
+    /// </summary>
+    /// <inheritdoc cref="MemberList.Peek" path="/exception"/>
+    internal static Membership? FindLastMembers(IFileSystem files, string path) =>
+        files.FileExists(Path.Combine(path, MemberFile.Name)) && MemberList.Peek(files, path) is { Version: > 1 } members ? members : null;
 
     /// <summary>Returns the provisional identity in a directory; null if there is none.</summary>
     /// <inheritdoc cref="Identify" path="/exception"/>
@@ -394,9 +411,9 @@ public sealed class DataDirectory : IDisposable
     /// Removes the files of a start that has made no promise, or of a retired node. The provisional identity stays until the next one
     /// replaces it, so a start after a crash removes the files again.
     /// </summary>
-    private static void RemoveLeftovers(IFileSystem files, string path)
+    private static void RemoveLeftovers(IFileSystem files, string path, bool keepsMembers)
     {
-        foreach (var name in files.List(path))
+        foreach (var name in files.List(path).Where(name => !keepsMembers || name != MemberFile.Name))
         {
             if (name == WalName || name.StartsWith(StorePrefix, StringComparison.Ordinal))
                 files.DeleteDirectory(Path.Combine(path, name));

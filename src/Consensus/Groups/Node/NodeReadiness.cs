@@ -25,13 +25,19 @@ public sealed class NodeReadiness
     /// </summary>
     public const long HangsAfter = 3_000_000_000;
 
+    /// <summary>Nanoseconds after its last announcement at which a removal counts as cancelled.</summary>
+    public const long RemovalLapsesAfter = 30_000_000_000;
+
     private readonly Func<GroupDirectory> _groups;
+    private readonly Func<uint, bool> _isGivenUp;
     private readonly Func<string?> _stopReason;
     private volatile Answer _answer = new(false, "this node has not started yet", []);
+    private volatile Removal? _removal;
     private long _healthySince = long.MaxValue;
     private long _unhealthySince = long.MaxValue;
 
-    internal NodeReadiness(Func<GroupDirectory> groups, Func<string?> stopReason) => (_groups, _stopReason) = (groups, stopReason);
+    internal NodeReadiness(Func<GroupDirectory> groups, Func<uint, bool> isGivenUp, Func<string?> stopReason) =>
+        (_groups, _isGivenUp, _stopReason) = (groups, isGivenUp, stopReason);
 
     public bool IsReady => _answer.IsReady && _stopReason() is null;
 
@@ -50,11 +56,30 @@ public sealed class NodeReadiness
     /// <summary>Called by the shards' threads when a group can be served again, or no longer.</summary>
     public Action? HealthChanged { get; set; }
 
+    /// <summary>Groups that keep the node unready although it serves them. Any thread may replace the list.</summary>
+    internal IReadOnlyList<GroupReadiness> AwaitedGroups { get; set => Volatile.Write(ref field, value); } = [];
+
+    /// <summary>Makes the node unready, because it is about to be removed. Returns the nanoseconds since the first announcement.</summary>
+    /// <param name="now">Monotonic nanoseconds.</param>
+    internal long AnnounceRemoval(long now)
+    {
+        var since = _removal is { } known && now < known.Until ? known.Since : now;
+        _removal = new Removal(since, now + RemovalLapsesAfter);
+        OnHealthChanged();
+        return now - since;
+    }
+
     /// <summary>Samples all groups; true if the result has changed.</summary>
     /// <param name="now">Monotonic nanoseconds.</param>
     public bool Sample(long now)
     {
         var before = _answer;
+        if (now < _removal?.Until)
+        {
+            _answer = new Answer(false, "this node is being removed from the cluster", []);
+            return before.IsReady;
+        }
+
         var groups = new List<GroupReadiness>();
         var (atOnce, isCalm) = (false, true);
         var directory = _groups();
@@ -62,11 +87,15 @@ public sealed class NodeReadiness
         {
             if (!view.HasReplica || (view.IsNew && view.HaltReason is null) || !directory.TryGet(view.Group, out var entry))
                 continue;
+            if (!view.IsLeaderReachable && _isGivenUp(view.Group))
+                continue;
             isCalm &= IsHealthy(entry, now);
             if (Impediment(entry, now, ref atOnce) is { } impediment)
                 groups.Add(new GroupReadiness(view.Group, impediment));
         }
 
+        if (AwaitedGroups is { Count: > 0 } awaited)
+            groups = [.. groups.UnionBy(awaited, g => g.Group).OrderBy(g => g.Group)];
         if (groups.Count == 0)
             (_healthySince, _unhealthySince) = (Math.Min(_healthySince, now), long.MaxValue);
         else
@@ -119,6 +148,8 @@ public sealed class NodeReadiness
         return behindSince != long.MaxValue && now - behindSince > BehindFor
             ? $"its oldest entry has waited {(now - behindSince) / 1_000_000} ms to be applied here" : null;
     }
+
+    private sealed record Removal(long Since, long Until);
 
     private sealed record Answer(bool IsReady, string? Reason, IReadOnlyList<GroupReadiness> Groups);
 }

@@ -28,6 +28,7 @@ namespace RaftKv.Consensus.Groups.Node;
 public sealed partial class NodeRuntime : IOperationExecutor, ITransportHandler, IShardHost, IAsyncDisposable
 {
     private const int MaxLeaderChanges = 10_000;
+    private const string Removed = "this node was removed from the cluster";
 
     private readonly NodeConfiguration _configuration;
     private readonly IClock _clock;
@@ -53,6 +54,7 @@ public sealed partial class NodeRuntime : IOperationExecutor, ITransportHandler,
     private volatile int _featureLevel;
     private volatile bool _isRefusing;
     private volatile bool _isDraining;
+    private volatile bool _isRemoved;
     private volatile TaskCompletionSource _transfersEnded = NewSignal();
     private int _disposed;
 
@@ -108,7 +110,7 @@ public sealed partial class NodeRuntime : IOperationExecutor, ITransportHandler,
                 () => driver.Wake(number));
         }
 
-        Readiness = new NodeReadiness(() => _replicas.Directory,
+        Readiness = new NodeReadiness(() => _replicas.Directory, group => Groups.Find(group)?.IsGivenUp(_members) is true,
             () => _failure.Task.IsCompleted ? $"this node failed: {_failure.Task.Result}" : StopReason);
         _replicas.Recover();
         // Checkpoints let the log drop what is damaged.
@@ -366,6 +368,24 @@ public sealed partial class NodeRuntime : IOperationExecutor, ITransportHandler,
         return true;
     }
 
+    /// <summary>Dials a member at another address from now on. The version of the members stays.</summary>
+    /// <exception cref="IOException">The disk failed; the node stops.</exception>
+    internal void SetAddress(Member member)
+    {
+        lock (_memberList)
+        {
+            if (_memberList.Current.Find(member.Number) is null)
+                return;
+            TrySave(() =>
+            {
+                _memberList.SetAddresses([member]);
+                return true;
+            });
+            SetPeer(member);
+            _members = _members.WithAddresses([member]);
+        }
+    }
+
     /// <summary>
     /// Changes the replicas of a group, if this node leads it. Several steps are one change, with a joint configuration
     /// (Raft thesis, 4.3). One change at a time.
@@ -383,7 +403,12 @@ public sealed partial class NodeRuntime : IOperationExecutor, ITransportHandler,
     }
 
     /// <summary>Stops the node, because it is no longer a member.</summary>
-    public void Leave() => Fail("this node was removed from the cluster; it comes back, as a new member, with an empty directory and --join (Join)");
+    /// <param name="advice">The rest of the sentence for the operator.</param>
+    public void Leave(string advice)
+    {
+        _isRemoved = true;
+        Fail($"{Removed}; {advice}");
+    }
 
     /// <summary>Stops the node with a reason, in one sentence.</summary>
     public void Fail(string reason) => OnFailure(new InvalidOperationException(reason));
@@ -614,7 +639,8 @@ public sealed partial class NodeRuntime : IOperationExecutor, ITransportHandler,
     }
 
     private string? StopReason =>
-        Volatile.Read(ref _disposed) != 0 ? "this node has stopped" : _isRefusing || _isDraining ? "this node is stopping" : null;
+        Volatile.Read(ref _disposed) != 0 ? "this node has stopped" : _isRemoved ? Removed
+        : _isRefusing || _isDraining ? "this node is stopping" : null;
 
     private void SignalTransfersEnded() => Interlocked.Exchange(ref _transfersEnded, NewSignal()).TrySetResult();
 

@@ -44,6 +44,7 @@ internal sealed class HandshakeRules(OwnIdentity own, IPeerRegistry registry, Pe
                 RememberedStart = starts.StartOf(receiver),
                 RememberedIncarnation = registry.IncarnationOf(receiver),
                 UsesTls = UsesTls,
+                Encryption = versions.Encryption,
             },
             Incarnations = !self.IsFinal ? [] : [.. Enumerable.Range(1, self.FounderCount).Select(n => (ulong)n)
                 .Select(n => n == self.Number ? self.Incarnation : registry.IncarnationOf(n))],
@@ -172,6 +173,8 @@ internal sealed class HandshakeRules(OwnIdentity own, IPeerRegistry registry, Pe
                 $"node {introduction.Receiver} was expected at this address, {self.DisplayName} answered");
         if (versions.RefusalOf(other.DisplayName, introduction.Extensions.Version) is { } tooOld)
             throw new RefusalException(RefusalCode.Level, tooOld);
+        if (MissingKey(self, other, introduction.Extensions.Encryption) is { } missingKey)
+            throw new RefusalException(RefusalCode.Cluster, missingKey) { Sender = other.Number };
         // If the peer remembers another data directory, it refuses this node for that.
         if (introduction.Extensions is { RememberedStart: { Counter: > 0 } remembered, RememberedIncarnation: var incarnation }
             && incarnation == self.Incarnation && !starts.IsKnown(remembered))
@@ -206,6 +209,14 @@ internal sealed class HandshakeRules(OwnIdentity own, IPeerRegistry registry, Pe
             $"{one.DisplayName} was given other addresses for the nodes {Shortened(two.Founders)} than {two.DisplayName}: "
                 + "until the cluster is founded, all nodes need the same list or the same cluster name");
     }
+
+    /// <summary>Returns the refusal of a founder that lacks a master key while the other node has one; otherwise null.</summary>
+    private string? MissingKey(NodeIdentity self, NodeIdentity other, DataEncryption others) => (versions.Encryption, others) switch
+    {
+        (DataEncryption.Plain, DataEncryption.Encrypted) when !self.IsFinal => PeerVersions.MissingKey(self.Name, other.Name),
+        (DataEncryption.Encrypted, DataEncryption.Plain) when !other.IsFinal => PeerVersions.MissingKey(other.Name, self.Name),
+        _ => null,
+    };
 
     private static string DifferentClusters(NodeIdentity one, NodeIdentity two) =>
         $"{one.DisplayName} and {two.DisplayName} belong to different clusters, {one.Cluster:x16} and {two.Cluster:x16}: an address is wrong, "

@@ -49,7 +49,10 @@ internal sealed record IntroductionExtensions
     /// <summary>True if the sender uses TLS wherever its peer does.</summary>
     public bool UsesTls { get; init; }
 
-    public PeerVersion Version => new(Level, Program) { IsUpgradeManual = IsUpgradeManual };
+    /// <summary>Encryption of the sender's data directory.</summary>
+    public DataEncryption Encryption { get; init; }
+
+    public PeerVersion Version => new(Level, Program) { IsUpgradeManual = IsUpgradeManual, Encryption = Encryption };
 
     /// <summary>Tags of the fields. Part of the wire format: append only.</summary>
     private enum Tag : byte
@@ -62,6 +65,7 @@ internal sealed record IntroductionExtensions
         Remembered = 6,
         ManualUpgrade = 7,
         Tls = 8,
+        Encryption = 9,
     }
 
     public void Write(PooledBuffer into)
@@ -74,6 +78,7 @@ internal sealed record IntroductionExtensions
         WriteStart(into, Tag.Remembered, RememberedStart, RememberedIncarnation);
         WriteLevel(into, Tag.ManualUpgrade, IsUpgradeManual ? 1 : 0);
         WriteLevel(into, Tag.Tls, UsesTls ? 1 : 0);
+        WriteLevel(into, Tag.Encryption, (int)Encryption);
     }
 
     /// <exception cref="ArgumentException">A field is too long or too short, or a text has control characters.</exception>
@@ -100,6 +105,7 @@ internal sealed record IntroductionExtensions
                 },
                 Tag.ManualUpgrade => read with { IsUpgradeManual = ReadLevel(field) != 0 },
                 Tag.Tls => read with { UsesTls = ReadLevel(field) != 0 },
+                Tag.Encryption => read with { Encryption = (DataEncryption)ReadLevel(field) },
                 _ => read,
             };
             rest = rest[(HeadBytes + length)..];

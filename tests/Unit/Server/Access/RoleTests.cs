@@ -58,8 +58,8 @@ public sealed class RoleTests
         [RouteAccess.Administrator] =
         [
             "addGroup", "changeGroup", "changeTenant", "createBackup", "createNamedToken", "createTenant", "createToken", "drainNode", "dropTenant",
-            "getAvailability", "getCluster", "getEncryption", "getGroup", "getLive", "getOutcome", "getRestore", "getTenant", "listAudit",
-            "listFailovers", "listGroups", "listMoves", "listNodes", "listPartitions", "listTenants", "listTokens", "listTransactions",
+            "getAvailability", "getCluster", "getEncryption", "getGroup", "getLive", "getOutcome", "getRestore", "getTenant", "giveUpNode",
+            "listAudit", "listFailovers", "listGroups", "listMoves", "listNodes", "listPartitions", "listTenants", "listTokens", "listTransactions",
             "movePartition", "removeGroup", "removeNode", "removeToken", "restore", "revokeTokens", "rotateDataKey", "setReplicationFactor",
             "skipEntry", "undrainNode", "upgradeCluster",
         ],

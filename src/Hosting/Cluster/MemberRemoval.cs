@@ -1,0 +1,120 @@
+using System.Diagnostics;
+using RaftKv.Consensus.Groups;
+using RaftKv.Consensus.Groups.Node;
+using RaftKv.Consensus.Placement;
+using RaftKv.Hosting.Node;
+
+namespace RaftKv.Hosting.Cluster;
+
+/// <summary>Takes a member out of the cluster. Thread-safe. The steps for a draining member:</summary>
+/// <remarks>
+/// 1. Its votes move to other nodes.
+/// 2. It is told of its removal, and is unready for its drain time. Load balancers send its clients elsewhere while it can still serve them.
+/// 3. One entry checks that it holds no group, and removes it.
+/// </remarks>
+internal sealed class MemberRemoval(MemberRecords records, NodeLink link, RaftKvOptions options)
+{
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(100), AnnouncementInterval = TimeSpan.FromSeconds(1);
+
+    /// <summary>Nanoseconds by which this node's replica of the meta group can be behind its leader and still counts as current.</summary>
+    private const long MaxLag = 100_000_000;
+
+    private NodeRuntime Runtime => link.Node.Runtime;
+
+    private ulong Self => link.Node.Directory.Identity.Number;
+
+    /// <inheritdoc cref="MemberDirectory.RemoveAsync"/>
+    public async Task RemoveAsync(string name, CancellationToken cancellationToken)
+    {
+        var number = (await records.ReadAsync(cancellationToken).ConfigureAwait(false)).Find(name)?.Number ?? throw new UnknownMemberException(name);
+        var (blocked, pause) = (Stopwatch.StartNew(), PollInterval);
+        while ((await records.ChangeAsync(TryRemoveAsync, cancellationToken).ConfigureAwait(false)).Members.Any(m => m.Number == number))
+            await Task.Delay(pause, cancellationToken).ConfigureAwait(false);
+
+        async Task<MembersRecord> TryRemoveAsync(MembersRecord record, GroupMap map)
+        {
+            if (record.Members.FirstOrDefault(m => m.Number == number) is not { } member)
+                return record;
+            if (!member.Drains)
+                throw new MembershipException($"Node {name} was not removed: another request lets it vote again.");
+            if (FindObstacle(member, record, map) is not { } obstacle)
+                blocked.Restart();
+            else if (blocked.Elapsed / 2 > options.RequestTimeout)
+                throw new UnavailableException($"Node {name} was not removed, and keeps draining: {obstacle}.");
+            if (HasVotes(number, record, map) || !IsMetaCurrent())
+                return record;
+            if (await AnnounceAsync(number, cancellationToken).ConfigureAwait(false) > 0)
+            {
+                pause = AnnouncementInterval;
+                return record;
+            }
+
+            // With 0 the member keeps its data: it has a replica of a group that is given up, or this node has never met it.
+            var emptied = map.Groups.Any(g => g.IsOn(number)) ? 0
+                : number == Self ? link.Node.Own.Current.Incarnation : link.Node.Peers?.IncarnationOf(number) ?? 0;
+            return record.Without(member with { EmptiedIncarnation = emptied });
+        }
+    }
+
+    /// <inheritdoc cref="MemberDirectory.GiveUpAsync"/>
+    public Task GiveUpAsync(string name, CancellationToken cancellationToken)
+    {
+        Majorities? majorities = null;
+        return records.ChangeAsync(
+            async (record, map) =>
+            {
+                var member = record.Find(name) ?? throw new UnknownMemberException(name);
+                if (Runtime.IsConnected(member.Number))
+                    throw new MembershipException($"Node {name} is running, so its data is not lost. Nothing was changed.");
+                majorities ??= new Majorities(Runtime, options);
+                if (await majorities.FindDependentAsync(member.Number, map, record.ToMembership(), cancellationToken).ConfigureAwait(false) is [])
+                    throw new MembershipException($"No group depends on node {name}: remove or replace it instead. Nothing was changed.");
+                return record.Without(member);
+            },
+            cancellationToken);
+    }
+
+    /// <summary>Makes this node unready for its removal. Returns the rest of its drain time, in milliseconds.</summary>
+    public long OnAnnounced() =>
+        Math.Max(0, (long)options.DrainTime.TotalMilliseconds - (Runtime.Readiness.AnnounceRemoval(Runtime.Now) / 1_000_000));
+
+    /// <summary>Returns the reason why the votes of a draining member cannot move now, as a part of a sentence; null if none is known.</summary>
+    public string? FindObstacle(MemberRecord member, MembersRecord record, GroupMap map)
+    {
+        var held = Majorities.GroupsOn(member.Number, map, record.ToMembership()).ToList();
+        if (held.FindAll(g => !g.HasMajorityAmong(Runtime.IsConnected)) is [_, ..] leaderless)
+            return Majorities.Explain(leaderless, Runtime);
+        var targets = record.Members.Where(m => !m.Drains).ToList();
+        var away = targets.FindAll(m => !Runtime.IsConnected(m.Number));
+        bool IsNewIn(DataGroup group, MemberRecord m) => group.Replicas.Contains(m.Number) && !group.Former.Contains(m.Number);
+        bool LacksTarget(DataGroup group) => group.Replicas.Contains(member.Number)
+            ? targets.Except(away).All(m => group.Replicas.Contains(m.Number))
+            : away.Exists(m => IsNewIn(group, m));
+        var meta = Runtime.Meta.Configuration;
+        var lacksMetaTarget = Majorities.Votes(member.Number, meta) && meta.Voters.Count <= ReplicaPlacement.SmallestFactor && !meta.IsJoint
+            && targets.Except(away).All(m => Majorities.Votes(m.Number, meta));
+        return !held.Exists(LacksTarget) && !lacksMetaTarget ? null
+            : away.Count == 0 ? "no other node can take its votes: let another node join"
+            : $"its votes wait for {string.Join(", ", away.Select(m => m.Name))}, which cannot be reached";
+    }
+
+    /// <summary>The catalogue names the holders of a group until they have dropped it.</summary>
+    private bool HasVotes(ulong member, MembersRecord record, GroupMap map) =>
+        Majorities.GroupsOn(member, map, record.ToMembership()).Any() || Majorities.Votes(member, Runtime.Meta.Configuration);
+
+    /// <summary>True if this node's replica of the meta group is current. Call it right after its leader has confirmed a read.</summary>
+    private bool IsMetaCurrent() => Runtime.Meta.Configuration.MemberOn(Self) != 0 && Runtime.Meta.BehindSince >= Runtime.Now - MaxLag;
+
+    /// <summary>Tells a member of its removal. Returns the rest of its drain time in milliseconds; 0 if it does not answer.</summary>
+    private async Task<long> AnnounceAsync(ulong number, CancellationToken cancellationToken)
+    {
+        if (number == Self)
+            return OnAnnounced();
+        if (!link.Node.CanAskAddresses || !Runtime.IsConnected(number) || Runtime.Members.Find(number) is not { } member)
+            return 0;
+        var request = new JoinRequest("", "", MemberOf: link.Node.Own.Current.Cluster, Removes: number);
+        var answer = await ClusterJoin.TrySendRequestAsync(member.Address, request, options.ElectionTimeout, link.Node.Security, cancellationToken)
+            .ConfigureAwait(false);
+        return answer?.DrainMs ?? 0;
+    }
+}
