@@ -24,7 +24,8 @@ spec:
   ports:
     - { name: peers, port: 7001, targetPort: peers }
 ---
-# Voluntary disruptions stop one node at a time, so that a majority always runs.
+# Voluntary disruptions stop one node at a time, so that a majority always runs. A pod that has lost its volume counts as stopped
+# until it has its replicas again.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -97,6 +98,7 @@ spec:
             - --resp=*:6379
             - --http=*:8080
             # After SIGTERM the node reports that it is not ready, gives its leaderships away and serves on for this time.
+            # It does the same before it is removed.
             - --drain=10s
           ports:
             - { name: peers, containerPort: 7001 }
