@@ -29,16 +29,24 @@ internal sealed partial class WatchedKeyRing(
 
     private static readonly TimeSpan ReadPause = TimeSpan.FromSeconds(30);
 
+    /// <summary>Reads that unknown keys can cause in a row. After these, they cause one read a second, and the watch finds new keys.</summary>
+    private const int ReadBurst = 10;
+
     private readonly Lock _reading = new();
 #pragma warning disable CA2213 // it holds no timer, and a watch that starts late still needs its token
     private readonly CancellationTokenSource _stop = CancellationTokenSource.CreateLinkedTokenSource(stopping);
 #pragma warning restore CA2213
     private volatile IKeyRingProvider _provider = createProvider();
-    private volatile Dictionary<Guid, IKey> _stored = [];
+
+    // Null marks a deleted key. Data Protection's own ring can still have it, without its revocation.
+    private volatile Dictionary<Guid, IKey?> _stored = [];
     private bool _isWatching;
 
     // Timestamp up to which a caller with an unknown key needs no read of its own.
     private long _readUntil;
+
+    // Timestamp from which an unknown key may cause the next read.
+    private long _nextRead = long.MinValue;
 
     public IKeyRing GetCurrentKeyRing()
     {
@@ -64,10 +72,7 @@ internal sealed partial class WatchedKeyRing(
                 {
                     if (!isFirst && batch.Changes.Count == 0)
                         continue;
-                    // A tenant that an operator has emptied for a restore stays empty.
-                    if (!tenant.MustBeEmptyForRestore || await tenant.ScanAsync("", cancellationToken: stop).AnyAsync(stop).ConfigureAwait(false))
-                        await store.RepairAsync(stop).ConfigureAwait(false);
-                    Reload();
+                    await RepairAndReloadAsync(stop).ConfigureAwait(false);
                     (isFirst, failures) = (false, 0);
                 }
             }
@@ -83,6 +88,22 @@ internal sealed partial class WatchedKeyRing(
                 if (failures > 1)
                     await Task.Delay(RetryInterval, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
+        }
+    }
+
+    private async Task RepairAndReloadAsync(CancellationToken stop)
+    {
+        try
+        {
+            // A tenant that an operator has emptied for a restore stays empty.
+            if (!tenant.MustBeEmptyForRestore || await tenant.ScanAsync("", cancellationToken: stop).AnyAsync(stop).ConfigureAwait(false))
+                await store.RepairAsync(stop).ConfigureAwait(false);
+        }
+        finally
+        {
+            // A revocation counts even if the tenant refuses its copy.
+            if (!stop.IsCancellationRequested)
+                Reload();
         }
     }
 
@@ -104,12 +125,15 @@ internal sealed partial class WatchedKeyRing(
         var began = Stopwatch.GetTimestamp();
         try
         {
-            _stored = manager.GetAllKeys().ToDictionary(key => key.KeyId);
+            var stored = manager.GetAllKeys().ToDictionary(key => key.KeyId, IKey? (key) => key);
+            foreach (var id in _stored.Keys)
+                stored.TryAdd(id, null);
+            _stored = stored;
         }
         finally
         {
-            _readUntil = Stopwatch.GetElapsedTime(began) < SlowRead
-                ? began : Stopwatch.GetTimestamp() + (long)(ReadPause.TotalSeconds * Stopwatch.Frequency);
+            Volatile.Write(ref _readUntil, Stopwatch.GetElapsedTime(began) < SlowRead
+                ? Math.Max(began, _nextRead) : Stopwatch.GetTimestamp() + (long)(ReadPause.TotalSeconds * Stopwatch.Frequency));
         }
     }
 
@@ -117,10 +141,16 @@ internal sealed partial class WatchedKeyRing(
     private IKey? FindUnknown(Guid id)
     {
         var asked = Stopwatch.GetTimestamp();
+        if (Volatile.Read(ref _readUntil) > asked)
+            return _stored.GetValueOrDefault(id);
         lock (_reading)
         {
             if (_readUntil <= asked)
+            {
+                _nextRead = Math.Max(_nextRead, asked - ((ReadBurst - 1) * Stopwatch.Frequency)) + Stopwatch.Frequency;
                 Read();
+            }
+
             return _stored.GetValueOrDefault(id);
         }
     }
@@ -137,7 +167,9 @@ internal sealed partial class WatchedKeyRing(
         public IAuthenticatedEncryptor? GetAuthenticatedEncryptorByKeyId(Guid keyId, out bool isRevoked)
         {
             var encryptor = cached.GetAuthenticatedEncryptorByKeyId(keyId, out isRevoked);
-            var stored = owner._stored.GetValueOrDefault(keyId) ?? (encryptor is null ? owner.FindUnknown(keyId) : null);
+            if (owner._stored.TryGetValue(keyId, out var stored) && stored is null)
+                encryptor = null;
+            stored ??= encryptor is null ? owner.FindUnknown(keyId) : null;
             isRevoked |= stored is { IsRevoked: true };
             return encryptor ?? stored?.CreateEncryptor();
         }

@@ -97,6 +97,54 @@ public sealed class KeyRingRestoreTests : IAsyncLifetime
         await NodeWaits.UntilAsync(() => Record.Exception(() => running.Protector.Unprotect(running.Protector.Protect("secret"))) is null);
     }
 
+    [Fact]
+    public async Task The_deletion_of_a_revoked_key_does_not_make_it_valid_on_a_running_instance()
+    {
+        var early = ProtectAndStop(_cluster);
+        using var admin = new Instance(_cluster);
+        var old = Assert.Single(admin.Keys.GetAllKeys());
+        admin.Keys.CreateNewKey(old.ActivationDate.AddSeconds(1), old.ExpirationDate);
+        using var running = new Instance(_cluster);
+        Assert.Equal("secret", running.Protector.Unprotect(early));
+        admin.Keys.RevokeKey(old.KeyId);
+        await NodeWaits.UntilAsync(() => Record.Exception(() => running.Protector.Unprotect(early)) is CryptographicException);
+        Assert.True(admin.Keys.DeleteKeys(key => key.IsRevoked));
+        var later = admin.Keys.CreateNewKey(old.ExpirationDate, old.ExpirationDate.AddDays(90)).KeyId;
+        await NodeWaits.UntilAsync(() => running.Knows(later));
+        Assert.Throws<CryptographicException>(() => running.Protector.Unprotect(early));
+    }
+
+    [Fact]
+    public async Task A_revocation_arrives_while_the_tenant_refuses_copies()
+    {
+        var early = ProtectAndStop(_cluster);
+        await _cluster.Tenant.DeleteAsync(Assert.Single(await CopiesAsync(_cluster)).Key);
+        await _cluster.Tenant.GuardAsync("data", "lock");
+        using var running = new Instance(_cluster);
+        using var admin = new Instance(_cluster);
+        Assert.Equal("secret", running.Protector.Unprotect(early));
+        admin.Keys.RevokeKey(Assert.Single(admin.Keys.GetAllKeys()).KeyId);
+        await NodeWaits.UntilAsync(() => Record.Exception(() => running.Protector.Unprotect(early)) is CryptographicException);
+    }
+
+    [Fact]
+    public void Cookies_with_unknown_keys_cause_few_reads()
+    {
+        var executor = new HeldUpExecutor(_cluster.Nodes[0].Node.Executor);
+        _cluster.Tenant.SetExecutor(executor);
+        using var running = new Instance(_cluster);
+        running.Protector.Protect("secret");
+        var requests = 0;
+        executor.Before = _ =>
+        {
+            Interlocked.Increment(ref requests);
+            return null;
+        };
+        for (var i = 0; i < 500; i++)
+            Assert.False(running.Knows(Guid.NewGuid()));
+        Assert.InRange(requests, 1, 200);
+    }
+
     private static string ProtectAndStop(TestCluster cluster)
     {
         using var instance = new Instance(cluster);
@@ -138,6 +186,8 @@ public sealed class KeyRingRestoreTests : IAsyncLifetime
 
         public WatchedKeyRing Ring =>
             (WatchedKeyRing)_services.GetRequiredService<Microsoft.AspNetCore.DataProtection.KeyManagement.Internal.IKeyRingProvider>();
+
+        public bool Knows(Guid key) => Ring.GetCurrentKeyRing().GetAuthenticatedEncryptorByKeyId(key, out _) is not null;
 
         public void Dispose() => _services.Dispose();
     }
