@@ -36,7 +36,7 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
     private readonly ArgumentException? _refusal;
     private readonly StartingExecutor _starting = new();
 
-    // Holds the requests of the default tenant until the start has ended, with its initial restore.
+    // Holds the requests of the tenants until the start has ended, with its initial restore.
     private readonly StartingExecutor _restoring;
     private readonly TaskCompletionSource _restored = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly NodeLink _link = new();
@@ -90,6 +90,7 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
             Queues = DefaultTenant.Queues,
             Stopping = _stopping.Token,
             Restored = Options.RestoreFrom is null ? Task.CompletedTask : _restored.Task,
+            AfterRestore = _restoring,
         };
         Members = new MemberDirectory(_starting, _link, Options.RequestTimeout, Audit);
         Groups = new GroupCatalogue(_starting, _link, Members, Tenants, Options.ReplicationFactor, Options.RequestTimeout, Audit);

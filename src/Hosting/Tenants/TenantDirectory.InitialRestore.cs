@@ -1,4 +1,5 @@
 using System.Text;
+using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Engine.State;
 using RaftKv.Hosting.Requests;
@@ -12,8 +13,14 @@ public sealed partial class TenantDirectory
     /// <summary>Value of <see cref="CatalogueKeys.InitialRestore"/> in a cluster that had data before.</summary>
     private static readonly byte[] NotRestored = "0"u8.ToArray();
 
+    /// <summary>Value of <see cref="LastRestore"/> after a node has begun to drop empty tenants.</summary>
+    private static readonly byte[] Dropping = "0"u8.ToArray();
+
     /// <summary>Completes when the application may create tenants: the initial restore has ended, or the node has none.</summary>
     internal Task Restored { get; init; } = Task.CompletedTask;
+
+    /// <summary>Holds the requests of opened tenants until the initial restore has ended. An earlier write would prevent it.</summary>
+    internal IOperationExecutor? AfterRestore { get; init; }
 
     internal async Task<InitialRestoreState> ReadInitialRestoreAsync(ReadConsistency consistency, CancellationToken cancellationToken)
     {
@@ -32,12 +39,14 @@ public sealed partial class TenantDirectory
     {
         while (true)
         {
-            var turn = (await _catalogue.GetAsync(LastRestore, cancellationToken: cancellationToken).ConfigureAwait(false))?.Revision ?? 0;
+            var turn = await _catalogue.GetAsync(LastRestore, cancellationToken: cancellationToken).ConfigureAwait(false);
             var state = await ReadInitialRestoreAsync(ReadConsistency.Linearizable, cancellationToken).ConfigureAwait(false);
             if (state != InitialRestoreState.Due || !await HasDataAsync(cancellationToken).ConfigureAwait(false))
                 return state;
+            if (turn is { } last && last.Value.Span.SequenceEqual(Dropping))
+                await ServeAllAgainAsync(cancellationToken).ConfigureAwait(false);
             // The conditions fail if the data is that of another node's restore.
-            using var batch = _catalogue.CreateBatch().Require(LastRestore, turn).Require(CatalogueKeys.InitialRestore, 0)
+            using var batch = _catalogue.CreateBatch().Require(LastRestore, turn?.Revision ?? 0).Require(CatalogueKeys.InitialRestore, 0)
                 .Put(CatalogueKeys.InitialRestore, NotRestored);
             await _catalogue.BatchAsync(batch, cancellationToken: cancellationToken).ConfigureAwait(false);
         }
@@ -45,7 +54,7 @@ public sealed partial class TenantDirectory
 
     /// <summary>
     /// Drops an empty tenant that an instance without the option has created before the initial restore. No write is lost, because the groups
-    /// take the tenant out of service first, and only if it is empty.
+    /// take each of its databases out of service first, and only if it is empty.
     /// </summary>
     internal async Task DropBeforeInitialRestoreAsync(string name, CancellationToken cancellationToken)
     {
@@ -53,23 +62,33 @@ public sealed partial class TenantDirectory
         if (name == TenantRecord.Default
             || await _catalogue.GetAsync(key, cancellationToken: cancellationToken).ConfigureAwait(false) is not { } entry)
             return;
+        var record = entry.Read(TenantRecord.Read);
+        await foreach (var database in ListDatabasesAsync(record.Id, ReadConsistency.Linearizable, cancellationToken).ConfigureAwait(false))
+            await DropBeforeInitialRestoreAsync(database.Name, cancellationToken).ConfigureAwait(false);
         // The groups need a revision that is later than the record's.
         using var batch = _catalogue.CreateBatch().Require(CatalogueKeys.InitialRestore, 0).Require(key, entry.Revision)
-            .Put(LastRestore, "0"u8.ToArray());
+            .Put(LastRestore, Dropping);
         if (await _catalogue.BatchAsync(batch, cancellationToken: cancellationToken).ConfigureAwait(false) is not { Succeeded: true } order)
             return;
         var isDropped = false;
         try
         {
-            isDropped = await TryTakeOutOfServiceAsync(name, entry.Read(TenantRecord.Read), order.Revision, cancellationToken).ConfigureAwait(false)
-                && await TryRemoveRecordAsync(name, entry, null, cancellationToken).ConfigureAwait(false);
+            isDropped = await TryTakeOutOfServiceAsync(name, record, order.Revision, cancellationToken).ConfigureAwait(false)
+                && await TryRemoveRecordAsync(name, entry, null, cancellationToken, sparesDatabases: true).ConfigureAwait(false);
         }
         finally
         {
             // A later revision of the record tells the groups to serve the tenant again.
             if (!isDropped)
-                await ChangeAsync(name, static record => record, cancellationToken).ConfigureAwait(false);
+                await ChangeAsync(name, static same => same, cancellationToken).ConfigureAwait(false);
         }
+    }
+
+    /// <summary>Undoes the first step of a node that died in <see cref="DropBeforeInitialRestoreAsync"/>.</summary>
+    private async Task ServeAllAgainAsync(CancellationToken cancellationToken)
+    {
+        await foreach (var entry in _catalogue.ScanAsync(TenantPrefix, cancellationToken: cancellationToken).ConfigureAwait(false))
+            await ChangeAsync(entry.Name[TenantPrefix.Length..], static same => same, cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>True if a tenant has keys, other than those of the library in the default tenant.</summary>

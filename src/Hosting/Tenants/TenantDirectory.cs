@@ -101,7 +101,7 @@ public sealed partial class TenantDirectory
         TenantLimiter? limiter = null;
         // Callers can open any number of names, so an unused limiter must be collected.
         var user = _limiters?.AcquireUntilCollected(name, out limiter);
-        return new Tenant(_executor, keys, _limits, _timeout, limiter, _renewer)
+        return new Tenant(AfterRestore ?? _executor, keys, _limits, _timeout, limiter, _renewer)
         {
             LimiterUser = user, Metrics = _metrics, Commands = Commands, Level = Level, Time = Time, Queues = Queues,
         };
@@ -393,7 +393,9 @@ public sealed partial class TenantDirectory
     /// <param name="entry">The record.</param>
     /// <param name="restore">Nothing is removed if this restore has ended; null for no restore.</param>
     /// <param name="cancellationToken">Ends the wait.</param>
-    private async Task<bool> TryRemoveRecordAsync(string name, Entry entry, BegunRestore? restore, CancellationToken cancellationToken)
+    /// <param name="sparesDatabases">True to remove nothing if the tenant has other databases than database 0.</param>
+    private async Task<bool> TryRemoveRecordAsync(
+        string name, Entry entry, BegunRestore? restore, CancellationToken cancellationToken, bool sparesDatabases = false)
     {
         var (key, record) = (TenantRecord.KeyOf(name), entry.Read(TenantRecord.Read));
         var earlier = TenantChange.Of(name, record);
@@ -403,6 +405,8 @@ public sealed partial class TenantDirectory
             batch.Require(restore.Note.Key, restore.Order);
         else if (!TenantDatabase.IsName(name))
             batch.Require(LastRestore, await CheckNotRestoredAsync(name, cancellationToken).ConfigureAwait(false));
+        for (var database = 1; sparesDatabases && database < TenantDatabase.Count; database++)
+            batch.Require(TenantRecord.KeyOf(TenantDatabase.NameOf(name, record.Id, database)), 0);
         batch.Delete(key).Delete(earlier.Key).Put(change.Key, change.Write());
         SetShare(batch, name, record, drops: true);
         if (!(await _catalogue.BatchAsync(batch, cancellationToken: cancellationToken).ConfigureAwait(false)).Succeeded)

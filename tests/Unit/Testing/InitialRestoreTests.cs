@@ -2,14 +2,21 @@ using Microsoft.AspNetCore.DataProtection;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging.Abstractions;
 using RaftKv.Caching;
+using RaftKv.Consensus.Groups;
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Transfers;
+using RaftKv.Engine.State.Encoding;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Backup;
+using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Testing;
 using RaftKv.Tests.Harness;
 using Xunit;
 using LineLogger = RaftKv.Tests.Unit.Transport.LineLogger;
+using NodeWaits = RaftKv.Tests.Unit.Hosting.NodeWaits;
 using SmallNode = RaftKv.Tests.Unit.Hosting.SmallNode;
 
 namespace RaftKv.Tests.Unit.Testing;
@@ -131,6 +138,56 @@ public sealed class InitialRestoreTests : IAsyncLifetime
         await Assert.ThrowsAnyAsync<RaftKvException>(() => interrupted);
         await RunAsync(other);
         Assert.Equal("late", await ReadAsync(other));
+    }
+
+    [Fact]
+    public async Task A_write_to_a_tenant_that_was_opened_by_name_waits_for_the_restore()
+    {
+        var options = SmallNode.Options(_home);
+        (options.RestoreFrom, options.RequestTimeout) = (Backups, TimeSpan.FromSeconds(30));
+        await using var node = new RaftKvNode(options);
+        var written = node.Tenants.Open("default").PutAsync("new", "1").AsTask();
+        await Task.WhenAll(node.OpenAsync(NullLoggerFactory.Instance, default), written);
+        Assert.Equal("late", await ReadAsync(node));
+        Assert.Equal("1", (await node.DefaultTenant.GetAsync("new"))?.Text);
+    }
+
+    [Fact]
+    public async Task A_tenant_makes_room_only_if_all_its_databases_are_empty()
+    {
+        await using var cluster = await TestCluster.StartAsync();
+        var node = cluster.Nodes[0].Node;
+        await node.Tenants.CreateAsync("orders");
+        var routes = node.Tenants.RoutesOfDatabase("orders", (await node.Tenants.ReadLocalRecordAsync("orders", default))!.Id, 3);
+        var database = new Tenant(node.Executor, routes, CommandLimits.Default, node.Options.RequestTimeout);
+        await database.PutAsync("k", "written while the backup was chosen");
+        await node.Tenants.DropBeforeInitialRestoreAsync("orders", default);
+        Assert.Null(await ReadAsync(node));
+        Assert.True(await database.DeleteAsync("k"));
+        await RunAsync(node);
+        Assert.Equal("late", await ReadAsync(node));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_tenant_that_a_dead_node_took_out_of_service_serves_again(bool hasData)
+    {
+        await using var cluster = await TestCluster.StartAsync();
+        var node = cluster.Nodes[0].Node;
+        await node.Tenants.CreateAsync("orders");
+        var route = (await node.Tenants.ReadLocalRecordAsync("orders", default))!.Partitions[0].Route;
+        var order = (await cluster.Tenant.OpenCatalogue().PutAsync("last-restore", "0")).Revision;
+        // The command succeeds when the new cluster has raised its feature level.
+        await NodeWaits.UntilAsync(async () => await PendingOperation<bool>.SendAsync(
+            node.Executor, route, OperationKind.Write, node.Options.RequestTimeout,
+            command => BeginImportCommand.Encode(command, BeginImportCommand.Backup, order, order, 0),
+            operation => new CommandResult(operation.Result.Span).Status == ResultStatus.Ok, default));
+        if (hasData)
+            await (await node.Tenants.CreateAsync("accounts")).PutAsync("k", "mine");
+        await RunAsync(node);
+        Assert.Equal(hasData ? null : "late", await ReadAsync(node));
+        await node.Tenants.Open("orders").PutAsync("k", "new");
     }
 
     private static IServiceCollection AddKeys(IServiceCollection services) =>
