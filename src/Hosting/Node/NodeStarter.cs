@@ -66,6 +66,7 @@ internal static class NodeStarter
         CancellationToken cancellationToken)
     {
         var files = new RetryingFileSystem(disk);
+        options.Notes.Log(loggers.CreateLogger<RaftKvNode>(), hasMasterKey: (options.KeyFile ?? options.MasterKey) is not null);
         // An existing node may continue, as it could in earlier versions. The log has a warning of low memory then.
         if ((MemoryBudget.Refuse(MemoryBudget.Available) ?? RefuseWithoutValue(options)) is { } problem
             && DataDirectory.Identify(files, options.DataDirectory) is null)
@@ -98,7 +99,7 @@ internal static class NodeStarter
         NodeEnvironment environment = null!;
         environment = new NodeEnvironment
         {
-            Files = files,
+            Files = new RepairingFileSystem(files),
             Locks = FileLocks.Instance,
             Clock = clock,
             Instruments = instruments,
@@ -246,7 +247,9 @@ internal static class NodeStarter
             own.FinalizeAlone();
             if (log.Recovery.LeftOutDamage is { } leftOut)
                 NodeLog.LogDamageLeftOut(loggers.CreateLogger<RaftKvNode>(), leftOut);
-            return new OpenNode(runtime, directory, own) { Peers = registry };
+            if (log.Recovery.RepairedDamage is { } repaired)
+                NodeLog.DamageRestored(loggers.CreateLogger<RaftKvNode>(), repaired);
+            return new OpenNode(runtime, directory, own) { Peers = registry, Files = files as RepairingFileSystem };
         }
         catch
         {
@@ -321,6 +324,7 @@ internal static class NodeStarter
         RetainedLogBytes = ShareOf(options.RetainedLogBytes, directory.Identity.Groups),
         ChangeHistoryBytes = options.ChangeHistoryBytes,
         MaxBatchBytes = (int)Fit(64 << 20),
+        MaxKeptCutBytes = MemoryBudget.Available / 4 / directory.Stores,
         // Two frames of the maximum length fit on every machine.
         MaxInboxBytes = Math.Max(2 * new TransportOptions { Listen = new IPEndPoint(IPAddress.Loopback, 0) }.MaxFrameBytes, Fit(256 << 20)),
         Seed = seed,
@@ -433,7 +437,7 @@ internal static class NodeStarter
     private static string? RefuseWithoutValue(RaftKvOptions options) => options.WithoutValue is [var first, ..]
         ? $"{first} has no value, and there is no data in {Path.GetFullPath(options.DataDirectory)} yet: give the value, or remove the setting for "
             + "a new data directory without it"
-        : null;
+        : options.Notes.NewDirectoryRefusal;
 
     /// <summary>
     /// Returns the address of a node's last start, where other members look for it; any free port of this machine for a new node. Changes
