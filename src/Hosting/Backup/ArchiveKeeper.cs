@@ -175,7 +175,8 @@ internal sealed partial class ArchiveKeeper(ArchiveOptions options, IFileSystem 
         var (directory, own) = await ReadOwnAsync(cancellationToken).ConfigureAwait(false);
         if (_chain is { } chain)
             _chain = chain with { IsDamaged = !own.Exists(m => m.Header.Id == chain.Id && m.Problem is null) };
-        var removed = await _retention.RemoveExpiredAsync(directory, own, _chain?.Id, cancellationToken).ConfigureAwait(false);
+        TimeSpan? stalled = files.FreeBytes(options.Directory) < MinFreeBytes ? Age : null;
+        var removed = await _retention.RemoveExpiredAsync(directory, own, _chain?.Id, stalled, cancellationToken).ConfigureAwait(false);
         State = State with { Bytes = own.Sum(m => m.Backup.Length) - removed };
         _searchedAt = backup.Clock.GetTimestamp();
         return removed > 0;

@@ -29,17 +29,18 @@ internal sealed partial class ArchiveRetention(ArchiveOptions options, IFileSyst
     /// <param name="directory">The archive's directory.</param>
     /// <param name="own">The moments that this node has written.</param>
     /// <param name="continued">Id of the backup that the next increment continues; null if there is none.</param>
+    /// <param name="stalled">Age of the newest moment if the disk is full; otherwise null.</param>
     /// <param name="cancellationToken">Ends the call.</param>
-    /// <exception cref="RaftKvException">The cluster did not tell its time.</exception>
+    /// <exception cref="RaftKvException">The cluster did not tell its time, and the disk is not full.</exception>
     public async Task<long> RemoveExpiredAsync(
-        BackupDirectory directory, List<BackupMoment> own, Guid? continued, CancellationToken cancellationToken)
+        BackupDirectory directory, List<BackupMoment> own, Guid? continued, TimeSpan? stalled, CancellationToken cancellationToken)
     {
         LogUnreadableFiles(directory);
         var removed = 0L;
         string? problem = null;
         try
         {
-            foreach (var first in await FindOldFullBackupsAsync(own, cancellationToken).ConfigureAwait(false))
+            foreach (var first in await FindOldFullBackupsAsync(own, stalled, cancellationToken).ConfigureAwait(false))
             {
                 // A chain that a wrong clock has put between others stays as long as its last moment.
                 var kept = own.Where((m, i) => i >= first || m.Header.Id == continued).Select(m => m.First.Path).ToHashSet();
@@ -68,14 +69,12 @@ internal sealed partial class ArchiveRetention(ArchiveOptions options, IFileSyst
     }
 
     /// <summary>Returns the positions of the full backups that follow other moments and are older than the time to keep, newest first.</summary>
-    private async Task<List<int>> FindOldFullBackupsAsync(List<BackupMoment> own, CancellationToken cancellationToken)
+    private async Task<List<int>> FindOldFullBackupsAsync(List<BackupMoment> own, TimeSpan? stalled, CancellationToken cancellationToken)
     {
         var found = new List<int>();
         if (own.Skip(1).All(m => m.Header.Previous is not null))
             return found;
-        DateTimeOffset later;
-        await using (var cut = await backup.OpenAsync(cancellationToken).ConfigureAwait(false))
-            later = cut.ClusterTime;
+        var later = await GetClusterTimeAsync(own[^1], stalled, cancellationToken).ConfigureAwait(false);
         var (age, running) = (TimeSpan.Zero, backup.Clock.GetElapsedTime(_startedAt));
         for (var i = own.Count - 1; i > 0; i--)
         {
@@ -88,6 +87,23 @@ internal sealed partial class ArchiveRetention(ArchiveOptions options, IFileSyst
         }
 
         return found;
+    }
+
+    /// <summary>
+    /// A node that shares the full disk opens no cut until backups are removed. The time then comes from the newest moment and the monotonic clock.
+    /// </summary>
+    private async Task<DateTimeOffset> GetClusterTimeAsync(BackupMoment newest, TimeSpan? stalled, CancellationToken cancellationToken)
+    {
+        try
+        {
+            await using var cut = await backup.OpenAsync(cancellationToken).ConfigureAwait(false);
+            return cut.ClusterTime;
+        }
+        catch (RaftKvException) when (stalled is { } age)
+        {
+            // Only the wall clock has measured the part of the age before the node's start.
+            return newest.OrderTime.AddTicks(Math.Min(age.Ticks, backup.Clock.GetElapsedTime(_startedAt).Ticks));
+        }
     }
 
     private async Task<string?> FindDamageAsync(BackupDirectory directory, StoredBackup full, CancellationToken cancellationToken)

@@ -115,6 +115,23 @@ public class SegmentHeaderTests : WalFixture
         }
     }
 
+    [Fact]
+    public void A_power_cut_during_the_repair_of_all_headers_loses_nothing()
+    {
+        for (var run = 0; run < 48; run++)
+        {
+            Files = new SimulatedFileSystem("/node");
+            Fill();
+            for (ulong segment = 1; segment <= 4; segment++)
+                Files.FlipBit(SegmentPath(segment), InIdentity * 8);
+            Files.FlipBit(SegmentPath(3), InKey * 8);
+            Files.FailSync(1 + (run % 12));
+            Assert.Throws<IOException>(() => Open());
+            Files = Files.Crash((ulong)run);
+            Continue(Open(), start: 0);
+        }
+    }
+
     private WriteAheadLog Fill()
     {
         var log = Open();

@@ -215,6 +215,28 @@ public sealed class ArchiveKeeperTests
         Assert.Single(_log.Lines, line => line.Contains(damaged.Name, StringComparison.Ordinal));
     }
 
+    /// <summary>The node and its archive can share a disk. An outage alone removes nothing, and neither does the time before the start.</summary>
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task Backups_on_a_full_disk_expire_although_no_cut_can_be_opened(bool isFull)
+    {
+        await AddAsync(Keeper("n1"));
+        await AddAsync(Keeper("n1"));
+        var before = _files.List(Home);
+        _clock.Advance(TimeSpan.FromDays(100));
+        _cuts.Failure = new CutException("no cut");
+        if (isFull)
+            _files.Capacity = _files.Used;
+        var keeper = Keeper("n1");
+        for (var day = 1; day <= 20; day++)
+        {
+            _clock.Advance(TimeSpan.FromDays(1));
+            await AddAsync(keeper);
+            Assert.Equal(before.Skip(isFull && day >= 7 ? 1 : 0), _files.List(Home));
+        }
+    }
+
     [Fact]
     public async Task A_chain_with_an_unreadable_file_is_not_continued_for_more_than_an_hour()
     {
