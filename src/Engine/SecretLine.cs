@@ -17,7 +17,10 @@ public sealed partial class SecretLine
     public string Text { get; }
 
     /// <summary>True if the whole line is a comment.</summary>
-    public bool IsComment { get; }
+    public bool IsComment { get; private set; }
+
+    /// <summary>True for random text that begins like a comment. The other lines decide whether it is one.</summary>
+    public bool IsAmbiguous { get; private init; }
 
     /// <summary>The line without a comment at its end.</summary>
     public string WithoutComment => TrailingComment().Replace(Text, "").TrimEnd();
@@ -29,38 +32,74 @@ public sealed partial class SecretLine
     public static IEnumerable<SecretLine> Split(string text)
     {
         var lines = text.TrimStart('\uFEFF').Split(["\r\n", "\r", "\n"], StringSplitOptions.TrimEntries);
+        var found = new List<SecretLine>();
         string? blockEnd = null;
         for (var i = 0; i < lines.Length; i++)
         {
             // Concatenated files have a byte order mark in the middle.
             if (lines[i].TrimStart('\uFEFF').TrimStart() is not { Length: > 0 } line)
                 continue;
-            var isComment = blockEnd is not null || (Comment().IsMatch(line) && !Generated().IsMatch(line));
-            if (isComment)
+            var isComment = blockEnd is not null || (Comment().IsMatch(line) && !IsBase64(line));
+            var isAmbiguous = isComment && blockEnd is null && IsRandom(line) && !DisabledSecret().IsMatch(line);
+            if (isComment && !isAmbiguous)
                 blockEnd ??= Array.Find(Blocks, block => line.StartsWith(block.Begin, StringComparison.Ordinal)).End;
             if (blockEnd is not null && line.Contains(blockEnd, StringComparison.Ordinal))
                 blockEnd = null;
-            yield return new SecretLine(i + 1, lines[i], isComment);
+            found.Add(new SecretLine(i + 1, lines[i], isComment) { IsAmbiguous = isAmbiguous });
         }
+
+        var candidates = found.FindAll(line => !line.IsComment || line.IsAmbiguous);
+        foreach (var line in candidates.Where(line => line.IsAmbiguous))
+            line.IsComment = candidates.Count > 1 && !IsPasswordInRotation(line.Text, candidates);
+        return found;
     }
+
+    /// <summary>
+    /// Tells a password from a replaced one with a comment sign before it. People choose even lengths, or the same length for both passwords.
+    /// </summary>
+    private static bool IsPasswordInRotation(string text, List<SecretLine> candidates)
+    {
+        var rest = text.TrimStart('#', ';', '/');
+        return rest.AsSpan().ContainsAny("!@$%^&*") && !candidates.Exists(other => other.Text.Length == rest.Length)
+            && (rest.Length % 2 == 1 || candidates.TrueForAll(other => other.Text.Length == text.Length));
+    }
+
+    /// <summary>Text with the length of a master key counts also if it happens to resemble words, because stored data must open.</summary>
+    private static bool IsBase64(string line) => Base64().Match(line) is { Success: true, Value: var text }
+        && (text.TrimEnd('=').Length == 43 || !IsWords(text));
+
+    private static bool IsRandom(string line) => line.Length >= 16 && line.All(c => char.IsBetween(c, '!', '~'))
+        && line.Count(char.IsAsciiLetterOrDigit) > 2 && !IsWords(line);
+
+    /// <summary>True if words, dates, links and rulers are most of a text. Of random passwords, about one in a thousand is like that.</summary>
+    private static bool IsWords(string text) => Word().Matches(text).Sum(word => word.Length) >= 0.55 * text.Length;
 
     [GeneratedRegex("""
         ^( \# | ; | // | /\* | <!-- | <\# | \{\#
          | @?(?i:rem)(\s|$)
          | [^\p{L}\p{N}\s]+(\s|$)                          # any other sign before a space, or a ruler
          | (?!-----(BEGIN|END))(--|::|[%*!])\S{0,13}\s     # a sign and a word
-         | \[[\p{L}\s._-]+\]$ | [\p{L}\s._-]+:$            # a heading
+         | \[[\w\s.-]+\]$ | [\w\s.-]+:$                    # a heading
         )
         """, RegexOptions.IgnorePatternWhitespace | RegexOptions.ExplicitCapture)]
     private static partial Regex Comment();
 
-    /// <summary>Matches random text that begins like a comment. Two slashes before a whole secret give a length that Base64 cannot have.</summary>
+    /// <summary>Two slashes before a whole secret give a length that Base64 cannot have.</summary>
+    [GeneratedRegex(@"^(?=/*[A-Za-z0-9+])([A-Za-z0-9+/=]{4}){6,}([A-Za-z0-9+/]{3})?(?=\s|$)", RegexOptions.ExplicitCapture)]
+    private static partial Regex Base64();
+
+    /// <summary>Matches a comment sign before a whole secret in hexadecimal digits or Base64, and a block in one line.</summary>
+    [GeneratedRegex(@"^((#+|;+|//)(([\w+/=-]{4}){8,}|[\w+/-]{43})|/\*.*\*/|<!--.*|[<{]#.*#[>}])$", RegexOptions.ExplicitCapture)]
+    private static partial Regex DisabledSecret();
+
     [GeneratedRegex("""
-        ^( (?=/*[A-Za-z0-9+])([A-Za-z0-9+/=]{4}){6,}([A-Za-z0-9+/]{3})?(\s|$)                   # Base64
-         | (?!.*://)(?=.*[a-z])(?=.*[A-Z])(?=.*[0-9])(?=.*\w[!@$%^&*(){}<>|~?]+\w)\S{16,}$      # a password with signs
-        )
+        [a-z]{3,}://\S+ | -\*-
+        | ([A-Z]|(?<![a-z]))(?=[a-z]{0,2}[aeiouy])[a-z]{3,}
+        | (?<![A-Za-z0-9])([a-z]{2}|[A-Z]{2,14})(?![A-Za-z0-9])
+        | [0-9]+([-:./][0-9]+){2,}
+        | (?<sign>\W)\k<sign>{2,}
         """, RegexOptions.IgnorePatternWhitespace | RegexOptions.ExplicitCapture)]
-    private static partial Regex Generated();
+    private static partial Regex Word();
 
     [GeneratedRegex(@"\s(#|;|//|/\*|<!--|--\s).*")]
     private static partial Regex TrailingComment();

@@ -39,6 +39,8 @@ public sealed partial class SecretText
                     yield return $"the secret is the whole line {line.Number}, including {extra}";
             }
 
+            foreach (var line in Comments.Where(line => line.IsAmbiguous))
+                yield return $"line {line.Number} looks like a secret, but counts as a comment; remove it, or put a space after its first sign";
             if (Secrets is [var first, var second])
                 yield return $"lines {first.Number} and {second.Number} are two secrets, and each gives access; remove one when the rotation is done";
         }
@@ -52,7 +54,7 @@ public sealed partial class SecretText
         : PrintableText.Of(line.Text) != line.Text ? "invisible characters"
         : line.Value != line.Text ? "its quotes or the name before its value"
         : line.Text.Any(char.IsWhiteSpace) ? "its spaces; if the line is a comment, begin it with #"
-        : line.Text[0] is '#' or ';' ? "its first sign; if the line is a comment, put a space after that sign"
+        : line.IsAmbiguous ? "its first sign; if the line is a comment, put a space after that sign"
         : null;
 
     private string? FindProblem(int minLength)
@@ -75,6 +77,6 @@ public sealed partial class SecretText
     [GeneratedRegex("^-----(BEGIN|END)[^-]*-----$")]
     private static partial Regex Armour();
 
-    [GeneratedRegex("^([0-9a-fA-F]{32,}|[A-Za-z0-9+/_-]{42,}==?)$")]
+    [GeneratedRegex("^([0-9a-fA-F]{32,}|[A-Za-z0-9+/_-]{42,}==?|(?=.*[a-z])(?=.*[A-Z])(?=.*[0-9])[A-Za-z0-9+_-]{32,})$|PRIVATE KEY-----")]
     private static partial Regex RandomBytes();
 }

@@ -46,7 +46,7 @@ public sealed class MasterKey
     {
         ArgumentNullException.ThrowIfNull(text);
         var master = new MasterKey(source);
-        foreach (var line in SecretLine.Split(text).Where(line => !line.IsComment))
+        foreach (var line in SecretLine.Split(text).Where(line => !line.IsComment && !line.IsAmbiguous))
         {
             var key = Decode(line.Text) ?? Decode(line.Value) ?? throw new MasterKeyException(
                 $"line {line.Number} of {source} is not a key of 32 bytes in Base64 or hexadecimal digits; {HowToCreate}");

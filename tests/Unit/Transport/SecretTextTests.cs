@@ -15,6 +15,8 @@ public sealed class SecretTextTests
         $"# {Words}", $"#{Words}", $"  ; {Words}", $"//{Words}", $"-- {Words}", $"--{Words}", $"% {Words}", $"REM {Words}", $":: {Words}",
         $"' {Words}", $"/* {Words} */", $"/*\n{Words}\n*/", $"<!--\n{Words}\n-->", $"<#\n{Words} #>", $"\uFEFF# {Words}", "# ge\uFFFDndert",
         $"#{Other}", $"//{Other}", "#managed-by-ansible-do-not-edit-this-file", "[cluster]", "The secret of the cluster in production:",
+        "//ManagedByAnsibleDoNotEditThisFile", "#Generated(2024-01-01T10:00:00Z)by@host01", "[raftkv-node-01-admin]", $"/*{Other}*/",
+        "#https://wiki.example.com/x/AbC123", "/////////////Secret/////////////", "#DO_NOT_EDIT_THIS_FILE_BY_HAND_EVER",
         new string('#', 40), new string('/', 40), new string('=', 40), new string('-', 40),
     ];
 
@@ -26,6 +28,30 @@ public sealed class SecretTextTests
         Assert.Equal((null, Secret), (text.Problem, Assert.Single(text.Secrets).Text));
         Assert.Empty(text.Warnings);
         Assert.StartsWith("has only comments", new SecretText(comment, 32).Problem, StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData("#k2(x!9w_p0q$7zr=5m^c8v@b1n-4j&h6g*d3f+s)0l%y7t2u9")]
+    [InlineData(";Qx7Lm2Zp9Kd4Vb8Nc1Xs6Tg3Hj5Wq0R")]
+    [InlineData("#QxLm$ZpKdVb!NcX")]
+    [InlineData("//x7Lm2Zp9Kd4.b8Nc1Xs6Tg3Hj5Wq0R")]
+    [InlineData("/*x7Lm2Zp9Kd4.b8Nc1Xs6Tg3Hj5Wq0R")]
+    public void A_random_password_can_begin_like_a_comment(string password)
+    {
+        var text = new SecretText($"# {Words}\n{password}\n", 16);
+        Assert.Equal((null, password), (text.Problem, Assert.Single(text.Secrets).Text));
+    }
+
+    [Theory]
+    [InlineData("#Qx7Lm2$p9Kd4Vb8Nc1Xs6Tg3Hj5Wq0R", 2, "are two secrets")]
+    [InlineData("#ZQx7Lm2$p9Kd4Vb8Nc1Xs6Tg3Hj5Wq0R", 1, "counts as a comment")]
+    [InlineData("//ZQx7Lm2$p9Kd4Vb8Nc1Xs6Tg3Hj5Wq0R2x7P9w4K", 1, "counts as a comment")]
+    [InlineData($"#md5:{Other}0", 1, "counts as a comment")]
+    public void A_password_can_be_rotated_and_a_disabled_one_gives_no_access(string line, int secrets, string warning)
+    {
+        var text = new SecretText($"{line}\n{Secret}", 32);
+        Assert.Equal((null, secrets), (text.Problem, text.Secrets.Count));
+        Assert.Contains(warning, text.Warnings.Last(), StringComparison.Ordinal);
     }
 
     [Theory]
