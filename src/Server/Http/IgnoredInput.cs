@@ -33,23 +33,39 @@ internal static class IgnoredInput
             context.Response.Headers.Append(Header, string.Concat(warning.Take(MaxLength).Select(c => char.IsBetween(c, ' ', '~') ? c : '?')));
     }
 
+    /// <summary>Refuses a request with ignored input. For steps that destroy data, which that input may have been meant to limit.</summary>
+    /// <exception cref="ArgumentException">The response has a warning.</exception>
+    public static void RequireNone(HttpContext context)
+    {
+        if (context.Response.Headers[Header] is [{ } warning, ..])
+            throw new ArgumentException($"{warning.TrimEnd('.')}. The request is refused, because it cannot be undone.");
+    }
+
     /// <summary>Warns of unknown parameters. Returns the reason to refuse the request; null if there is none.</summary>
     private static string? CheckQuery(HttpContext context, RouteDescription route)
     {
         var allowed = route.Parameters.Where(p => !p.IsHeader).Select(p => p.Name).ToList();
         var isChange = !HttpMethods.IsGet(context.Request.Method) && !HttpMethods.IsHead(context.Request.Method);
+        // Short names are too near to those that clients add for themselves: id and uid, rate and date.
+        var missing = allowed.FindAll(known => known.Length > 4 && known != GroupApi.DryRun.Name && !context.Request.Query.ContainsKey(known));
+        var parts = context.Request.QueryString.Value!.Split('?', '&');
         foreach (var (name, values) in context.Request.Query)
         {
-            var asksForDryRun = isChange && NearestName.IsSpellingOf(name, GroupApi.DryRun.Name) && values != "false";
-            if (allowed.Contains(name, StringComparer.OrdinalIgnoreCase))
+            // Clients write "name=" for null. A name alone is meant as a switch.
+            var isBare = parts.Contains(name);
+            var asksForDryRun = isChange && NearestName.IsSpellingOf(name, GroupApi.DryRun.Name)
+                && (isBare || values.ToString().ToUpperInvariant() is not ("" or "FALSE" or "0" or "NO"));
+            if (route.Parameters.FirstOrDefault(p => !p.IsHeader && p.Name.Equals(name, StringComparison.OrdinalIgnoreCase)) is { } parameter)
             {
-                if (asksForDryRun && values.ToString().Length == 0)
+                if (asksForDryRun && isBare)
                     return $"The parameter '{name}' has no value; it must be true or false.";
+                if (parameter.Type == typeof(bool) && values == "")
+                    Warn(context, $"The parameter '{name}' has no value.");
                 continue;
             }
 
             var unknown = $"The parameter '{PrintableText.Of(name)}' is unknown; allowed: {string.Join(", ", allowed.DefaultIfEmpty("none"))}.";
-            if (asksForDryRun || (isChange && name.Length > 2 && allowed.Exists(known => NearestName.IsSpellingOf(name, known))))
+            if (asksForDryRun || (isChange && missing.Exists(known => NearestName.IsSpellingOf(name, known))))
                 return unknown;
             Warn(context, unknown);
         }

@@ -31,6 +31,7 @@ internal static class NodeApi
             .WithMetadata(new RouteDescription("removeNode", "Drains and removes a node."));
         app.MapPost("/v1/nodes/{name}/give-up", (HttpContext context, string name) => ApiResponse.WriteAsync(context, async () =>
         {
+            IgnoredInput.RequireNone(context);
             await members.GiveUpAsync(name, context.RequestAborted);
             return ApiResponse.NoContent;
         })).WithMetadata(new RouteDescription("giveUpNode", "Removes a dead node although groups have no majority without it."));

@@ -54,6 +54,10 @@ internal sealed class RestoreApi(RestoreBackup restore)
         Report(id, new RestoreStatus());
         try
         {
+            if (query["as"] is not ([] or [{ Length: > 0 }]))
+                IgnoredInput.Warn(context, "The parameter 'as' is empty or occurs twice.");
+            if (ApiResponse.IsTrue(context, "replace"))
+                IgnoredInput.RequireNone(context);
             using var body = new PatientStream(context.Request.Body);
             var report = await ApiResponse.WaitAsync(context, cancellation => restore(
                 body,

@@ -2,6 +2,7 @@ using System.Net;
 using RaftKv.Server.Cli;
 using RaftKv.Server.Http;
 using RaftKv.Tests.Harness;
+using RaftKv.Tests.Unit.Hosting;
 using RaftKv.Tests.Unit.Server.Cli;
 using Xunit;
 
@@ -27,6 +28,8 @@ public sealed class IgnoredInputTests
 
     [Theory]
     [InlineData("PATCH", "?gr%C3%B6%0A=1", "{}", "The parameter 'gr??' is unknown; allowed: none.")]
+    [InlineData("PATCH", "?dry_run=False", "{}", "The parameter 'dry_run' is unknown; allowed: none.")]
+    [InlineData("PATCH", "?dryRun=", "{}", "The parameter 'dryRun' is unknown; allowed: none.")]
     [InlineData("PATCH", "", """{"maxKeys":null}""", "maxKeys is null, and counts as missing")]
     [InlineData("POST", "/tokens", """{"role":"read-only"}""", "this route takes no body, so the body is ignored")]
     public async Task Other_ignored_input_is_named_in_a_header(string method, string path, string body, string warning)
@@ -36,6 +39,19 @@ public sealed class IgnoredInputTests
         using var request = new HttpRequestMessage(new(method), $"/v1/tenants/orders{path}") { Content = new StringContent(body) };
         using var answer = await client.SendAsync(request);
         Assert.Equal([warning], answer.EnsureSuccessStatusCode().Headers.GetValues(IgnoredInput.Header));
+    }
+
+    [Fact]
+    public async Task A_step_that_destroys_data_takes_no_ignored_input()
+    {
+        await using var cluster = new TestCluster(1);
+        var whole = await cluster.StartAsync(0);
+        await using var node = await HttpNode.StartAsync(view => view with { Members = whole.Members, Restore = whole.RestoreAsync });
+        foreach (var path in new[] { "restores?only=orders&replace=true", "restores?as=&tenant=orders&replace=true", "nodes/n9/give-up?group=2" })
+        {
+            using var answer = await node.SendAsync("POST", $"/v1/{path}");
+            Assert.Matches($"^The parameter '{path.Split('?', '=')[1]}' .* cannot be undone", await answer.Content.ReadAsStringAsync());
+        }
     }
 
     [SkippableFact]
