@@ -529,9 +529,10 @@ public sealed class RaftKvOptions
         Check(RestoreFrom is null || !string.IsNullOrWhiteSpace(RestoreFrom), nameof(RestoreFrom), RestoreFrom, "the path of backups");
         Check(RestoreAt is null || RestoreFrom is not null, nameof(RestoreAt), RestoreAt, "a time only with RestoreFrom");
         Check(RestoreFromCluster is null || RestoreFrom is not null, nameof(RestoreFromCluster), RestoreFromCluster, "an id only with RestoreFrom");
-        CheckPeerSecurity();
         RefuseSecretAsPath(ClusterSecretFile, nameof(ClusterSecretFile));
         RefuseSecretAsPath(KeyFile, nameof(KeyFile));
+        RefuseSecretAsPath(PeerKeyFile, nameof(PeerKeyFile));
+        CheckPeerSecurity();
         Check(
             HeartbeatInterval >= TimeSpan.FromMilliseconds(1) && HeartbeatInterval <= ElectionTimeout / 3,
             nameof(HeartbeatInterval),
@@ -597,7 +598,7 @@ public sealed class RaftKvOptions
         return value;
     }
 
-    private static void RefuseSecretAsPath(string? path, string option)
+    internal static void RefuseSecretAsPath(string? path, string option)
     {
         if (SecretText.IsSecretInsteadOfPath(path))
             throw new ArgumentException($"{option} names no file, and looks like the secret itself: write it into a file, and give the path.");

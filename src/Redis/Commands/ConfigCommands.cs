@@ -155,6 +155,9 @@ internal static class ConfigCommands
     {
         if (Array.FindIndex(Tunings, t => t.Name == name) is var tuning and >= 0)
             return BytesOf(value) >= Tunings[tuning].Minimum ? null : Refuse(name, "argument couldn't be parsed into an integer");
+        // Versions up to 0.3 had this value. A client that is alive does not notice the probes.
+        if (name == "tcp-keepalive" && BytesOf(value) == 0)
+            return null;
         var isTrue = value.Equals(current, StringComparison.OrdinalIgnoreCase) || (BytesOf(value) is { } bytes && bytes == BytesOf(current));
         return isTrue ? null : Refuse(name, $"the value is '{current}', and clients cannot change it");
     }

@@ -1,5 +1,6 @@
 using System.Collections;
 using System.Text.RegularExpressions;
+using RaftKv.Engine;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Settings;
 
@@ -40,8 +41,8 @@ internal sealed partial class IgnoredVariables(IDictionary variables)
                 else if (Names.Equals(name, MasterKeyVariable.Name) && options.KeyFile is not null)
                     options.Notes.Warnings.Add(Describe(name, "the node uses its key file"));
             }
-            else if (KeyName().IsMatch(stem) || NearestName.IsSpellingOf(stem, nameof(options.KeyFile)))
-                AddMisspeltKey(options, name, value);
+            else if (IsForKey(stem, value))
+                AddMisspeltKey(options, given, name, value);
             else if (OfClients.Contains(name, Names) || FindNearest(stem) is not { } setting)
                 options.Notes.UnusedVariables.Add(name);
             // A script can pass a variable of its own to the flag.
@@ -64,14 +65,20 @@ internal sealed partial class IgnoredVariables(IDictionary variables)
         }
     }
 
-    private static void AddMisspeltKey(RaftKvOptions options, string name, string value)
+    /// <summary>RAFTKV_KEYS and RAFTKV_KEY_NAME can also be a script's variables for keys of the store.</summary>
+    private static bool IsForKey(string stem, string value) => stem is "keys" or "keyname"
+        ? File.Exists(value) || value.Split('\n', StringSplitOptions.TrimEntries).Any(SecretText.IsSecretInsteadOfPath)
+        : KeyName().IsMatch(stem) || NearestName.IsSpellingOf(stem, nameof(RaftKvOptions.KeyFile));
+
+    private static void AddMisspeltKey(RaftKvOptions options, ServeSettings given, string name, string value)
     {
         var key = options.KeyFile ?? options.MasterKey;
-        if (value == key)
+        // A script can pass the variable to a flag, also to one for the key of a certificate.
+        if (value == key || Setting.All.Any(s => (given.Get(s.Key) as string) == value && value.Length > 0))
             return;
         var warning = Describe(name, $"the master key comes from {MasterKeyVariable.Name}, {MasterKeyVariable.FileName} or --key-file");
         options.Notes.Warnings.Add(warning);
-        if (key is null)
+        if (key is null && !options.AllowUnencrypted)
             options.Notes.NewDirectoryRefusal = $"{warning}; correct or remove the variable, because a new data directory would stay unencrypted";
     }
 

@@ -107,6 +107,7 @@ internal sealed class ServeSettings
     /// <exception cref="CommandLineException">A value is not allowed. The message names the setting.</exception>
     public HostSettings ToHostSettings() => Apply(new HostSettings(), host =>
     {
+        RaftKvOptions.RefuseSecretAsPath(host.TlsKey, nameof(host.TlsKey));
         host.Validate();
         if (host.UsesTls)
             (host.TlsCert, host.TlsKey) = (ToPath("tlsCert", host.TlsCert), ToPath("tlsKey", host.TlsKey));

@@ -113,6 +113,7 @@ internal sealed class Setting
                 ?? throw CommandLineException.Usage($"{name} must be a string as for {Flag}, or an object with the address of each node"),
             JsonValueKind.Array when _declared.IsList && value.EnumerateArray().All(text => text.ValueKind == JsonValueKind.String) =>
                 string.Join(',', value.EnumerateArray().Select(text => text.GetString())),
+            _ when Type == typeof(DateTimeOffset?) => throw CommandLineException.Usage($"{name} must be a time in quotes"),
             _ when _declared.IsList => throw CommandLineException.Usage($"{name} must be a string, or a list of strings"),
             _ => throw CommandLineException.Usage($"{name} must be {(isText ? "a string" : Type == typeof(bool) ? "true or false" : "a number")}"),
         };

@@ -46,6 +46,20 @@ public sealed class IgnoredSettingTests : IDisposable
         Assert.Empty(notes.Warnings.Concat(notes.UnusedVariables));
     }
 
+    [Theory]
+    [InlineData("RAFTKV_KEY_PATH", "tls.key", false, false)]
+    [InlineData("RAFTKV_KEY_PATH", "master.key", false, true)]
+    [InlineData("RAFTKV_KEY_PATH", "master.key", true, false)]
+    [InlineData("RAFTKV_KEYS", "1000", false, false)]
+    [InlineData("RAFTKV_KEY_NAME", "orders", false, false)]
+    [InlineData("RAFTKV_KEYS", "fedcba9876543210fedcba9876543210", false, true)]
+    public void Only_an_unused_master_key_prevents_a_new_directory(string name, string value, bool allowUnencrypted, bool isRefused)
+    {
+        var options = new RaftKvOptions { AllowUnencrypted = allowUnencrypted };
+        With(name, value).AddTo(options, Required.With("tlsKey", "tls.key"));
+        Assert.Equal(isRefused, options.Notes.NewDirectoryRefusal is not null);
+    }
+
     [Fact]
     public void Empty_and_foreign_variables_are_named()
     {
@@ -80,9 +94,16 @@ public sealed class IgnoredSettingTests : IDisposable
     [InlineData("clusterSecret", "\"fedcba9876543210fedcba9876543210\"")]
     [InlineData("clusterSecret", "fedcba9876543210fedcba9876543210")]
     [InlineData("keyFile", "\"fedcba9876543210fedcba9876543210\"")]
+    [InlineData("keyFile", "\"fedcbaQ7x-Lm2Zp9_Kd4Vb8Nc1Xs6Tg3Hj5Wq0Ry7Uo\"")]
     [InlineData("otlp", "\"http://me:fedcba@localhost\"")]
     public void A_refusal_does_not_show_a_secret(string key, string json) =>
         Assert.DoesNotContain("fedcba", Assert.Throws<CommandLineException>(() => Read(key, json)).Message, StringComparison.Ordinal);
+
+    [Theory]
+    [InlineData("peerKey")]
+    [InlineData("tlsKey")]
+    public void A_private_key_is_no_path(string key) => Assert.Contains($"{key} names no file",
+        Assert.Throws<CommandLineException>(() => Read(key, "\"-----BEGIN PRIVATE KEY-----\\nMII\"")).Message, StringComparison.Ordinal);
 
     [Theory]
     [InlineData("token create --name a --role metrics --expires 6M", "--expires is '6M'")]

@@ -94,6 +94,8 @@ public sealed class InfoTests : IDisposable
     [Theory]
     [InlineData("maxmemory 0")]
     [InlineData("MaxMemory 0gb")]
+    [InlineData("tcp-keepalive 60")]
+    [InlineData("tcp-keepalive 0")]
     [InlineData("appendonly yes maxmemory-policy noeviction timeout 0")]
     [InlineData("proto-max-bulk-len 64mb")]
     [InlineData("list-max-ziplist-size -5 list-compress-depth 1 set-max-intset-entries 0 zset-max-listpack-value 8")]
