@@ -281,24 +281,33 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
     /// entry then has no effect on any replica.
     /// </summary>
     /// <remarks>
-    /// Do not use it if only some replicas have halted: the replicas that applied the entry have another state, and would
-    /// halt then. Works on any node.
+    /// A replica that is down cannot be asked. If it has applied the entry, it has another state, and halts when it returns.
+    /// Works on any node.
     /// </remarks>
     /// <param name="group">Number of the group, from 1.</param>
     /// <param name="index">Log index of the entry: <see cref="GroupDescription.HaltedAt"/>.</param>
     /// <param name="cancellationToken">Ends the wait. The entry can still be skipped.</param>
-    /// <returns>False if the group's leader did not halt at this entry. Nothing was changed.</returns>
-    /// <exception cref="UnavailableException">The group does not exist, or had no leader in time.</exception>
+    /// <returns>False if a running replica of the group did not halt at this entry. Nothing was changed.</returns>
+    /// <exception cref="UnavailableException">The group does not exist or had no leader in time, or a replica did not answer.</exception>
     /// <exception cref="OutcomeUnknownException">The leader did not answer in time. The call can be repeated safely.</exception>
     public Task<bool> SkipEntryAsync(uint group, ulong index, CancellationToken cancellationToken = default) =>
-        AuditTrail.RecordAsync(Audit, "skipEntry", $"entry {index} of group {group}", () => PendingOperation<bool>.SendAsync(
+        AuditTrail.RecordAsync(Audit, "skipEntry", $"entry {index} of group {group}", () => SkipUnrecordedAsync(group, index, cancellationToken));
+
+    private async Task<bool> SkipUnrecordedAsync(uint group, ulong index, CancellationToken cancellationToken)
+    {
+        if (_running is { } running && !Executor.IsDisposed
+            && !await SkipCheck.IsAllowedByAllAsync(running.Open, new(group, index), Options.ElectionTimeout, cancellationToken)
+                .ConfigureAwait(false))
+            return false;
+        return await PendingOperation<bool>.SendAsync(
             Executor,
             new PartitionRoute(group, 0),
             OperationKind.Write,
             Options.RequestTimeout,
             command => SkipEntryCommand.Encode(command, index),
             IsSkipped,
-            cancellationToken).AsTask());
+            cancellationToken).ConfigureAwait(false);
+    }
 
     /// <summary>Restores tenants from a backup, while other tenants are in use.</summary>
     /// <remarks>

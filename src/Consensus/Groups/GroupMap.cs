@@ -136,6 +136,15 @@ public sealed class GroupMap
             [.. Groups.Where(g => !groups.Any(n => n.Number == g.Number)), .. groups])
         { Unknown = Unknown };
 
+    /// <summary>
+    /// Returns the next map, in which groups that are given up have no weight; this map if none has one, or if no other group has one.
+    /// </summary>
+    public GroupMap WithoutLostWeights(Membership members)
+    {
+        var weighted = Groups.Where(g => g.Weight > 0).ToLookup(g => g.IsGivenUp(members));
+        return weighted.Count < 2 ? this : With([.. weighted[true].Select(g => g with { Weight = 0 })]);
+    }
+
     /// <summary>Returns the next map, with another replication factor.</summary>
     /// <exception cref="ArgumentException">The factor is not 1, 3 or 5.</exception>
     public GroupMap WithReplicationFactor(int factor) => new(Version + 1, HighestNumber, factor, Groups) { Unknown = Unknown };

@@ -88,7 +88,7 @@ public sealed class GroupCatalogue
     /// <param name="cancellationToken">Ends the wait. The change can still be made.</param>
     /// <exception cref="ArgumentOutOfRangeException">The weight is out of range.</exception>
     /// <exception cref="UnknownGroupException">The group does not exist.</exception>
-    /// <exception cref="GroupChangeException">No group would have a weight.</exception>
+    /// <exception cref="GroupChangeException">No group would have a weight, or the group was given up.</exception>
     public Task SetWeightAsync(uint group, int weight, CancellationToken cancellationToken = default) =>
         AuditTrail.RecordAsync(
             _audit, "changeGroup", $"group {group}: weight {weight}", () => SetWeightUnrecordedAsync(group, weight, cancellationToken));
@@ -96,7 +96,15 @@ public sealed class GroupCatalogue
     private async Task SetWeightUnrecordedAsync(uint group, int weight, CancellationToken cancellationToken)
     {
         CheckWeight(weight);
-        GroupMap Weighted(GroupMap map) => Find(map, group) is var found && found.Weight == weight ? map : map.With(found with { Weight = weight });
+        var members = (await _members.Records.ReadAsync(cancellationToken).ConfigureAwait(false)).ToMembership();
+        GroupMap Weighted(GroupMap map)
+        {
+            var found = Find(map, group);
+            if (weight > 0 && found.IsGivenUp(members))
+                throw new GroupChangeException($"Group {group} was given up, and can hold no partitions. Nothing was changed.");
+            return (found.Weight == weight ? map : map.With(found with { Weight = weight })).WithoutLostWeights(members);
+        }
+
         await CheckRingAsync(Weighted, cancellationToken).ConfigureAwait(false);
         await ChangeAsync(Weighted, cancellationToken).ConfigureAwait(false);
         // The wait is needed without a change too: an earlier call can have ended right after the same change.

@@ -70,6 +70,10 @@ internal sealed class MemberAdmission(MemberRecords records, MemberRemoval remov
         var (runtime, identity) = (Node.Runtime, Node.Own.Current);
         if (ask.MemberOf != identity.Cluster)
             throw new MembershipException("it belongs to another cluster");
+        if (ask.Remembered?.Matches(Node) == false)
+            throw new MembershipException("it is not the member that is known by its number");
+        if (ask.Skip is { } skip)
+            return new JoinAnswer(RefusesSkip: !SkipCheck.IsAllowedBy(runtime, skip));
         if (ask.Removes == identity.Number)
             return new JoinAnswer(DrainMs: removal.OnAnnounced());
         var record = await records.ReadLocalAsync(cancellationToken).ConfigureAwait(false) ?? MembersRecord.Of(runtime.Members);
@@ -81,7 +85,7 @@ internal sealed class MemberAdmission(MemberRecords records, MemberRemoval remov
                 record = await records.SetAddressAsync(ask.Number, ask.Address, cancellationToken).ConfigureAwait(false);
         }
 
-        return Describe(record) with { Sender = runtime.Members.Find(identity.Number) };
+        return Describe(record) with { Sender = runtime.Members.Find(identity.Number), Remembered = PeerMemory.Of(ask.Number, Node) };
     }
 
     private JoinAnswer Describe(MembersRecord members)

@@ -8,6 +8,7 @@ namespace RaftKv.Hosting.Cluster;
 /// <remarks>
 /// Invariant: the entry that takes a member out of the cluster requires the members and the groups from which it was decided:
 /// <c>ReplacementTests</c>.
+/// Invariant: the entry that gives up a group takes its weight, so that it gets no more partitions: <c>ReplacementTests</c>.
 /// </remarks>
 internal sealed class MemberRecords(Tenant catalogue, NodeLink link)
 {
@@ -44,26 +45,37 @@ internal sealed class MemberRecords(Tenant catalogue, NodeLink link)
         {
             var members = await catalogue.GetAsync(CatalogueKeys.Members, cancellationToken: cancellationToken).ConfigureAwait(false);
             var groups = await catalogue.GetAsync(CatalogueKeys.Groups, cancellationToken: cancellationToken).ConfigureAwait(false);
-            var record = ToMembers(members);
-            var changed = await change(record, ToGroups(groups)).ConfigureAwait(false);
+            var (record, map) = (ToMembers(members), ToGroups(groups));
+            var changed = await change(record, map).ConfigureAwait(false);
             if (ReferenceEquals(changed, record))
                 return record;
+            var next = Validate(changed);
             using var batch = catalogue.CreateBatch().Require(CatalogueKeys.Members, members?.Revision ?? 0);
             if (changed.Left.Count > record.Left.Count)
+            {
                 batch.Require(CatalogueKeys.Groups, groups?.Revision ?? 0);
-            changed = changed with { Version = record.Version + 1, Left = [.. changed.Left.OrderBy(m => m.Number).TakeLast(MaxLeft)] };
-            try
-            {
-                changed.ToMembership();
-            }
-            catch (ArgumentException e)
-            {
-                throw new MembershipException(e.Message);
+                if (map.WithoutLostWeights(next) is var weighted && weighted != map)
+                    batch.Put(CatalogueKeys.Groups, weighted.Write());
             }
 
+            // A replacement looks for its predecessor among the latest former members. The highest number stays, so that it is not used again.
+            var left = changed.Left.OrderBy(m => m.Number == next.HighestNumber).TakeLast(MaxLeft);
+            changed = changed with { Version = record.Version + 1, Left = [.. left] };
             batch.Put(CatalogueKeys.Members, changed.Write());
             if ((await catalogue.BatchAsync(batch, cancellationToken: cancellationToken).ConfigureAwait(false)).Succeeded)
                 return changed;
+        }
+    }
+
+    private static Membership Validate(MembersRecord record)
+    {
+        try
+        {
+            return record.ToMembership();
+        }
+        catch (ArgumentException e)
+        {
+            throw new MembershipException(e.Message);
         }
     }
 

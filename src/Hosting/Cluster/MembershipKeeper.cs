@@ -67,8 +67,7 @@ internal sealed class MembershipKeeper(MemberDirectory directory, OpenNode node,
             var request = new JoinRequest(self.Name, self.Address, MemberOf: identity.Cluster, Number: _self);
             foreach (var address in others.Distinct())
             {
-                var answer = await ClusterJoin.TrySendRequestAsync(address, request, options.ElectionTimeout, node.Security, cancellationToken)
-                    .ConfigureAwait(false);
+                var answer = await AskMemberAsync(address, request, cancellationToken).ConfigureAwait(false);
                 var isNewer = answer?.Members?.Version > _runtime.Members.Version;
                 await ApplyMembersAsync(answer?.Members).ConfigureAwait(false);
                 if (answer?.Sender is { } sender && !_runtime.Failure.IsCompleted)
@@ -81,6 +80,29 @@ internal sealed class MembershipKeeper(MemberDirectory directory, OpenNode node,
         {
             _askAt = _runtime.Now + LostAfter;
         }
+    }
+
+    /// <summary>
+    /// Sends this node's address and returns the answer, if each of the two nodes is the member that the other one knows. Copies of a directory
+    /// have the same ids, and so has a cluster that was created again.
+    /// </summary>
+    private async Task<JoinAnswer?> AskMemberAsync(string address, JoinRequest request, CancellationToken cancellationToken)
+    {
+        if (await SendAsync(request with { Address = "" }).ConfigureAwait(false) is not { Refusal: null } first)
+            return null;
+        // Earlier versions remember nothing.
+        if (first is not { Sender: { } sender, Remembered: { } remembered })
+            return await SendAsync(request).ConfigureAwait(false);
+        if (remembered.Matches(node))
+            return await SendAsync(request with { Remembered = PeerMemory.Of(sender.Number, node) }).ConfigureAwait(false);
+        // No member dials this address, so no handshake may ever stop the copy.
+        if (remembered.IsLaterThan(node) && sender.Number != _self && !_hasSeenLeader)
+            _runtime.Fail($"node {sender.Name} remembers a start of this node that is not in its data directory: the directory was restored from an "
+                + "older copy, or another process has used a copy of it; start it with an empty directory and --join (Join)");
+        return null;
+
+        Task<JoinAnswer?> SendAsync(JoinRequest ask) =>
+            ClusterJoin.TrySendRequestAsync(address, ask, options.ElectionTimeout, node.Security, cancellationToken);
     }
 
     private async Task ApplyMembersAsync(MembersRecord? record)

@@ -19,6 +19,8 @@ namespace RaftKv.Hosting.Node;
 /// <param name="Incarnation">Incarnation of the candidate's provisional identity; 0 without one.</param>
 /// <param name="Encryption">Encryption of the joining node's data directory.</param>
 /// <param name="Removes">Number of the receiver, if the asking member is about to remove it; otherwise 0.</param>
+/// <param name="Remembered">The asking member's knowledge of the receiver; null if it does not know who answers at the address.</param>
+/// <param name="Skip">The entry that the asking member is about to skip; otherwise null.</param>
 internal sealed record JoinRequest(
     string Name,
     string Address,
@@ -32,7 +34,9 @@ internal sealed record JoinRequest(
     Candidate? Candidate = null,
     ulong Incarnation = 0,
     DataEncryption Encryption = DataEncryption.Unchecked,
-    ulong Removes = 0)
+    ulong Removes = 0,
+    PeerMemory? Remembered = null,
+    GroupEntry? Skip = null)
 {
     /// <summary>Returns the request of a <see cref="ClusterSearch"/>. Earlier versions refuse its empty name, and change nothing.</summary>
     public static JoinRequest ForSearch(Candidate self, ulong incarnation) => new("", "", Candidate: self, Incarnation: incarnation);
@@ -49,8 +53,9 @@ internal sealed record Candidate(string Name, string Address, bool CanFound = fa
 /// <c>IsFinal</c> is true if the refusal cannot end without an operator. Earlier versions never set it, so they are asked again.
 /// Three fields answer a search. <c>Candidate</c> is the answering node if it has no cluster. <c>IsFounder</c> is true if the
 /// cluster was created with the data directory of the asking node. <c>HasNoLeader</c> is true if the cluster can admit no node now.
-/// Two fields answer a member. <c>Sender</c> is the answering node with its present address. <c>DrainMs</c> is the time for which it still
-/// wants to serve its clients before its removal.
+/// Four fields answer a member. <c>Sender</c> is the answering node with its present address. <c>DrainMs</c> is the time for which it still
+/// wants to serve its clients before its removal. <c>Remembered</c> is its knowledge of the asking member. <c>RefusesSkip</c> is true if its
+/// replica has not halted at the entry.
 /// </remarks>
 internal sealed record JoinAnswer(
     string? Refusal = null,
@@ -65,7 +70,12 @@ internal sealed record JoinAnswer(
     bool IsFounder = false,
     bool HasNoLeader = false,
     Member? Sender = null,
-    long DrainMs = 0);
+    long DrainMs = 0,
+    PeerMemory? Remembered = null,
+    bool RefusesSkip = false);
+
+/// <summary>An entry in the log of a group.</summary>
+internal sealed record GroupEntry(uint Group, ulong Index);
 
 /// <summary>JSON serializers for records of the catalogue and for messages of joining nodes. The compiler generates them.</summary>
 [JsonSourceGenerationOptions(

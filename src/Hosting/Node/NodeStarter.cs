@@ -255,7 +255,7 @@ internal static class NodeStarter
                 NodeLog.LogDamageLeftOut(loggers.CreateLogger<RaftKvNode>(), leftOut);
             if (log.Recovery.RepairedDamage is { } repaired)
                 NodeLog.DamageRestored(loggers.CreateLogger<RaftKvNode>(), repaired);
-            return new OpenNode(runtime, directory, own) { Peers = registry, Files = files as RepairingFileSystem };
+            return new OpenNode(runtime, directory, own, starts) { Peers = registry, Files = files as RepairingFileSystem };
         }
         catch
         {

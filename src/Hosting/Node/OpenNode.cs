@@ -7,7 +7,7 @@ using RaftKv.Engine.Io;
 namespace RaftKv.Hosting.Node;
 
 /// <summary>The open and recovered parts of a node.</summary>
-internal sealed record OpenNode(NodeRuntime Runtime, DataDirectory Directory, OwnIdentity Own)
+internal sealed record OpenNode(NodeRuntime Runtime, DataDirectory Directory, OwnIdentity Own, StartRegistry Starts)
 {
     private HashRing? _ring;
 

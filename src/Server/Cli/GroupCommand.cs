@@ -176,7 +176,7 @@ internal static class GroupCommand
         var (endpoint, yes) = (NodeClient.EndpointOption(), Confirmation.Option());
         var command = new Command("skip", """
             Skips an entry that a defect prevents from being applied, if all replicas of the group are halted at it.
-            The entry then has no effect on any replica. If only some replicas are halted, do not use this command: re-create or upgrade those.
+            The entry then has no effect on any replica. The command fails if a running replica is not halted: re-create or upgrade the others.
 
             Example:
               raftkv group skip --group 1 --index 48213 --endpoint 127.0.0.1:8080

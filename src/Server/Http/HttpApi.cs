@@ -128,7 +128,7 @@ internal static class HttpApi
                 await WriteText(context, StatusCodes.Status200OK, $"group {group} skipped entry {index}");
             else
                 await new Problem(ProblemCode.ChangeNotPossible,
-                    $"the leader of group {group} is not halted at entry {index}; nothing was changed").WriteAsync(context);
+                    $"a replica of group {group} is not halted at entry {index}; nothing was changed").WriteAsync(context);
         }
         catch (RaftKvException e)
         {

@@ -100,6 +100,43 @@ public sealed class NodeDiscoveryTests : IDisposable
     }
 
     [Fact]
+    public async Task An_old_copy_of_a_member_stops_and_does_not_change_its_address()
+    {
+        await using var founder = await StartAloneAsync();
+        var starts = Path.Combine(Options(1).DataDirectory, "starts");
+        await RunMemberAsync();
+        var old = await File.ReadAllBytesAsync(starts);
+        await RunMemberAsync();
+        await File.WriteAllBytesAsync(starts, old);
+        var moved = Options(1);
+        moved.Members = [new("n1", _addresses[3])];
+        await using var copy = await RaftKvNode.StartAsync(moved).WaitAsync(Patience);
+        Assert.Contains("restored from an older copy", await copy.Failure.WaitAsync(Patience), StringComparison.Ordinal);
+        Assert.Equal(_addresses[1], (await founder.Members.ListAsync())[1].Address);
+        Assert.Equal(_addresses[1], founder.Runtime.Members.Find("n1")!.Address);
+
+        async Task RunMemberAsync()
+        {
+            await using var member = await RaftKvNode.StartAsync(Options(1)).WaitAsync(Patience);
+            await member.FirstReady.WaitAsync(Patience);
+        }
+    }
+
+    [Fact]
+    public async Task A_node_names_no_addresses_to_a_member_that_knows_another_directory_or_process_by_its_number()
+    {
+        await using var before = await StartAloneAsync();
+        var known = PeerMemory.Of(1, before.Running.Open) with { IsConnected = false };
+        await before.StopAsync();
+        await using var node = await StartAloneAsync();
+        var request = new JoinRequest("n1", "", MemberOf: node.Running.Open.Own.Current.Cluster, Number: 2);
+        Assert.NotNull((await AskAsync(node, request with { Remembered = known })).Sender);
+        PeerMemory[] others = [known with { Incarnation = 2 }, known with { Start = new(1, 2) }, known with { IsConnected = true }];
+        foreach (var other in others)
+            Assert.True(await AskAsync(node, request with { Remembered = other }) is { Sender: null, Members: null });
+    }
+
+    [Fact]
     public async Task One_expected_node_creates_a_cluster_alone_which_refuses_another_cluster_name()
     {
         await using var node = await StartAloneAsync();

@@ -1,5 +1,7 @@
 using RaftKv.Hosting;
 using RaftKv.Hosting.Cluster;
+using RaftKv.Hosting.Node;
+using RaftKv.Hosting.Tenants;
 using RaftKv.Tests.Harness;
 using Xunit;
 
@@ -45,6 +47,8 @@ public sealed class ReplacementTests
             await survivor.Members.GiveUpAsync(name);
         await (await JoinEmptyAsync(names[0])).FirstReady.WaitAsync(Patience);
         await NodeWaits.UntilAsync(() => survivor.IsReady);
+        await survivor.Groups.AddAsync();
+        Assert.Equal([0, 1], (await survivor.Groups.ListAsync()).Select(g => g.Weight));
 
         Task<RaftKvNode> JoinEmptyAsync(string name) => cluster.JoinAsync(name, o => o.DataDirectory += "-empty");
 
@@ -55,6 +59,32 @@ public sealed class ReplacementTests
             foreach (var node in new[] { cluster[0], survivor })
                 await node.AwaitMembersAsync(members => members.Count(m => m.Alive) == 3);
         }
+    }
+
+    [Fact]
+    public async Task A_group_that_is_given_up_gets_no_new_partitions()
+    {
+        await using var cluster = new TestCluster(3, o => (o.Groups, o.ReplicationFactor) = (3, 1));
+        await cluster.StartAllAsync();
+        await cluster.AwaitSingleReplicasAsync();
+        var lost = cluster[0].Runtime.Groups.Groups.Single(g => g.IsOn(3)).Number;
+        await cluster[0].Tenants.CreateAsync("old", new TenantSettings { Partitions = 16 });
+        await cluster.StopAsync(2);
+        await cluster[0].AwaitMembersAsync(members => members is [_, { Alive: true }, { Alive: false }]);
+        await cluster[0].Members.GiveUpAsync("n3");
+        await cluster[1].Tenants.CreateAsync("new", new TenantSettings { Partitions = 16 });
+        Assert.DoesNotContain(await cluster[1].Tenants.ListPartitionsAsync("new", default), p => p.Group == lost);
+        await Assert.ThrowsAsync<GroupChangeException>(() => cluster[1].Groups.SetWeightAsync(lost, 1));
+    }
+
+    [Fact]
+    public async Task The_latest_former_member_and_the_highest_number_are_remembered_after_many_have_left()
+    {
+        await using var cluster = new TestCluster(1);
+        await cluster.StartAllAsync();
+        var left = Enumerable.Range(2, 120).Reverse().Select(n => new MemberRecord((ulong)n, $"n{n}", "127.0.0.1:1"));
+        var members = (await cluster[0].Members.Records.ChangeAsync(record => record with { Left = [.. left] }, default)).ToMembership();
+        Assert.Equal((100, "n2", 121UL), (members.FormerMembers.Count, members.PastNameOf(2), members.HighestNumber));
     }
 
     /// <summary>A plan that has changed twice names nodes that never got the data.</summary>
