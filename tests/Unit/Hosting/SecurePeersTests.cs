@@ -93,7 +93,7 @@ public sealed class SecurePeersTests : IDisposable
         await using var cluster = new TestCluster(1, o => o.ClusterSecretFile = SecretFile);
         Assert.Contains(SecretFile, (await Assert.ThrowsAsync<RaftKvStartException>(() => cluster.StartAsync(0))).Message, StringComparison.Ordinal);
         await File.WriteAllTextAsync(SecretFile, "short");
-        Assert.StartsWith($"a secret in {SecretFile} has 5 characters",
+        Assert.StartsWith($"{SecretFile} has 5 characters in line 1",
             (await Assert.ThrowsAsync<RaftKvStartException>(() => cluster.StartAsync(0))).Message, StringComparison.Ordinal);
     }
 
