@@ -76,6 +76,9 @@ internal static partial class NodeLog
         "every user of this machine can replace files in {directory}, and so take control of the node; to prevent it: {command}")]
     private static partial void WritableByOthers(ILogger logger, string directory, string command);
 
+    [LoggerMessage(400, LogLevel.Information, "the data directory needs the master key with the id {id}")]
+    public static partial void MasterKeyInUse(ILogger logger, string id);
+
     [LoggerMessage(26, LogLevel.Warning, "every user of this machine can read the master key in {file}; to change that: {command}")]
     private static partial void KeyIsReadable(ILogger logger, string file, string command);
 
