@@ -4,7 +4,8 @@ using RaftKv.Hosting.Locks;
 namespace RaftKv.Samples.Shop;
 
 /// <summary>Adds each booking to the sales, on one instance. The next one goes on where this one stopped.</summary>
-internal sealed partial class Accountant(Tenant shop, Books books, Leadership leadership, ILogger<Accountant> logger) : BackgroundService
+internal sealed partial class Accountant([FromKeyedServices("shop")] Tenant shop, Books books, Leadership leadership, ILogger<Accountant> logger)
+    : BackgroundService
 {
     private const string LastCounted = "sales:last-counted";
 

@@ -5,7 +5,7 @@ using RaftKv.Hosting.Jobs;
 namespace RaftKv.Samples.Shop;
 
 /// <summary>The way of an order: from the queue into the ledger, and from there into the sales and the reports.</summary>
-internal sealed class Books(Tenant shop)
+internal sealed class Books([FromKeyedServices("shop")] Tenant shop)
 {
     /// <summary>The times are short, so that the tour shows soon what becomes of a failed order.</summary>
     public TenantQueue<Order> Orders { get; } = shop.Queue("orders", ShopJson.Default.Order,

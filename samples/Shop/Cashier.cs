@@ -4,7 +4,8 @@ using RaftKv.Hosting.Collections;
 namespace RaftKv.Samples.Shop;
 
 /// <summary>Books orders, on every instance. If this one dies or stands still, the others get the orders that it has begun.</summary>
-internal sealed class Cashier(Tenant shop, RaftKvNode node, Books books, Prices prices, ShopSettings settings) : BackgroundService
+internal sealed class Cashier([FromKeyedServices("shop")] Tenant shop, RaftKvNode node, Books books, Prices prices, ShopSettings settings)
+    : BackgroundService
 {
     protected override Task ExecuteAsync(CancellationToken stoppingToken) => books.Orders.ProcessAsync(BookAsync, concurrency: 8, stoppingToken);
 

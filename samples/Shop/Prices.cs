@@ -5,7 +5,7 @@ using RaftKv.Hosting.Collections;
 namespace RaftKv.Samples.Shop;
 
 /// <summary>The prices in cents. Visitors get them from a cache, which can lag; cashiers do not.</summary>
-internal sealed class Prices(Tenant shop, HybridCache cache)
+internal sealed class Prices([FromKeyedServices("shop")] Tenant shop, HybridCache cache)
 {
     private readonly TenantHash<long> _stored = shop.Hash("prices", ShopJson.Default.Int64);
 

@@ -1,4 +1,5 @@
 using System.Threading.RateLimiting;
+using Microsoft.AspNetCore.DataProtection;
 using RaftKv.Caching;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Jobs;
@@ -14,17 +15,28 @@ builder.Logging.AddSimpleConsole(o => o.SingleLine = true).AddFilter("Microsoft.
 builder.Services.AddRaftKv(builder.Configuration.GetSection("RaftKv"));
 builder.Services.AddRaftKvRedisPort(builder.Configuration["Redis"] ?? "127.0.0.1:6379");
 
+// The default tenant needs no token at the Redis port. A tenant of its own can have quotas and partitions.
+var tenant = builder.Configuration.GetValue<bool>("OwnTenant") ? "shop" : null;
+if (tenant is null)
+    builder.Services.AddKeyedSingleton("shop", (services, _) => services.GetRequiredService<Tenant>());
+else
+    builder.Services.AddTenant(tenant);
+
 // The key settings:Shop:IsOpen is the setting Shop:IsOpen of all instances.
-builder.Configuration.AddRaftKv("settings:");
+builder.Configuration.AddRaftKv("settings:", tenant);
 builder.Services.AddSingleton<ShopSettings>();
 
 // Each instance keeps prices in its memory, and drops one when any instance changes it.
-builder.Services.AddRaftKvCache();
+builder.Services.AddRaftKvCache(o => o.Tenant = tenant);
 builder.Services.AddHybridCache();
 builder.Services.AddSingleton<Prices>();
 
+// Each instance can read the customer cards that another one has issued.
+builder.Services.AddDataProtection().SetApplicationName("shop").PersistKeysToRaftKv();
+builder.Services.AddSingleton<Cards>();
+
 // All instances book orders, one of them adds up the sales, and one writes the report of each minute.
-var quickHandOver = new SingletonOptions { LockTime = TimeSpan.FromSeconds(3) };
+var quickHandOver = new SingletonOptions { LockTime = TimeSpan.FromSeconds(3), Tenant = tenant };
 builder.Services.AddSingleton<Books>();
 builder.Services.AddHostedService<Cashier>();
 builder.Services.AddRaftKvSingleton<Accountant>("accountant", quickHandOver);
@@ -36,7 +48,7 @@ builder.Services.AddRateLimiter(o =>
 {
     o.RejectionStatusCode = StatusCodes.Status429TooManyRequests;
     o.AddPolicy("customer", http => RateLimitPartition.Get($"rate:orders:{http.GetRouteValue("customer")}",
-        key => http.RequestServices.GetRequiredService<Tenant>().RateLimiter(
+        key => http.RequestServices.GetRequiredKeyedService<Tenant>("shop").RateLimiter(
             key, new() { TokenLimit = 5, TokensPerPeriod = 1, ReplenishmentPeriod = TimeSpan.FromSeconds(2) })));
 });
 
@@ -48,6 +60,12 @@ var app = builder.Build();
 app.UseExceptionHandler();
 app.UseRateLimiter();
 app.MapHealthChecks("/health");
+if (app.Configuration["OperatorKey"] is { Length: > 0 } operatorKey)
+    app.MapOperator(operatorKey);
+
+app.MapGet("/", (ShopSettings settings) => settings.Greeting);
+app.MapPost("/cards", (string customer, Cards cards) => cards.Issue(customer));
+app.MapGet("/cards/{card}", (string card, Cards cards) => cards.FindCustomer(card) is { } customer ? Results.Text(customer) : Results.NotFound());
 
 app.MapPut("/prices/{product}", (string product, uint cents, Prices prices) => prices.SetAsync(product, cents));
 app.MapGet("/prices/{product}", async (string product, Prices prices) =>
