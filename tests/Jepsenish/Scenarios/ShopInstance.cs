@@ -8,10 +8,16 @@ namespace RaftKv.Tests.Jepsenish.Scenarios;
 /// <summary>An instance of <c>samples/Shop</c> as a real process, and a client of it.</summary>
 internal sealed class ShopInstance(string name, string directory) : IDisposable
 {
-    private readonly HttpClient _http = new() { BaseAddress = new($"http://127.0.0.1:{FreePorts.Take()}"), Timeout = TimeSpan.FromSeconds(8) };
+    private const string OperatorKey = "key-of-the-test";
+
+    private static readonly TimeSpan ClientTimeout = TimeSpan.FromSeconds(8);
+
+    private readonly HttpClient _http = new() { BaseAddress = new($"http://127.0.0.1:{FreePorts.Take()}"), Timeout = Timeout.InfiniteTimeSpan };
     private ServerProcess? _process;
 
     public string Name => name;
+
+    public string DataDirectory => Path.Combine(directory, name);
 
     public string PeerAddress { get; } = $"127.0.0.1:{FreePorts.Take()}";
 
@@ -34,18 +40,22 @@ internal sealed class ShopInstance(string name, string directory) : IDisposable
         }
     }
 
-    public void Start(IEnumerable<ShopInstance> all)
+    /// <summary>The setting that switches on the endpoints for <see cref="OperateAsync"/>.</summary>
+    public static string OperatorSetting => $"--OperatorKey={OperatorKey}";
+
+    public void Start(IEnumerable<ShopInstance> join, IEnumerable<string>? settings = null, MachineShim? machine = null)
     {
         _process?.Dispose();
         _process = ServerProcess.Start(
             Path.Combine(directory, "shop"),
             ["--contentRoot", directory, "--urls", $"{_http.BaseAddress}", "--Redis", $"127.0.0.1:{RedisPort}",
                 "--Logging:Console:LogToStandardErrorThreshold", "Trace",
-                "--RaftKv:NodeName", name, "--RaftKv:DataDirectory", Path.Combine(directory, name), $"--RaftKv:Members:{name}", PeerAddress,
-                "--RaftKv:Join", string.Join(',', all.Select(instance => instance.PeerAddress)), "--RaftKv:StoreMemoryBytes", "128MiB"],
+                "--RaftKv:NodeName", name, "--RaftKv:DataDirectory", DataDirectory, $"--RaftKv:Members:{name}", PeerAddress,
+                "--RaftKv:Join", string.Join(',', join.Select(instance => instance.PeerAddress)), "--RaftKv:StoreMemoryBytes", "128MiB",
+                .. settings ?? []],
             Path.Combine(directory, $"{name}.log"),
             // The machine may have few watches of files left.
-            new Dictionary<string, string> { ["DOTNET_hostBuilder__reloadConfigOnChange"] = "false" });
+            new Dictionary<string, string>(machine?.Environment.ToArray() ?? []) { ["DOTNET_hostBuilder__reloadConfigOnChange"] = "false" });
     }
 
     public Task KillAsync() => Process.IsAlive ? Process.KillAsync() : throw new InvalidOperationException($"it has ended by itself: {LastLines}");
@@ -59,6 +69,19 @@ internal sealed class ShopInstance(string name, string directory) : IDisposable
     public Task<T?> ReadAsync<T>(string path) =>
         AskAsync(HttpMethod.Get, path, async answer => answer.IsSuccessStatusCode ? await answer.Content.ReadFromJsonAsync<T>() : default);
 
+    /// <summary>Returns the text of a successful answer; null after a failure.</summary>
+    public Task<string?> ReadTextAsync(HttpMethod method, string path) =>
+        AskAsync(method, path, async answer => answer.IsSuccessStatusCode ? await answer.Content.ReadAsStringAsync() : null);
+
+    /// <summary>Calls an endpoint of the operator. Returns the status and the text of the answer.</summary>
+    public async Task<(HttpStatusCode Status, string Text)> OperateAsync(HttpMethod method, string path, TimeSpan timeout)
+    {
+        using var limit = new CancellationTokenSource(timeout);
+        using var request = new HttpRequestMessage(method, $"operator/{path}") { Headers = { Authorization = new("Bearer", OperatorKey) } };
+        using var answer = await _http.SendAsync(request, limit.Token);
+        return (answer.StatusCode, await answer.Content.ReadAsStringAsync());
+    }
+
     public void Dispose()
     {
         _process?.Dispose();
@@ -70,7 +93,8 @@ internal sealed class ShopInstance(string name, string directory) : IDisposable
         try
         {
             using var request = new HttpRequestMessage(method, path);
-            using var answer = await _http.SendAsync(request);
+            using var limit = new CancellationTokenSource(ClientTimeout);
+            using var answer = await _http.SendAsync(request, limit.Token);
             return await read(answer);
         }
         catch (Exception e) when (e is HttpRequestException or TaskCanceledException or IOException or System.Net.Sockets.SocketException)

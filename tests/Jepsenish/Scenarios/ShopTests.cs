@@ -39,6 +39,7 @@ public sealed class ShopTests : IDisposable
         ShopInstance.Install(_directory);
         await StartAsync(_all);
         await PutAsync($"prices/tea?cents={Tea}");
+        Assert.Equal(HttpStatusCode.NotFound, (await _all[0].OperateAsync(HttpMethod.Get, "nodes", Patience)).Status);
         await SettingsReachAllInstancesAsync();
         await RateLimitIsSharedAsync();
         await BadOrderWaitsForItsPriceAsync();

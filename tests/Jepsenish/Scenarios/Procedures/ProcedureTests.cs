@@ -1,0 +1,114 @@
+using RaftKv.Tests.Harness;
+using RaftKv.Tests.Jepsenish.Nemesis;
+using Xunit;
+using Xunit.Abstractions;
+using Xunit.Sdk;
+
+namespace RaftKv.Tests.Jepsenish.Scenarios.Procedures;
+
+/// <summary>
+/// Follows each procedure of the guide (a row) while customers order at <c>samples/Shop</c>, and then checks each of its services (a column).
+/// A row takes over the cluster of the row before, unless that one has failed or has another tenant. Each row can also run alone.
+/// </summary>
+[Collection(RealProcesses.Name)]
+[Trait(Tier.Name, Tier.Gate)]
+[TestCaseOrderer("RaftKv.Tests.Jepsenish.Scenarios.Procedures.ProcedureTests+TableOrder", "RaftKv.Tests.Jepsenish")]
+public sealed class ProcedureTests(ProcedureTests.SharedShop shared, ITestOutputHelper output) : IClassFixture<ProcedureTests.SharedShop>
+{
+    private const string Own = "shop", Default = "default";
+
+    /// <summary>The procedures, each with the tenant in which the shop keeps its data.</summary>
+    private static readonly (string Name, string Tenant, Func<Operator, Task> Follow)[] Rows =
+    [
+        ("rollback of a tenant", Own, o => o.RollBackAsync()),
+        ("full quota of bytes", Own, o => o.ExhaustQuotaAsync("maxBytes", 100)),
+        ("full quota of operations", Own, o => o.ExhaustQuotaAsync("maxOperationsPerSecond", 10)),
+        ("move", Own, o => o.MovePartitionAsync()),
+        ("split", Own, o => o.SplitAsync()),
+        ("rollback by drop and restore", Own, o => o.DropAndRestoreAsync()),
+        ("new master key", Own, o => o.ChangeMasterKeyAsync()),
+        ("recovery to a moment", Own, o => o.RecoverToMomentAsync()),
+        ("lost volume", Own, o => o.LoseVolumeAsync()),
+        ("rollback of the default tenant", Default, o => o.RollBackAsync()),
+        ("recovery into a running service", Default, o => o.RecoverIntoRunningServiceAsync()),
+        ("new secret", Default, o => o.ChangeSecretAsync()),
+        ("replace a node", Default, o => o.ReplaceNodeAsync()),
+        ("scale out", Default, o => o.ScaleOutAsync()),
+        ("scale in", Default, o => o.ScaleInAsync()),
+    ];
+
+    /// <summary>The checks. The ledger comes before any new order, which would wake workers that have missed a restore.</summary>
+    private static readonly (string Name, Func<ShopChecks, Task> Check)[] Columns =
+    [
+        ("ledger", c => c.LedgerIsExactAsync()),
+        ("settings", c => c.SettingsFollowAsync()),
+        ("cache", c => c.CachesFollowAsync()),
+        ("Data Protection", c => c.AllCardsAreValidAsync()),
+        ("rate limit", c => c.RateLimitIsSharedAsync()),
+        ("queue", c => c.EachInstanceBooksAsync()),
+        ("singleton", c => c.SalesEqualLedgerAsync()),
+        ("schedule", c => c.NextReportIsWrittenAsync()),
+        ("Redis port", c => c.RedisPortsServeAsync()),
+        ("processes", c => c.AllAreHealthyAsync()),
+    ];
+
+    public static TheoryData<string> RowNames => [.. Rows.Select(row => row.Name)];
+
+    [SkippableTheory]
+    [MemberData(nameof(RowNames))]
+    public async Task The_shop_works_after(string procedure)
+    {
+        var (_, tenant, follow) = Rows.Single(row => row.Name == procedure);
+        if (shared.Shop?.Cluster.Tenant != tenant)
+        {
+            shared.Dispose();
+            var cluster = new ShopCluster(tenant);
+            var customers = new Customers(cluster);
+            shared.Shop = (cluster, customers, new ShopChecks(cluster, customers));
+            await RunStepAsync(procedure, "the first start", shared.Shop.Value.Checks.OpenShopAsync);
+        }
+
+        var shop = shared.Shop.Value;
+        await RunStepAsync(
+            procedure, "the procedure", () => shop.Customers.OrderDuringAsync(() => follow(new(shop.Cluster, shop.Customers, shop.Checks))));
+        foreach (var (name, check) in Columns)
+            await RunStepAsync(procedure, $"column '{name}'", () => check(shop.Checks));
+        output.WriteLine($"orders in this cluster: {shop.Customers.Book}");
+    }
+
+    private async Task RunStepAsync(string row, string step, Func<Task> run)
+    {
+        var (cluster, begin) = (shared.Shop!.Value.Cluster, RealTime.Now);
+        try
+        {
+            await run();
+            output.WriteLine($"{step}: {(RealTime.Now - begin) / 1e9:F1} s");
+        }
+        catch (Exception e)
+        {
+            var message = $"row '{row}', {step}: {e.Message}\n{cluster.KeepLogs()}";
+            shared.Dispose();
+            throw new XunitException(message, e);
+        }
+    }
+
+    /// <summary>The shop that one row leaves to the next, because a start takes longer than most procedures.</summary>
+    public sealed class SharedShop : IDisposable
+    {
+        internal (ShopCluster Cluster, Customers Customers, ShopChecks Checks)? Shop { get; set; }
+
+        public void Dispose()
+        {
+            Shop?.Cluster.Dispose();
+            Shop = null;
+        }
+    }
+
+    /// <summary>Runs the rows from top to bottom.</summary>
+    public sealed class TableOrder : ITestCaseOrderer
+    {
+        public IEnumerable<TTestCase> OrderTestCases<TTestCase>(IEnumerable<TTestCase> testCases)
+            where TTestCase : ITestCase =>
+            testCases.OrderBy(test => Array.FindIndex(Rows, row => test.TestMethodArguments is [string name] && name == row.Name));
+    }
+}

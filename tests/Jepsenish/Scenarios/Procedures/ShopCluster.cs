@@ -1,0 +1,185 @@
+using System.Net;
+using System.Security.Cryptography;
+using System.Text.Json;
+using RaftKv.Tests.Jepsenish.Nemesis;
+using Xunit;
+
+namespace RaftKv.Tests.Jepsenish.Scenarios.Procedures;
+
+/// <summary>The machines of a shop as in production: each has a secret and a master key, and n1 keeps an archive.</summary>
+/// <remarks>Invariant: each wait fails as soon as a process has ended that the test did not stop.</remarks>
+internal sealed class ShopCluster : IDisposable
+{
+    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(2);
+
+    private readonly string _directory = Directory.CreateTempSubdirectory("raftkv-procedures-").FullName;
+    private readonly List<ShopInstance> _created = [];
+    private readonly MachineShim _clock;
+    private volatile ShopInstance[] _all = [];
+    private TimeSpan _clockOffset;
+    private bool _shouldKeepLogs;
+
+    public ShopCluster(string tenant)
+    {
+        if (MachineShim.Build(_directory) is not { } library)
+        {
+            Dispose();
+            throw new SkipException("setting the clocks needs Linux and a C compiler");
+        }
+
+        (Tenant, _clock) = (tenant, new MachineShim(library, Path.Combine(_directory, "clock")));
+        Archive = Directory.CreateDirectory(Path.Combine(_directory, "archive")).FullName;
+        ShopInstance.Install(_directory);
+    }
+
+    /// <summary>Name of the tenant with the shop's data.</summary>
+    public string Tenant { get; }
+
+    public string Archive { get; }
+
+    /// <summary>The instances to which customers are sent, by name. One that restarts stays among them. Thread-safe.</summary>
+    public ShopInstance[] All => _all;
+
+    /// <summary>The secret that a new machine gets.</summary>
+    public string Secret { get; set; } = CreateKey();
+
+    /// <summary>The master key that a new machine gets.</summary>
+    public string MasterKey { get; set; } = CreateKey();
+
+    /// <summary>Further arguments of each later start.</summary>
+    public string[] Settings { get; set; } = [];
+
+    /// <summary>The wall clock of all instances.</summary>
+    public DateTimeOffset Now => TimeProvider.System.GetUtcNow() + _clockOffset;
+
+    public static string CreateKey() => RandomNumberGenerator.GetHexString(64);
+
+    public static void WriteSecrets(ShopInstance instance, params string[] lines) => WriteFile($"{instance.DataDirectory}.secret", lines);
+
+    public static void WriteMasterKeys(ShopInstance instance, params string[] lines) => WriteFile($"{instance.DataDirectory}.key", lines);
+
+    /// <summary>Sets all wall clocks forward to the next full minute, so that no row waits for the schedule. Returns this minute.</summary>
+    public DateTimeOffset SkipToNextMinute()
+    {
+        var now = Now;
+        var rest = TimeSpan.FromTicks(TimeSpan.TicksPerMinute - (now.Ticks % TimeSpan.TicksPerMinute));
+        _clock.SetClock(_clockOffset += rest);
+        return now + rest;
+    }
+
+    /// <summary>Starts instances with new addresses and without data, and waits until they are ready.</summary>
+    public async Task AddAsync(params string[] names)
+    {
+        ShopInstance[] added = [.. names.Select(name => new ShopInstance(name, _directory))];
+        ShopInstance[] all = [.. _all.Concat(added).OrderBy(instance => instance.Name, StringComparer.Ordinal)];
+        _created.AddRange(added);
+        foreach (var instance in added)
+        {
+            WriteSecrets(instance, Secret);
+            WriteMasterKeys(instance, MasterKey);
+            Start(instance, all);
+        }
+
+        _all = all;
+        foreach (var instance in added)
+            await UntilAsync($"{instance.Name} is ready", instance.IsReadyAsync);
+    }
+
+    /// <summary>Gives up the machine of a stopped instance, with its disk.</summary>
+    public void Discard(ShopInstance instance)
+    {
+        _all = [.. _all.Where(other => other != instance)];
+        Directory.Delete(instance.DataDirectory, recursive: true);
+    }
+
+    /// <summary>Starts a stopped instance, and waits until it is ready.</summary>
+    public Task StartAsync(ShopInstance instance)
+    {
+        Start(instance, _all);
+        return UntilAsync($"{instance.Name} is ready", instance.IsReadyAsync);
+    }
+
+    /// <summary>Shuts an instance down gracefully.</summary>
+    public async Task StopAsync(ShopInstance instance)
+    {
+        AssertNoneHasEnded();
+        var exitCode = await instance.Process.TerminateAsync(Patience);
+        Assert.True(exitCode == 0, $"{instance.Name} has stopped with exit code {exitCode}");
+    }
+
+    public async Task RestartAsync(ShopInstance instance)
+    {
+        await StopAsync(instance);
+        await StartAsync(instance);
+    }
+
+    /// <summary>Calls an endpoint of the operator at n1, and returns the answer. Repeats the call only after "unavailable".</summary>
+    public async Task<string> OperateAsync(HttpMethod method, string path)
+    {
+        var answer = await AwaitAsync(
+            $"{method} {path} is served", () => _all[0].OperateAsync(method, path, Patience), a => a.Status != HttpStatusCode.ServiceUnavailable);
+        Assert.True(answer.Status == HttpStatusCode.OK, $"{method} {path} has failed: {answer}");
+        return answer.Text;
+    }
+
+    /// <summary>Reads an endpoint of the operator.</summary>
+    public async Task<T> DescribeAsync<T>(string path) =>
+        JsonSerializer.Deserialize<T>(await OperateAsync(HttpMethod.Get, path), JsonSerializerOptions.Web)!;
+
+    public Task UntilAsync(string what, Func<Task<bool>> condition) => AwaitAsync(what, condition, holds => holds);
+
+    public Task UntilAsync(string what, Func<bool> condition) => UntilAsync(what, () => Task.FromResult(condition()));
+
+    /// <summary>Reads a value until it is the expected one, and returns it.</summary>
+    public async Task<T> AwaitAsync<T>(string what, Func<Task<T>> read, Func<T, bool> isExpected)
+    {
+        T last = default!;
+        var hasCome = await RealTime.Until(async () =>
+        {
+            AssertNoneHasEnded();
+            return isExpected(last = await read());
+        }, Patience);
+        Assert.True(hasCome, $"waited in vain until {what}; the last answer was '{last}'");
+        return last;
+    }
+
+    /// <summary>Keeps the log files beyond <see cref="Dispose"/>. Returns their place and their last lines.</summary>
+    public string KeepLogs()
+    {
+        _shouldKeepLogs = true;
+        return $"the whole logs are in {_directory}\n{string.Join('\n', _all.Select(instance => instance.LastLines))}";
+    }
+
+    public void Dispose()
+    {
+        foreach (var instance in _created)
+            instance.Dispose();
+        foreach (var directory in _shouldKeepLogs ? Directory.GetDirectories(_directory) : [_directory])
+            Directory.Delete(directory, recursive: true);
+    }
+
+    /// <summary>Replaces a file in one step, because a node can read it at any time.</summary>
+    private static void WriteFile(string path, string[] lines)
+    {
+        File.WriteAllLines($"{path}.new", lines);
+        File.Move($"{path}.new", path, overwrite: true);
+    }
+
+    private void Start(ShopInstance instance, ShopInstance[] join)
+    {
+        string[] archive = instance.Name == "n1" ? [$"--RaftKv:ArchiveDirectory={Archive}", "--RaftKv:ArchiveInterval=1s"] : [];
+        instance.Start(
+            join,
+            [ShopInstance.OperatorSetting, $"--OwnTenant={Tenant != "default"}", $"--Backups={Path.Combine(_directory, "backups")}",
+                "--Shop:PaymentTime=00:00:00.2", "--Logging:Console:FormatterOptions:TimestampFormat=HH:mm:ss.fff ",
+                $"--RaftKv:ClusterSecretFile={instance.DataDirectory}.secret", $"--RaftKv:KeyFile={instance.DataDirectory}.key",
+                "--RaftKv:Groups=4", "--RaftKv:LogSegmentBytes=4MiB", .. archive, .. Settings],
+            _clock);
+    }
+
+    private void AssertNoneHasEnded()
+    {
+        if (Array.Find(_all, instance => instance.Process is { IsExpectedToEnd: false, IsAlive: false }) is { } ended)
+            Assert.Fail($"{ended.Name} has ended by itself, with exit code {ended.Process.ExitCode}");
+    }
+}
