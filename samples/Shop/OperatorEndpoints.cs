@@ -28,7 +28,7 @@ internal static class OperatorEndpoints
 
         routes.MapPost("/backup", () => node.BackupAsync(backups));
         routes.MapPost("/restore", ([FromQuery] string[] tenant, string? @as, DateTimeOffset? at, bool replace = false) =>
-            node.RestoreAsync(File.OpenRead(Directory.GetFiles(backups).Max()!), new RestoreOptions { Tenants = tenant, As = @as, Replace = replace }));
+            node.RestoreAsync(backups, new RestoreOptions { Tenants = tenant, As = @as, At = at, Replace = replace }));
 
         routes.MapGet("/nodes", () => node.Members.ListAsync());
         routes.MapDelete("/nodes/{name}", (string name, CancellationToken stop) => node.Members.RemoveAsync(name, stop));
