@@ -17,7 +17,8 @@ internal sealed class Operator(ShopCluster cluster, Customers customers, ShopChe
     private string TenantPath => $"tenants/{cluster.Tenant}";
 
     /// <summary>backup.md: a restore replaces the tenant.</summary>
-    public Task RollBackAsync() => GoBackAsync(BackUpAsync, () => RestoreAsync($"tenant={cluster.Tenant}&replace=true"));
+    public Task RollBackAsync(Func<Task>? meanwhile = null) =>
+        GoBackAsync(BackUpAsync, () => RestoreAsync($"tenant={cluster.Tenant}&replace=true"), meanwhile);
 
     /// <summary>The rollback of version 0.3: check a copy, drop the tenant, and restore it.</summary>
     public Task DropAndRestoreAsync() => GoBackAsync(BackUpAsync, () => RestoreAsync($"tenant={cluster.Tenant}"), beforeRestore: async () =>
@@ -62,7 +63,7 @@ internal sealed class Operator(ShopCluster cluster, Customers customers, ShopChe
         await cluster.RestartAsync(cluster.All[^1]);
     }
 
-    /// <summary>nodes-and-groups.md: a new machine takes the name of a node.</summary>
+    /// <summary>nodes-and-groups.md: a new machine takes the name of a node. It is ready when it has the votes of the old one.</summary>
     public async Task ReplaceNodeAsync()
     {
         var old = cluster.All[1];
@@ -71,7 +72,7 @@ internal sealed class Operator(ShopCluster cluster, Customers customers, ShopChe
         cluster.Discard(old);
         await customers.AwaitOrdersAsync();
         await cluster.AddAsync(old.Name);
-        await AwaitReplicasAsync(old, votes);
+        Assert.Equal(votes, await CountVotesAsync(old));
     }
 
     /// <summary>cluster.md: an instance crashes and returns with an empty disk. As soon as it is ready, the next one may stop.</summary>
@@ -111,8 +112,9 @@ internal sealed class Operator(ShopCluster cluster, Customers customers, ShopChe
     /// <summary>tenants.md: the tenant gets more partitions.</summary>
     public async Task SplitAsync()
     {
-        await cluster.OperateAsync(HttpMethod.Patch, $"{TenantPath}?partitions=4");
-        await cluster.AwaitAsync("there are four partitions", DescribeTenantAsync, tenant => tenant.Groups.Count == 4);
+        var partitions = (await DescribeTenantAsync()).Groups.Count + 2;
+        await cluster.OperateAsync(HttpMethod.Patch, $"{TenantPath}?partitions={partitions}");
+        await cluster.AwaitAsync($"there are {partitions} partitions", DescribeTenantAsync, tenant => tenant.Groups.Count == partitions);
     }
 
     /// <summary>nodes-and-groups.md: a partition moves to another group.</summary>

@@ -25,6 +25,7 @@ public sealed class ProcedureTests(ProcedureTests.SharedShop shared, ITestOutput
         ("full quota of operations", Own, o => o.ExhaustQuotaAsync("maxOperationsPerSecond", 10)),
         ("move", Own, o => o.MovePartitionAsync()),
         ("split", Own, o => o.SplitAsync()),
+        ("rollback to before a split", Own, o => o.RollBackAsync(meanwhile: o.SplitAsync)),
         ("rollback by drop and restore", Own, o => o.DropAndRestoreAsync()),
         ("new master key", Own, o => o.ChangeMasterKeyAsync()),
         ("recovery to a moment", Own, o => o.RecoverToMomentAsync()),
