@@ -98,9 +98,9 @@ public sealed class RaftKvOptions
     /// Where a new node finds its cluster: the address of a member, or all nodes as dns:NAME:PORT or as a list. Defaults to none.
     /// </summary>
     /// <remarks>
-    /// The option has an effect only while <see cref="DataDirectory"/> is new, so it can stay for later starts.
+    /// The option can stay for later starts: a member that finds no leader asks there for the addresses of the others.
     /// <see cref="Members"/> needs this node only. The node replaces a member of the same name that the cluster cannot
-    /// reach: this is how a node that has lost its disk returns.
+    /// reach, if each of its groups has a majority without it: this is how a node that has lost its disk returns.
     /// <para>
     /// With <c>dns:NAME:PORT</c>, or with two or more addresses and commas, the node asks all addresses until it has a cluster. It joins the
     /// cluster of any of them. If all of them answer and none has a cluster, <see cref="ExpectedNodes"/> or more empty nodes create one.
@@ -119,7 +119,7 @@ public sealed class RaftKvOptions
     /// </remarks>
     [Setting(
         "Where a new node finds its cluster: the address of a member, or all nodes as dns:NAME:PORT or as a list",
-        Placeholder = AddressRule, HasVariable = false)]
+        Placeholder = AddressRule, IsList = true, HasVariable = false)]
     public string? Join
     {
         get;
@@ -335,7 +335,7 @@ public sealed class RaftKvOptions
     /// <remarks>0 switches it off: damage is then found when a request or a start reads the data.</remarks>
     [Setting(
         "Bytes per second at which the node reads its data again, to find damage on the disk", Minimum = 0, Unit = SettingUnit.Bytes,
-        Default = "10 MB")]
+        Default = "10 MB", NeedsUnitBelow = 10_000)]
     public long ScrubRate { get; set => field = InRange(value); } = 10_000_000;
 
     /// <summary>
@@ -366,6 +366,11 @@ public sealed class RaftKvOptions
     /// The master key itself, for an application that gets it from a vault. Defaults to none. <see cref="KeyFile"/> goes first.
     /// </summary>
     public string? MasterKey { get; set; }
+
+    /// <summary>Lets a new node without a master key become a member of an encrypted cluster. Defaults to false.</summary>
+    /// <remarks>The node then stores the cluster's data in plain text. The option counts only while the data directory is new.</remarks>
+    [Setting("Lets a new node without a master key become a member of an encrypted cluster", HasVariable = false)]
+    public bool AllowUnencrypted { get; set; }
 
     /// <summary>
     /// Keeps the cluster's feature level until an operator raises it, so that all nodes can return to the previous
@@ -410,7 +415,7 @@ public sealed class RaftKvOptions
     /// <summary>Time for which each backup of the archive can be restored. Defaults to 7 days. Allowed: 1 min to 3650 days.</summary>
     [Setting(
         "Time for which each backup of the archive can be restored",
-        Key = "archiveKeep", Minimum = 60, Maximum = 3650L * 86_400, Unit = SettingUnit.Seconds)]
+        Key = "archiveKeep", Minimum = 60, Maximum = 3650L * 86_400, Unit = SettingUnit.Seconds, NeedsUnitBelow = 86_400)]
     public TimeSpan ArchiveKeep { get; set => field = InRange(value); } = TimeSpan.FromDays(7);
 
     /// <summary>
@@ -451,12 +456,19 @@ public sealed class RaftKvOptions
     /// </summary>
     internal IList<string> WithoutValue { get; } = [];
 
+    /// <summary>Findings of the code that has read these options from texts.</summary>
+    internal SettingNotes Notes { get; } = new();
+
     /// <summary>Changes settings of the transport that have no option. For tests.</summary>
     internal Func<TransportOptions, TransportOptions> AdjustTransport { get; init; } = static transport => transport;
 
     /// <summary>True if the options leave it to the node to choose its address.</summary>
     private bool HasNoAddress => Members is { Count: 0 } && ListenAddress is null
         && (Join is null ? NodeName is "" : HostPort.TryParse(Join, AddressUse.Advertise, out var member, out _) && member.IsLoopback);
+
+    /// <summary>The encryption that the node announces to others.</summary>
+    internal DataEncryption Encryption =>
+        (KeyFile ?? MasterKey) is not null ? DataEncryption.Encrypted : AllowUnencrypted ? DataEncryption.Unchecked : DataEncryption.Plain;
 
     /// <summary>True if <see cref="Join"/> is a DNS name or a list.</summary>
     internal bool SearchesCluster => _join is { IsSearched: true };
@@ -518,6 +530,8 @@ public sealed class RaftKvOptions
         Check(RestoreAt is null || RestoreFrom is not null, nameof(RestoreAt), RestoreAt, "a time only with RestoreFrom");
         Check(RestoreFromCluster is null || RestoreFrom is not null, nameof(RestoreFromCluster), RestoreFromCluster, "an id only with RestoreFrom");
         CheckPeerSecurity();
+        RefuseSecretAsPath(ClusterSecretFile, nameof(ClusterSecretFile));
+        RefuseSecretAsPath(KeyFile, nameof(KeyFile));
         Check(
             HeartbeatInterval >= TimeSpan.FromMilliseconds(1) && HeartbeatInterval <= ElectionTimeout / 3,
             nameof(HeartbeatInterval),
@@ -581,6 +595,12 @@ public sealed class RaftKvOptions
     {
         SettingAttribute.Of(typeof(RaftKvOptions), option).Require(option, value);
         return value;
+    }
+
+    private static void RefuseSecretAsPath(string? path, string option)
+    {
+        if (SecretText.IsSecretInsteadOfPath(path))
+            throw new ArgumentException($"{option} names no file, and looks like the secret itself: write it into a file, and give the path.");
     }
 
     private static string? PathOrNull(string? path, [CallerMemberName] string option = "")

@@ -44,7 +44,9 @@ internal static partial class TransportLog
     [LoggerMessage(12, LogLevel.Information, "{Name} ({Remote}) stopped normally")]
     public static partial void PeerStopped(ILogger logger, string name, string remote);
 
-    [LoggerMessage(13, LogLevel.Warning, "{Name} ({Remote}) has been unreachable for {Milliseconds} ms; still trying: {Reason}")]
+    [LoggerMessage(13, LogLevel.Warning,
+        "{Name} ({Remote}) has been unreachable for {Milliseconds} ms; still trying: {Reason}; if it has a new address, name that in --cluster "
+            + "(Members)")]
     public static partial void LongUnreachable(ILogger logger, string name, string remote, long milliseconds, string reason);
 
     [LoggerMessage(15, LogLevel.Information, "connections between nodes use TLS; nodes prove their membership with {How}")]
@@ -63,6 +65,9 @@ internal static partial class TransportLog
 
     [LoggerMessage(19, LogLevel.Warning, "the certificate in {File} expires on {Time}, and other nodes refuse this one then: replace the file")]
     public static partial void CertificateExpires(ILogger logger, string file, string time);
+
+    [LoggerMessage(340, LogLevel.Warning, "check the cluster secret in {File}: {Warning}")]
+    public static partial void SecretDoubtful(ILogger logger, string file, string warning);
 
     [LoggerMessage(22, LogLevel.Warning, "every user of this machine can read the cluster secret in {File}; to change that: {Command}")]
     public static partial void SecretReadable(ILogger logger, string file, string command);

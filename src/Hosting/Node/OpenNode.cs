@@ -2,6 +2,7 @@ using RaftKv.Consensus.Groups.Node;
 using RaftKv.Consensus.Placement;
 using RaftKv.Consensus.Transport;
 using RaftKv.Consensus.Transport.Security;
+using RaftKv.Engine.Io;
 
 namespace RaftKv.Hosting.Node;
 
@@ -13,8 +14,14 @@ internal sealed record OpenNode(NodeRuntime Runtime, DataDirectory Directory, Ow
     /// <summary>TLS and proof of membership between nodes; null without them.</summary>
     public PeerSecurity? Security { get; init; }
 
+    /// <summary>False for a node of a test cluster, whose members' addresses do not exist.</summary>
+    public bool CanAskAddresses { get; init; }
+
     /// <summary>The data directories of the peers.</summary>
     public IPeerRegistry? Peers { get; init; }
+
+    /// <summary>The file system of the data directory; null for a simulated node.</summary>
+    public RepairingFileSystem? Files { get; init; }
 
     /// <summary>Assigns partitions to groups. A change of the groups' weights replaces the object.</summary>
     public HashRing Ring
