@@ -311,7 +311,7 @@ public sealed class TenantDirectoryTests : IDisposable
         using var groups = new SeparateGroups(3);
         var earlier = await LockAsync(await InLongestGroupAsync(groups));
         // The catalogue is changed, and no group is informed yet.
-        await RunUntilStopAsync(groups, 2, node => node.DropAsync("orders"));
+        await RunUntilStopAsync(groups, 3, node => node.DropAsync("orders"));
         // The group still counts as a holder, so it cannot be removed before it is asked.
         Assert.Equal(1, (await OnNode(groups).CountHeldAsync(1, default)).Partitions);
         groups[1].Fault = _ => (OperationStatus.Unavailable, "no leader");
@@ -328,7 +328,7 @@ public sealed class TenantDirectoryTests : IDisposable
     [Fact]
     public async Task The_last_revision_survives_a_node_stop_at_any_step_of_a_drop()
     {
-        for (var steps = 0; steps < 12; steps++)
+        for (var steps = 0; steps < 13; steps++)
         {
             using var groups = new SeparateGroups(3);
             var tenant = await InLongestGroupAsync(groups);
