@@ -60,7 +60,7 @@ public sealed partial class SecretLine
     private static bool IsPasswordInRotation(string text, List<SecretLine> candidates)
     {
         var rest = text.TrimStart('#', ';', '/');
-        return rest.AsSpan().ContainsAny("!@$%^&*") && !candidates.Exists(other => other.Text.Length == rest.Length)
+        return rest.Any("!@$%^&*".Contains) && !candidates.Exists(other => other.Text.Length == rest.Length)
             && (rest.Length % 2 == 1 || candidates.TrueForAll(other => other.Text.Length == text.Length));
     }
 

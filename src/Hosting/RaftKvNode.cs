@@ -564,8 +564,8 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
         NodeLog.WarnOfLowMemory(logger, Name, Options, open.Directory.Stores);
         if (Starter is null)
             NodeLog.WarnOfOpenAccess(logger, open.Directory, Options.KeyFile);
-            if (open.Directory.Keys is { } keys)
-                NodeLog.MasterKeyInUse(logger, keys.MasterKeyId);
+        if (open.Directory.Keys is { } keys)
+            NodeLog.MasterKeyInUse(logger, keys.MasterKeyId);
         return open;
     }
 

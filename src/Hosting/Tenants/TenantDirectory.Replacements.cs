@@ -45,7 +45,8 @@ public sealed partial class TenantDirectory
                 }
 
                 return present.Select(p => (tenant.FirstOrDefault(t => t.Database == p.Key) ?? new RestoredTenant(tenant.Key, p.Key, p.Value))
-                    with { Replaced = p.Value, Owner = present[0].Id });
+                    with
+                { Replaced = p.Value, Owner = present[0].Id });
             }
 
             return tenant;

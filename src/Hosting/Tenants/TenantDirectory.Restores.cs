@@ -180,7 +180,9 @@ public sealed partial class TenantDirectory
     {
         var note = restore.Note with
         {
-            IsCommitted = true, ActivateDefault = activateDefault, Order = restore.Note.Replaced is null ? 0 : restore.Order,
+            IsCommitted = true,
+            ActivateDefault = activateDefault,
+            Order = restore.Note.Replaced is null ? 0 : restore.Order,
         };
         IReadOnlyList<string> leftOut = [];
         while (true)

@@ -114,7 +114,7 @@ internal ref struct RequestJson
         if (missing.Count > 0)
             throw Refuse($"{string.Join(", ", missing.Select(p => p.Name))} {(missing.Count == 1 ? "is" : "are")} missing");
         // JavaScript writes null for NaN. A client that writes null for each unused field, as raftkv does, means the default.
-        if (isNull.GetValueOrDefault("by") && isNull.ContainsKey("increment") && !isNull["increment"] && !isNull.GetValueOrDefault("put"))
+        if (isNull.GetValueOrDefault("by") && !isNull.GetValueOrDefault("increment", true) && !isNull.GetValueOrDefault("put"))
             throw Refuse($"{path}.by is null, but must be a whole number; leave it out to add 1");
     }
 
