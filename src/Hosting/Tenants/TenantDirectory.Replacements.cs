@@ -44,9 +44,11 @@ public sealed partial class TenantDirectory
                     continue;
                 }
 
-                return present.Select(p => (tenant.FirstOrDefault(t => t.Database == p.Key) ?? new RestoredTenant(tenant.Key, p.Key, p.Value))
-                    with
-                { Replaced = p.Value, Owner = present[0].Id });
+                return present.Select(p => (tenant.FirstOrDefault(t => t.Database == p.Key) ?? new RestoredTenant(tenant.Key, p.Key, p.Value)) with
+                {
+                    Replaced = p.Value,
+                    Owner = present[0].Id,
+                });
             }
 
             return tenant;
