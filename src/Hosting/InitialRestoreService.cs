@@ -1,11 +1,12 @@
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Logging.Abstractions;
 
 namespace RaftKv.Hosting;
 
 /// <summary>Delays the hosted services that were registered before <c>AddRaftKv</c> until the <see cref="InitialRestore"/> has ended.</summary>
-internal sealed class InitialRestoreService(RaftKvNode node, ILoggerFactory loggers) : IHostedLifecycleService
+internal sealed class InitialRestoreService(RaftKvNode node, ILoggerFactory? loggers = null) : IHostedLifecycleService
 {
     private static readonly ServiceDescriptor Descriptor = ServiceDescriptor.Singleton<IHostedService, InitialRestoreService>();
 
@@ -18,7 +19,7 @@ internal sealed class InitialRestoreService(RaftKvNode node, ILoggerFactory logg
     public Task StartingAsync(CancellationToken cancellationToken) => StartAsync(cancellationToken);
 
     public Task StartAsync(CancellationToken cancellationToken) =>
-        node.Options.RestoreFrom is null ? Task.CompletedTask : node.OpenAsync(loggers, cancellationToken);
+        node.Options.RestoreFrom is null ? Task.CompletedTask : node.OpenAsync(loggers ?? NullLoggerFactory.Instance, cancellationToken);
 
     public Task StartedAsync(CancellationToken cancellationToken) => Task.CompletedTask;
 
