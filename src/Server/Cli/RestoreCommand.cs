@@ -16,6 +16,9 @@ namespace RaftKv.Server.Cli;
 /// <summary>raftkv restore: sends a backup to a node, which restores it.</summary>
 internal static class RestoreCommand
 {
+    private const string UnknownOutcome = "the outcome is unknown: the cluster completes the restore if it was committed, and otherwise "
+        + "removes what it has received. Look at the data in half a minute";
+
     private const string StandardInput = "-";
 
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(500);
@@ -50,13 +53,13 @@ internal static class RestoreCommand
         var command = new Command("restore", """
             Restores tenants from a backup, with databases, settings and tokens, while other tenants are in use.
             The cluster can have another number of nodes and groups. Tenants appear when all of their keys are there and equal the
-            backup. If the command is interrupted, nothing is left of it. Locks, leases and their keys are not restored.
+            backup. An interrupted restore is complete or leaves nothing. Locks, leases and their keys are not restored.
 
             Examples:
               raftkv restore /backups
               raftkv restore /backups --at 2026-12-22T18:00
               raftkv restore /backups --tenant orders --as orders-copy
-              raftkv restore /backups --tenant orders --at '10m ago' --replace
+              raftkv restore /backups --tenant orders --at "10m ago" --replace
             """)
         {
             source, tenants, name, time, cluster, replace, yes, rate, key, endpoint, json,
@@ -93,7 +96,7 @@ internal static class RestoreCommand
             }
             catch (OperationCanceledException) when (signals.Token.IsCancellationRequested)
             {
-                throw new CommandLineException(ExitCode.Failed, "the restore was interrupted; the cluster removes what it has received");
+                throw new CommandLineException(ExitCode.Failed, $"the restore was interrupted; {UnknownOutcome}");
             }
         });
         return command;
@@ -174,9 +177,7 @@ internal static class RestoreCommand
                 throw new CommandLineException(ExitCode.Failed, $"{failure.Message.TrimEnd('.')}; nothing was restored", failure);
             problem ??= (await FindStatusAsync(target.Endpoint, id, cancellation))?.Problem;
             throw problem is null
-                ? new CommandLineException(ExitCode.Unreachable,
-                    $"the connection to {target.Endpoint} has ended; the cluster removes what it has received, unless the tenants are there "
-                    + "already", e)
+                ? new CommandLineException(ExitCode.Unreachable, $"the connection to {target.Endpoint} has ended; {UnknownOutcome}", e)
                 : new CommandLineException(ExitCode.Failed, problem, e);
         }
     }
