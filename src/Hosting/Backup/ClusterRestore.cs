@@ -33,6 +33,9 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantDirector
     /// </summary>
     private const ulong MarginAfterBackup = 1UL << 40;
 
+    /// <summary>More revisions than a replaced tenant gives while the backup is loaded.</summary>
+    private const ulong LoadMargin = 1UL << 34;
+
     /// <summary>Number of partitions that are created, compared or activated at a time.</summary>
     private const int PartitionsAtATime = 16;
 
@@ -84,11 +87,17 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantDirector
         var isCommitted = default(bool?);
         try
         {
+            // With its revision from the backup, a replaced key would pass for unchanged, although a client has read a later value.
+            var revision = restore.Note.Replaced is null ? 0
+                : await RepeatAsync(() => tenants.FindLastRevisionAsync(renewal.Token), reporter, renewal.Token).ConfigureAwait(false) + LoadMargin;
             loads.AddRange(restore.Tenants.Select(target => new TenantLoad(
                 plan.FirstOrDefault(p => (p.Target.Tenant, p.Target.Database) == (target.Tenant, target.Database)).Source
                     ?? new BackupTenant { Name = target.Name, Partitions = [] },
                 target,
-                route => new PartitionImport(requests, route, restore.Order, backup.Header.Time.ToUnixTimeMilliseconds()))));
+                route => new PartitionImport(requests, route, restore.Order, backup.Header.Time.ToUnixTimeMilliseconds())
+                {
+                    Revision = target.Replaced is null ? null : revision,
+                })));
             await LoadAsync(backup, loads, options, reporter, renewal.Token).ConfigureAwait(false);
             var last = await ActivateAsync(loads, reporter, renewal.Token).ConfigureAwait(false);
             // A renewal would delay the commit.
@@ -245,6 +254,7 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantDirector
         // The lost cluster can itself have been restored or recovered since the backup, which has added the same margin. The date in
         // microseconds grows faster than the revisions of any cluster.
         last = Math.Max(last, (ulong)Math.Max(0, Clock.GetUtcNow().ToUnixTimeMilliseconds()) * 1_000);
+        last = Math.Max(last, loads.SelectMany(load => load.Imports).Max(import => import.Revision) ?? 0);
         var parts = loads.Where(load => !load.Target.IsDefault).SelectMany(load => load.Imports.Select((import, i) => (load, import, i)));
         await ForEachAsync(
             parts, part => part.import.ActivateAsync(last, part.load.QuotaOf(part.i), part.load.Guards[part.i], cancellationToken))

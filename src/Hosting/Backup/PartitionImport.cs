@@ -30,6 +30,9 @@ internal sealed class PartitionImport(ImportRequests requests, PartitionRoute ro
 
     public PartitionRoute Route => route;
 
+    /// <summary>Revision that all records get; null to keep those of the backup.</summary>
+    public ulong? Revision { get; init; }
+
     /// <summary>Number of user keys.</summary>
     public long Keys { get; private set; }
 
@@ -65,11 +68,11 @@ internal sealed class PartitionImport(ImportRequests requests, PartitionRoute ro
     /// <summary>Adds a record. <paramref name="logTime"/> is the log time of its partition in the backup.</summary>
     public void Add(in TransferredRecords record, long logTime)
     {
-        var header = record.Header;
+        var header = record.Header with { Revision = Revision ?? record.Header.Revision };
         // The partitions of a backup have their own clocks, which differ a little.
         if (header.IsExpiring)
             header = header with { ExpireAt = header.ExpireAt - logTime + clock };
-        record.WriteWithExpiry(_records, header.ExpireAt);
+        record.WriteWith(_records, header);
         var step = header.IsExpiring ? (header.ExpireAt - clock) / LifeStep : -1;
         ref var sent = ref CollectionsMarshal.GetValueRefOrAddDefault(_sent, step, out _);
         sent.Count++;

@@ -127,6 +127,21 @@ public sealed class ReplaceTests
     }
 
     [Fact]
+    public async Task Every_replacement_changes_the_revision_of_a_key_and_later_writes_exceed_it()
+    {
+        using var cluster = await Cluster.CreateAsync();
+        var orders = cluster.Tenants.Open("orders");
+        for (var round = 0; round < 3; round++)
+        {
+            var watched = (await orders.GetAsync("k1"))!.Value.Revision;
+            var written = (await orders.PutAsync("k1", "later")).Revision;
+            await RestoreAsync(cluster.Groups);
+            Assert.False((await orders.CompareAndSetAsync("k1", watched, "derived from the later value")).Succeeded);
+            Assert.InRange(written, watched + 1, (await orders.GetAsync("k1"))!.Value.Revision - 1);
+        }
+    }
+
+    [Fact]
     public async Task A_guard_that_needs_one_partition_is_not_spread_over_several()
     {
         using var cluster = await Cluster.CreateAsync();

@@ -66,10 +66,13 @@ public ref struct TransferredRecords(ReadOnlySpan<byte> bytes)
     }
 
     /// <summary>Appends the record to <paramref name="into"/> with another expiry.</summary>
-    public readonly void WriteWithExpiry(PooledBuffer into, long expireAt)
+    public readonly void WriteWithExpiry(PooledBuffer into, long expireAt) => WriteWith(into, Header with { ExpireAt = expireAt });
+
+    /// <summary>Appends the current record with another header.</summary>
+    public readonly void WriteWith(PooledBuffer into, RecordHeader header)
     {
         if (Exists)
-            Write(into, Key, Header with { ExpireAt = expireAt }, Value, IsElement);
+            Write(into, Key, header, Value, IsElement);
         else
             WriteRemoved(into, Key, IsElement);
     }
