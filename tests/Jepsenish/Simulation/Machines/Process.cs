@@ -64,6 +64,7 @@ internal sealed class Process
                 Members = cluster.AddressBook(machine),
                 ClusterName = cluster.Name,
                 MasterKey = masterKey,
+                AllowUnencrypted = true,
                 Groups = options.Groups,
                 Shards = options.ChangesShards && machine.Starts > 1 ? random.Pick([1, 2, 3]) : options.Shards,
                 ElectionTimeout = TimeSpan.FromMicroseconds(options.ElectionTimeout / SimulatedTime.Microsecond),
