@@ -114,7 +114,8 @@ public sealed class ConfigurationFileTests : IDisposable
     public async Task Config_check_shows_each_value_with_its_source()
     {
         await File.WriteAllTextAsync(_path, "{ \"cluster\": \"n1=a:1,n2=b:2\",\n\"requestTimeoutMs\": \"1m\", \"http\": \"None\" }");
-        var (_, text) = await BuiltProgram.RunAsync($"\"$0\" config check {_path}");
+        // The gate sets this variable, and the command would list it as unused.
+        var (_, text) = await BuiltProgram.RunAsync($"unset RAFTKV_SERVER; \"$0\" config check {_path}");
         foreach (var line in new[] { "id\tmissing\tto be given by --id", "data\tmissing\tto be given by --data", "cluster\tn1=a:1,n2=b:2\tline 1",
             "requestTimeoutMs\t1 min\tline 2", "http\tNone\tline 2", "resp\t127.0.0.1:6379\tdefault", "storeMemoryBytes\t" })
             Assert.Contains($"\n{line}", text, StringComparison.Ordinal);
