@@ -130,7 +130,7 @@ public class ReleasedDataTests
             // The cluster still has the release's feature level, so the released program can open data written by the current one.
             foreach (var node in cluster.Nodes)
                 await cluster.ReplaceProgramAsync(node, released, key);
-            Assert.Equal([], await DifferencesAsync(cluster, questions));
+            Assert.Equal([], await DifferencesAsync(cluster, questions, isReleased: true));
             Assert.Empty(cluster.Findings);
         });
 
@@ -185,7 +185,7 @@ public class ReleasedDataTests
     }
 
     /// <summary>Asks the nodes in turn and returns the differences.</summary>
-    private static async Task<List<string>> DifferencesAsync(RealCluster cluster, string path)
+    private static async Task<List<string>> DifferencesAsync(RealCluster cluster, string path, bool isReleased = false)
     {
         var (tenants, questions) = Question.Read(path);
         Assert.NotEmpty(questions);
@@ -193,7 +193,8 @@ public class ReleasedDataTests
         for (var i = 0; i < questions.Count; i++)
         {
             var node = cluster.Nodes[i % cluster.Nodes.Count];
-            if (await Question.AskAsync(node, tenants, questions[i].Text) is var answer && !questions[i].Accepts(answer))
+            var expected = isReleased ? questions[i] : CorrectedAnswers.Apply(questions[i]);
+            if (await Question.AskAsync(node, tenants, questions[i].Text) is var answer && !expected.Accepts(answer))
                 differences.Add($"{node.Name}: {questions[i].Text}: {answer}; the released program answered {questions[i].Answer}");
         }
 
