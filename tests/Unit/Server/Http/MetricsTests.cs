@@ -13,6 +13,7 @@ using RaftKv.Redis.Connections;
 using RaftKv.Redis.Execution;
 using RaftKv.Server.Http;
 using RaftKv.Server.Listeners;
+using RaftKv.Server.Telemetry;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Unit.Architecture;
 using RaftKv.Tests.Unit.Hosting;

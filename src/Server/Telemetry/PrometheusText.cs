@@ -1,7 +1,7 @@
 using System.Globalization;
 using System.Text;
 
-namespace RaftKv.Server.Http;
+namespace RaftKv.Server.Telemetry;
 
 /// <summary>
 /// Names and labels in the text format of Prometheus. Names follow the rules of OpenTelemetry, so that a dashboard also works with metrics

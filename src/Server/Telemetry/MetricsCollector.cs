@@ -2,7 +2,7 @@ using System.Collections.Concurrent;
 using System.Diagnostics.Metrics;
 using System.Text;
 
-namespace RaftKv.Server.Http;
+namespace RaftKv.Server.Telemetry;
 
 /// <summary>Listens to the instruments of a meter and of the .NET runtime, and reports their values. Thread-safe.</summary>
 internal sealed class MetricsCollector : IDisposable

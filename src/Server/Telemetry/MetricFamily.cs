@@ -4,7 +4,7 @@ using System.Globalization;
 using System.Text;
 using Tag = System.Collections.Generic.KeyValuePair<string, object?>;
 
-namespace RaftKv.Server.Http;
+namespace RaftKv.Server.Telemetry;
 
 /// <summary>
 /// The values of an instrument, one series for each combination of attributes. <see cref="Record"/> takes no lock and allocates nothing for

@@ -1,7 +1,7 @@
 using System.Globalization;
 using System.Text;
 
-namespace RaftKv.Server.Http;
+namespace RaftKv.Server.Telemetry;
 
 /// <summary>A sum, an observed value, or a histogram. Thread-safe; <see cref="IsIdle"/> and <see cref="Write"/> are for one thread.</summary>
 /// <param name="labels">Labels in the text format, without braces.</param>

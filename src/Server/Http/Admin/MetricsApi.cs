@@ -1,4 +1,5 @@
 using RaftKv.Hosting.Metrics;
+using RaftKv.Server.Telemetry;
 
 namespace RaftKv.Server.Http;
 

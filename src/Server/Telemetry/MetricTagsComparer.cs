@@ -1,6 +1,6 @@
 using Tag = System.Collections.Generic.KeyValuePair<string, object?>;
 
-namespace RaftKv.Server.Http;
+namespace RaftKv.Server.Telemetry;
 
 /// <summary>Compares the attributes of measurements. It finds a series by the attributes on the caller's stack, without an allocation.</summary>
 internal sealed class MetricTagsComparer : IEqualityComparer<Tag[]>, IAlternateEqualityComparer<ReadOnlySpan<Tag>, Tag[]>
