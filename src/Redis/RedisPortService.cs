@@ -66,7 +66,8 @@ internal sealed partial class RedisPortService(
     private async Task BeginAsync(CancellationToken cancellationToken)
     {
         var opening = OpenAsync(cancellationToken);
-        if (await Task.WhenAny(opening, Node.Searching) == opening || Node.OpenAsync(loggers, cancellationToken) is not { IsCompleted: false } search)
+        if (await Task.WhenAny(opening, Node.Lifecycle.Searching) == opening
+            || Node.Lifecycle.OpenAsync(loggers, cancellationToken) is not { IsCompleted: false } search)
             await opening;
         else
             _ = StopApplicationOnFailureAsync(search, opening);
@@ -91,7 +92,7 @@ internal sealed partial class RedisPortService(
         using var either = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, _closed.Token);
         // The node's own service comes later if AddRaftKv was called later.
         // The rest runs on the thread pool, so that no connection depends on the caller's synchronization context.
-        await Node.OpenAsync(loggers, cancellationToken).WaitAsync(either.Token).ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+        await Node.Lifecycle.OpenAsync(loggers, cancellationToken).WaitAsync(either.Token).ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
         if (!Node.Port.TryTake(CloseAsync))
             throw new RaftKvStartException($"cannot open the Redis port: node {Node.Name} has stopped, or another host has opened its port");
         try

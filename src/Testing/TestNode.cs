@@ -151,7 +151,7 @@ public sealed class TestNode
 
     internal async Task StartAsync()
     {
-        await Node.OpenAsync(NullLoggerFactory.Instance, default).ConfigureAwait(false);
+        await Node.Lifecycle.OpenAsync(NullLoggerFactory.Instance, default).ConfigureAwait(false);
         _isStarted = true;
     }
 
@@ -225,7 +225,7 @@ public sealed class TestNode
         }
     }
 
-    private RaftKvNode Create() => new(_options, _time) { Starter = loggers => Task.Run(() => Open(loggers)) };
+    private RaftKvNode Create() => new(_options, _time, starter: loggers => Task.Run(() => Open(loggers)));
 
     private OpenNode Open(ILoggerFactory loggers)
     {

@@ -25,7 +25,7 @@ internal sealed class MembershipKeeper(MemberDirectory directory, OpenNode node,
     /// <summary>Numbers of the members that should hold no replica; null until the members were read. Thread-safe.</summary>
     public IReadOnlySet<ulong>? Drained => _drained;
 
-    /// <inheritdoc cref="RaftKvNode.AwaitsStop"/>
+    /// <inheritdoc cref="NodeLifecycle.AwaitsStop"/>
     public bool AwaitsStop => _awaitsStop;
 
     public bool IsDue(KeeperRound round)

@@ -3,7 +3,6 @@ using Microsoft.Extensions.Logging;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Node;
 using RaftKv.Consensus.Raft;
-using RaftKv.Engine.Encryption;
 using RaftKv.Hosting.Backup;
 using RaftKv.Hosting.Cluster;
 using RaftKv.Hosting.Commands;
@@ -31,7 +30,8 @@ internal sealed class RunningNode : IAsyncDisposable
     private static readonly TimeSpan CheckpointTime = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan ArchiveRetryInterval = TimeSpan.FromSeconds(1);
 
-    private readonly RaftKvNode _node;
+    private readonly NodeParts _node;
+    private readonly Task _firstReady;
     private readonly ILoggerFactory _loggers;
     private readonly ILogger _logger;
     private readonly CancellationToken _stopping;
@@ -45,17 +45,24 @@ internal sealed class RunningNode : IAsyncDisposable
     // Null without an archive directory, and until the node is ready.
     private volatile ArchiveKeeper? _archive;
 
-    /// <param name="node">The public face, with the options and the directories.</param>
+    /// <param name="node">The parts that exist before the start.</param>
     /// <param name="open">The open parts. This object closes them.</param>
     /// <param name="loggers">Creates the loggers.</param>
+    /// <param name="isInMemory">True for a node of a test cluster, which has no real disk to scrub.</param>
     /// <param name="firstReady">Completed when the node is ready for the first time.</param>
     /// <param name="stopping">Ends the keepers and the archive. It must have fired before <see cref="DisposeAsync"/>.</param>
-    public RunningNode(RaftKvNode node, OpenNode open, ILoggerFactory loggers, TaskCompletionSource firstReady, CancellationToken stopping)
+    public RunningNode(
+        NodeParts node, OpenNode open, ILoggerFactory loggers, bool isInMemory, TaskCompletionSource firstReady, CancellationToken stopping)
     {
-        (_node, Open, _loggers, _logger, _stopping) = (node, open, loggers, loggers.CreateLogger<RaftKvNode>(), stopping);
-        Master = node.Options.ReadMasterKey();
+        _node = node;
+        Open = open;
+        _loggers = loggers;
+        _logger = NodeLog.Create(loggers);
+        _firstReady = firstReady.Task;
+        _stopping = stopping;
+        node.Backups.ReadMasterKey();
         Failovers = new FailoverDirectory(Runtime, node.Tenants, number => Runtime.Members.PastNameOf(number), node.Options.RequestTimeout);
-        _scrubber = new Scrubber(open, IsInMemory ? 0 : node.Options.ScrubRate, _logger);
+        _scrubber = new Scrubber(open, isInMemory ? 0 : node.Options.ScrubRate, _logger);
         _timer = new RoundTimer(RunKeepers);
         _membership = new MembershipKeeper(node.Members, open, node.Options, _logger);
         _keepers = new KeeperLoop(CreateKeepers(firstReady), CreateLeaderKeepers, Task.Run, LogDefect, stopping);
@@ -70,14 +77,8 @@ internal sealed class RunningNode : IAsyncDisposable
     /// <summary>Number of this node in the cluster.</summary>
     public ulong Number => Open.Directory.Identity.Number;
 
-    /// <summary>Encrypts backups; null if the node's data is not encrypted.</summary>
-    public MasterKey? Master { get; }
-
     /// <summary>Lists the changes of the groups' leaders.</summary>
     public FailoverDirectory Failovers { get; }
-
-    /// <summary>Makes consistent cuts through all groups, for backups.</summary>
-    public IClusterCuts Cuts => new ClusterCuts(new CutNode(Runtime, Number));
 
     /// <summary>Shows and rotates the keys of the data directory.</summary>
     public NodeEncryption Encryption => new(_node.Name, _node.Files, Open.Directory);
@@ -85,14 +86,11 @@ internal sealed class RunningNode : IAsyncDisposable
     /// <inheritdoc cref="RaftKvNode.IsReady"/>
     public bool IsReady => !_stopping.IsCancellationRequested && Runtime.Readiness.IsReady;
 
-    /// <inheritdoc cref="RaftKvNode.RecoversByRestart"/>
+    /// <inheritdoc cref="NodeLifecycle.RecoversByRestart"/>
     public bool RecoversByRestart => Runtime.HasDamagedStore && Open.Directory.FindGroupWithoutOtherReplica() is null;
 
-    /// <inheritdoc cref="RaftKvNode.AwaitsStop"/>
+    /// <inheritdoc cref="NodeLifecycle.AwaitsStop"/>
     public bool AwaitsStop => _membership.AwaitsStop;
-
-    /// <summary>True for a node of a test cluster, which has neither a real disk nor real addresses.</summary>
-    private bool IsInMemory => _node.Starter is not null;
 
     /// <summary>Starts the keepers, the scrubber and the archive, and answers nodes that ask to join.</summary>
     public void Start()
@@ -104,16 +102,8 @@ internal sealed class RunningNode : IAsyncDisposable
         ObserveMetrics();
         _scrubber.Start();
         _timer.Start();
-        _ = ClosePortOnFailureAsync();
         if (_node.Options is { ArchiveDirectory: { } directory } options)
             _archiving = RunArchiveAsync(new(directory, options.ArchiveInterval, options.ArchiveKeep) { MaxBytesPerSecond = options.ArchiveRate });
-    }
-
-    /// <inheritdoc cref="RaftKvNode.OpenBackupsAsync"/>
-    public async Task<ClusterBackup> OpenBackupsAsync(CancellationToken cancellationToken)
-    {
-        var cluster = await _node.Tenants.FindBackupClusterAsync(cancellationToken).ConfigureAwait(false);
-        return new ClusterBackup(Cuts, cluster, Master, TimeProvider.System);
     }
 
     /// <summary>Returns the cluster as this node sees it.</summary>
@@ -214,13 +204,6 @@ internal sealed class RunningNode : IAsyncDisposable
                 : "no checkpoint was taken, so the next start replays the log");
     }
 
-    /// <summary>Sends the Redis clients to other nodes. The application of a removed node runs on, and would keep them.</summary>
-    private async Task ClosePortOnFailureAsync()
-    {
-        await _node.Failure.ConfigureAwait(false);
-        await _node.Port.CloseAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-    }
-
     /// <summary>Creates the keepers that run on every node.</summary>
     private IKeeper[] CreateKeepers(TaskCompletionSource firstReady)
     {
@@ -274,12 +257,12 @@ internal sealed class RunningNode : IAsyncDisposable
     private async Task RunArchiveAsync(ArchiveOptions options)
     {
         // A new cluster has no catalogue before, and is empty until its initial restore.
-        await Task.WhenAll(_node.FirstReady, _node.Tenants.Restored).WaitAsync(_stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await Task.WhenAll(_firstReady, _node.Tenants.Restored).WaitAsync(_stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         while (_archive is null && !_stopping.IsCancellationRequested)
         {
             try
             {
-                var backups = await OpenBackupsAsync(_stopping).ConfigureAwait(false);
+                var backups = await _node.Backups.OpenAsync(_stopping).ConfigureAwait(false);
                 _archive = new ArchiveKeeper(options, _node.Files, _node.Name, backups, _loggers.CreateLogger<ArchiveKeeper>());
             }
             catch (Exception e) when (e is RaftKvException or OperationCanceledException)

@@ -11,6 +11,9 @@ internal static partial class NodeLog
     /// <summary>Memory of a busy node outside its stores: log caches, the change history, and requests of clients.</summary>
     private const long BesideStores = 256L << 20;
 
+    /// <summary>Returns the logger of the node. Operators filter by its category, so the name never changes.</summary>
+    public static ILogger Create(ILoggerFactory loggers) => loggers.CreateLogger("RaftKv.Hosting.RaftKvNode");
+
     /// <summary>Logs the version and the settings, before the start changes any file.</summary>
     public static void Starting(ILogger logger, RaftKvOptions o) => Starting(
         logger,

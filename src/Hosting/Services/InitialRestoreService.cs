@@ -19,7 +19,7 @@ internal sealed class InitialRestoreService(RaftKvNode node, ILoggerFactory? log
     public Task StartingAsync(CancellationToken cancellationToken) => StartAsync(cancellationToken);
 
     public Task StartAsync(CancellationToken cancellationToken) =>
-        node.Options.RestoreFrom is null ? Task.CompletedTask : node.OpenAsync(loggers ?? NullLoggerFactory.Instance, cancellationToken);
+        node.Options.RestoreFrom is null ? Task.CompletedTask : node.Lifecycle.OpenAsync(loggers ?? NullLoggerFactory.Instance, cancellationToken);
 
     public Task StartedAsync(CancellationToken cancellationToken) => Task.CompletedTask;
 

@@ -26,7 +26,7 @@ internal sealed partial class RaftKvHostedService(
     public Task StartedAsync(CancellationToken cancellationToken) => Task.CompletedTask;
 
     /// <summary>Transfers the leaderships while the application still serves requests, which go to the new leaders.</summary>
-    public Task StoppingAsync(CancellationToken cancellationToken) => node.DrainAsync(cancellationToken);
+    public Task StoppingAsync(CancellationToken cancellationToken) => node.Lifecycle.DrainAsync(cancellationToken);
 
     /// <inheritdoc cref="StartAsync"/>
     public Task StopAsync(CancellationToken cancellationToken) => _knowsLifecycle ? Task.CompletedTask : node.StopAsync(cancellationToken);
@@ -35,8 +35,8 @@ internal sealed partial class RaftKvHostedService(
 
     private async Task BeginAsync(CancellationToken cancellationToken)
     {
-        var opening = node.OpenAsync(loggers, cancellationToken);
-        await await Task.WhenAny(opening, node.Searching);
+        var opening = node.Lifecycle.OpenAsync(loggers, cancellationToken);
+        await await Task.WhenAny(opening, node.Lifecycle.Searching);
         _ = StopApplicationOnFailureAsync(opening);
     }
 
@@ -46,7 +46,7 @@ internal sealed partial class RaftKvHostedService(
         if (opening.IsCanceled)
             return;
         var reason = opening.Exception?.InnerException?.Message ?? await node.Failure;
-        if (node.AwaitsStop)
+        if (node.Lifecycle.AwaitsStop)
             return;
         LogNodeFailed(reason);
         FailureExit.Set();

@@ -75,7 +75,7 @@ public sealed class DamagedStoreTests
         }
 
         Assert.Contains("is damaged", await node.Failure.WaitAsync(Patience), StringComparison.Ordinal);
-        Assert.True(node.RecoversByRestart);
+        Assert.True(node.Lifecycle.RecoversByRestart);
         await cluster.StopAsync(0);
         node = await cluster.StartAsync(0);
         await node.FirstReady.WaitAsync(Patience);

@@ -77,7 +77,7 @@ public sealed class EmbeddingTests : IDisposable
         await using var node = await RaftKvNode.StartAsync(options);
         await node.DefaultTenant.PutAsync("k", "v");
         using var end = new CancellationTokenSource();
-        var leaving = node.DrainAsync(end.Token);
+        var leaving = node.Lifecycle.DrainAsync(end.Token);
         await node.TransferLeadershipsAsync();
         Assert.Equal((false, "this node is stopping"), (node.IsReady, node.DescribeReadiness().Reason));
         await node.DefaultTenant.PutAsync("k", "w");
@@ -218,8 +218,8 @@ public sealed class EmbeddingTests : IDisposable
     {
         var files = new InterposedFileSystem(new PhysicalFileSystem());
         var options = Options();
-        await using var node = new RaftKvNode(options) { Files = files };
-        await node.OpenAsync(NullLoggerFactory.Instance, default);
+        await using var node = new RaftKvNode(options, files: files);
+        await node.Lifecycle.OpenAsync(NullLoggerFactory.Instance, default);
         await node.DefaultTenant.PutAsync("k", "before");
         var write = new AwaitedOperation(OperationKind.Write, node);
         PutCommand.Encode(write.Command, "k"u8, "under way"u8);
@@ -260,7 +260,7 @@ public sealed class EmbeddingTests : IDisposable
         Assert.Contains(
             "before the node had started", (await Assert.ThrowsAsync<UnavailableException>(() => tooShort)).Message, StringComparison.Ordinal);
         Assert.DoesNotContain(counts, c => c.IsCompleted);
-        await node.OpenAsync(NullLoggerFactory.Instance, default);
+        await node.Lifecycle.OpenAsync(NullLoggerFactory.Instance, default);
         Assert.Equal(Enumerable.Range(1, 20).Select(n => (long)n), await Task.WhenAll(counts));
     }
 
@@ -291,7 +291,7 @@ public sealed class EmbeddingTests : IDisposable
             var node = provider.GetRequiredService<RaftKvNode>();
             Assert.Same(node.DefaultTenant, provider.GetRequiredService<Tenant>());
             if (started)
-                await node.OpenAsync(NullLoggerFactory.Instance, default);
+                await node.Lifecycle.OpenAsync(NullLoggerFactory.Instance, default);
             if (round == 0)
                 provider.Dispose();
             else
@@ -311,7 +311,7 @@ public sealed class EmbeddingTests : IDisposable
         {
             var node = new RaftKvNode(Options());
             var early = node.DefaultTenant.PutAsync("k", "v").AsTask();
-            var start = round == 0 ? Task.CompletedTask : node.OpenAsync(NullLoggerFactory.Instance, default);
+            var start = round == 0 ? Task.CompletedTask : node.Lifecycle.OpenAsync(NullLoggerFactory.Instance, default);
             await Task.WhenAll(Enumerable.Range(0, 3).Select(i => Task.Run(async () =>
             {
                 if (i == 0)
@@ -321,7 +321,7 @@ public sealed class EmbeddingTests : IDisposable
             })));
             Assert.True(start.IsCompleted);
             if (round == 0)
-                await Assert.ThrowsAnyAsync<OperationCanceledException>(() => node.OpenAsync(NullLoggerFactory.Instance, default));
+                await Assert.ThrowsAnyAsync<OperationCanceledException>(() => node.Lifecycle.OpenAsync(NullLoggerFactory.Instance, default));
             try
             {
                 await early;

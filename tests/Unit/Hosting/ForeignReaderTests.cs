@@ -52,8 +52,8 @@ public sealed class ForeignReaderTests : IDisposable
     private async Task<RaftKvNode> StartAsync()
     {
         var options = new RaftKvOptions { DataDirectory = _directory, Shards = 1, LogSegmentBytes = 1 << 20, RequestTimeout = Patience };
-        var node = new RaftKvNode(options) { Files = _files };
-        await node.OpenAsync(NullLoggerFactory.Instance, default);
+        var node = new RaftKvNode(options, files: _files);
+        await node.Lifecycle.OpenAsync(NullLoggerFactory.Instance, default);
         await node.DefaultTenant.PutAsync("started", "yes");
         return node;
     }

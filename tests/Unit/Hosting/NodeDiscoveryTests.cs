@@ -48,7 +48,7 @@ public sealed class NodeDiscoveryTests : IDisposable
             await NodeWaits.UntilAsync(() => nodes[1].Runtime.IsConnected(nodes[3].Running.Number));
             await RemoveAsync(nodes[1], "n3").WaitAsync(Patience);
             Assert.Contains("was removed", await nodes[3].Failure.WaitAsync(Patience), StringComparison.Ordinal);
-            Assert.True(nodes[3].AwaitsStop);
+            Assert.True(nodes[3].Lifecycle.AwaitsStop);
             Assert.Equal(HealthStatus.Degraded, (await HealthCheckTests.CheckAsync(nodes[3])).Status);
             await nodes[3].StopAsync();
             nodes[3] = await RaftKvNode.StartAsync(Options(3)).WaitAsync(Patience);
@@ -213,7 +213,7 @@ public sealed class NodeDiscoveryTests : IDisposable
 
         await using var node = await StartAloneAsync(WithSecret(0));
         await using var other = new RaftKvNode(WithSecret(1));
-        _ = other.OpenAsync(NullLoggerFactory.Instance, CancellationToken.None);
+        _ = other.Lifecycle.OpenAsync(NullLoggerFactory.Instance, CancellationToken.None);
         Assert.True(SpinWait.SpinUntil(
             () => other.DescribeReadiness().Reason!.Contains("another cluster secret", StringComparison.Ordinal), Patience));
     }

@@ -96,7 +96,7 @@ public sealed class SearchingApplicationTests : IDisposable
         using var host = Build(redis: AnyPort);
         var opening = PortOf(host).OpenAsync();
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => PortOf(host).OpenAsync(new(canceled: true)).WaitAsync(Patience));
-        await host.Services.GetRequiredService<RaftKvNode>().Searching.WaitAsync(Patience);
+        await host.Services.GetRequiredService<RaftKvNode>().Lifecycle.Searching.WaitAsync(Patience);
         Assert.False(opening.IsCompleted);
         await ((IAsyncDisposable)host).DisposeAsync().AsTask().WaitAsync(Patience);
         Assert.True(opening.IsCanceled);

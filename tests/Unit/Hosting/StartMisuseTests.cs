@@ -102,10 +102,10 @@ public sealed class StartMisuseTests : IDisposable
                     throw new IOException("Input/output error (injected).");
             },
         };
-        await using var failed = new RaftKvNode(options) { Files = files };
+        await using var failed = new RaftKvNode(options, files: files);
         Assert.Contains(
             "(injected)",
-            (await Assert.ThrowsAsync<RaftKvStartException>(() => failed.OpenAsync(NullLoggerFactory.Instance, default))).Message,
+            (await Assert.ThrowsAsync<RaftKvStartException>(() => failed.Lifecycle.OpenAsync(NullLoggerFactory.Instance, default))).Message,
             StringComparison.Ordinal);
         await using var node = await RaftKvNode.StartAsync(options);
         await node.DefaultTenant.PutAsync("k", "v");
@@ -126,8 +126,8 @@ public sealed class StartMisuseTests : IDisposable
                     cancelled.Cancel();
             },
         };
-        await using (var stopped = new RaftKvNode(options) { Files = files })
-            await Assert.ThrowsAnyAsync<OperationCanceledException>(() => stopped.OpenAsync(NullLoggerFactory.Instance, cancelled.Token));
+        await using (var stopped = new RaftKvNode(options, files: files))
+            await Assert.ThrowsAnyAsync<OperationCanceledException>(() => stopped.Lifecycle.OpenAsync(NullLoggerFactory.Instance, cancelled.Token));
         Assert.Equal(["store-0"], Directory.GetDirectories(options.DataDirectory, "store-*").Select(Path.GetFileName));
         await using var node = await RaftKvNode.StartAsync(options);
         await node.DefaultTenant.PutAsync("k", "v");
@@ -155,8 +155,8 @@ public sealed class StartMisuseTests : IDisposable
     public async Task A_defect_in_a_periodic_check_costs_only_this_check()
     {
         var files = new InterposedFileSystem(new PhysicalFileSystem());
-        await using var node = new RaftKvNode(Options()) { Files = files };
-        await node.OpenAsync(NullLoggerFactory.Instance, CancellationToken.None);
+        await using var node = new RaftKvNode(Options(), files: files);
+        await node.Lifecycle.OpenAsync(NullLoggerFactory.Instance, CancellationToken.None);
         var nextCheck = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         var checks = 0;
         files.BeforeFileExists = path =>

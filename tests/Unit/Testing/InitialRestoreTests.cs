@@ -147,7 +147,7 @@ public sealed class InitialRestoreTests : IAsyncLifetime
         (options.RestoreFrom, options.RequestTimeout) = (Backups, TimeSpan.FromSeconds(30));
         await using var node = new RaftKvNode(options);
         var written = node.Tenants.Open("default").PutAsync("new", "1").AsTask();
-        await Task.WhenAll(node.OpenAsync(NullLoggerFactory.Instance, default), written);
+        await Task.WhenAll(node.Lifecycle.OpenAsync(NullLoggerFactory.Instance, default), written);
         Assert.Equal("late", await ReadAsync(node));
         Assert.Equal("1", (await node.DefaultTenant.GetAsync("new"))?.Text);
     }

@@ -25,7 +25,7 @@ public sealed class RestoreFromPathTests : IDisposable
         await using var lost = await TestCluster.StartAsync(1, o => o.MasterKey = key);
         var archive = new ArchiveKeeper(
             new(_home, TimeSpan.FromMinutes(1), TimeSpan.FromDays(1)), new PhysicalFileSystem(), "n1",
-            await lost.Nodes[0].Node.OpenBackupsAsync(default), NullLogger.Instance);
+            await lost.Nodes[0].Node.Parts.Backups.OpenAsync(default), NullLogger.Instance);
         for (var i = 0; i < 3; i++)
         {
             await lost.Tenant.PutAsync("k", $"{i}");

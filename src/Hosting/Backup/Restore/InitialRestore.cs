@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using Microsoft.Extensions.Logging;
+using RaftKv.Engine.Io;
 using RaftKv.Hosting.Backup;
 using RaftKv.Hosting.Settings;
 using RaftKv.Hosting.Tenants;
@@ -11,7 +12,8 @@ namespace RaftKv.Hosting;
 /// one restore of a tenant at a time, and removes that of a dead node, so the nodes need no election.
 /// Invariant: a cluster is restored at most once, and never after it was seen with data (<c>InitialRestoreTests</c>).
 /// </summary>
-internal sealed partial class InitialRestore(RaftKvNode node, string path, ILogger logger) : IProgress<RestoreProgress>
+internal sealed partial class InitialRestore(
+    TenantDirectory tenants, NodeBackups backups, RaftKvOptions node, IFileSystem files, string path, ILogger logger) : IProgress<RestoreProgress>
 {
     /// <summary>Maximum number of attempts that the cluster refuses or ends, for example because another node was first.</summary>
     private const int MaxAttempts = 5;
@@ -30,7 +32,7 @@ internal sealed partial class InitialRestore(RaftKvNode node, string path, ILogg
 
     /// <summary>Returns when the cluster has been restored by any node, or has other data.</summary>
     /// <exception cref="RaftKvStartException">The cluster is new and cannot be restored, or the node has failed.</exception>
-    public async Task RunAsync(CancellationToken cancellationToken)
+    public async Task RunAsync(Task<string> nodeFailure, CancellationToken cancellationToken)
     {
         while (true)
         {
@@ -39,8 +41,8 @@ internal sealed partial class InitialRestore(RaftKvNode node, string path, ILogg
                 LogSkipped(logger, path);
             if (state is InitialRestoreState.Done or InitialRestoreState.Skipped)
                 return;
-            if (node.Failure.IsCompleted)
-                throw new RaftKvStartException(await node.Failure.ConfigureAwait(false));
+            if (nodeFailure.IsCompleted)
+                throw new RaftKvStartException(await nodeFailure.ConfigureAwait(false));
             if (state == InitialRestoreState.Running)
                 LogSometimes("another node restores the cluster, or an interrupted restore is being removed");
             else if (_failure is not null)
@@ -60,9 +62,9 @@ internal sealed partial class InitialRestore(RaftKvNode node, string path, ILogg
         try
         {
             // Both outcomes are final, so a later start needs no other node to learn them.
-            var known = await node.Tenants.ReadInitialRestoreAsync(ReadConsistency.Stale, cancellationToken).ConfigureAwait(false);
+            var known = await tenants.ReadInitialRestoreAsync(ReadConsistency.Stale, cancellationToken).ConfigureAwait(false);
             return known is InitialRestoreState.Done or InitialRestoreState.Skipped
-                ? known : await node.Tenants.DecideInitialRestoreAsync(cancellationToken).ConfigureAwait(false);
+                ? known : await tenants.DecideInitialRestoreAsync(cancellationToken).ConfigureAwait(false);
         }
         catch (RaftKvException e)
         {
@@ -77,9 +79,9 @@ internal sealed partial class InitialRestore(RaftKvNode node, string path, ILogg
         {
             using var backup = await ChooseAsync(cancellationToken).ConfigureAwait(false);
             foreach (var tenant in backup.Tenants)
-                await node.Tenants.DropBeforeInitialRestoreAsync(tenant, cancellationToken).ConfigureAwait(false);
+                await tenants.DropBeforeInitialRestoreAsync(tenant, cancellationToken).ConfigureAwait(false);
             var options = new RestoreOptions { IsInitial = true, Progress = this };
-            var report = await backup.RestoreAsync([], stream => node.RestoreAsync(stream, options, cancellationToken)).ConfigureAwait(false);
+            var report = await backup.RestoreAsync([], stream => backups.RestoreAsync(stream, options, cancellationToken)).ConfigureAwait(false);
             var (time, notices) = (TimeText.Of(report.Time), string.Concat(report.Notices.Select(notice => $" {notice}")));
             LogRestored(logger, path, time, notices);
         }
@@ -98,12 +100,12 @@ internal sealed partial class InitialRestore(RaftKvNode node, string path, ILogg
 
     private async Task<ChosenBackup> ChooseAsync(CancellationToken cancellationToken)
     {
-        var directory = await BackupDirectory.OpenAsync(node.Files, path, cancellationToken).ConfigureAwait(false);
+        var directory = await BackupDirectory.OpenAsync(files, path, cancellationToken).ConfigureAwait(false);
         // A node without the option can have archived the new, empty cluster in the same directory.
-        var own = await node.OpenBackupsAsync(cancellationToken).ConfigureAwait(false);
+        var own = await backups.OpenAsync(cancellationToken).ConfigureAwait(false);
         var choice = new BackupChoice(
             directory.With([.. directory.Backups.Where(b => b.Header?.Cluster != own.Cluster)]),
-            new RestoreOptions { At = node.Options.RestoreAt, FromCluster = node.Options.RestoreFromCluster },
+            new RestoreOptions { At = node.RestoreAt, FromCluster = node.RestoreFromCluster },
             nameof(RaftKvOptions.RestoreAt),
             nameof(RaftKvOptions.RestoreFromCluster));
         return await choice.OpenAsync(own.Master, cancellationToken).ConfigureAwait(false);

@@ -65,7 +65,7 @@ internal static class ClusterJoin
             throw Failed("the answer has no list of members");
         var members = answer.Members.ToMembership();
         NodeLog.Joined(
-            loggers.CreateLogger<RaftKvNode>(),
+            NodeLog.Create(loggers),
             member,
             members.Find(self.Name)!.Number,
             string.Join(", ", members.Members.Select(m => m.Name)));

@@ -40,7 +40,7 @@ internal sealed class NodeDiscovery : ITransportHandler
     public NodeDiscovery(RaftKvOptions options, ILoggerFactory loggers, Action<string> onState, Func<string, string?>? variables = null)
     {
         (_options, _addresses, _loggers, _logger, _onState) =
-            (options, JoinAddresses.Parse(options.Join!), loggers, loggers.CreateLogger<RaftKvNode>(), onState);
+            (options, JoinAddresses.Parse(options.Join!), loggers, NodeLog.Create(loggers), onState);
         var (name, address) = options.Members.Single(m => m.Name == options.NodeName);
         // Kubernetes sets the variable in every container. Elsewhere, a number in a name is no ordinal, and can begin anywhere.
         var isPod = (variables ?? Environment.GetEnvironmentVariable)("KUBERNETES_SERVICE_HOST") is { Length: > 0 };

@@ -66,7 +66,7 @@ internal static class NodeStarter
         CancellationToken cancellationToken)
     {
         var files = new RetryingFileSystem(disk);
-        options.Notes.Log(loggers.CreateLogger<RaftKvNode>(), hasMasterKey: (options.KeyFile ?? options.MasterKey) is not null);
+        options.Notes.Log(NodeLog.Create(loggers), hasMasterKey: (options.KeyFile ?? options.MasterKey) is not null);
         // An existing node may continue, as it could in earlier versions. The log has a warning of low memory then.
         if ((MemoryBudget.Refuse(MemoryBudget.Available) ?? RefuseWithoutValue(options)) is { } problem
             && DataDirectory.Identify(files, options.DataDirectory) is null)
@@ -75,7 +75,7 @@ internal static class NodeStarter
         var listen = isAlone
             ? new IPEndPoint(IPAddress.Loopback, 0)
             : await ResolveAsync(self, options.ListenAddress, cancellationToken);
-        var security = isAlone ? null : OpenSecurity(options, listen, files, loggers.CreateLogger<RaftKvNode>());
+        var security = isAlone ? null : OpenSecurity(options, listen, files, NodeLog.Create(loggers));
         var bound = !isAlone && (listen.Port == 0 || canMove) ? ListenAtFreePort(self, listen, canMove) : null;
         if (bound is not null)
         {
@@ -186,7 +186,7 @@ internal static class NodeStarter
             if (!environment.IsAlone)
                 RecoveryMark.Check(files, directory);
             if (!directory.IsNew)
-                ChangeShards(options.Shards, environment, directory, loggers.CreateLogger<RaftKvNode>());
+                ChangeShards(options.Shards, environment, directory, NodeLog.Create(loggers));
             directory.DeleteUnusedStores();
             var logOptions = LogOptions(options, environment, directory);
             // Existing stores open while the log is read. New stores wait for the log: a directory with a store but
@@ -211,7 +211,7 @@ internal static class NodeStarter
                 }
                 catch (StoreDamagedException damage)
                 {
-                    var replacement = DamagedStores.Replace(environment, directory, i, damage, loggers.CreateLogger<RaftKvNode>());
+                    var replacement = DamagedStores.Replace(environment, directory, i, damage, NodeLog.Create(loggers));
                     opened.Push(new OpeningStore(replacement));
                     stores.Add(replacement.GetAwaiter().GetResult());
                 }
@@ -235,7 +235,7 @@ internal static class NodeStarter
             var runtime = new NodeRuntime(
                 environment.Adjust(Configuration(options, directory, environment.RandomNumber()) with
                 {
-                    CustomCommands = options.Commands.ToCode(loggers.CreateLogger<RaftKvNode>()),
+                    CustomCommands = options.Commands.ToCode(NodeLog.Create(loggers)),
                 }),
                 directory.Members,
                 directory.Groups,
@@ -252,9 +252,9 @@ internal static class NodeStarter
             // Nothing can refuse the start any more: the port is bound, and the log and the stores are open.
             own.FinalizeAlone();
             if (log.Recovery.LeftOutDamage is { } leftOut)
-                NodeLog.LogDamageLeftOut(loggers.CreateLogger<RaftKvNode>(), leftOut);
+                NodeLog.LogDamageLeftOut(NodeLog.Create(loggers), leftOut);
             if (log.Recovery.RepairedDamage is { } repaired)
-                NodeLog.DamageRestored(loggers.CreateLogger<RaftKvNode>(), repaired);
+                NodeLog.DamageRestored(NodeLog.Create(loggers), repaired);
             return new OpenNode(runtime, directory, own, starts) { Peers = registry, Files = files as RepairingFileSystem };
         }
         catch

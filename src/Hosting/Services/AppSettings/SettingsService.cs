@@ -58,8 +58,8 @@ internal sealed class SettingsService : IHostedService, IDisposable
         List<SettingsSource> sources, RaftKvNode node, FirstReadTimes times, ILoggerFactory loggers, CancellationToken stopping)
     {
         // If the node cannot start, its own hosted service throws the reason. The watchers log it, because a validator can fail first.
-        var opening = node.OpenAsync(loggers, stopping);
-        await Task.WhenAny(opening, node.Searching).ConfigureAwait(false);
+        var opening = node.Lifecycle.OpenAsync(loggers, stopping);
+        await Task.WhenAny(opening, node.Lifecycle.Searching).ConfigureAwait(false);
         await opening.WaitAsync(times.Search, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         _stop = CancellationTokenSource.CreateLinkedTokenSource(node.Tenants.Stopping);
         var stop = _stop.Token;

@@ -90,10 +90,10 @@ internal sealed partial class HostRun(ClientEndpoints endpoints, IReadOnlyList<R
             // Before clients are disconnected, so that they notice nothing. Nodes that stop together have no other node
             // to transfer to.
             if (failed is null && started.Count == 1)
-                await started[0].DrainAsync();
+                await started[0].Lifecycle.DrainAsync();
             using var drain = new CancellationTokenSource(failed is null ? RespListeners.DrainTime : RespListeners.FailedDrainTime);
             await app.StopAsync(drain.Token);
-            if (failed is not null && started[0].AwaitsStop)
+            if (failed is not null && started[0].Lifecycle.AwaitsStop)
             {
                 await using var probes = ProbeHost.Build(
                     context => HttpApi.AnswerAsRemoved(context, started[0].DescribeReadiness()), bound, certificate);
@@ -102,7 +102,7 @@ internal sealed partial class HostRun(ClientEndpoints endpoints, IReadOnlyList<R
             }
 
             return failed is null ? ExitCode.Ok
-                : started.Exists(n => n.RecoversByRestart) && Stopwatch.GetElapsedTime(began) > MinRunTime ? null
+                : started.Exists(n => n.Lifecycle.RecoversByRestart) && Stopwatch.GetElapsedTime(began) > MinRunTime ? null
                 : throw new CommandLineException(ExitCode.Failed, failed);
         }
         catch (OperationCanceledException) when (signals.Token.IsCancellationRequested)
@@ -205,7 +205,7 @@ internal sealed partial class HostRun(ClientEndpoints endpoints, IReadOnlyList<R
             Failovers = node.Failovers,
             Restore = node.RestoreAsync,
             Encryption = node.Encryption,
-            Backups = node.OpenBackupsAsync,
+            Backups = node.Parts.Backups.OpenAsync,
             Web = settings.ToWebSettings(options.Members),
             Load = load.Read,
         };

@@ -133,7 +133,7 @@ public sealed class RoleTests
             Failovers = node.Failovers,
             Restore = node.RestoreAsync,
             Encryption = node.Encryption,
-            Backups = node.OpenBackupsAsync,
+            Backups = node.Parts.Backups.OpenAsync,
         };
         await using var app = ServerHost.Build(server, view, null, new IPEndPoint(IPAddress.Loopback, 0));
         var endpoints = ((IEndpointRouteBuilder)app).DataSources.SelectMany(d => d.Endpoints).OfType<RouteEndpoint>().ToList();

@@ -45,7 +45,7 @@ public sealed class OpenApiDocumentTests : IAsyncLifetime
             Failovers = node.Failovers,
             Restore = node.RestoreAsync,
             Encryption = node.Encryption,
-            Backups = node.OpenBackupsAsync,
+            Backups = node.Parts.Backups.OpenAsync,
         };
         _app = ServerHost.Build(server, view, null, new IPEndPoint(IPAddress.Loopback, 0));
         await _app.StartAsync();

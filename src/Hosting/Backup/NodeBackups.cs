@@ -1,0 +1,119 @@
+using RaftKv.Consensus.Groups;
+using RaftKv.Engine.Encryption;
+using RaftKv.Engine.Io;
+using RaftKv.Hosting.Audit;
+using RaftKv.Hosting.Node;
+using RaftKv.Hosting.Requests;
+using RaftKv.Hosting.Tenants;
+
+namespace RaftKv.Hosting.Backup;
+
+/// <summary>Runs the backups and restores that callers ask a node for, and records them in the audit trail. Thread-safe.</summary>
+internal sealed class NodeBackups(
+    NodeLink link, Func<IOperationExecutor> executor, TenantDirectory tenants, AuditTrail audit, RaftKvOptions node, IFileSystem files,
+    CancellationToken stopping)
+{
+    // Null before the start, and if the node's data is not encrypted.
+    private volatile MasterKey? _master;
+
+    /// <summary>Makes consistent cuts through all groups.</summary>
+    /// <exception cref="UnavailableException">The node has not started.</exception>
+    public IClusterCuts Cuts => new ClusterCuts(new CutNode(link.Node.Runtime, link.Node.Directory.Identity.Number));
+
+    /// <summary>Reads the key that encrypts backups. Call it when the node starts.</summary>
+    public void ReadMasterKey() => _master = node.ReadMasterKey();
+
+    /// <summary>Returns an object that makes backups of the cluster.</summary>
+    /// <exception cref="UnavailableException">The node has not started, or has stopped, or the meta group has no leader.</exception>
+    public async Task<ClusterBackup> OpenAsync(CancellationToken cancellationToken)
+    {
+        ThrowIfDisposed();
+        if (stopping.IsCancellationRequested || link.FindNode() is null)
+            throw new UnavailableException(stopping.IsCancellationRequested ? "This node has stopped." : "This node has not started yet.");
+        var cluster = await tenants.FindBackupClusterAsync(cancellationToken).ConfigureAwait(false);
+        return new ClusterBackup(Cuts, cluster, _master, TimeProvider.System);
+    }
+
+    /// <inheritdoc cref="RaftKvNode.RestoreAsync(Stream, RestoreOptions, CancellationToken)"/>
+    public Task<RestoreReport> RestoreAsync(Stream backup, RestoreOptions? options, CancellationToken cancellationToken)
+    {
+        ArgumentNullException.ThrowIfNull(backup);
+        options ??= new();
+        if (options.At is not null || options.FromCluster is not null)
+            throw new ArgumentException("At and FromCluster choose a backup of a directory; a stream has a single one.", nameof(options));
+        return RunRestoreAsync(options, (restore, token) => restore.RunAsync(backup, options, token), cancellationToken);
+    }
+
+    /// <inheritdoc cref="RaftKvNode.RestoreAsync(string, RestoreOptions, CancellationToken)"/>
+    public Task<RestoreReport> RestoreAsync(string path, RestoreOptions? options, CancellationToken cancellationToken)
+    {
+        ArgumentException.ThrowIfNullOrWhiteSpace(path);
+        options ??= new();
+        return RunRestoreAsync(options, async (restore, token) =>
+        {
+            try
+            {
+                var directory = await BackupDirectory.OpenAsync(files, path, token).ConfigureAwait(false);
+                using var backup = await new BackupChoice(directory, options, "RestoreOptions.At", "RestoreOptions.FromCluster")
+                    .OpenAsync(restore.Master, token).ConfigureAwait(false);
+                return await backup.RestoreAsync(options.Tenants, stream => restore.RunAsync(stream, options, token)).ConfigureAwait(false);
+            }
+            catch (Exception e) when (ChosenBackup.IsUnreadable(e))
+            {
+                throw new RestoreException($"Nothing was restored: {e.Message.TrimEnd('.')}.");
+            }
+        }, cancellationToken);
+    }
+
+    /// <inheritdoc cref="RaftKvNode.BackupAsync(Stream, BackupOptions, CancellationToken)"/>
+    public async Task<BackupResult> BackupAsync(Stream destination, BackupOptions? options, CancellationToken cancellationToken)
+    {
+        ArgumentNullException.ThrowIfNull(destination);
+        options ??= new();
+        var backups = await OpenAsync(cancellationToken).ConfigureAwait(false);
+        return await AuditTrail.RecordAsync(audit, "createBackup", NamesOf(options.Tenants),
+            () => backups.WriteAsync(destination, options, null, stopping, cancellationToken)).ConfigureAwait(false);
+    }
+
+    /// <inheritdoc cref="RaftKvNode.BackupAsync(string, BackupOptions, CancellationToken)"/>
+    public async Task<BackupResult> BackupAsync(string directory, BackupOptions? options, CancellationToken cancellationToken)
+    {
+        ArgumentException.ThrowIfNullOrWhiteSpace(directory);
+        options ??= new();
+        var backups = await OpenAsync(cancellationToken).ConfigureAwait(false);
+        BackupFile.CreateDirectory(files, directory);
+        var (header, result) = (default(BackupHeader), default(BackupResult));
+        var (path, _) = await AuditTrail.RecordAsync(audit, "createBackup", NamesOf(options.Tenants), () => BackupFile.CreateAsync(
+            files, directory, Guid.NewGuid().ToString("N"), minFreeBytes: 0, async stream =>
+            {
+                result = await backups.WriteAsync(stream, options, h => header = h, stopping, cancellationToken).ConfigureAwait(false);
+                return header!;
+            })).ConfigureAwait(false);
+        return result!.With(path);
+    }
+
+    private Task<RestoreReport> RunRestoreAsync(
+        RestoreOptions options, Func<ClusterRestore, CancellationToken, Task<RestoreReport>> run, CancellationToken cancellationToken) =>
+        AuditTrail.RecordAsync(audit, "restore", NamesOf(options.Tenants) + (options.Replace ? " (replace)" : ""), async () =>
+        {
+            ThrowIfDisposed();
+            using var either = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, stopping);
+            try
+            {
+                var restore = new ClusterRestore(executor(), tenants, node.RequestTimeout) { Master = options.ReadMasterKey() ?? _master };
+                return await run(restore, either.Token).ConfigureAwait(false);
+            }
+            catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
+            {
+                throw new UnavailableException("This node stops. The cluster removes what it has restored.");
+            }
+        });
+
+    private static string NamesOf(IReadOnlyCollection<string> tenants) => tenants.Count == 0 ? "all tenants" : string.Join(", ", tenants);
+
+    private void ThrowIfDisposed()
+    {
+        if (executor().IsDisposed)
+            throw TenantChecks.NodeDisposed();
+    }
+}

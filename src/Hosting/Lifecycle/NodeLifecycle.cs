@@ -1,0 +1,245 @@
+using System.Diagnostics;
+using Microsoft.Extensions.Logging;
+using RaftKv.Consensus.Groups.Node;
+using RaftKv.Engine.Encryption;
+using RaftKv.Engine.Io;
+using RaftKv.Engine.Store;
+using RaftKv.Hosting.Cluster;
+using RaftKv.Hosting.Node;
+
+namespace RaftKv.Hosting;
+
+/// <summary>Starts and stops a node, each at most once, and describes it in every phase. Thread-safe.</summary>
+internal sealed class NodeLifecycle : IAsyncDisposable, IDisposable
+{
+    private readonly TaskCompletionSource<string> _failure = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly TaskCompletionSource _firstReady = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly TaskCompletionSource _searching = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly CancellationTokenSource _stopping = new();
+    private readonly Lock _gate = new();
+    private readonly Lazy<Task> _stopped;
+    private Task? _opening;
+    private volatile string _notStarted = "this node has not started yet";
+
+    // Null before the start and after a failed one. It stays after a stop, for descriptions of the node.
+    private volatile RunningNode? _running;
+
+    public NodeLifecycle(RaftKvOptions options, TimeProvider? time = null, IFileSystem? files = null)
+    {
+        Parts = new NodeParts(options, time ?? TimeProvider.System, files ?? new PhysicalFileSystem(), _stopping.Token);
+        _stopped = new Lazy<Task>(() => Task.Run(StopOnceAsync));
+    }
+
+    public NodeParts Parts { get; }
+
+    /// <summary>The error in the application's options, with which the start fails; null if they are valid.</summary>
+    public ArgumentException? Refusal { get; init; }
+
+    /// <summary>True once the node has opened its data directory and runs. It stays true after a stop.</summary>
+    public bool HasStarted => _running is not null;
+
+    /// <summary>Opens and starts the parts of a node in memory; null for <see cref="NodeStarter.StartAsync"/>.</summary>
+    public Func<ILoggerFactory, Task<OpenNode>>? Starter { get; init; }
+
+    /// <summary>The parts that exist only after the start.</summary>
+    /// <exception cref="InvalidOperationException">The node has not started.</exception>
+    public RunningNode Running => _running ?? throw new InvalidOperationException("The node has not started.");
+
+    /// <inheritdoc cref="RaftKvNode.IsReady"/>
+    public bool IsReady => _running is { IsReady: true };
+
+    /// <inheritdoc cref="RaftKvNode.FirstReady"/>
+    public Task FirstReady => _firstReady.Task;
+
+    /// <inheritdoc cref="RaftKvNode.Failure"/>
+    public Task<string> Failure => _failure.Task;
+
+    /// <summary>True if the node has failed because of a damaged store. It recovers when it is started again.</summary>
+    public bool RecoversByRestart => _running is { RecoversByRestart: true };
+
+    /// <summary>
+    /// True if the node has failed because it was removed while it ran, and would join again at its next start. Its process must not exit:
+    /// Kubernetes would restart it before the operator has lowered the number of replicas.
+    /// </summary>
+    public bool AwaitsStop => _running is { AwaitsStop: true };
+
+    /// <summary>Completes when the start begins to wait for other nodes, which can take any time; never if it does not.</summary>
+    public Task Searching => _searching.Task;
+
+    private RaftKvOptions Options => Parts.Options;
+
+    private string Name => Parts.Name;
+
+    /// <summary>
+    /// Starts the node once. Later calls wait for the first one. Operations that wait for the start continue, or fail
+    /// with the reason why the node cannot start.
+    /// </summary>
+    /// <exception cref="RaftKvStartException">See <see cref="RaftKvNode.StartAsync"/>.</exception>
+    /// <exception cref="OperationCanceledException">The token fired, or the node is stopping.</exception>
+    public Task OpenAsync(ILoggerFactory loggers, CancellationToken cancellationToken)
+    {
+        lock (_gate)
+        {
+            // Recovery can take long. On the thread pool, a stop can wait for this task.
+            return _opening ??= Task.Run(() => OpenOnceAsync(loggers, cancellationToken), CancellationToken.None);
+        }
+    }
+
+    /// <summary>
+    /// Reports that the node is not ready, transfers its leaderships, and serves requests until
+    /// <see cref="RaftKvOptions.DrainTime"/> is over. Returns at once if the node fails.
+    /// </summary>
+    public async Task DrainAsync(CancellationToken cancellationToken = default)
+    {
+        using var ended = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
+        var drained = Task.Delay(Options.DrainTime, ended.Token);
+        await TransferLeadershipsAsync().WaitAsync(cancellationToken).ConfigureAwait(false);
+        if (_running is not null)
+            await Task.WhenAny(drained, Failure).ConfigureAwait(false);
+        await ended.CancelAsync().ConfigureAwait(false);
+        cancellationToken.ThrowIfCancellationRequested();
+    }
+
+    /// <inheritdoc cref="RaftKvNode.Describe"/>
+    public ClusterDescription Describe() => _running?.Describe() ?? new(
+        [.. Options.Members.OrderBy(m => m.Name, StringComparer.Ordinal).Select(m => new NodeDescription(m.Name, m.Address, false))],
+        Parts.DefaultGroup,
+        []);
+
+    /// <inheritdoc cref="RaftKvNode.DescribeReadiness"/>
+    public ReadinessDescription DescribeReadiness() => _running?.DescribeReadiness()
+        ?? new(Name, false, _stopping.IsCancellationRequested ? "this node has stopped" : _notStarted, []);
+
+    /// <inheritdoc cref="RaftKvNode.TransferLeadershipsAsync"/>
+    public Task TransferLeadershipsAsync() => _running?.TransferLeadershipsAsync() ?? Task.CompletedTask;
+
+    /// <inheritdoc cref="RaftKvNode.StopAsync"/>
+    public Task StopAsync(CancellationToken cancellationToken = default) => _stopped.Value.WaitAsync(cancellationToken);
+
+    /// <inheritdoc cref="RaftKvNode.DisposeAsync"/>
+    public async ValueTask DisposeAsync()
+    {
+        await _stopped.Value.ConfigureAwait(false);
+        Parts.MarkDisposed();
+    }
+
+    /// <inheritdoc cref="RaftKvNode.Dispose"/>
+    public void Dispose()
+    {
+        _stopped.Value.GetAwaiter().GetResult();
+        Parts.MarkDisposed();
+    }
+
+    private async Task OpenOnceAsync(ILoggerFactory loggers, CancellationToken cancellationToken)
+    {
+        using var either = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, _stopping.Token);
+        try
+        {
+            either.Token.ThrowIfCancellationRequested();
+            if (Refusal is not null)
+                throw Refusal;
+            loggers = new ForgivingLoggerFactory(loggers);
+            var open = await OpenPartsAsync(loggers, either.Token).ConfigureAwait(false);
+            var running = new RunningNode(Parts, open, loggers, isInMemory: Starter is not null, _firstReady, _stopping.Token);
+            Parts.Connect(open);
+            _running = running;
+            _ = open.Runtime.Failure.ContinueWith(
+                (failed, failure) => ((TaskCompletionSource<string>)failure!).TrySetResult(failed.Result), _failure, TaskScheduler.Default);
+            running.Start();
+            _ = ClosePortOnFailureAsync();
+            Parts.AdmitRequests();
+            if (Options.RestoreFrom is { } path)
+                await RestoreInitiallyAsync(path, loggers, either.Token).ConfigureAwait(false);
+            Parts.CompleteStart();
+        }
+        catch (Exception e) when (e is DataDirectoryException or InvalidDataException or IOException or UnauthorizedAccessException
+            or Engine.Wal.WalDamagedException or Engine.Wal.WalForeignDataException or StoreDamagedException or StoreFailedException)
+        {
+            // Messages of the operating system name an inner path, or none.
+            var message = e is (IOException and not MasterKeyException) or UnauthorizedAccessException
+                ? $"data directory {Options.DataDirectory} cannot be used: {e.Message}"
+                : e.Message;
+            Parts.FailStart(message);
+            throw new RaftKvStartException(message, e);
+        }
+        catch (Exception e)
+        {
+            Parts.FailStart(e.Message.TrimEnd('.'));
+            throw;
+        }
+    }
+
+    private async Task<OpenNode> OpenPartsAsync(ILoggerFactory loggers, CancellationToken cancellationToken)
+    {
+        var logger = NodeLog.Create(loggers);
+        Parts.Renewer.Logger = logger;
+        Parts.DefaultTenant.Queues!.Logger = logger;
+        var choosesAddress = Options.Members.Count == 0;
+        if (choosesAddress)
+            Options.Members = [new RaftKvMember(Name, NodeStarter.LastAddress(Parts.Files, Options.DataDirectory, Name))];
+        NodeLog.Starting(logger, Options);
+        var began = Stopwatch.GetTimestamp();
+        var discovery = Starter is null && Options.SearchesCluster ? new NodeDiscovery(Options, loggers, OnSearch) : null;
+        Task<OpenNode> Start() => Starter?.Invoke(loggers) ?? NodeStarter.StartAsync(
+            Options, Parts.Files, loggers, isAlone: false, canMove: choosesAddress, Parts.Metrics.Instruments, discovery, cancellationToken);
+        var open = await (discovery?.StartAsync(Start, cancellationToken) ?? Start()).ConfigureAwait(false);
+        NodeLog.Started(logger, Name, (long)Stopwatch.GetElapsedTime(began).TotalMilliseconds, open.Recovered);
+        if (choosesAddress && open.Directory.Members.Current.Members is [var single])
+            NodeLog.SingleNode(logger, Name, open.Directory.FullPath, single.Address);
+        NodeLog.WarnOfLowMemory(logger, Name, Options, open.Directory.Stores);
+        if (Starter is null)
+            NodeLog.WarnOfOpenAccess(logger, open.Directory, Options.KeyFile);
+        if (open.Directory.Keys is { } keys)
+            NodeLog.MasterKeyInUse(logger, keys.MasterKeyId);
+        return open;
+    }
+
+    private async Task RestoreInitiallyAsync(string path, ILoggerFactory loggers, CancellationToken cancellationToken)
+    {
+        try
+        {
+            var restore = new InitialRestore(Parts.Tenants, Parts.Backups, Options, Parts.Files, path, NodeLog.Create(loggers));
+            await restore.RunAsync(Failure, cancellationToken).ConfigureAwait(false);
+        }
+        catch
+        {
+            // The node must not serve an empty cluster. The stop waits for this call, so it is not awaited.
+            _ = StopAsync(CancellationToken.None);
+            throw;
+        }
+    }
+
+    /// <summary>Sends the Redis clients to other nodes. The application of a removed node runs on, and would keep them.</summary>
+    private async Task ClosePortOnFailureAsync()
+    {
+        await Failure.ConfigureAwait(false);
+        await Parts.Port.CloseAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+    }
+
+    private void OnSearch(string state)
+    {
+        _notStarted = $"this node looks for its cluster: {state}";
+        // The application must not start before the restore.
+        if (Options.RestoreFrom is null)
+            _searching.TrySetResult();
+    }
+
+    private async Task StopOnceAsync()
+    {
+        await Parts.Port.CloseAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await _stopping.CancelAsync().ConfigureAwait(false);
+        Task? opening;
+        lock (_gate)
+        {
+            // OpenAsync then finds a canceled task.
+            opening = _opening ??= Task.FromCanceled(_stopping.Token);
+        }
+
+        await opening.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        Parts.MarkStopped();
+        if (_running is { } running)
+            await running.DisposeAsync().ConfigureAwait(false);
+        else
+            Parts.Metrics.Dispose();
+    }
+}

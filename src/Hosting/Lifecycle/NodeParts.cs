@@ -1,0 +1,153 @@
+using RaftKv.Consensus.Groups;
+using RaftKv.Consensus.Groups.Clock;
+using RaftKv.Consensus.Tenants;
+using RaftKv.Engine.Io;
+using RaftKv.Engine.State;
+using RaftKv.Hosting.Audit;
+using RaftKv.Hosting.Backup;
+using RaftKv.Hosting.Cluster;
+using RaftKv.Hosting.Commands;
+using RaftKv.Hosting.Locks;
+using RaftKv.Hosting.Metrics;
+using RaftKv.Hosting.Node;
+using RaftKv.Hosting.Tenants;
+using RaftKv.Hosting.Transactions;
+
+namespace RaftKv.Hosting;
+
+/// <summary>
+/// Creates and connects the parts of a node that exist before its start, so that an application can hold them at any time. Their requests wait
+/// until the node runs. <see cref="RunningNode"/> has the other parts. Thread-safe.
+/// </summary>
+internal sealed class NodeParts
+{
+    private readonly StartingExecutor _starting = new();
+
+    // Holds the requests of the tenants until the start has ended, with its initial restore.
+    private readonly StartingExecutor _restoring;
+    private readonly TaskCompletionSource _restored = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly NodeLink _link = new();
+
+    public NodeParts(RaftKvOptions options, TimeProvider time, IFileSystem files, CancellationToken stopping)
+    {
+        // The caller can change its options, or use them for another node.
+        Options = options.Copy();
+        Files = files;
+        var limits = new CommandLimits { MaxKeyBytes = Options.MaxKeyBytes, MaxValueBytes = Options.MaxValueBytes };
+        Renewer = new LockRenewer(_starting);
+        Commands = new AnnouncedCommands(Options.Commands);
+        Metrics = new NodeMetrics(Options.NodeName);
+        _restoring = Options.RestoreFrom is null ? _starting : new StartingExecutor("the cluster was restored", _starting);
+        DefaultTenant = new Tenant(_restoring, DefaultKeys, limits, Options.RequestTimeout, Limiters.Acquire(TenantRecord.Default), Renewer)
+        {
+            Metrics = Metrics.Requests,
+            Commands = Commands,
+            Level = new ClusterLevel(_link),
+            Time = time,
+            Queues = new NodeQueues(time, stopping),
+        };
+        Audit = DefaultTenant.Queues.Audit = new AuditTrail(_starting, Options.NodeName, Options.RequestTimeout, stopping);
+        Tenants = new TenantDirectory(_starting, _link.FindRing, limits, Options.RequestTimeout, Limiters, Renewer, Metrics.Requests)
+        {
+            Audit = Audit,
+            Commands = Commands,
+            Level = DefaultTenant.Level,
+            Time = time,
+            Queues = DefaultTenant.Queues,
+            Stopping = stopping,
+            Restored = Options.RestoreFrom is null ? Task.CompletedTask : _restored.Task,
+            AfterRestore = _restoring,
+        };
+        Members = new MemberDirectory(_starting, _link, Options, Audit);
+        Groups = new GroupCatalogue(_starting, _link, Members, Tenants, Options.ReplicationFactor, Options.RequestTimeout, Audit);
+        Transactions = new TransactionDirectory(_starting, Groups, Options.RequestTimeout);
+        Backups = new NodeBackups(_link, () => Executor, Tenants, Audit, Options, files, stopping);
+        Skipper = new EntrySkipper(_link, () => Executor, Audit, Options);
+    }
+
+    public string Name => Options.NodeName;
+
+    public IFileSystem Files { get; }
+
+    public NodeBackups Backups { get; }
+
+    public EntrySkipper Skipper { get; }
+
+    public RaftKvOptions Options { get; }
+
+    public Tenant DefaultTenant { get; }
+
+    public TenantDirectory Tenants { get; }
+
+    public MemberDirectory Members { get; }
+
+    public GroupCatalogue Groups { get; }
+
+    public TransactionDirectory Transactions { get; }
+
+    /// <summary>Group that holds the keys of the default tenant.</summary>
+    public uint DefaultGroup => DefaultKeys.RouteOfPartition(0).Group;
+
+    /// <summary>Routes to the keys of the default tenant.</summary>
+    public IKeyRouter DefaultKeys { get; } = new FixedRoute(PartitionRoute.Default);
+
+    /// <summary>Quotas of the tenants' operations and connections on this node.</summary>
+    public TenantLimiters Limiters { get; } = new(MonotonicClock.Instance);
+
+    /// <summary>Instruments of the node.</summary>
+    public NodeMetrics Metrics { get; }
+
+    /// <summary>Renews the locks of this node's callers.</summary>
+    public LockRenewer Renewer { get; }
+
+    /// <summary>Custom commands of the cluster's members.</summary>
+    public AnnouncedCommands Commands { get; }
+
+    /// <summary>Replicated log of administrative actions.</summary>
+    public AuditTrail Audit { get; }
+
+    /// <summary>The Redis port that an application has opened.</summary>
+    public PortSlot Port { get; } = new();
+
+    /// <summary>Executes encoded commands. Before the start, it keeps them until the node has started.</summary>
+    public IOperationExecutor Executor => _link.FindNode() is { } open && !_starting.IsDisposed ? open.Runtime : _starting;
+
+    /// <summary>Returns the routes to the keys of a tenant.</summary>
+    public IKeyRouter RoutesOf(string name, TenantRecord record) => new TenantRoutes(Executor, name, record);
+
+    /// <summary>Gives the parts access to the open node. Requests that wait go on waiting.</summary>
+    public void Connect(OpenNode open) => _link.Connect(open);
+
+    /// <summary>Lets requests through to the open node, except those that wait for the initial restore.</summary>
+    public void AdmitRequests() => _starting.ForwardTo(_link.Node.Runtime);
+
+    /// <summary>Lets all requests through. Call it as the last step of the start.</summary>
+    public void CompleteStart()
+    {
+        var runtime = _link.Node.Runtime;
+        if (Options.RestoreFrom is not null)
+        {
+            _restoring.ForwardTo(runtime);
+            _restored.SetResult();
+        }
+
+        DefaultTenant.SetExecutor(runtime);
+    }
+
+    /// <summary>Ends the requests that wait for the start, and refuses later ones.</summary>
+    public void FailStart(string reason) => _starting.Fail($"the node could not start: {reason}");
+
+    /// <summary>Ends the requests that wait for the start or for the initial restore.</summary>
+    public void MarkStopped()
+    {
+        _starting.Fail("this node has stopped");
+        _restoring.Fail("this node has stopped");
+    }
+
+    /// <summary>Call it after the stop: requests during the stop get an answer that allows to repeat them at another node.</summary>
+    public void MarkDisposed()
+    {
+        _starting.MarkDisposed();
+        DefaultTenant.SetExecutor(_starting);
+    }
+}
