@@ -1,11 +1,12 @@
 using RaftKv.Redis.Execution;
+using static RaftKv.Redis.Commands.Rows;
 
 namespace RaftKv.Redis.Commands;
 
-/// <content>The commands for streams.</content>
-internal static partial class CommandTable
+/// <summary>The commands for streams.</summary>
+internal static class StreamRows
 {
-    private static RespCommand[] StreamRows() =>
+    public static RespCommand[] Create() =>
     [
         OnStream("xadd", -5, FastGrow, "Appends an entry to a stream.", StreamCommands.XAdd),
         OnStream("xlen", 2, FastRead, "Counts the entries of a stream.", StreamCommands.XLen, "RO"),

@@ -1,14 +1,14 @@
-using RaftKv.Consensus.Groups;
 using RaftKv.Engine.State.Commands.Sets;
 using RaftKv.Redis.Execution;
 using RaftKv.Redis.Protocol;
+using static RaftKv.Redis.Commands.Rows;
 
 namespace RaftKv.Redis.Commands;
 
-/// <content>The commands for sets.</content>
-internal static partial class CommandTable
+/// <summary>The commands for sets.</summary>
+internal static class SetRows
 {
-    private static RespCommand[] SetRows() =>
+    public static RespCommand[] Create() =>
     [
         OnCollection(new("sadd", -3, FastGrow, OneKey, "set", "Adds members to a set.") { KeyUse = "RW insert" }, SetCommands.SAdd,
             SetCommands.CheckLevelAndMembers),
@@ -36,6 +36,8 @@ internal static partial class CommandTable
             SetCommands.SInterCard),
     ];
 
+    private static KeyPositions CountedKeys(RespArguments a) => KeyPositions.Counted(a, 1);
+
     private static RespCommand OnSet(string name, int arity, CommandFlags flags, string summary, CommandEncoder encode, string? keyUse = null) =>
         OnCollection(new(name, arity, flags, OneKey, "set", summary) { KeyUse = keyUse }, encode, CollectionLevel.Check);
 
@@ -44,24 +46,4 @@ internal static partial class CommandTable
 
     private static RespCommand StoredCombination(string name, string summary, SetOperator operation, string keyUse) =>
         InOnePartition(new(name, -3, Grow, AllKeys, "set", summary) { KeyUse = keyUse }, SetCommands.Store(operation));
-
-    /// <summary>Like <see cref="OnCollection"/>, for one command of the state machine with several keys.</summary>
-    private static RespCommand InOnePartition(RespCommand command, CommandEncoder encode)
-    {
-        return OnCollection(command, Encode, CollectionLevel.Check) with
-        {
-            RefusalInMulti = (s, a) => CollectionLevel.Check(s, a) ?? CheckKeys(s.KeysOf(s.MultiExec.QueuedDatabase ?? s.Database), a),
-        };
-
-        ReplyPlan Encode(RespSession session, RespArguments a, CommandSink sink) =>
-            !sink.IsOnePartition && CheckKeys(session.Keys, a) is { } error ? ReplyPlan.Fail(error) : encode(session, a, sink);
-
-        // While the routes are unknown, the command is sent as a transaction. Its coordinator then refuses keys that are apart.
-        string? CheckKeys(IKeyRouter router, RespArguments a)
-        {
-            var keys = new RequestKeys(router);
-            return command.TryAddKeys(a, ref keys) || keys.Route == PartitionRoute.Unknown ? null
-                : Replies.KeysApart;
-        }
-    }
 }

@@ -1,7 +1,6 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Placement;
 using RaftKv.Engine.State;
-using RaftKv.Engine.State.Commands.Batches;
 using RaftKv.Engine.State.Commands.Locks;
 using RaftKv.Engine.State.Locks;
 using RaftKv.Redis.Execution;
@@ -9,7 +8,7 @@ using RaftKv.Redis.Protocol;
 
 namespace RaftKv.Redis.Commands;
 
-/// <summary>LOCK.ACQUIRE, LOCK.RENEW, LOCK.RELEASE, LOCK.INFO, LOCK.WITH, LOCK.GUARD and LOCK.UNGUARD.</summary>
+/// <summary>LOCK.ACQUIRE, LOCK.RENEW, LOCK.RELEASE, LOCK.INFO, LOCK.GUARD and LOCK.UNGUARD.</summary>
 internal static class LockCommands
 {
     public const string WrongTime = "ERR the time to live must be 100 to 86400000 milliseconds";
@@ -188,39 +187,7 @@ internal static class LockCommands
     }
 
     /// <summary>
-    /// LOCK.WITH name token COMMAND ...: executes a write on the condition that the lock is held with this fencing
-    /// token. The reply is that of the write.
-    /// </summary>
-    public static ReplyPlan With(RespSession session, RespArguments a, CommandSink sink)
-    {
-        if (!TryReadToken(a[2], out var token))
-            return ReplyPlan.Fail("ERR the fencing token must be a number above 0 that LOCK.ACQUIRE returned");
-        if (InnerOf(a) is not { } inner)
-            return ReplyPlan.Fail(DescribeRefusal(a.From(RespCommand.InnerCommandIndex)));
-
-        var plan = inner.Encode!(session, a.From(RespCommand.InnerCommandIndex), sink);
-        // A write in two steps would check the token only in one of them.
-        if (plan.State is ReadThenWrite)
-            return ReplyPlan.Fail("CROSSSLOT With LOCK.WITH the lock and both keys must be in one partition of the tenant; give them the same {tag}");
-        if (plan.Error is null)
-            sink.AddCondition(a[1], token | BatchCommand.LockFlag);
-        return plan;
-    }
-
-    /// <summary>
-    /// Returns the write behind LOCK.WITH; null if it is no write, has no key, can wait, reads first, or has a wrong number of arguments.
-    /// </summary>
-    public static RespCommand? InnerOf(RespArguments a)
-    {
-        var command = a.Count > RespCommand.InnerCommandIndex ? CommandTable.Index.Find(a.From(RespCommand.InnerCommandIndex)) : null;
-        // The later attempts of a command that waits would not check the token.
-        return command is { IsWrite: true, Encode: not null, FindInnerCommand: null } and ({ Keys.First: > 0 } or { FindKeys: not null })
-            && (command.Flags & CommandFlags.NoMulti) == 0 && !command.ReadsBeforeWriting && !command.CanWait(a.From(RespCommand.InnerCommandIndex))
-            && command.AcceptsCount(a.Count - RespCommand.InnerCommandIndex) ? command : null;
-    }
-
-    /// <summary>
-    /// LOCK.GUARD prefix name: only writes with the lock's fencing token (<see cref="With"/>) may change keys with the
+    /// LOCK.GUARD prefix name: only writes with the lock's fencing token (<see cref="FencedWrite"/>) may change keys with the
     /// prefix.
     /// </summary>
     public static ReplyPlan Guard(RespSession session, RespArguments a, CommandSink sink)
@@ -240,16 +207,6 @@ internal static class LockCommands
         SetGuardCommand.Encode(sink.BeginCommand(), a[1], [], isGuarded: false);
         return ReplyPlan.Of(Replies.OneIfExisted);
     }
-
-    /// <summary>Returns why LOCK.WITH refuses a command.</summary>
-    private static string DescribeRefusal(RespArguments inner) => CommandTable.Index.Find(inner) switch
-    {
-        { } command when command.CanWait(inner) => "ERR LOCK.WITH cannot wait for data; use the form of the command that does not block",
-        { ReadsBeforeWriting: true } command when (command.Flags & CommandFlags.NoMulti) == 0 && command.AcceptsCount(inner.Count)
-            && command.WritesWhen?.Invoke(inner) is not false =>
-            "ERR LOCK.WITH cannot store the result of a sort or a search, which takes several steps; read the result, then write it with LOCK.WITH",
-        _ => "ERR LOCK.WITH needs a command that writes keys: LOCK.WITH name token SET key value",
-    };
 
     private static void WriteToken(RespSession session, in LockClaimResult answer)
     {

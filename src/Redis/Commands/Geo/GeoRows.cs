@@ -1,15 +1,15 @@
 using RaftKv.Redis.Execution;
-using RaftKv.Redis.Protocol;
+using static RaftKv.Redis.Commands.Rows;
 
 namespace RaftKv.Redis.Commands;
 
-/// <content>The commands for positions in sorted sets.</content>
-internal static partial class CommandTable
+/// <summary>The commands for positions in sorted sets.</summary>
+internal static class GeoRows
 {
     private const string GeoStepsInMulti =
         "ERR Inside MULTI a search cannot begin at a member or store its result, because it would not see the earlier commands";
 
-    private static RespCommand[] GeoRows() =>
+    public static RespCommand[] Create() =>
     [
         OnCollection(new("geoadd", -5, Grow, OneKey, "geo", "Adds members with their positions to a sorted set."), GeoCommands.GeoAdd,
             static (s, a) => SortedSetCommands.CheckLevelAndMembers(s, a, step: 3)),
@@ -38,14 +38,4 @@ internal static partial class CommandTable
             ReadsBeforeWriting = command.IsWrite,
             RefusalInMulti = (s, a) => CollectionLevel.Check(s, a) ?? (new GeoQuery(a, syntax, command.IsWrite).NeedsSteps ? GeoStepsInMulti : null),
         };
-
-    /// <summary>A command that reads its first key, and writes only if an option names a target.</summary>
-    /// <param name="findTarget">Returns the index of the target; 0 if there is none.</param>
-    private static RespCommand MayStore(RespCommand command, Func<RespArguments, int> findTarget) => command with
-    {
-        KeyUse = "RO access, OW update",
-        FindKeys = a => findTarget(a) is var target and > 0 ? new(1, target, target - 1) : OneKey,
-        ReadsBeforeWriting = true,
-        WritesWhen = a => findTarget(a) > 0,
-    };
 }

@@ -1,17 +1,16 @@
-using RaftKv.Consensus.Groups;
 using RaftKv.Engine.State.Commands.Lists;
 using RaftKv.Redis.Execution;
 using RaftKv.Redis.Protocol;
+using static RaftKv.Redis.Commands.Rows;
 
 namespace RaftKv.Redis.Commands;
 
-/// <content>The rows of lists.</content>
-internal static partial class CommandTable
+/// <summary>The rows of lists.</summary>
+internal static class ListRows
 {
-    private const CommandFlags Blocks = CommandFlags.Blocking | CommandFlags.NoScript;
-    private const string Takes = "RW access delete", Inserts = "RW insert", Moves = $"{Takes}, {Inserts}";
+    private const string Inserts = "RW insert", Moves = $"{Takes}, {Inserts}";
 
-    private static RespCommand[] ListRows() =>
+    public static RespCommand[] Create() =>
     [
         OnList("lpush", -3, FastGrow, "Adds elements at the start of a list.", ListCommands.Push(ListEnd.First), Inserts),
         OnList("rpush", -3, FastGrow, "Adds elements at the end of a list.", ListCommands.Push(ListEnd.Last), Inserts),

@@ -1,14 +1,15 @@
 using RaftKv.Engine.State.Commands.SortedSets;
 using RaftKv.Redis.Execution;
+using static RaftKv.Redis.Commands.Rows;
 
 namespace RaftKv.Redis.Commands;
 
-/// <content>The commands for sorted sets.</content>
-internal static partial class CommandTable
+/// <summary>The commands for sorted sets.</summary>
+internal static class SortedSetRows
 {
     private const string SortedSetGroup = "sorted-set";
 
-    private static RespCommand[] SortedSetRows() =>
+    public static RespCommand[] Create() =>
     [
         OnSortedSet("zadd", -4, FastGrow, "Adds members to a sorted set, or changes their scores.", SortedSetCommands.ZAdd),
         OnSortedSet("zincrby", 4, FastGrow, "Adds to the score of a member.", SortedSetCommands.ZIncrBy, "RW access update"),

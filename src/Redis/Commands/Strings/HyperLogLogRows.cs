@@ -1,11 +1,12 @@
 using RaftKv.Redis.Execution;
+using static RaftKv.Redis.Commands.Rows;
 
 namespace RaftKv.Redis.Commands;
 
-/// <content>The commands for HyperLogLogs.</content>
-internal static partial class CommandTable
+/// <summary>The commands for HyperLogLogs.</summary>
+internal static class HyperLogLogRows
 {
-    private static RespCommand[] HyperLogLogRows() =>
+    public static RespCommand[] Create() =>
     [
         OnCollection(new("pfadd", -2, FastGrow, OneKey, "hyperloglog", "Adds elements to a HyperLogLog.") { KeyUse = "RW insert" },
             HyperLogLogCommands.PfAdd, CollectionLevel.Check),

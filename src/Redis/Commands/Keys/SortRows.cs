@@ -1,14 +1,15 @@
 using RaftKv.Redis.Execution;
+using static RaftKv.Redis.Commands.Rows;
 
 namespace RaftKv.Redis.Commands;
 
-/// <content>SORT and SORT_RO.</content>
-internal static partial class CommandTable
+/// <summary>SORT and SORT_RO.</summary>
+internal static class SortRows
 {
     private const string SortStepsInMulti =
         "ERR Inside MULTI a sort cannot read keys by a pattern or store its result, because it would not see the earlier commands";
 
-    private static RespCommand[] SortRows() =>
+    public static RespCommand[] Create() =>
     [
         Sorting(MayStore(new("sort", -2, Grow, OneKey, "generic", "Sorts a list, set or sorted set, and lists or stores the result."),
             SortOptions.FindTarget)),

@@ -5,8 +5,8 @@ using RaftKv.Redis.Protocol;
 
 namespace RaftKv.Redis.Commands;
 
-/// <summary>COMMAND and its subcommands, answered from <see cref="CommandTable"/>.</summary>
-internal static class IntrospectionCommands
+/// <summary>COMMAND and its subcommands, answered from the table of commands.</summary>
+internal sealed class IntrospectionCommands(Func<CommandIndex> commands)
 {
     /// <summary>
     /// Maximum number of names in one request; there are fewer commands. Describing them takes time on a shared thread.
@@ -21,16 +21,16 @@ internal static class IntrospectionCommands
             (CommandFlags.NoMulti, "no_multi"),
     ];
 
-    public static void Command(RespSession session, RespArguments a) => WriteInfo(session.Writer, CommandTable.Index.All);
+    public void Command(RespSession session, RespArguments a) => WriteInfo(session.Writer, commands().All);
 
-    public static void Count(RespSession session, RespArguments a) => session.Writer.Integer(CommandTable.Index.All.Count);
+    public void Count(RespSession session, RespArguments a) => session.Writer.Integer(commands().All.Count);
 
     /// <summary>
     /// COMMAND LIST [FILTERBY MODULE name | ACLCAT category | PATTERN pattern]: names of commands and subcommands.
     /// </summary>
-    public static void List(RespSession session, RespArguments a)
+    public void List(RespSession session, RespArguments a)
     {
-        var names = CommandTable.Index.All.SelectMany(c => (c.Subcommands?.All ?? []).Prepend(c));
+        var names = commands().All.SelectMany(c => (c.Subcommands?.All ?? []).Prepend(c));
         if (a.Count == 5 && a.Is(2, "FILTERBY"u8) && a.Is(3, "MODULE"u8))
             names = [];
         else if (a.Count == 5 && a.Is(2, "FILTERBY"u8) && a.Is(3, "ACLCAT"u8))
@@ -55,13 +55,13 @@ internal static class IntrospectionCommands
             session.Writer.Bulk(command.Name);
     }
 
-    public static void Info(RespSession session, RespArguments a)
+    public void Info(RespSession session, RespArguments a)
     {
         if (TryChoose(session, a, out var chosen))
             WriteInfo(session.Writer, chosen);
     }
 
-    public static void Docs(RespSession session, RespArguments a)
+    public void Docs(RespSession session, RespArguments a)
     {
         if (!TryChoose(session, a, out var chosen))
             return;
@@ -72,7 +72,7 @@ internal static class IntrospectionCommands
     }
 
     /// <summary>COMMAND GETKEYS command [argument ...]: the keys among the arguments.</summary>
-    public static void GetKeys(RespSession session, RespArguments a)
+    public void GetKeys(RespSession session, RespArguments a)
     {
         if (!TryFindKeys(session, a, out _, out var places))
             return;
@@ -82,7 +82,7 @@ internal static class IntrospectionCommands
     }
 
     /// <summary>COMMAND GETKEYSANDFLAGS command [argument ...]: the keys with their flags.</summary>
-    public static void GetKeysAndFlags(RespSession session, RespArguments a)
+    public void GetKeysAndFlags(RespSession session, RespArguments a)
     {
         if (!TryFindKeys(session, a, out var command, out var places))
             return;
@@ -99,22 +99,10 @@ internal static class IntrospectionCommands
         }
     }
 
-    /// <summary>HELP of a command with subcommands: two lines for each, as in Redis.</summary>
-    public static void Help(RespSession session, string name, IReadOnlyList<RespCommand> subcommands)
-    {
-        session.Writer.Array(1 + (2 * subcommands.Count));
-        session.Writer.Simple(Encoding.ASCII.GetBytes($"{name.ToUpperInvariant()} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:"));
-        foreach (var command in subcommands)
-        {
-            session.Writer.Simple(Encoding.ASCII.GetBytes($"{command.Name[(name.Length + 1)..].ToUpperInvariant()} {command.Usage}".TrimEnd()));
-            session.Writer.Simple(Encoding.ASCII.GetBytes("    " + command.Summary));
-        }
-    }
-
-    private static bool TryFindKeys(RespSession session, RespArguments a, [NotNullWhen(true)] out RespCommand? command, out List<int> places)
+    private bool TryFindKeys(RespSession session, RespArguments a, [NotNullWhen(true)] out RespCommand? command, out List<int> places)
     {
         places = [];
-        command = CommandTable.Index.Find(a.From(2));
+        command = commands().Find(a.From(2));
         var problem = command switch
         {
             null => "ERR Invalid command specified",
@@ -130,7 +118,7 @@ internal static class IntrospectionCommands
         return problem is null;
     }
 
-    private static bool TryChoose(RespSession session, RespArguments a, out IReadOnlyList<RespCommand?> chosen)
+    private bool TryChoose(RespSession session, RespArguments a, out IReadOnlyList<RespCommand?> chosen)
     {
         var named = new List<RespCommand?>();
         chosen = named;
@@ -141,9 +129,9 @@ internal static class IntrospectionCommands
         }
 
         if (a.Count == 2)
-            named.AddRange(CommandTable.Index.All);
+            named.AddRange(commands().All);
         for (var i = 2; i < a.Count; i++)
-            named.Add(CommandTable.Index.FindByFullName(a[i]));
+            named.Add(commands().FindByFullName(a[i]));
         return true;
     }
 
