@@ -43,5 +43,42 @@ public sealed record KeyLayout(uint Tenant, IReadOnlyList<PartitionShare> Partit
         return place == earlier.Partitions.Count - 1 && end == earlierEnd ? places : null;
     }
 
+    /// <summary>Returns the index of the partition with a number; -1 if there is none.</summary>
+    public int IndexOf(uint number)
+    {
+        for (var i = 0; i < Partitions.Count; i++)
+        {
+            if (Partitions[i].Number == number)
+                return i;
+        }
+
+        return -1;
+    }
+
+    /// <summary>
+    /// Returns the point at which a partition begins, on a line where each initial partition takes 1,024 units. A split changes indexes, but
+    /// moves no point. The index behind the last partition gives the end of the line.
+    /// </summary>
+    public int StartOf(int index)
+    {
+        var start = 0;
+        for (var i = 0; i < index; i++)
+            start += WidthOf(Partitions[i]);
+        return start;
+    }
+
+    /// <summary>Returns the index of the partition that begins at a point (<see cref="StartOf"/>); -1 if there is none.</summary>
+    public int IndexAt(int start)
+    {
+        for (var i = 0; i < Partitions.Count && start >= 0; i++)
+        {
+            if (start == 0)
+                return i;
+            start -= WidthOf(Partitions[i]);
+        }
+
+        return -1;
+    }
+
     private static int WidthOf(PartitionShare partition) => 1 << (MaxDivisions - Math.Clamp(partition.Divisions, 0, MaxDivisions));
 }

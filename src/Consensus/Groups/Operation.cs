@@ -253,6 +253,20 @@ public abstract class Operation
     }
 
     /// <summary>
+    /// Addresses the operation to a partition of a layout, which may be out of date. If that partition was split, the operation ends with
+    /// <see cref="IsPartitionDivided"/>.
+    /// </summary>
+    public void AddressPartition(IKeyRouter keys, KeyLayout layout, int index)
+    {
+        ArgumentNullException.ThrowIfNull(keys);
+        ArgumentNullException.ThrowIfNull(layout);
+        var number = layout.Partitions[index].Number;
+        AddressPartition(keys, Math.Max(keys.Layout?.IndexOf(number) ?? 0, 0));
+        Route = Route with { Partition = number };
+        _router = keys;
+    }
+
+    /// <summary>
     /// For a command that concerns all partitions: addresses it to the tenant's next one. False after the last.
     /// </summary>
     public bool TryNextPartition()
