@@ -23,7 +23,8 @@ internal sealed class RaftKvHealthCheck(RaftKvNode node, IEnumerable<SettingsSou
     {
         // A liveness probe must not restart a removed node, which would join again.
         if (node.Failure.IsCompleted)
-            return new(node.Lifecycle.AwaitsStop ? HealthStatus.Degraded : HealthStatus.Unhealthy, $"node {node.Name} has failed: {node.Failure.Result}");
+            return new(
+                node.Lifecycle.AwaitsStop ? HealthStatus.Degraded : HealthStatus.Unhealthy, $"node {node.Name} has failed: {node.Failure.Result}");
         var readiness = node.DescribeReadiness();
         if (readiness.Ready && settings.FirstOrDefault(source => !source.IsLoaded && !source.WasAbsent) is { } unread)
             return HealthCheckResult.Degraded($"node {node.Name} is ready, but the settings {unread} are not loaded");
