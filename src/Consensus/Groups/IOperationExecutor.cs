@@ -31,6 +31,9 @@ public interface IOperationExecutor
     /// <summary>Feature level of the cluster. Its groups accept commands of this level, at once or after a moment.</summary>
     int FeatureLevel => Engine.State.FeatureLevel.First;
 
+    /// <summary>True if operations may be in an <see cref="OperationChain"/>.</summary>
+    bool SupportsChains => false;
+
     /// <summary>True if the application has disposed the node. False for a node that has only stopped.</summary>
     bool IsDisposed => false;
 }

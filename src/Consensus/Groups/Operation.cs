@@ -47,7 +47,8 @@ public enum OperationStatus : byte
 
     /// <summary>
     /// The read did not run, because the caller had no room for the result (<see cref="Operation.HasRoom"/>). Submit it
-    /// again. Only operations that override <see cref="Operation.HasRoom"/> get this outcome.
+    /// again. Only operations that override <see cref="Operation.HasRoom"/> get this outcome, and reads and writes that have a
+    /// predecessor in an <see cref="OperationChain"/>.
     /// </summary>
     Deferred,
 }
@@ -74,6 +75,9 @@ public abstract class Operation
     private long _dateShift;
 
     public OperationKind Kind { get; set; }
+
+    /// <summary>The operation's place in a chain; default if it is in none. Must not be changed until completion.</summary>
+    public ChainPlace Place { get; set; }
 
     /// <summary>
     /// The encoded command (<see cref="CommandEnvelope"/>). The node writes the partition and the identity into it.
@@ -358,6 +362,15 @@ public abstract class Operation
         ReleaseFetched();
         if (status != OperationStatus.Completed || !HasMoved || _router?.TryReroute(this) is not true)
             OnCompleted();
+    }
+
+    /// <summary>Completes the operation as Unavailable instead of submitting it.</summary>
+    public void Refuse(string reason)
+    {
+        Begin();
+        Status = OperationStatus.Unavailable;
+        Reason = reason;
+        OnCompleted();
     }
 
     /// <summary>Ends the operation after an exception, so that a defect costs its caller the request, and no shard.</summary>

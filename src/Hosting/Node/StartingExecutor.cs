@@ -35,6 +35,8 @@ internal sealed class StartingExecutor(string awaited = "the node had started", 
     /// <inheritdoc/>
     public int FeatureLevel => Volatile.Read(ref _node)?.FeatureLevel ?? Engine.State.FeatureLevel.First;
 
+    public bool SupportsChains => Volatile.Read(ref _node)?.SupportsChains ?? false;
+
     /// <inheritdoc/>
     public bool IsDisposed => owner?.IsDisposed ?? _isDisposed;
 

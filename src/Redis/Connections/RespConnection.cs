@@ -1,5 +1,4 @@
 using System.IO.Pipelines;
-using RaftKv.Consensus.Groups;
 using RaftKv.Engine;
 using RaftKv.Engine.Sockets;
 using RaftKv.Redis.Commands;
@@ -238,12 +237,14 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
         do
         {
             _client.Session.IsDisconnecting = IsStopping || _input.HasEnded || _output.IsBroken;
+            var unanswered = _pending.Count;
             WriteCompleted(isPoolThread);
+            var hasAnswered = _pending.Count < unanswered;
             var executed = _executed;
             ExecuteCommands(isPoolThread);
             WriteMessages();
             _pending.Submit();
-            if (_executed == executed || !_executor.AwaitsExec || _output.UnflushedBytes > MaxHeldBackBytes)
+            if (hasAnswered || _executed == executed || !_executor.AwaitsExec || _output.UnflushedBytes > MaxHeldBackBytes)
                 _output.Flush();
         }
         while (_nextRun == NextRun.AtSignal && !IsClosing && !IsStopping && !_executor.HasPendingError && _input.TryRead());
@@ -277,7 +278,7 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
         {
             if (_output.IsBroken)
             {
-                if (MultiExec.MessagesOf(operation).Length > 0 && TryDeferToPool(operation, isPoolThread))
+                if (ExecReplies.MessagesOf(operation).Length > 0 && TryDeferToPool(operation, isPoolThread))
                     return;
                 // The client is gone, and a flush in progress may never end. The results must not wait for it.
                 _executor.DropResult(operation);
@@ -286,10 +287,10 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
             // While the client does not read, results stay unwritten.
             if (_output.IsFlushing)
                 return;
-            if (operation.Status == OperationStatus.Deferred)
+            if (operation.IsDeferred)
             {
                 // Resubmit only when all operations are back, so that a later read is not served before an earlier one.
-                if (_pending.AreAllDone && !IsWaitingForBudget(operation.ReplyBudget))
+                if (_pending.AreAllDone && (operation.IsHeldBack || !IsWaitingForBudget(operation.ReplyBudget)))
                     _pending.ResubmitDeferred();
                 return;
             }
@@ -345,7 +346,7 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
                 {
                     _input.KeepIncomplete(data);
                     if (_input.UnreadBytes == 0)
-                        _executor.OnInputEnded();
+                        _pending.OnInputEnded();
                     return;
                 }
                 if (status is RespParseStatus.Oversized or RespParseStatus.Error

@@ -3,6 +3,7 @@ using System.Runtime.ExceptionServices;
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Machine;
 using RaftKv.Engine.Store;
 using RaftKv.Redis.Protocol;
 
@@ -16,11 +17,8 @@ namespace RaftKv.Redis.Execution;
 /// Invariant: replies are sent in the order of the commands (RespConnectionTests).
 /// Invariant: no command is executed while AUTH is in flight, because AUTH decides which keys the client sees
 /// (TenantCommandTests).
-/// Invariant: operations in flight are all writes, all reads or all published messages. A command of another kind waits until there
-/// are none, so a client sees its own writes in order (RespConnectionTests, ClusterPublishTests).
+/// Invariant: a client sees its own writes in order, see <see cref="PipelineOrder"/> (RespConnectionTests, ClusterPublishTests).
 /// Invariant: slow commands never run on a thread that serves sockets (RespConnectionTests).
-/// Invariant: a command is not sent by a new route while earlier commands are in flight by the old route, nor behind
-/// one whose partition may not exist yet (RespRoutingTests, DatabaseTests).
 /// </remarks>
 internal sealed class CommandExecutor(ServerContext context, CommandIndex commands, RespSession session, PendingOperations pending) : IDisposable
 {
@@ -28,9 +26,6 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
 
     /// <summary>Parsing and encoding more arguments takes milliseconds.</summary>
     private const int ManyArguments = 10_000;
-
-    /// <summary>Nanoseconds after a timeout of a first request in which the commands behind it are refused.</summary>
-    private const long RefusalTime = 5_000_000_000;
 
     private const string UnknownCommand = "unknown";
 
@@ -41,15 +36,8 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
     private readonly PooledBuffer _localValue = new();
 
     // True while the last operation must complete before the next command begins: AUTH, which changes the tenant,
-    // commands that visit all partitions one after the other, and the first request to a partition.
+    // and commands that visit all partitions one after the other.
     private bool _isExclusive;
-
-    // True if a command waits behind the exclusive one.
-    private bool _hasWaitingCommand;
-
-    // The address of a first request that has timed out. The commands behind it are refused for a while, if they have this address or
-    // their group has no leader: each would take another timeout.
-    private (IKeyRouter? Keys, PartitionRoute Route, long Until) _silent;
 
     // Timestamp at which the last command began; 0 if it is not measured.
     private long _startedAt;
@@ -74,7 +62,6 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
     /// <param name="isPoolThread">True on a thread that serves no sockets, so that slow commands may run.</param>
     public CommandProgress Execute(RespArguments arguments, bool isPoolThread)
     {
-        _hasWaitingCommand = _isExclusive;
         if (_isExclusive)
             return CommandProgress.AwaitsReplies;
         AwaitsExec = false;
@@ -91,26 +78,25 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
             if (command.TryPrepare?.Invoke(session, arguments) is false)
                 return CommandProgress.AwaitsPause;
             if (!session.MultiExec.IsOpen && command.AsksNodesWhen?.Invoke(session, arguments) is true)
-                return pending.Count == 0 || pending.AreLocal ? AskNodes(command, arguments) : CommandProgress.AwaitsReplies;
+                return pending.Count == 0 || pending.Order.AreQuestions ? AskNodes(command, arguments) : CommandProgress.AwaitsReplies;
         }
 
         if (command is null || session.MultiExec.IsOpen || !command.AcceptsCount(arguments.Count) || !command.NeedsGroup(session, arguments)
             || !KeysFit(command, arguments))
-            return pending.Count == 0 ? ExecuteLocally(command, arguments) : CommandProgress.AwaitsReplies;
+            return pending.Count == 0 || IsIndependent(command, arguments) ? ExecuteLocally(command, arguments) : CommandProgress.AwaitsReplies;
 
         var kind = command.IsWrite && !command.ReadsBeforeWriting ? OperationKind.Write : OperationKind.Read;
         var writesLater = command.ReadsBeforeWriting && command.WritesWhen?.Invoke(arguments) is not false;
-        if (pending.Count > 0 && (pending.Kind != kind || pending.AreLocal || writesLater))
+        if (pending.Count > 0 && writesLater)
             return CommandProgress.AwaitsReplies;
         if (writesLater && !session.TryBeginWriteTurn(arguments[command.Keys.First]))
             return CommandProgress.AwaitsPause;
 
         var keys = new RequestKeys(session.Keys);
         var isOnePartition = command.TryAddKeys(arguments, ref keys);
-        if (!isOnePartition && pending.Count > 0)
+        if (pending.Count > 0
+            && (!isOnePartition || pending.Order.MustWait(kind, keys.Route, keys.Hash is not null && HasOneStep(command, arguments))))
             return CommandProgress.AwaitsReplies;
-        if (keys.Router == _silent.Keys && IsSilent(keys))
-            return Refuse(command, "CLUSTERDOWN an earlier command of the pipeline got no answer in time; this one was not sent");
         if (isOnePartition && keys.Hash is not null && kind == OperationKind.Read && pending.Count == 0 && command.ReadsOneRecord(arguments.Count)
             && TryReadLocally(command, arguments, keys.Route))
             return CommandProgress.Executed;
@@ -124,14 +110,10 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
             pending.Return(operation);
             return Refuse(command, plan.Error);
         }
-        if (!TrySubmit(operation, keys, isOnePartition, kind, plan.AsBatch(_sink.Complete(mustBeBatch: !isOnePartition))))
-            return CommandProgress.AwaitsReplies;
+        Submit(operation, keys, isOnePartition, kind, plan.AsBatch(_sink.Complete(mustBeBatch: !isOnePartition)));
         session.OnCommandExecuted();
         return CommandProgress.Executed;
     }
-
-    /// <summary>Call it when all received commands were executed.</summary>
-    public void OnInputEnded() => _silent = default;
 
     /// <summary>Reports a parse error to the client. False if the error has to wait for earlier replies.</summary>
     public bool ReportParseError(string problem, bool thenClose)
@@ -168,8 +150,6 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
         Current = operation.Name;
         if (operation.Defect is { } defect)
             ExceptionDispatchInfo.Throw(defect);
-        if (_isExclusive && !operation.IsTransaction && !operation.Plan.IsLocal && !context.ServedPartitions.Contains(operation.Route))
-            OnFirstRequestEnded(operation);
         var commandBytes = operation.Command.Length;
         if (!operation.HasWaited)
             session.CountBytes(operation.Result.Length);
@@ -187,6 +167,8 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
         if (answered)
         {
             EndMeasurement(operation.Name, operation.StartedAt, operation.Span);
+            if (operation.LaterReplies is { Length: > 0 } later)
+                session.Channel.WriteWaiting(later.Span);
             pending.RemoveFirst(commandBytes);
             session.EndWriteTurn();
         }
@@ -203,7 +185,7 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
     public void DropResult(RespOperation operation)
     {
         session.Blocked?.Leave();
-        foreach (var message in MultiExec.MessagesOf(operation))
+        foreach (var message in ExecReplies.MessagesOf(operation))
             message.PublishOnce(session);
         if (operation.AuditAction is { } action)
         {
@@ -228,19 +210,16 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
         _localValue.Dispose();
     }
 
-    private void OnFirstRequestEnded(RespOperation operation)
-    {
-        // A refusal can come before the group has looked for the partition.
-        if (operation.Status == OperationStatus.Completed && !Replies.IsRefusal(new CommandResult(operation.Result.Span).Status))
-            context.ServedPartitions.Add(operation.Route);
-        else if (operation.Status is OperationStatus.Unavailable or OperationStatus.OutcomeUnknown && _hasWaitingCommand
-            && context.Executor.Now >= operation.Deadline)
-            _silent = (session.Keys, operation.Route, operation.Deadline + RefusalTime);
-    }
+    private static bool HasOneStep(RespCommand command, RespArguments arguments) =>
+        !command.ReadsBeforeWriting && !command.IsWatch && !command.CanWait(arguments);
 
-    private bool IsSilent(in RequestKeys keys) =>
-        keys.Hash is not null && context.Executor.Now < _silent.Until
-        && ((keys.Route == _silent.Route && !context.ServedPartitions.Contains(keys.Route)) || !context.Executor.IsLeaderReachable(keys.Route.Group));
+    /// <summary>True if a command that the node handles itself need not wait for the operations in flight.</summary>
+    private bool IsIndependent(RespCommand? command, RespArguments arguments)
+    {
+        if (command is null || !command.AcceptsCount(arguments.Count))
+            return false;
+        return command.IsExec ? session.MultiExec.IsIndependent : command.IsIndependent || (session.MultiExec.IsOpen && !command.RunsInsideMulti);
+    }
 
     private void BeginMeasurement()
     {
@@ -279,11 +258,7 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
         return CommandProgress.Executed;
     }
 
-    /// <summary>
-    /// Submits an operation. False if earlier operations are in flight by another route: they might complete with keys
-    /// that have moved.
-    /// </summary>
-    private bool TrySubmit(RespOperation operation, in RequestKeys keys, bool isOnePartition, OperationKind kind, in ReplyPlan plan,
+    private void Submit(RespOperation operation, in RequestKeys keys, bool isOnePartition, OperationKind kind, in ReplyPlan plan,
         IReadOnlyList<IKeyRouter>? keysOfParts = null)
     {
         _isExclusive = plan.IsForCatalogue || plan.IsExclusive || !isOnePartition
@@ -298,14 +273,7 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
             operation.Address(keys);
         else
             operation.AddressPartition(keys.Router, plan.PartitionIndex);
-        if (pending.Count > 0 && pending.RouteVersion != operation.RouteVersion)
-        {
-            _isExclusive = false;
-            pending.Return(operation);
-            return false;
-        }
-
-        _isExclusive |= !context.ServedPartitions.Contains(operation.Route);
+        operation.CanBeChained = !_isExclusive && keys.Hash is not null && CommandEnvelope.Kind(operation.Command.Span).CanBeLinked();
         session.CountOperation(operation.Command.Length);
         // A read in several partitions is a transaction.
         operation.Kind = isOnePartition ? kind : OperationKind.Write;
@@ -313,7 +281,6 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
         if (operation.AuditAction is { } action)
             operation.Audit = session.BeginAudit(action);
         AddPending(operation, plan);
-        return true;
     }
 
     private void AddPending(RespOperation operation, in ReplyPlan plan)
@@ -362,11 +329,16 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
     }
 
     /// <summary>
-    /// Executes commands that are answered at once, and commands between MULTI and EXEC. No operation is in flight.
+    /// Executes commands that are answered at once, and commands between MULTI and EXEC. The reply waits behind those of operations in flight.
     /// </summary>
     private CommandProgress ExecuteLocally(RespCommand? command, RespArguments arguments)
     {
-        session.Channel.Begin();
+        var waiting = pending.Count > 0 ? pending.BeginLaterReply() : null;
+        var waitingBytes = waiting?.Length ?? 0;
+        if (waiting is null)
+            session.Channel.Begin();
+        else
+            session.Channel.Begin(waiting);
         var multi = session.MultiExec;
         var isQueued = false;
         if (command is null && arguments.IsHttp)
@@ -415,6 +387,8 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
         else
             command.Handle!(session, arguments);
         session.Channel.End();
+        if (waiting is not null)
+            pending.EndLaterReply(waiting.Length - waitingBytes);
         session.OnCommandExecuted();
         // EXEC stands for its queued commands, and ends later.
         if (!isQueued && !AwaitsExec)
@@ -425,7 +399,7 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
     private void Exec()
     {
         var operation = pending.Rent();
-        if (!session.MultiExec.TryExecute(session, _sink, operation.Command, out var plan, out var keys, out var isOnePartition, out var writes))
+        if (!session.MultiExec.TryExecute(session, _sink, operation, out var plan, out var keys, out var isOnePartition, out var writes))
         {
             pending.Return(operation);
         }
@@ -436,8 +410,8 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
         }
         else
         {
-            AwaitsExec = TrySubmit(operation, keys, isOnePartition, writes ? OperationKind.Write : OperationKind.Read, plan,
-                session.MultiExec.RoutersOfParts);
+            AwaitsExec = true;
+            Submit(operation, keys, isOnePartition, writes ? OperationKind.Write : OperationKind.Read, plan, operation.ExecReplies.RoutersOfParts);
         }
     }
 }

@@ -1,4 +1,6 @@
 using RaftKv.Consensus.Groups;
+using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State.Encoding;
 using RaftKv.Redis.Channels;
 using RaftKv.Redis.Protocol;
 
@@ -14,8 +16,9 @@ namespace RaftKv.Redis.Execution;
 /// lost, in whatever order operations complete (RespConnectionTests, PendingOperationsTests).
 /// Invariant: unwritten results above <see cref="RespOperation.UncountedResultBytes"/> are counted. Over the limit no
 /// operation begins, and submitted reads return without a result (RespMemoryTests).
-/// Invariant: deferred reads are submitted again in their order and before any later read, so replies never go back in
+/// Invariant: deferred operations are submitted again in their order and before any later one, so replies never go back in
 /// time (RespMemoryTests, simulation with slow readers).
+/// Invariant: a pipeline to a group without a leader takes one timeout, not one for each command (RespRoutingTests).
 /// </remarks>
 internal sealed class PendingOperations(IOperationExecutor executor, long timeoutNanoseconds, RespLimits limits, Action wake) : IDisposable
 {
@@ -49,6 +52,9 @@ internal sealed class PendingOperations(IOperationExecutor executor, long timeou
     private bool _hasDeferred;
     private int _answeredSinceDeferral;
 
+    // After a timeout: the time until which the rest of the pipeline does not wait for groups without a leader.
+    private long _refusesUntil = long.MinValue;
+
     // Shards change these fields too: operations in flight, bytes of results, and whether a read was deferred, so that later reads
     // must be deferred as well.
     private int _inFlight;
@@ -67,14 +73,7 @@ internal sealed class PendingOperations(IOperationExecutor executor, long timeou
 
     public bool AreAllDone => _prepared == 0 && Volatile.Read(ref _inFlight) == 0;
 
-    /// <summary>Kind of all operations: reads or writes.</summary>
-    public OperationKind Kind { get; private set; }
-
-    /// <summary>True if no group executes the operations: see <see cref="ReplyPlan.IsLocal"/>. They have no kind and no route.</summary>
-    public bool AreLocal { get; private set; }
-
-    /// <summary><see cref="IKeyRouter.Version"/> of the routes of all operations.</summary>
-    public int RouteVersion { get; private set; }
+    public PipelineOrder Order { get; } = new(executor);
 
     public long CommandBytes => _commandBytes;
 
@@ -98,23 +97,34 @@ internal sealed class PendingOperations(IOperationExecutor executor, long timeou
     /// <summary>Returns an operation to fill, which is then passed to <see cref="Add"/> or <see cref="Return"/>.</summary>
     public RespOperation Rent() => _free.TryPop(out var operation) ? operation : new RespOperation(this);
 
-    /// <summary>Appends a filled operation. A local one is done at once.</summary>
+    /// <summary>Appends a filled operation. A local one is done at once. One that cannot join those in flight is held back.</summary>
     public void Add(RespOperation operation)
     {
         operation.ReturnsValue = operation.Kind == OperationKind.Write
             && (operation.Plan.ReturnsValue || operation.Plan.Write == Replies.Value || operation.Plan.Write == Replies.OldValue);
         if (operation.ReturnsValue)
             _valueWrites++;
-        _commandBytes += operation.Command.Length;
+        _commandBytes += operation.Command.Length + operation.ReplyBytes;
         _arguments += operation.Arguments;
-        (Kind, RouteVersion, AreLocal) = (operation.Kind, operation.RouteVersion, operation.Plan.IsLocal);
         if (_last is null)
             First = operation;
         else
             _last.Following = operation;
         _last = operation;
         Count++;
-        if (!AreLocal)
+        if (Count == 1)
+        {
+            Order.Begin(operation);
+        }
+        else if (!Order.TryJoin(operation))
+        {
+            operation.IsHeldBack = true;
+            operation.Stage = OperationStage.Done;
+            _hasDeferred = true;
+            return;
+        }
+
+        if (!operation.Plan.IsLocal)
         {
             Prepare(operation);
             return;
@@ -125,12 +135,35 @@ internal sealed class PendingOperations(IOperationExecutor executor, long timeou
         wake();
     }
 
+    /// <summary>Returns the buffer for a reply that follows those of all operations. Call <see cref="EndLaterReply"/> afterwards.</summary>
+    public PooledBuffer BeginLaterReply()
+    {
+        Order.OnLocalCommand();
+        _last!.PrecedesLocalCommand = true;
+        return _last.LaterReplies ??= new PooledBuffer();
+    }
+
+    /// <summary>Counts the bytes of such a reply.</summary>
+    public void EndLaterReply(long bytes)
+    {
+        _last!.ReplyBytes += bytes;
+        _commandBytes += bytes;
+    }
+
+    /// <summary>Call it when all received commands were executed.</summary>
+    public void OnInputEnded()
+    {
+        if (Count == 0)
+            _refusesUntil = long.MinValue;
+    }
+
     /// <summary>Submits the prepared operations in their order.</summary>
     public void Submit()
     {
         if (_prepared == 0)
             return;
-        var deadline = executor.Now + timeoutNanoseconds;
+        var now = executor.Now;
+        var deadline = now + timeoutNanoseconds;
         // Counted first, because the first operation may complete before the last one is submitted.
         Interlocked.Add(ref _inFlight, _prepared);
         var operation = _firstPrepared!;
@@ -143,7 +176,10 @@ internal sealed class PendingOperations(IOperationExecutor executor, long timeou
                 operation.Deadline = deadline + operation.Plan.ExtraTimeout;
                 operation.WakesConnection = _prepared == 1;
                 operation.Stage = OperationStage.InFlight;
-                executor.Submit(operation);
+                if (now < _refusesUntil && !HasLeader(operation))
+                    operation.Refuse("an earlier command of the pipeline got no answer in time; this one was not sent");
+                else
+                    executor.Submit(operation);
                 _prepared--;
             }
         }
@@ -160,7 +196,7 @@ internal sealed class PendingOperations(IOperationExecutor executor, long timeou
     public bool HasRoom(RespOperation operation, int resultBytes)
     {
         if (operation.Kind == OperationKind.Write)
-            return operation.IsNext || resultBytes <= RespOperation.UncountedResultBytes
+            return operation.IsNext || resultBytes <= RespOperation.UncountedResultBytes || resultBytes <= operation.Place.MaxResultBytes
                 || Interlocked.Read(ref _resultBytes) + resultBytes <= limits.MaxWriteReplyBytes;
         var isOthersTurn = operation.ReplyBudget.IsFull && resultBytes > RespOperation.UncountedResultBytes;
         if (!isOthersTurn && (operation.IsNext || (!_defers && Interlocked.Read(ref _resultBytes) <= limits.MaxReplyBytes)))
@@ -172,6 +208,8 @@ internal sealed class PendingOperations(IOperationExecutor executor, long timeou
     /// <summary>Called on a shard's thread: the result waits to be written.</summary>
     public void OnCompleted(RespOperation operation)
     {
+        if (operation.Place.HasPredecessor)
+            OnChainedCompleted(operation);
         CountResult(operation, operation.CountedBytes);
         EndFlight(operation, operation.WakesConnection);
     }
@@ -207,7 +245,10 @@ internal sealed class PendingOperations(IOperationExecutor executor, long timeou
         if (--Count == 0)
             _last = null;
         _answeredSinceDeferral++;
-        _commandBytes -= commandBytes;
+        Order.Leave(operation);
+        if (operation.Status is OperationStatus.Unavailable or OperationStatus.OutcomeUnknown && executor.Now >= operation.Deadline)
+            _refusesUntil = operation.Deadline + timeoutNanoseconds;
+        _commandBytes -= commandBytes + operation.ReplyBytes;
         _arguments -= operation.Arguments;
         if (operation.Kind == OperationKind.Read)
             ExpectsLargeResult = operation.CountedBytes > LargeResultBytes;
@@ -222,7 +263,7 @@ internal sealed class PendingOperations(IOperationExecutor executor, long timeou
     }
 
     /// <summary>
-    /// Submits deferred reads again when none is in flight: about twice as many as were answered since the last time.
+    /// Submits deferred operations again when none is in flight: about twice as many as were answered since the last time.
     /// The first one is always allowed, because later results cannot be written before it.
     /// </summary>
     public void ResubmitDeferred()
@@ -232,16 +273,28 @@ internal sealed class PendingOperations(IOperationExecutor executor, long timeou
         var most = (2 * _answeredSinceDeferral) + 4;
         _answeredSinceDeferral = 0;
         for (var operation = First; operation is not null; operation = operation.Following)
+            Unchain(operation);
+        for (var operation = First; operation is not null; operation = operation.Following)
         {
-            if (operation.Status != OperationStatus.Deferred)
-                continue;
-            if (_prepared == most)
+            if (operation.IsDeferred)
             {
-                _hasDeferred = true;
-                return;
+                if (_prepared == 0)
+                {
+                    Order.Begin(operation);
+                }
+                else if (_prepared == most || !Order.TryJoin(operation))
+                {
+                    _hasDeferred = true;
+                    return;
+                }
+
+                operation.IsNext = _prepared == 0;
+                operation.IsHeldBack = false;
+                Prepare(operation);
             }
-            operation.IsNext = _prepared == 0;
-            Prepare(operation);
+
+            if (operation.PrecedesLocalCommand)
+                Order.OnLocalCommand();
         }
     }
 
@@ -276,6 +329,39 @@ internal sealed class PendingOperations(IOperationExecutor executor, long timeou
     private static long MaxResultBytes(RespLimits limits) => limits.MaxValueBytes + 1024L;
 
     private bool IsSlow(RespOperation operation) => executor.Now > operation.Deadline - operation.Plan.ExtraTimeout - timeoutNanoseconds + SlowAfter;
+
+    /// <summary>An operation without a route, such as a transaction, needs the catalogue or groups that are not known here.</summary>
+    private bool HasLeader(RespOperation operation) =>
+        executor.IsLeaderReachable(operation.Route == PartitionRoute.Unknown ? PartitionRoute.Catalogue.Group : operation.Group);
+
+    /// <summary>Called on a shard's thread. A read that was refused as a log entry, for example by a full disk, is repeated as a read.</summary>
+    private void OnChainedCompleted(RespOperation operation)
+    {
+        if (operation.Place.IsRead)
+            operation.Kind = OperationKind.Read;
+        if (operation.Status == OperationStatus.Deferred || (operation.Place.IsRead && operation.Status == OperationStatus.Unavailable))
+        {
+            operation.IsHeldBack = true;
+            _defers = true;
+        }
+    }
+
+    /// <summary>
+    /// Takes an operation out of a chain that has broken before it. A read is repeated whatever its outcome, because it has to see the writes
+    /// that are repeated.
+    /// </summary>
+    private void Unchain(RespOperation operation)
+    {
+        if (operation.Place.IsRead)
+        {
+            CountResult(operation, -operation.CountedBytes);
+            operation.Result.Clear();
+            operation.IsHeldBack = true;
+            CommandEnvelope.SetIdentity(operation.Command.WritableSpan, 0, 0, 0);
+        }
+
+        Order.Leave(operation);
+    }
 
     /// <summary>Marks an operation for the next <see cref="Submit"/>. Must be called in the order of the list.</summary>
     private void Prepare(RespOperation operation)

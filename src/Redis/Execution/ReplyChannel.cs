@@ -72,6 +72,12 @@ internal sealed class ReplyChannel
     /// <summary>Begins the reply of an earlier command.</summary>
     public void Begin(bool silent) => Writer.Output = silent ? DiscardingWriter.Instance : _output;
 
+    /// <summary>Begins a reply of the current command that waits in a buffer for earlier replies.</summary>
+    public void Begin(IBufferWriter<byte> waiting) => Writer.Output = IsSilent ? DiscardingWriter.Instance : waiting;
+
+    /// <summary>Sends replies that have waited.</summary>
+    public void WriteWaiting(ReadOnlySpan<byte> replies) => _output.Write(replies);
+
     public void End() => Writer.Output = _output;
 
     public void OnCommandExecuted()

@@ -123,6 +123,9 @@ internal sealed record RespCommand(string Name, int Arity, CommandFlags Flags, K
     /// </summary>
     public Func<RespSession, RespArguments, string?>? RefusalInMulti { get; init; }
 
+    /// <summary>True if <see cref="Handle"/> may run while earlier commands are in flight: neither can affect the other.</summary>
+    public bool IsIndependent { get; init; }
+
     public bool IsExec { get; init; }
 
     public bool IsWatch { get; init; }

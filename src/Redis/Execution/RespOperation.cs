@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using RaftKv.Consensus.Groups;
+using RaftKv.Engine.Buffers;
 using RaftKv.Hosting.Audit;
 using RaftKv.Redis.Channels;
 
@@ -73,6 +74,29 @@ internal sealed class RespOperation(PendingOperations pending) : Operation
     /// <summary>True if the reply has waited for other nodes. The command has no further step then.</summary>
     public bool HasWaited { get; private set; }
 
+    /// <summary>True for a command with one step on keys of one partition, which can be in an <see cref="OperationChain"/>.</summary>
+    public bool CanBeChained { get; set; }
+
+    /// <summary>True if the operation has not run, and waits for the replies before it: its chain broke, or it could not join them.</summary>
+    public bool IsHeldBack { get; set; }
+
+    /// <summary>True if the operation is done without a result, and has to be submitted when it is the first.</summary>
+    public bool IsDeferred => IsHeldBack || Status == OperationStatus.Deferred;
+
+    /// <summary>True if the next command is one that the node has answered itself.</summary>
+    public bool PrecedesLocalCommand { get; set; }
+
+    /// <summary>The replies of such commands, which are sent after this operation's reply; null if there never were any.</summary>
+    public PooledBuffer? LaterReplies { get; set; }
+
+    public bool IsExec { get; set; }
+
+    /// <summary>For an EXEC: the replies of its commands.</summary>
+    public ExecReplies ExecReplies => field ??= new ExecReplies();
+
+    /// <summary>Memory of <see cref="LaterReplies"/> and <see cref="ExecReplies"/> that the connection has counted, bytes.</summary>
+    public long ReplyBytes { get; set; }
+
     public void Reset(bool keepsLarge)
     {
         var kept = keepsLarge ? MaxKeptBuffer : UsualBuffer;
@@ -82,6 +106,14 @@ internal sealed class RespOperation(PendingOperations pending) : Operation
         HasWaited = false;
         ReturnsValue = false;
         HasDates = false;
+        CanBeChained = false;
+        IsHeldBack = false;
+        PrecedesLocalCommand = false;
+        ReplyBytes = 0;
+        LaterReplies?.Dispose();
+        if (IsExec)
+            ExecReplies.Clear(keepsLarge);
+        IsExec = false;
         Arguments = 0;
         Plan = default;
         AuditAction = null;

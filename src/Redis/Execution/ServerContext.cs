@@ -46,8 +46,6 @@ internal sealed class ServerContext(IOperationExecutor executor, IKeyRouter keys
     /// <summary>Order of clients that read and then write the same key.</summary>
     public WriteTurns WriteTurns { get; } = new();
 
-    public ServedPartitions ServedPartitions { get; } = new();
-
     /// <summary>Clients that wait for data.</summary>
     public WaitQueues WaitQueues { get; } = new();
 

@@ -34,6 +34,7 @@ internal sealed class Simulation
             (WorkloadKinds.Locks, () => new LockWorkload(_cluster)), (WorkloadKinds.Watches, () => new WatchWorkload(_cluster)),
             (WorkloadKinds.Notifications, () => new NotificationWorkload(_cluster)), (WorkloadKinds.Tenants, () => new TenantWorkload(_cluster)),
             (WorkloadKinds.Cuts, () => new CutWorkload(_cluster)), (WorkloadKinds.Restores, () => new RestoreWorkload(_cluster, backup)),
+            (WorkloadKinds.Pipelines, () => new PipelineWorkload()),
             (WorkloadKinds.Hashes, () => new HashWorkload(_cluster)), (WorkloadKinds.Collections, () => new CollectionWorkload(_cluster)),
             (WorkloadKinds.Queues, () => new WorkQueueWorkload(_cluster)), (WorkloadKinds.Rollbacks, () => new RollbackWorkload(_cluster, _faults)),
         ];

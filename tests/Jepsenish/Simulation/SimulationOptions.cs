@@ -368,6 +368,10 @@ internal sealed record SimulationOptions
         return share < 750 ? options : WithRestores(options with { UpgradedAt = 0 });
     }
 
+    /// <summary>Returns the nodes and faults of a seed, with clients that send mixed pipelines. In most runs partitions move and split.</summary>
+    public static SimulationOptions DrawPipelines(ulong seed) =>
+        WithDataTypes(Draw(seed), WorkloadKinds.Pipelines, Randomness.Fork(seed, "pipelines")) with { Workloads = WorkloadKinds.Pipelines };
+
     /// <summary>Makes a run with rollbacks, in some beside another tenant of the same groups. Its clients are never idle.</summary>
     private static SimulationOptions WithRollbacks(SimulationOptions options, SeededRandom random)
     {

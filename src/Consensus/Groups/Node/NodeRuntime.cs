@@ -128,6 +128,8 @@ public sealed partial class NodeRuntime : IOperationExecutor, ITransportHandler,
     public GroupTime TimeOf(uint group) =>
         _replicas.Directory.TryGet(group, out var entry) ? entry.View.TimeAt(_clock.Now, _wallClocks.Reference) : default;
 
+    public bool SupportsChains => _featureLevel >= CommandLink.Level;
+
     public bool IsLeaderReachable(uint group) => _replicas.Directory.TryGet(group, out var entry) && entry.View.IsLeaderReachable;
 
     /// <summary>

@@ -35,6 +35,8 @@ internal sealed class Proposals(
     /// <summary>Delays commands that conflict with a transaction. Proposers of commands with keys check it first.</summary>
     public TransactionGate Gate { get; } = new(machine.State.Group, machine, core, context.Time);
 
+    public LinkedReadCheck LinkedReads { get; } = new(machine);
+
     /// <summary>Set by the replica while an entry that cannot be applied stops it.</summary>
     public ApplyHalt? Halt { get; set; }
 
@@ -63,6 +65,7 @@ internal sealed class Proposals(
         LoseIfTermEnded();
         if (!time.EnsureLeaderTime() || !leaderlessTime.TryReport(context.Now, isHalted: Halt is not null))
             return false;
+        command = LinkedReads.CancelIfSlow(command, context.ResultBuffer, context.Now);
         if (core.Propose(command, time.Now, context.Now, out var index) != ProposeStatus.Accepted)
             return false;
         Invariant.That(_waiting.Count == 0 || index > _lastIndex, $"proposal {index} is not behind {_lastIndex}");

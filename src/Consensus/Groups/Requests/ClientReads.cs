@@ -106,6 +106,21 @@ internal sealed class ClientReads
     /// </summary>
     public bool CanServeUnderLease(long now) => _core.LeaseUntil > now && _machine.Applied.Index >= _core.CommitIndex;
 
+    /// <summary>
+    /// Writes the result of a linked read whose entry cannot be committed, for example because the disk has become full. False without a lease.
+    /// The entry is not applied, so the state contains no later write of its chain.
+    /// </summary>
+    public bool TryServeUnapplied(Operation read)
+    {
+        var command = read.Command.Span;
+        if (_replica.IsHalted || !CanServeUnderLease(_context.Now) || !_machine.IsUnapplied(command) || _gate.IsHidden(command))
+            return false;
+        if (_replica.Proposals!.LinkedReads.TryRun(command, read.Place.MaxResultBytes, read.Result, _context.Now))
+            return true;
+        read.Result.Clear();
+        return false;
+    }
+
     /// <summary>Serves the new reads under the lease, or requests one read index for all of them.</summary>
     public void ServeOrRequestReadIndex(long now)
     {

@@ -45,6 +45,11 @@ internal sealed partial class ClientWrites : IProposer
     /// </summary>
     private const long DeclinedRelayPause = 100_000_000;
 
+    /// <summary>
+    /// Sum of the result limits of outstanding chained operations. The session has to retain these results for the case that the leader is lost.
+    /// </summary>
+    private const long MaxReservedBytes = SessionLimits.MaxRetainedBytes / 2;
+
     private IGroupAccess _group;
     private readonly LinkedList<Operation> _outstanding = new();
     private readonly ForwardedWrites _forwarded = new();
@@ -59,6 +64,7 @@ internal sealed partial class ClientWrites : IProposer
     private int _heldCount;
     private int _newIdentityCount;
     private long _retryAt;
+    private long _reservedBytes;
 
     public ClientWrites(IGroupAccess group)
     {
@@ -139,6 +145,13 @@ internal sealed partial class ClientWrites : IProposer
             return;
         }
 
+        if (_reservedBytes + operation.Place.MaxResultBytes > MaxReservedBytes)
+        {
+            operation.Complete(OperationStatus.Deferred, null);
+            return;
+        }
+
+        _reservedBytes += operation.Place.MaxResultBytes;
         _outstanding.AddLast(operation.ListNode);
         if (_waitingCount++ == 0)
             _firstWaiting = operation.ListNode;
@@ -207,7 +220,8 @@ internal sealed partial class ClientWrites : IProposer
             return;
         }
 
-        if (answer == ForwardAnswer.ResultDropped)
+        // The session retains a limited result, so such an operation is sent again.
+        if (answer == ForwardAnswer.ResultDropped && operation.Place.MaxResultBytes == 0)
         {
             Remove(operation);
             const string dropped = "the leader has applied it, but its result did not fit among the answers to this node";
@@ -255,7 +269,7 @@ internal sealed partial class ClientWrites : IProposer
         {
             var operation = entry.Value;
             entry = entry.Next;
-            if (operation.Deadline <= now)
+            if (operation.Deadline <= now && !TryServeWithoutLog(operation))
                 CompleteWithoutAnswer(operation, "the deadline of the request passed");
         }
 
@@ -298,6 +312,15 @@ internal sealed partial class ClientWrites : IProposer
 
     /// <summary>Callers reuse operations: when the entry is applied, the object may already stand for another write.</summary>
     private static bool IsSameRequest(Operation operation, in ProposalTag tag) => (uint)operation.Generation == tag.Number;
+
+    private bool TryServeWithoutLog(Operation operation)
+    {
+        if (!operation.Place.IsRead || operation.Attempts == 0 || _group is not IReplicaAccess replica || !replica.Reads.TryServeUnapplied(operation))
+            return false;
+        Remove(operation);
+        operation.Complete(OperationStatus.Completed, null);
+        return true;
+    }
 
     private void CompleteWithoutAnswer(Operation operation, string reason)
     {
@@ -348,7 +371,7 @@ internal sealed partial class ClientWrites : IProposer
             && _lastSequence - operation.Sequence > SessionLimits.Window / 2)
             DropIdentity(operation);
         if (operation.Sequence == 0 && NeedsIdentity(operation) && !TryAssignIdentity(operation, target))
-            return true; // the write waits for its session; internal commands behind it can be sent
+            return true; // the write waits for its session or was deferred; internal commands behind it can be sent
         return target == _group.Node ? Propose(operation) : Forward(operation, target);
     }
 
@@ -427,7 +450,11 @@ internal sealed partial class ClientWrites : IProposer
         var oldest = OldestWithIdentity();
         var acknowledgedBelow = _newIdentityCount == 0 && oldest.Request.Session == _session ? oldest.Sequence : 1;
         CommandEnvelope.SetIdentity(operation.Command.WritableSpan, _session, operation.Sequence, acknowledgedBelow);
-        return true;
+        if (operation.Place.Chain?.TryLink(operation) is not false)
+            return true;
+        Remove(operation);
+        operation.Complete(OperationStatus.Deferred, null);
+        return false;
     }
 
     /// <summary>Makes a write without effect get another identity, although later writes have theirs already.</summary>
@@ -507,6 +534,7 @@ internal sealed partial class ClientWrites : IProposer
         operation.HasNewIdentity = false;
         if (_firstWaiting == operation.ListNode)
             _firstWaiting = operation.ListNode.Next;
+        _reservedBytes -= operation.Place.MaxResultBytes;
         _outstanding.Remove(operation.ListNode);
     }
 
@@ -535,6 +563,12 @@ internal sealed partial class ClientWrites : IProposer
             var forgotten = status == ResultStatus.Forgotten ? $"the result of request {operation.Request} is no longer stored"
                 : $"the session of request {operation.Request} has ended, and its results are forgotten";
             operation.Complete(OperationStatus.OutcomeUnknown, forgotten);
+            return;
+        }
+
+        if (status == ResultStatus.Cancelled && operation.Place.HasPredecessor)
+        {
+            operation.Complete(OperationStatus.Deferred, null);
             return;
         }
 

@@ -344,9 +344,10 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
 
     private static bool IsVote(ReadOnlySpan<byte> command) => CommandEnvelope.Kind(command) == CommandKind.PrepareTransaction;
 
-    /// <summary>A batch that contains writes has a session.</summary>
+    /// <summary>A batch that contains writes has a session. A linked read is handled like a write.</summary>
     private static bool IsRead(ReadOnlySpan<byte> command) =>
-        CommandEnvelope.Kind(command) is var kind && (kind.IsReadOnly() || (kind == CommandKind.Batch && CommandEnvelope.Session(command) == 0));
+        CommandEnvelope.Kind(command) is var kind && (kind.IsReadOnly() || (kind == CommandKind.Batch && CommandEnvelope.Session(command) == 0))
+        && !CommandLink.IsIn(command);
 
     // Only the leader serves forwarded reads. Otherwise two replicas could send a read back and forth.
     private void ServeRead(ulong peer, ulong request, ReadOnlySpan<byte> command)

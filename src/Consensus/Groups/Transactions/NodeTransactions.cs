@@ -14,5 +14,16 @@ public sealed class NodeTransactions(IOperationExecutor executor)
     internal TransactionEndings Endings { get; } = new(executor);
 
     /// <summary>Runs a batch that was addressed by <see cref="Operation.AddressTransaction(IKeyRouter)"/>, and completes it once.</summary>
-    public void Run(Operation batch) => new TransactionCoordinator(executor, this, batch).Start();
+    public void Run(Operation batch)
+    {
+        if (!batch.Place.HasPredecessor)
+        {
+            new TransactionCoordinator(executor, this, batch).Start();
+            return;
+        }
+
+        // A split has separated the keys of a chained operation, and a transaction cannot depend on a predecessor.
+        batch.Begin();
+        batch.Complete(OperationStatus.Deferred, null);
+    }
 }

@@ -186,6 +186,13 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
         return true;
     }
 
+    /// <summary>Like <see cref="MustReadWait"/>, for a read that will not wait. It reserves nothing.</summary>
+    public bool IsHidden(ReadOnlySpan<byte> read)
+    {
+        _scope.Read(read);
+        return _pause.MustReadWait(read) || machine.ShouldDelayQuery(_scope);
+    }
+
     /// <summary>The leader has proposed a command.</summary>
     public void OnProposed(ReadOnlySpan<byte> command, ulong index)
     {

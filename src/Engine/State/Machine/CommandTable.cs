@@ -171,6 +171,9 @@ public static class CommandTable
     /// <summary>True if a client's writes of this kind are applied in the order in which the client sends them.</summary>
     public static bool IsOrdered(this CommandKind kind) => !kind.Has(CommandTraits.Internal | CommandTraits.Unordered);
 
+    /// <summary>True if a command can have a <see cref="CommandLink"/>. Like the commands of a batch, it can be undone.</summary>
+    public static bool CanBeLinked(this CommandKind kind) => kind == CommandKind.Batch || kind.Has(CommandTraits.InBatch);
+
     public static bool IsUrgent(this CommandKind kind) => kind.Has(CommandTraits.Urgent);
 
     public static bool KeepsData(this CommandKind kind) => kind.Has(CommandTraits.KeepsData);

@@ -189,6 +189,9 @@ public sealed partial class StateMachine : IDisposable
     public bool IsForgottenSoon(ReadOnlySpan<byte> command) =>
         _sessions.IsForgottenSoon(CommandEnvelope.Session(command), CommandEnvelope.Sequence(command));
 
+    /// <inheritdoc cref="SessionTable.IsUnapplied"/>
+    public bool IsUnapplied(ReadOnlySpan<byte> command) => _sessions.IsUnapplied(CommandEnvelope.Session(command), CommandEnvelope.Sequence(command));
+
     /// <summary>
     /// Applies a command entry. Log time becomes max(log time, timestamp). A malformed command, or one that exceeds a ceiling of
     /// <see cref="CommandLimits"/>, is refused with a result, never an exception.
@@ -316,11 +319,13 @@ public sealed partial class StateMachine : IDisposable
     {
         var shouldApply = ShouldApply(command, out var session);
         _context.Request = shouldApply ? new VoteId(State.Group, CommandEnvelope.Session(command), CommandEnvelope.Sequence(command)) : default;
-        _context.AcknowledgedBelow = shouldApply ? CommandEnvelope.AcknowledgedBelow(command) : 0;
+        _context.AcknowledgedBelow = shouldApply ? CommandLink.AcknowledgedBelow(command) : 0;
 
         var concernsSessions = shouldApply && IsSessionCommand(command);
         if (shouldApply && CommandEnvelope.Kind(command) == CommandKind.SkipEntry)
             SkipEntryCommand.Apply(_context, State, command[CommandEnvelope.Size..]);
+        else if (shouldApply && !concernsSessions && CommandLink.Of(command) is { } link)
+            ApplyLinked(command, link, session!);
         else if (shouldApply && !concernsSessions && TrySelectPartition(command))
             ApplyToRecords(CommandEnvelope.Kind(command), command[CommandEnvelope.Size..]);
         ReloadPartitions();
@@ -438,9 +443,22 @@ public sealed partial class StateMachine : IDisposable
             ResolveOutcomeCommand.Apply(_context, _sessions, session, sequence);
     }
 
-    private void ApplyToRecords(CommandKind kind, ReadOnlySpan<byte> body)
+    private void ApplyLinked(ReadOnlySpan<byte> command, CommandLink link, Session session)
     {
-        if (kind.Has(CommandTraits.ChangesSeveral))
+        var kind = CommandEnvelope.Kind(command);
+        var sequence = CommandEnvelope.Sequence(command);
+        if (!kind.CanBeLinked() || link.Distance >= sequence)
+            _context.Reply.Write(ResultStatus.Malformed);
+        else if (!session.HasRun(sequence - link.Distance))
+            _context.Reply.Write(ResultStatus.Cancelled);
+        else if (TrySelectPartition(command))
+            ApplyToRecords(kind, command[CommandEnvelope.Size..], link.MaxResultBytes);
+    }
+
+    /// <summary>Applies a command. It is undone and cancelled if its result is longer than a limit other than 0.</summary>
+    private void ApplyToRecords(CommandKind kind, ReadOnlySpan<byte> body, uint maxResultBytes = 0)
+    {
+        if (kind.Has(CommandTraits.ChangesSeveral) || (maxResultBytes != 0 && !kind.IsReadOnly()))
             BeginSeveralChanges();
         CommandTable.Apply(_context, kind, body);
         if (!_context.Reply.CheckLength())
@@ -456,6 +474,13 @@ public sealed partial class StateMachine : IDisposable
 
             _context.Reply.WriteExceeded(_context.Meter.Exceeded);
             Sometimes.Reached(Sometimes.LimitExceeded);
+        }
+        else if (maxResultBytes != 0 && _context.Reply.Buffer.Length > maxResultBytes)
+        {
+            if (_context.Records.HasUndo)
+                _context.Records.RollBack();
+            _context.Reply.Buffer.Clear();
+            _context.Reply.Write(ResultStatus.Cancelled);
         }
 
         _context.Records.EndUndo();

@@ -71,6 +71,10 @@ internal sealed class Session(ulong number)
         return !forgotten && outcome.Sequence == sequence;
     }
 
+    /// <summary>True if a request is known to have run, successfully or not. Its sender will not submit the command again.</summary>
+    public bool HasRun(ulong sequence) =>
+        TryFind(sequence, out var outcome, out _) && outcome.Status is not (ResultStatus.Cancelled or ResultStatus.Moved);
+
     /// <summary>Appends the stored result of a request. Returns false if its body was dropped.</summary>
     public bool TryWriteResult(in SessionOutcome outcome, PooledBuffer into)
     {

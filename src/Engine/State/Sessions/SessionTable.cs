@@ -99,12 +99,16 @@ internal sealed class SessionTable : IDisposable
     public bool IsForgottenSoon(ulong number, ulong sequence) =>
         _sessions.TryGetValue(number, out var session) && session.Highest >= sequence + (SessionLimits.Window / 4 * 3);
 
+    /// <summary>True if it is certain that no copy of a request was applied so far.</summary>
+    public bool IsUnapplied(ulong number, ulong sequence) =>
+        _sessions.TryGetValue(number, out var session) && !session.TryFind(sequence, out _, out var forgotten) && !forgotten;
+
     /// <summary>Updates the session after a command, whether the command was applied or not.</summary>
     public void RecordUse(Session session, ReadOnlySpan<byte> command, ulong index, long time)
     {
         Touch(session, index, time);
         // A client cannot have received the result of the command that it is sending.
-        Drop(session, Math.Min(CommandEnvelope.AcknowledgedBelow(command), CommandEnvelope.Sequence(command)));
+        Drop(session, Math.Min(CommandLink.AcknowledgedBelow(command), CommandEnvelope.Sequence(command)));
     }
 
     /// <summary>

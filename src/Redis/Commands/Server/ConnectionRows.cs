@@ -13,9 +13,10 @@ internal static class ConnectionRows
     [
         OnNode("ping", -1, CommandFlags.Fast, "connection", "Returns PONG or the argument.", ConnectionCommands.Ping) with
         {
+            IsIndependent = true,
             IsAllowedWhileSubscribed = true,
         },
-        OnNode("echo", 2, CommandFlags.Fast, "connection", "Returns the argument.", ConnectionCommands.Echo),
+        OnNode("echo", 2, CommandFlags.Fast, "connection", "Returns the argument.", ConnectionCommands.Echo) with { IsIndependent = true },
         OnNode("hello", -1, AlwaysFast | CommandFlags.NoScript | CommandFlags.NoMulti, "connection",
             "Selects the protocol version, and optionally a tenant.", ConnectionCommands.Hello) with
         {

@@ -10,6 +10,7 @@ internal static class TransactionRows
     [
         OnNode("multi", 1, AlwaysNoScript | CommandFlags.Fast, "transactions", "Begins a transaction.", MultiExecCommands.Multi) with
         {
+            IsIndependent = true,
             RunsInsideMulti = true,
         },
         new RespCommand("exec", 1, AlwaysNoScript, NoKeys, "transactions", "Executes the transaction as one log entry.")
@@ -20,6 +21,7 @@ internal static class TransactionRows
         },
         OnNode("discard", 1, AlwaysNoScript | CommandFlags.Fast, "transactions", "Discards the transaction.", MultiExecCommands.Discard) with
         {
+            IsIndependent = true,
             RunsInsideMulti = true,
         },
         OnGroup("watch", -2, AlwaysNoScript | CommandFlags.Fast, AllKeys,
@@ -30,6 +32,9 @@ internal static class TransactionRows
             IsWatch = true,
             RunsInsideMulti = true,
         },
-        OnNode("unwatch", 1, AlwaysNoScript | CommandFlags.Fast, "transactions", "Removes all watched keys.", MultiExecCommands.Unwatch),
+        OnNode("unwatch", 1, AlwaysNoScript | CommandFlags.Fast, "transactions", "Removes all watched keys.", MultiExecCommands.Unwatch) with
+        {
+            IsIndependent = true,
+        },
     ];
 }

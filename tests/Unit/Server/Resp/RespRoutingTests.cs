@@ -1,7 +1,5 @@
 using System.Collections.Concurrent;
 using RaftKv.Consensus.Groups;
-using RaftKv.Engine.State.Commands.Control;
-using RaftKv.Redis.Execution;
 using RaftKv.Tests.Harness;
 using Xunit;
 
@@ -91,62 +89,15 @@ public sealed class RespRoutingTests
         Assert.Equal(0, fixture.Executor.Applied);
     }
 
-    /// <summary>
-    /// Operations in flight may come back from the old group and be sent again, and a later command must not overtake
-    /// them.
-    /// </summary>
     [Fact]
-    public void After_a_move_operations_in_flight_end_before_new_ones_begin()
+    public void A_pipeline_to_groups_without_a_leader_takes_one_timeout()
     {
-        var router = new KeyRouter();
-        using var fixture = new RespFixture(MemoryExecutorMode.Manual, schedule: item => item.Execute(), router: router);
-        fixture.ApplyFirst(router.RouteOf('a'), into => SetPartitionCommand.Encode(into, default));
+        using var fixture = WithTimeouts(hasLeaders: false, secondsAgo: 0);
         var client = fixture.Connect();
-        client.Send(RespFixture.Client.Encode("SET", "a", "0"));
+        client.Send("SET a 1\r\nMULTI\r\nSET a 2\r\nEXEC\r\nGET a\r\nSET b 1\r\nMGET a b\r\nPING\r\n");
         fixture.Executor.Turn(1);
-        client.Send(RespFixture.Client.Encode("SET", "a", "1") + RespFixture.Client.Encode("SET", "a", "2"));
-        Assert.Equal(2, fixture.Executor.Waiting);
-        router.Version = 2;
-        client.Send(RespFixture.Client.Encode("SET", "a", "3"));
-        Assert.Equal(2, fixture.Executor.Waiting);
-        fixture.Executor.Turn(2);
-        Assert.Equal(1, fixture.Executor.Waiting);
-    }
-
-    /// <summary>Until its group has created the partition, the first request could be returned, and a later one applied before it.</summary>
-    [Fact]
-    public void A_pipeline_waits_until_its_partition_has_answered_once()
-    {
-        using var fixture = new RespFixture(MemoryExecutorMode.Manual, schedule: item => item.Execute(), router: new KeyRouter());
-        var pipeline = string.Concat(Enumerable.Repeat(RespFixture.Client.Encode("SET", "a", "1"), 5));
-        fixture.Connect().Send(pipeline);
-        Assert.Equal(1, fixture.Executor.Waiting);
-        fixture.Executor.Fault = _ => (OperationStatus.Unavailable, "no leader");
-        fixture.Executor.Turn(1);
-        Assert.Equal(1, fixture.Executor.Waiting);
-        fixture.Executor.Fault = null;
-        fixture.Executor.Turn(1);
-        Assert.Equal(1, fixture.Executor.Waiting);
-        fixture.ApplyFirst(new PartitionRoute('a', 'a'), into => SetPartitionCommand.Encode(into, default));
-        fixture.Executor.Turn(1);
-        Assert.Equal(2, fixture.Executor.Waiting);
-        fixture.Connect().Send(pipeline);
-        Assert.Equal(7, fixture.Executor.Waiting);
-    }
-
-    [Fact]
-    public void A_pipeline_to_a_partition_that_has_never_answered_takes_one_timeout()
-    {
-        using var fixture = new RespFixture(MemoryExecutorMode.Manual, schedule: item => item.Execute(), router: new KeyRouter());
-        fixture.Executor.Fault = operation =>
-        {
-            operation.Deadline = fixture.Executor.Now;
-            return (OperationStatus.Unavailable, "no leader");
-        };
-        var client = fixture.Connect();
-        client.Send("SET a 1\r\nSET a 2\r\nGET a\r\nPING\r\n");
-        fixture.Executor.Turn(1);
-        Assert.Equal(["-CLUSTERDOWN", "-CLUSTERDOWN", "-CLUSTERDOWN", "+PONG", ""], client.Received().Split("\r\n").Select(r => r.Split(' ')[0]));
+        Assert.Equal("-CLUSTERDOWN +OK +QUEUED -CLUSTERDOWN -CLUSTERDOWN -CLUSTERDOWN -CLUSTERDOWN +PONG ",
+            string.Join(' ', client.Received().Split("\r\n").Select(r => r.Split(' ')[0])));
 
         // Later commands are sent again, also after a single one has failed.
         for (var i = 0; i < 2; i++)
@@ -158,53 +109,28 @@ public sealed class RespRoutingTests
     }
 
     [Theory]
-    [InlineData(false, 0)]
-    [InlineData(true, 1)]
-    public void After_a_timeout_other_partitions_of_the_pipeline_are_asked_only_if_they_have_a_leader(bool hasLeaders, int sent)
+    [InlineData(false, 0, 0)]
+    [InlineData(true, 0, 1)]
+    [InlineData(false, 600, 1)]
+    public void The_rest_of_a_pipeline_is_refused_only_without_a_leader_and_soon_after_a_timeout(bool hasLeaders, long secondsAgo, int sent)
     {
-        using var fixture = new RespFixture(MemoryExecutorMode.Manual, schedule: item => item.Execute(), router: new KeyRouter());
-        fixture.Executor.HasLeaders = hasLeaders;
-        fixture.Executor.Fault = operation =>
-        {
-            operation.Deadline = fixture.Executor.Now;
-            return (OperationStatus.Unavailable, "no leader");
-        };
-        fixture.Connect().Send("SET a 1\r\nSET b 1\r\nSET c 1\r\n");
+        using var fixture = WithTimeouts(hasLeaders, secondsAgo);
+        fixture.Connect().Send("SET a 1\r\nGET b\r\n");
         fixture.Executor.Turn(1);
         Assert.Equal(sent, fixture.Executor.Waiting);
     }
 
-    /// <summary>The last command arrives in two reads. Meanwhile the partition has answered another client, or time has passed.</summary>
-    [Theory]
-    [InlineData(false, 0, 0)]
-    [InlineData(true, 0, 1)]
-    [InlineData(false, 60, 1)]
-    public void The_rest_of_a_pipeline_is_refused_only_while_its_partition_may_be_silent(bool hasAnswered, long secondsAgo, int sent)
+    private static RespFixture WithTimeouts(bool hasLeaders, long secondsAgo)
     {
-        using var fixture = new RespFixture(MemoryExecutorMode.Manual, schedule: item => item.Execute(), router: new KeyRouter());
+        var fixture = new RespFixture(MemoryExecutorMode.Manual, schedule: item => item.Execute(), router: new KeyRouter());
+        fixture.Executor.HasLease = false;
+        fixture.Executor.HasLeaders = hasLeaders;
         fixture.Executor.Fault = operation =>
         {
             operation.Deadline = fixture.Executor.Now - (secondsAgo * 1_000_000_000);
             return (OperationStatus.Unavailable, "no leader");
         };
-        var client = fixture.Connect();
-        client.Send("SET a 1\r\nPING\r\nSET a");
-        fixture.Executor.Turn(1);
-        if (hasAnswered)
-            fixture.Server.Context.ServedPartitions.Add(new PartitionRoute('a', 'a'));
-        client.Send(" 2\r\n");
-        Assert.Equal(sent, fixture.Executor.Waiting);
-    }
-
-    [Fact]
-    public void Each_served_partition_is_remembered()
-    {
-        var served = new ServedPartitions();
-        uint[] numbers = [1, 7, 8, 16_385, 100_000];
-        foreach (var number in numbers)
-            served.Add(new PartitionRoute(1, number));
-        Assert.Equal(numbers, Enumerable.Range(1, 300_000).Select(n => (uint)n).Where(n => served.Contains(new PartitionRoute(2, n))));
-        Assert.False(served.Contains(PartitionRoute.Unknown));
+        return fixture;
     }
 
     /// <summary>Groups of the operations that were submitted before the last reply, in order.</summary>

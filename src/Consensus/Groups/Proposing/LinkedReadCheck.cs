@@ -1,0 +1,60 @@
+using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Execution;
+using RaftKv.Engine.State.Machine;
+
+namespace RaftKv.Consensus.Groups.Proposing;
+
+/// <summary>
+/// Keeps slow reads from running as log entries, where every replica would run them and wait for its disk. The leader tries each linked read
+/// on its present state. Used by the shard's thread only.
+/// </summary>
+internal sealed class LinkedReadCheck(StateMachine machine)
+{
+    /// <summary>Bytes that a read may touch although its result has to be shorter.</summary>
+    private const long CheapBytes = 16 << 10;
+
+    private readonly FetchedRecords _noRecords = new();
+
+    // Time of the last turn in which a trial was expensive in spite of its estimate. That turn makes no further trial.
+    private long _expensiveAt = long.MinValue;
+
+    /// <summary>
+    /// Returns the command to propose: a cancelled copy for a slow linked read, otherwise the command itself. The leader cannot simply refuse
+    /// the read, because an earlier copy of it may have run. The session then answers with that result.
+    /// </summary>
+    public ReadOnlySpan<byte> CancelIfSlow(ReadOnlySpan<byte> command, PooledBuffer scratch, long now)
+    {
+        if (CommandLink.Of(command) is not { IsRead: true } link || TryRun(command, link.MaxResultBytes, scratch, now))
+            return command;
+        scratch.Clear();
+        scratch.Write(command);
+        (link with { Distance = 0 }).WriteTo(scratch.WritableSpan);
+        return scratch.Span;
+    }
+
+    /// <summary>Runs a read on the present state. False if it needs the disk or touches too many bytes.</summary>
+    public bool TryRun(ReadOnlySpan<byte> command, uint maxResultBytes, PooledBuffer result, long now)
+    {
+        var maxBytes = Math.Max(CheapBytes, maxResultBytes);
+        try
+        {
+            if (now == _expensiveAt || machine.EstimateResult(command, _noRecords) > maxBytes)
+                return false;
+            var isInMemory = machine.TryQuery(command, result, _noRecords);
+            if (machine.TouchedBytes <= maxBytes)
+                return isInMemory;
+            _expensiveAt = now;
+            return false;
+        }
+        catch (Exception e) when (StateMachine.IsDefect(e))
+        {
+            // In the log, the defect would halt the group. As an ordinary read it fails alone, and is reported.
+            return false;
+        }
+        finally
+        {
+            _noRecords.Release();
+        }
+    }
+}

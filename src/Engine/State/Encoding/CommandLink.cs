@@ -1,0 +1,54 @@
+using System.Numerics;
+
+namespace RaftKv.Engine.State.Encoding;
+
+/// <summary>
+/// Makes a command depend on an earlier request of its session, its predecessor. Unless the predecessor has run, the command ends as
+/// <see cref="ResultStatus.Cancelled"/> and has no effect. So a chain of commands runs in its order and without a gap.
+/// </summary>
+/// <remarks>
+/// A link replaces the envelope's field acknowledged-below. Bits 0 to 23: sequence number minus acknowledged-below. Bits 24 to 39:
+/// <see cref="Distance"/>. Bits 40 to 44: binary logarithm of <see cref="MaxResultBytes"/>, or 0. Bit 46: <see cref="IsRead"/>. Bit 47 is set.
+/// </remarks>
+/// <param name="Distance">Sequence number of the command minus that of its predecessor. 0 cancels the command.</param>
+/// <param name="MaxResultBytes">A power of two, or 0 for no limit. A command with a longer result is undone and cancelled.</param>
+/// <param name="IsRead">True if the command changes nothing. It is in the log only to run at its place among writes.</param>
+public readonly record struct CommandLink(ushort Distance, uint MaxResultBytes, bool IsRead)
+{
+    /// <summary>Feature level from which a command can have a link.</summary>
+    public const int Level = 4;
+
+    private const ulong LinkFlag = 1UL << 47, ReadFlag = 1UL << 46, MaxUnacknowledged = (1UL << 24) - 1;
+
+    public static bool IsIn(ReadOnlySpan<byte> command) =>
+        (CommandEnvelope.AcknowledgedBelow(command) & LinkFlag) != 0 && CommandEnvelope.Level(command) >= Level
+        && CommandEnvelope.Session(command) != 0;
+
+    /// <summary>Returns the link of an encoded command; null if it has none.</summary>
+    public static CommandLink? Of(ReadOnlySpan<byte> command)
+    {
+        if (command.Length < CommandEnvelope.Size || !IsIn(command))
+            return null;
+        var bits = CommandEnvelope.AcknowledgedBelow(command);
+        var logarithm = (int)((bits >> 40) & 31);
+        return new CommandLink((ushort)((bits >> 24) & ushort.MaxValue), logarithm == 0 ? 0 : 1u << logarithm, (bits & ReadFlag) != 0);
+    }
+
+    /// <summary>Writes the link into a command that has its identity. <see cref="CommandEnvelope.SetIdentity"/> removes it again.</summary>
+    public void WriteTo(Span<byte> command)
+    {
+        var sequence = CommandEnvelope.Sequence(command);
+        var unacknowledged = Math.Min(sequence - Math.Min(sequence, AcknowledgedBelow(command)), MaxUnacknowledged);
+        var bits = LinkFlag | (IsRead ? ReadFlag : 0) | ((ulong)BitOperations.Log2(MaxResultBytes) << 40) | ((ulong)Distance << 24) | unacknowledged;
+        CommandEnvelope.SetIdentity(command, CommandEnvelope.Session(command), sequence, bits);
+        CommandEnvelope.RequireLevel(command, Level);
+    }
+
+    /// <summary>Returns acknowledged-below of a command with or without a link.</summary>
+    internal static ulong AcknowledgedBelow(ReadOnlySpan<byte> command)
+    {
+        var sequence = CommandEnvelope.Sequence(command);
+        var stored = CommandEnvelope.AcknowledgedBelow(command);
+        return IsIn(command) ? sequence - Math.Min(sequence, stored & MaxUnacknowledged) : stored;
+    }
+}

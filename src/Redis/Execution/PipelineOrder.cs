@@ -1,0 +1,147 @@
+using System.Numerics;
+using RaftKv.Consensus.Groups;
+
+namespace RaftKv.Redis.Execution;
+
+/// <summary>
+/// Decides which operations of a connection may be in flight together: only reads, only writes, only questions to other nodes, or one
+/// <see cref="OperationChain"/> of reads and writes on one partition. Any other operation waits for the replies. Used by its connection only.
+/// </summary>
+/// <remarks>
+/// Invariant: a read and a write take effect in the order of their commands, whatever their keys. So do two operations with a command between
+/// them that the node answers itself, such as MULTI (MixedPipelineTests).
+/// Invariant: a connection that only writes or only reads uses no chain (MixedPipelineTests).
+/// </remarks>
+internal sealed class PipelineOrder(IOperationExecutor executor)
+{
+    private enum Mode
+    {
+        Reads,
+        Writes,
+        Questions,
+
+        /// <summary>A transaction over several partitions, which is ordered with nothing else.</summary>
+        Transaction,
+
+        /// <summary>One write, which can begin a chain or be followed by ordinary writes.</summary>
+        ChainStart,
+        Chain,
+    }
+
+    /// <summary>More reads in a row cost more as log entries than the wait for one commit.</summary>
+    private const int MaxReadsInRow = 64;
+
+    /// <summary>Number of writes that are chained after the connection last needed a chain.</summary>
+    private const int ChainedWrites = 1024;
+
+    /// <summary>Range of the limit for one result in a chain, bytes.</summary>
+    private const int MinResultLimit = 1 << 10, MaxResultLimit = 256 << 10;
+
+    /// <summary>Sum of the limits of all unanswered operations, bytes.</summary>
+    private const long MaxReservedBytes = 4 << 20;
+
+    private OperationChain? _chain;
+    private Mode _mode;
+    private PartitionRoute _lastRoute;
+    private bool _followsLocalCommand;
+    private int _readsInRow;
+    private int _writesToChain;
+    private long _reservedBytes;
+
+    // The longest recent result. It decreases with each reply.
+    private int _expectedBytes;
+
+    public bool AreQuestions => _mode == Mode.Questions;
+
+    private uint ResultLimit => BitOperations.RoundUpToPowerOf2((uint)Math.Max(MinResultLimit, 2 * _expectedBytes));
+
+    /// <summary>Records an operation that begins while no other is in flight.</summary>
+    public void Begin(RespOperation operation)
+    {
+        _mode = operation.Plan.IsLocal ? Mode.Questions
+            : operation.IsTransaction ? Mode.Transaction
+            : operation.Kind == OperationKind.Write ? Mode.Writes : Mode.Reads;
+        _lastRoute = operation.Route;
+        _followsLocalCommand = false;
+        _readsInRow = 0;
+        if (_mode != Mode.Writes || _writesToChain == 0 || !operation.CanBeChained || !executor.SupportsChains)
+            return;
+        _mode = Mode.ChainStart;
+        _writesToChain--;
+        operation.Place = (_chain ??= new OperationChain()).Begin();
+    }
+
+    /// <summary>The node has answered a command itself while operations were in flight.</summary>
+    public void OnLocalCommand() => _followsLocalCommand = true;
+
+    /// <summary>
+    /// True if a command has to wait for the operations in flight. If a chain would save that wait, the next writes begin one.
+    /// </summary>
+    public bool MustWait(OperationKind kind, PartitionRoute route, bool canBeChained) =>
+        !FitsChain(kind, route, canBeChained) && !NeedsNoOrder(kind);
+
+    /// <summary>Adds an operation to those in flight. False if it has to wait for them.</summary>
+    public bool TryJoin(RespOperation operation)
+    {
+        if (operation.Plan.IsLocal)
+            return AreQuestions;
+        if (operation.IsTransaction)
+            return false;
+        if (FitsChain(operation.Kind, operation.Route, operation.CanBeChained) && TryAppend(operation))
+            return true;
+        if (!NeedsNoOrder(operation.Kind))
+            return false;
+        if (_mode == Mode.ChainStart)
+            _mode = Mode.Writes;
+        _lastRoute = operation.Route;
+        return true;
+    }
+
+    /// <summary>Takes a completed operation out of its chain, and learns the length of its result.</summary>
+    public void Leave(RespOperation operation)
+    {
+        if (operation.Result.Length > 0)
+            _expectedBytes = Math.Max(Math.Min(operation.Result.Length, MaxResultLimit), _expectedBytes - (_expectedBytes >> 8));
+        _reservedBytes -= operation.Place.MaxResultBytes;
+        operation.Place = default;
+    }
+
+    private bool NeedsNoOrder(OperationKind kind) =>
+        !_followsLocalCommand && (kind == OperationKind.Write ? _mode is Mode.Writes or Mode.ChainStart : _mode == Mode.Reads);
+
+    private bool FitsChain(OperationKind kind, PartitionRoute route, bool canBeChained)
+    {
+        if (_mode is Mode.Reads or Mode.Questions or Mode.Transaction || !canBeChained)
+            return false;
+        var needsOrder = kind != OperationKind.Write || _followsLocalCommand || _readsInRow > 0;
+        if (route != _lastRoute)
+        {
+            // Without a chain, writes to several partitions are in flight together.
+            if (!needsOrder)
+                _writesToChain = 0;
+            return false;
+        }
+
+        if (needsOrder)
+            _writesToChain = ChainedWrites;
+        return _mode != Mode.Writes && (kind == OperationKind.Write ? _writesToChain > 0 : _readsInRow < MaxReadsInRow);
+    }
+
+    private bool TryAppend(RespOperation operation)
+    {
+        var isRead = operation.Kind != OperationKind.Write;
+        var limit = isRead || operation.ReturnsValue || operation.IsExec ? ResultLimit : 0;
+        if (limit > RespOperation.UncountedResultBytes && operation.ReplyBudget.IsFull)
+            limit = RespOperation.UncountedResultBytes;
+        if (limit > MaxResultLimit || _reservedBytes + limit > MaxReservedBytes)
+            return false;
+        operation.Place = _chain!.Append(limit, isRead);
+        operation.Kind = OperationKind.Write;
+        _mode = Mode.Chain;
+        _reservedBytes += limit;
+        _followsLocalCommand = false;
+        _readsInRow = isRead ? _readsInRow + 1 : 0;
+        _writesToChain -= isRead ? 0 : 1;
+        return true;
+    }
+}

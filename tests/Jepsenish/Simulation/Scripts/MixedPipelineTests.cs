@@ -1,0 +1,131 @@
+using System.Globalization;
+using RaftKv.Tests.Harness;
+using RaftKv.Tests.Jepsenish.Simulation.Clients;
+using RaftKv.Tests.Jepsenish.Workloads;
+using Xunit;
+using Xunit.Abstractions;
+using static RaftKv.Tests.Jepsenish.Simulation.SimulatedTime;
+
+namespace RaftKv.Tests.Jepsenish.Simulation.Scripts;
+
+/// <summary>Connections that send reads, writes and transactions without waiting for replies.</summary>
+public sealed class MixedPipelineTests(ITestOutputHelper output)
+{
+    private static readonly SimulationOptions Upgraded =
+        Stage.Nodes(3) with { UpgradedAt = 0, CheckpointBytes = 1 << 30, SegmentBytes = 1 << 20 };
+
+    /// <summary>RAFTKV_PIPELINE_SEEDS selects more seeds.</summary>
+    public static TheoryData<int> Seeds() =>
+        [.. Enumerable.Range(1, int.Parse(Environment.GetEnvironmentVariable("RAFTKV_PIPELINE_SEEDS") ?? "6", CultureInfo.InvariantCulture))];
+
+    [Theory]
+    [MemberData(nameof(Seeds))]
+    [Trait(Tier.Name, Tier.Gate)]
+    public void Pipelines_keep_their_order_under_all_faults(int seed)
+    {
+        var failure = Simulation.Run(SimulationOptions.DrawPipelines((ulong)seed)).Failure;
+        Assert.True(failure is null, failure);
+    }
+
+    [Theory]
+    [InlineData(0)]
+    [InlineData(long.MaxValue)]
+    public void A_random_pipeline_gets_the_replies_of_its_commands_one_by_one_while_leaders_change(long upgradedAt) =>
+    Stage.Play(Upgraded with { UpgradedAt = upgradedAt }, stage =>
+    {
+        for (var seed = 0; seed < 30; seed++)
+        {
+            output.WriteLine($"seed {seed}");
+            var random = Randomness.Fork((ulong)seed, "pipeline");
+            var pipeline = new MixedPipeline(random, $"{seed}:", 100);
+            var machine = stage.Machines[seed % 3];
+            var replies = stage.Connect(machine).AskAllAsync(pipeline.Requests);
+            stage.Pass(random.Below(10_000) * Microsecond);
+            if (seed % 2 == 0 && stage.AwaitLeader() is var leader && leader != machine)
+                stage.Reconnect(machine, leader);
+            stage.LetLead(stage.Machines[random.Below(3)]);
+            Assert.DoesNotContain(Await(stage, replies), reply => reply.IsError);
+            pipeline.Check(Await(stage, replies));
+        }
+    });
+
+    [Theory]
+    [InlineData("SET k v|GET k")]
+    [InlineData("GET a|SET b v")]
+    [InlineData("HSET h f v|HGETALL h|PING")]
+    [InlineData("MULTI|INCR n|GET n|EXEC")]
+    public void Two_hundred_repetitions_take_a_few_commits_at_any_node(string commands) => Stage.Play(Upgraded, stage =>
+    {
+        stage.Pass(Second);
+        var leader = Stage.Replica(stage.AwaitLeader());
+        foreach (var machine in stage.Machines)
+        {
+            HashSet<ulong> commits = [];
+            var replies = stage.Connect(machine).AskAllAsync(Repeat(commands, 200));
+            stage.Until(() => !commits.Add(leader.Core.CommitIndex) && replies.IsCompleted, "the pipeline ends");
+            Assert.DoesNotContain(Await(stage, replies), reply => reply.IsError);
+            output.WriteLine($"{machine.Name}: {commits.Count - 1} commits");
+            Assert.InRange(commits.Count - 1, 1, 8);
+        }
+    });
+
+    [Theory]
+    [InlineData(0, 66, 70)]
+    [InlineData(long.MaxValue, 2, 4)]
+    public void Only_the_first_reads_behind_a_write_enter_the_log_and_none_before_the_upgrade(long upgradedAt, ulong least, ulong most) =>
+    Stage.Play(Upgraded with { UpgradedAt = upgradedAt }, stage =>
+    {
+        stage.Pass(Second);
+        var leader = stage.AwaitLeader();
+        var before = Stage.Replica(leader).Core.LastIndex;
+        Await(stage, stage.Connect(leader).AskAllAsync([.. Repeat("SET k v|GET k", 2), .. Repeat("GET k", 500)]));
+        Assert.InRange(Stage.Replica(leader).Core.LastIndex - before, least, most);
+    });
+
+    [Fact]
+    public void Long_values_are_read_at_their_place() => Stage.Play(Upgraded with { ReplyBytes = 1 << 10 }, stage =>
+    {
+        var client = stage.Connect(stage.Others(stage.AwaitLeader())[0]);
+        var replies = Await(stage, client.AskAllAsync(Repeat("SET k v|GET k|SETRANGE k 40000 x|GET k|GET k|GETDEL k|GET k", 3)));
+        Assert.All(replies.Chunk(7), round => Assert.Equal([2, 1, 5, 40_001, 40_001, 40_001, 0], round.Select(reply => reply.Text?.Length ?? 0)));
+    });
+
+    [Fact]
+    public void Reads_between_writes_are_answered_while_the_disk_becomes_full() =>
+    Stage.Play(Stage.Nodes(1) with { UpgradedAt = 0, CheckpointBytes = 1 << 30 }, stage =>
+    {
+        var client = stage.Connect(stage.Machines[0]);
+        stage.Pass(Second);
+        stage.Ask(client, "SET", "k", "v");
+        stage.FillDisk(stage.Machines[0], 0);
+        HashSet<string> errors = [];
+        for (var i = 0; i < 200 && !errors.Contains("CLUSTERDOWN"); i++)
+        {
+            var pairs = Await(stage, client.AskAllAsync(Repeat($"SET fill {new string('x', 1000)}|GET k", 5))).Chunk(2).ToList();
+            Assert.All(pairs, pair => Assert.Equal("v", pair[1].Text));
+            errors.UnionWith(pairs.Select(pair => pair[0].ErrorCode));
+        }
+
+        Assert.Equal(["", "CLUSTERDOWN", "UNKNOWN"], errors.Order());
+    });
+
+    /// <summary>The client waits for one and a half timeouts.</summary>
+    [Fact]
+    public void A_pipeline_to_a_group_without_a_majority_takes_one_timeout() => Stage.Play(Upgraded, stage =>
+    {
+        var client = stage.Connect(stage.Machines[0]);
+        Await(stage, client.AskAllAsync(Repeat("SET k v|GET k", 2)));
+        stage.Isolate(stage.Machines[0]);
+        stage.Pass(2 * Second);
+        Assert.All(Await(stage, client.AskAllAsync(Repeat("SET k v|GET k", 1500))), reply => Assert.Equal("CLUSTERDOWN", reply.ErrorCode));
+    });
+
+    private static List<string[]> Repeat(string commands, int count) =>
+        [.. Enumerable.Repeat(commands, count).SelectMany(text => text.Split('|')).Select(command => command.Split(' '))];
+
+    private static IReadOnlyList<RespReply> Await(Stage stage, Task<IReadOnlyList<RespReply>?> replies)
+    {
+        stage.Until(() => replies.IsCompleted, "the pipeline ends");
+        return replies.Result ?? throw new SimulationViolationException("the pipeline was not answered in time");
+    }
+}
