@@ -45,10 +45,19 @@ internal sealed class RaftKvPeer(string name, string program, int? shards = null
     }
 
     /// <inheritdoc/>
-    public override async Task<LoadOptions> AtLeaderAsync(LoadOptions load, CancellationToken cancellation)
+    public override Task<LoadOptions> AtLeaderAsync(LoadOptions load, CancellationToken cancellation) => AtAsync(load, isLeader: true, cancellation);
+
+    /// <summary>Returns the load with the address of a node that does not lead the default tenant's group.</summary>
+    public Task<LoadOptions> AtFollowerAsync(LoadOptions load, CancellationToken cancellation) => AtAsync(load, isLeader: false, cancellation);
+
+    /// <inheritdoc cref="RaftKvServer.CreateTenantAsync"/>
+    public Task<string> CreateTenantAsync(string tenant, int partitions, CancellationToken cancellation) =>
+        _nodes[0].CreateTenantAsync(tenant, partitions, cancellation);
+
+    private async Task<LoadOptions> AtAsync(LoadOptions load, bool isLeader, CancellationToken cancellation)
     {
         string? leader = null;
         await UntilAsync("there is a leader", async () => (leader = await _nodes[0].LeaderAsync(cancellation)) is not null, cancellation);
-        return load with { EndPoints = [new DnsEndPoint("127.0.0.1", _nodes.First(node => node.Id == leader).RespPort)] };
+        return load with { EndPoints = [new DnsEndPoint("127.0.0.1", _nodes.First(node => (node.Id == leader) == isLeader).RespPort)] };
     }
 }

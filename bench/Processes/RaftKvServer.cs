@@ -70,6 +70,17 @@ public sealed class RaftKvServer : IDisposable
         }
     }
 
+    /// <summary>Creates a tenant, and returns a token for it.</summary>
+    public async Task<string> CreateTenantAsync(string tenant, int partitions, CancellationToken cancellation)
+    {
+        // Without the short timeout of the probes.
+        using var http = new HttpClient(new SocketsHttpHandler { UseProxy = false }) { BaseAddress = _http.BaseAddress };
+        using var created = await http.PutAsJsonAsync(new Uri($"/v1/tenants/{tenant}", UriKind.Relative), new { partitions }, cancellation);
+        created.EnsureSuccessStatusCode();
+        using var issued = await http.PostAsync(new Uri($"/v1/tenants/{tenant}/tokens", UriKind.Relative), null, cancellation);
+        return (await issued.EnsureSuccessStatusCode().Content.ReadFromJsonAsync<JsonElement>(cancellation)).GetProperty("token").GetString()!;
+    }
+
     /// <inheritdoc/>
     public void Dispose()
     {
