@@ -10,7 +10,6 @@ namespace RaftKv.Redis.Execution;
 /// <remarks>
 /// Invariant: a read and a write take effect in the order of their commands, whatever their keys. So do two operations with a command between
 /// them that the node answers itself, such as MULTI (MixedPipelineTests).
-/// Invariant: a connection that only writes or only reads uses no chain (MixedPipelineTests).
 /// </remarks>
 internal sealed class PipelineOrder(IOperationExecutor executor)
 {

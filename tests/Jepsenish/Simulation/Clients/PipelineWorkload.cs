@@ -1,4 +1,5 @@
 using System.Globalization;
+using RaftKv.Tests.Harness.Io;
 using RaftKv.Tests.Jepsenish.Workloads;
 
 namespace RaftKv.Tests.Jepsenish.Simulation.Clients;

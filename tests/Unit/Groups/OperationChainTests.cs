@@ -1,0 +1,89 @@
+using RaftKv.Consensus.Groups;
+using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State.Commands.Strings;
+using RaftKv.Engine.State.Encoding;
+using Xunit;
+using static RaftKv.Consensus.Groups.OperationStatus;
+
+namespace RaftKv.Tests.Unit.Groups;
+
+/// <summary>A chain ends at the first operation that cannot run at its place.</summary>
+public sealed class OperationChainTests : IDisposable
+{
+    private readonly ShardFixture _node = new() { FeatureLevel = CommandLink.Level };
+
+    public OperationChainTests() => _node.Run(1000);
+
+    public void Dispose() => _node.Dispose();
+
+    [Theory]
+    [InlineData(900, false, Completed)]
+    [InlineData(1100, false, Deferred)]
+    [InlineData(900, true, Deferred)]
+    public void A_read_of_a_long_value_or_from_disk_is_deferred_with_the_write_behind_it(int length, bool isOnDisk, OperationStatus status)
+    {
+        Store(length);
+        _node.Store.State!.IsOnDisk = isOnDisk;
+        Assert.Equal([Completed, status, status], RunBetweenWrites(static into => GetCommand.Encode(into, "k"u8), isRead: true));
+        _node.Store.State.IsOnDisk = false;
+        Assert.Equal(status == Completed ? 1 : length, StoredLength());
+    }
+
+    [Fact]
+    public void A_write_whose_result_is_too_long_is_undone()
+    {
+        Store(1100);
+        Assert.Equal([Completed, Deferred, Deferred], RunBetweenWrites(static into => GetDeleteCommand.Encode(into, "k"u8), isRead: false));
+        Assert.Equal(1100, StoredLength());
+    }
+
+    [Fact]
+    public void Nothing_runs_behind_an_operation_that_has_not_reached_the_group()
+    {
+        var chain = new OperationChain();
+        _node.Write("k", "1").Place = chain.Begin();
+        chain.Append(0, isRead: false);
+        var third = _node.Write("k", "333");
+        third.Place = chain.Append(0, isRead: false);
+        _node.Run(10);
+        Assert.Equal((Deferred, 1), (third.Status, StoredLength()));
+    }
+
+    [Fact]
+    public void Nothing_runs_behind_an_operation_that_was_answered_with_Moved()
+    {
+        Store(5);
+        var statuses = RunBetweenWrites(
+            static into =>
+            {
+                GetCommand.Encode(into, "k"u8);
+                CommandEnvelope.SetPartition(into.WritableSpan, 77);
+            },
+            isRead: true);
+        Assert.Equal((Deferred, 5), (statuses[2], StoredLength()));
+    }
+
+    private void Store(int length)
+    {
+        _node.Write("k", new string('v', length));
+        _node.Run(10);
+    }
+
+    private int StoredLength()
+    {
+        var read = _node.Read("k");
+        _node.Run(10);
+        return new CommandResult(read.Result.Span).Value.Length;
+    }
+
+    private OperationStatus[] RunBetweenWrites(Action<PooledBuffer> encode, bool isRead)
+    {
+        var chain = new OperationChain();
+        Operation[] operations = [_node.Write("other", "1"), _node.Ask(encode), _node.Write("k", "1")];
+        operations[0].Place = chain.Begin();
+        operations[1].Place = chain.Append(1024, isRead);
+        operations[2].Place = chain.Append(0, isRead: false);
+        _node.Run(10);
+        return [.. operations.Select(static operation => operation.Status)];
+    }
+}
