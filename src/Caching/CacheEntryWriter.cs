@@ -30,7 +30,7 @@ internal sealed class CacheEntryWriter(IBufferWriter<byte>? value, Tenant tenant
         if (_length == _header.Length)
             return;
         _length += count;
-        if (_length == _header.Length && CacheEntryHeader.TryRead(_header, out var header) && !header.HasEnded(tenant.WallNow))
+        if (_length == _header.Length && CacheEntryHeader.TryRead(_header, out var header) && !header.HasEnded(tenant.Client.WallNow))
             (Header, _value) = (header, value);
     }
 

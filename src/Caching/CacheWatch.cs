@@ -43,7 +43,7 @@ internal sealed partial class CacheWatch(Tenant tenant, string keyPrefix, LocalC
                 if (e is HistoryCompactedException)
                     pause = TimeSpan.Zero;
                 else if (!stop.IsCancellationRequested)
-                    tenant.ReportProblem("cache watch", e.Message, pause);
+                    tenant.Client.ReportProblem("cache watch", e.Message, pause);
                 _hasFailed = true;
             }
 

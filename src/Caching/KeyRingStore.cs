@@ -1,6 +1,8 @@
 using System.Security.Cryptography;
 using System.Text;
 using System.Xml.Linq;
+using RaftKv.Consensus.Groups;
+using RaftKv.Engine.State;
 using RaftKv.Hosting;
 
 namespace RaftKv.Caching;
@@ -20,8 +22,12 @@ internal sealed class KeyRingStore(Tenant tenant, Tenant catalogue)
 
     private const string Deleting = "deleting ", Deleted = "deleted ";
 
-    private readonly string _prefix = $"key-ring/{tenant.QuotaName}/";
-    private readonly string _first = $"key-ring-first/{tenant.QuotaName}";
+    private readonly string _prefix = $"key-ring/{tenant.Client.Name}/";
+    private readonly string _first = $"key-ring-first/{tenant.Client.Name}";
+
+    /// <summary>Opens the catalogue of a tenant's cluster.</summary>
+    public static Tenant OpenCatalogue(Tenant tenant) =>
+        new(tenant.Client.Executor, new FixedRoute(PartitionRoute.Catalogue), CommandLimits.Default, tenant.Client.Timeout);
 
     /// <summary>Returns the revision for <see cref="AddAsync"/> that the next first key of an empty ring changes.</summary>
     public async Task<ulong> ReadTurnAsync() => (await catalogue.GetAsync(_first).ConfigureAwait(false))?.Revision ?? 0;

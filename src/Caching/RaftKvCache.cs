@@ -2,6 +2,7 @@ using System.Buffers;
 using System.Text;
 using Microsoft.Extensions.Caching.Distributed;
 using RaftKv.Hosting;
+using RaftKv.Hosting.Keys;
 
 namespace RaftKv.Caching;
 
@@ -76,7 +77,7 @@ internal sealed class RaftKvCache(Tenant tenant, string keyPrefix, TimeProvider 
     /// <summary>Returns the value of an entry, empty if there is none, and the revision of its key. Restarts no sliding window.</summary>
     public async Task<(ReadOnlyMemory<byte> Value, ulong Revision)> GetWithRevisionAsync(string key, CancellationToken token) =>
         await tenant.GetAsync(Encode(key), cancellationToken: token).ConfigureAwait(false) is { } record
-            ? (CacheEntryHeader.TryRead(record.Value.Span, out var header) && !header.HasEnded(tenant.WallNow)
+            ? (CacheEntryHeader.TryRead(record.Value.Span, out var header) && !header.HasEnded(tenant.Client.WallNow)
                 ? record.Value[CacheEntryHeader.Size..] : default, record.Revision)
             : default;
 
@@ -140,7 +141,7 @@ internal sealed class RaftKvCache(Tenant tenant, string keyPrefix, TimeProvider 
         var record = ArrayPool<byte>.Shared.Rent(length);
         try
         {
-            header.Shift(tenant.WallNow - now.ToUnixTimeMilliseconds()).Write(record);
+            header.Shift(tenant.Client.WallNow - now.ToUnixTimeMilliseconds()).Write(record);
             value.CopyTo(record.AsSpan(CacheEntryHeader.Size));
             var put = new Put(encodedKey, revision, record.AsMemory(0, length), new WriteOptions { ExpiresAfter = header.TimeToLive(now) });
             return await PutAsync(put, mayBlock, token).ConfigureAwait(false);
@@ -240,7 +241,7 @@ internal sealed class RaftKvCache(Tenant tenant, string keyPrefix, TimeProvider 
     private async Task<bool> RemoveEntriesAsync(byte[] key, CancellationToken token)
     {
         var (prefix, tags) = (Encode(""), Encode(TagPrefix));
-        var sample = await tenant.SamplePartitionAsync(key, [(prefix, tags), ([.. tags, AfterText], [.. prefix, AfterText])], SampleSize, token)
+        var sample = await tenant.Client.SamplePartitionAsync(key, [(prefix, tags), ([.. tags, AfterText], [.. prefix, AfterText])], SampleSize, token)
             .ConfigureAwait(false);
         var removed = sample.OrderBy(e => e.Entry.ExpiresAt ?? DateTimeOffset.MaxValue).ThenBy(e => e.Entry.Revision)
             .Take(Math.Min((sample.Count + 1) / 2, MaxRemoved));

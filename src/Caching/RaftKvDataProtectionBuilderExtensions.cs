@@ -27,7 +27,7 @@ public static class RaftKvDataProtectionBuilderExtensions
         ArgumentNullException.ThrowIfNull(builder);
         var services = builder.Services;
         services.AddOptions<KeyManagementOptions>().Configure<Tenant>(
-            (options, tenant) => options.XmlRepository = new DataProtectionKeys(new KeyRingStore(tenant, tenant.OpenCatalogue())));
+            (options, tenant) => options.XmlRepository = new DataProtectionKeys(new KeyRingStore(tenant, KeyRingStore.OpenCatalogue(tenant))));
         // Data Protection has no call that loads its ring again, so its provider is wrapped.
         if (services.LastOrDefault(s => s.ServiceType == typeof(IKeyRingProvider) && !s.IsKeyedService)?.ImplementationType is { } type)
             services.Replace(ServiceDescriptor.Singleton(provider => Watch(provider, type)));

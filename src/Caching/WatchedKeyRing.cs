@@ -95,8 +95,9 @@ internal sealed partial class WatchedKeyRing(
     {
         try
         {
-            // A tenant that an operator has emptied for a restore stays empty.
-            if (!tenant.MustBeEmptyForRestore || await tenant.ScanAsync("", cancellationToken: stop).AnyAsync(stop).ConfigureAwait(false))
+            // A tenant that an operator has emptied for a restore stays empty. At these levels a restore refuses a tenant with any key.
+            var mustStayEmpty = tenant.Client.Executor.FeatureLevel is 2 or 3;
+            if (!mustStayEmpty || await tenant.ScanAsync("", cancellationToken: stop).AnyAsync(stop).ConfigureAwait(false))
                 await store.RepairAsync(stop).ConfigureAwait(false);
         }
         finally

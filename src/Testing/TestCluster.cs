@@ -197,7 +197,7 @@ public sealed class TestCluster : IAsyncDisposable
             return;
         await served[0].CommitAsync(group.Group).ConfigureAwait(false);
         await Task.WhenAll(served.Select(n => n.Node.Renewer.RenewAllAsync(group.Group))).ConfigureAwait(false);
-        await Task.WhenAll(served.Select(n => n.Tenant.Queues!.RefreshAsync(group.Group))).ConfigureAwait(false);
+        await Task.WhenAll(served.Select(n => NodeQueues.Of(n.Tenant.Client.Context).RefreshAsync(group.Group))).ConfigureAwait(false);
     }
 
     /// <summary>Returns the running nodes that reach a majority of a group's voters.</summary>

@@ -28,6 +28,9 @@ public interface IOperationExecutor
     /// <summary>Monotonic nanoseconds, the clock of deadlines.</summary>
     long Now { get; }
 
+    /// <summary>The clock by which callers wait, if the executor runs in simulated time; otherwise null.</summary>
+    TimeProvider? CallerClock => null;
+
     /// <summary>Feature level of the cluster. Its groups accept commands of this level, at once or after a moment.</summary>
     int FeatureLevel => Engine.State.FeatureLevel.First;
 

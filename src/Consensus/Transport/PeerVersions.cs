@@ -20,6 +20,9 @@ public sealed class PeerVersions
 
     private const int CommitLength = 7;
 
+    /// <summary>Raised on any thread when the level of the cluster, of its groups or of a peer has changed. Handlers must not block.</summary>
+    internal event Action? Changed;
+
     /// <summary>Version of this program, with the beginning of its commit if that is known: 0.1.0+e7eee23.</summary>
     public static string Program { get; } =
         Shorten(typeof(PeerVersions).Assembly.GetCustomAttribute<AssemblyInformationalVersionAttribute>()?.InformationalVersion ?? "?");
@@ -40,7 +43,11 @@ public sealed class PeerVersions
     public int ClusterLevel
     {
         get => _clusterLevel;
-        set => _clusterLevel = value;
+        set
+        {
+            _clusterLevel = value;
+            NotifyChanged();
+        }
     }
 
     /// <summary>
@@ -70,7 +77,13 @@ public sealed class PeerVersions
             : version;
 
     /// <summary>Stores the version of an accepted node.</summary>
-    internal void Remember(ulong node, PeerVersion version) => _peers[node] = version;
+    internal void Remember(ulong node, PeerVersion version)
+    {
+        _peers[node] = version;
+        NotifyChanged();
+    }
+
+    internal void NotifyChanged() => Changed?.Invoke();
 }
 
 /// <summary>Version of a node's program.</summary>

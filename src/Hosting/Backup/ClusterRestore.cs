@@ -44,13 +44,13 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantDirector
     /// <summary>Time for which this node tries to remove a failed restore before it leaves that to the leader of the meta group.</summary>
     private static readonly TimeSpan EndTime = TimeSpan.FromSeconds(10);
 
-    private readonly TimeProvider _clock = ICallerTime.ClockOf(executor);
+    private readonly ClientClock _clock = ClientClock.Of(executor);
 
     /// <summary>Key of encrypted backups; null if there is none.</summary>
     public MasterKey? Master { get; init; }
 
     /// <summary>Wall clock, which gives the lowest revision of the restored tenants.</summary>
-    public TimeProvider Clock { get; init; } = ICallerTime.ClockOf(executor);
+    public TimeProvider Clock { get; init; } = ClientClock.Of(executor);
 
     /// <summary>Time for which a group may be without a leader before the restore fails.</summary>
     public TimeSpan Patience { get; init; } = TimeSpan.FromSeconds(60);
@@ -218,7 +218,7 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantDirector
             read += backup.Records.Length;
             var due = TimeSpan.FromSeconds(options.MaxBytesPerSecond == 0 ? 0 : read / (double)options.MaxBytesPerSecond);
             if (due - _clock.GetElapsedTime(began) is var early && early > TimeSpan.Zero)
-                await ICallerTime.DelayAsync(early, _clock, cancellationToken).ConfigureAwait(false);
+                await _clock.DelayAsync(early, cancellationToken).ConfigureAwait(false);
         }
 
         latest?.EndPartition();
@@ -242,7 +242,7 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantDirector
             if (present != FeatureLevel.First || executor.Now >= until)
                 throw new RestoreException($"{reason} Nothing was restored.");
             reporter.ReportObstacle(reason);
-            await ICallerTime.DelayAsync(RetryInterval, _clock, cancellationToken).ConfigureAwait(false);
+            await _clock.DelayAsync(RetryInterval, cancellationToken).ConfigureAwait(false);
         }
     }
 
@@ -313,7 +313,7 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantDirector
             catch (Exception e) when (e is (UnavailableException or OutcomeUnknownException) && executor.Now < until)
             {
                 reporter.ReportObstacle(e.Message);
-                await ICallerTime.DelayAsync(RetryInterval, _clock, cancellationToken).ConfigureAwait(false);
+                await _clock.DelayAsync(RetryInterval, cancellationToken).ConfigureAwait(false);
             }
         }
     }

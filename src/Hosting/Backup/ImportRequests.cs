@@ -54,7 +54,7 @@ internal sealed class ImportRequests(IOperationExecutor executor, TimeSpan timeo
                 if (executor.Now >= until)
                     throw new RestoreException($"The restore has ended, because group {route.Group} did not answer. {e.Message}");
                 reporter.ReportObstacle(e.Message);
-                await ICallerTime.DelayAsync(RetryInterval, ICallerTime.ClockOf(executor), cancellationToken).ConfigureAwait(false);
+                await ClientClock.Of(executor).DelayAsync(RetryInterval, cancellationToken).ConfigureAwait(false);
             }
         }
 

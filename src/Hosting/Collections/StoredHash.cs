@@ -1,11 +1,13 @@
 using RaftKv.Engine.State.Commands.Elements;
 using RaftKv.Engine.State.Commands.Hashes;
 using RaftKv.Engine.Store;
+using RaftKv.Hosting.Keys;
+using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting.Collections;
 
 /// <summary>A hash or a set outside of a transaction.</summary>
-internal sealed class StoredHash(Tenant tenant, byte[] key, ValueKind kind) : StoredCollection(tenant, key, kind), IHashAccess
+internal sealed class StoredHash(TenantClient client, byte[] key, ValueKind kind) : StoredCollection(client, key, kind), IHashAccess
 {
     public async ValueTask<Entry?> GetAsync(byte[] field, ReadOptions options, CancellationToken cancellationToken)
     {
@@ -22,17 +24,17 @@ internal sealed class StoredHash(Tenant tenant, byte[] key, ValueKind kind) : St
             WriteCondition.IfPresent => ElementCondition.IfPresent,
             _ => ElementCondition.None,
         };
-        return (await Tenant.ChangeAsync(
+        return (await Client.ChangeAsync(
             Key, into => ElementPutCommand.Encode(into, Kind, Key, field, value, required), options, cancellationToken)
             .ConfigureAwait(false)).Result;
     }
 
     public async ValueTask<long> IncrementAsync(byte[] field, long delta, RequestOptions options, CancellationToken cancellationToken) =>
-        (await Tenant.ChangeAsync(Key, into => HashIncrementCommand.Encode(into, Key, field, delta), options, cancellationToken)
+        (await Client.ChangeAsync(Key, into => HashIncrementCommand.Encode(into, Key, field, delta), options, cancellationToken)
             .ConfigureAwait(false)).Number;
 
     public async ValueTask<bool> RemoveAsync(byte[] field, RequestOptions options, CancellationToken cancellationToken) =>
-        (await Tenant.ChangeAsync(Key, into => ElementRemoveCommand.Encode(into, Kind, Key, field), options, cancellationToken)
+        (await Client.ChangeAsync(Key, into => ElementRemoveCommand.Encode(into, Kind, Key, field), options, cancellationToken)
             .ConfigureAwait(false)).Number > 0;
 
     public async ValueTask<FieldPage> ReadPageAsync(byte[] prefix, byte[]? cursor, CancellationToken cancellationToken) => HashQueries.ReadPage(

@@ -1,5 +1,7 @@
 using System.Runtime.CompilerServices;
 using RaftKv.Engine.State.Streams;
+using RaftKv.Hosting.Keys;
+using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Watches;
 
 namespace RaftKv.Hosting.Collections;
@@ -8,7 +10,7 @@ namespace RaftKv.Hosting.Collections;
 /// <remarks>
 /// Invariant: the follower waits only after a query that began after its watch of the key, so it misses no change (<c>StreamWatchTests</c>).
 /// </remarks>
-internal sealed class StreamFollower(Tenant tenant, byte[] key, CancellationToken cancellationToken) : IAsyncDisposable
+internal sealed class StreamFollower(TenantClient client, byte[] key, CancellationToken cancellationToken) : IAsyncDisposable
 {
     private IAsyncEnumerator<ChangeBatch>? _changes;
 
@@ -18,14 +20,14 @@ internal sealed class StreamFollower(Tenant tenant, byte[] key, CancellationToke
     /// <summary>Lists the entries behind an id. Without one, it begins at the first present entry, or behind the last one.</summary>
     /// <exception cref="HistoryCompactedException">The next entry was trimmed.</exception>
     public static async IAsyncEnumerable<(StreamId Id, byte[] Fields)> FollowAsync(
-        Tenant tenant, byte[] key, StreamId? after, bool onlyNew, [EnumeratorCancellation] CancellationToken cancellationToken)
+        TenantClient client, byte[] key, StreamId? after, bool onlyNew, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
-        var follower = new StreamFollower(tenant, key, cancellationToken);
+        var follower = new StreamFollower(client, key, cancellationToken);
         await using var disposal = follower.ConfigureAwait(false);
         for (StreamHead? known = null; ;)
         {
             var query = StreamQueries.Page(key, after ?? (onlyNew ? StreamId.Max : default), StreamId.Max);
-            var answer = await tenant.QueryAsync(key, query, default, cancellationToken).ConfigureAwait(false);
+            var answer = await client.QueryAsync(key, query, default, cancellationToken).ConfigureAwait(false);
             var head = StreamQueries.ReadHead(answer);
             // A missing key keeps the place, because RENAME can bring the stream back.
             if (known is null || answer.Revision != 0)
@@ -84,7 +86,7 @@ internal sealed class StreamFollower(Tenant tenant, byte[] key, CancellationToke
         }
 
         await DisposeAsync().ConfigureAwait(false);
-        _changes = tenant.WatchAsync(key, new WatchOptions { IsKey = true }, cancellationToken).GetAsyncEnumerator(cancellationToken);
+        _changes = client.WatchWithMemoryAsync(key, new WatchOptions { IsKey = true }, null, cancellationToken).GetAsyncEnumerator(cancellationToken);
         await _changes.MoveNextAsync().ConfigureAwait(false);
     }
 }

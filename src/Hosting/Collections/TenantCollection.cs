@@ -4,6 +4,7 @@ using System.Text.Unicode;
 using RaftKv.Engine;
 using RaftKv.Engine.State;
 using RaftKv.Engine.Store;
+using RaftKv.Hosting.Keys;
 using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Transactions;
 
@@ -19,12 +20,12 @@ public abstract class TenantCollection
 {
     private readonly ICollectionAccess _access;
 
-    private protected TenantCollection(Tenant tenant, string key, ICollectionAccess access) => (Tenant, Key, _access) = (tenant, key, access);
+    private protected TenantCollection(TenantClient client, string key, ICollectionAccess access) => (Client, Key, _access) = (client, key, access);
 
     /// <summary>Key of the collection in the tenant.</summary>
     public string Key { get; }
 
-    private protected Tenant Tenant { get; }
+    private protected TenantClient Client { get; }
 
     /// <summary>Returns the number of elements, 0 for a missing key.</summary>
     public ValueTask<long> CountAsync(ReadOptions options = default, CancellationToken cancellationToken = default) =>
@@ -51,7 +52,7 @@ public abstract class TenantCollection
         where TBuffer : IBufferedCollection
     {
         ArgumentNullException.ThrowIfNull(transaction);
-        return transaction.IsFor(Tenant)
+        return transaction.IsFor(Client)
             ? transaction.Open(_access.Key, kind, create)
             : throw new ArgumentException("The transaction belongs to another tenant than the collection.", nameof(transaction));
     }
@@ -60,7 +61,7 @@ public abstract class TenantCollection
     private protected byte[] EncodeName(string name, string what, int ceiling = CommandLimits.NameCeiling)
     {
         var encoded = StrictText.Encode(name, what);
-        return Tenant.Limits.CheckName(encoded.Length, what, ceiling) is { } sentence ? throw new TooLongException(sentence) : encoded;
+        return Client.Limits.CheckName(encoded.Length, what, ceiling) is { } sentence ? throw new TooLongException(sentence) : encoded;
     }
 
     /// <summary>Refuses bytes that are no UTF-8, because a text with replaced characters would name another element.</summary>
@@ -70,8 +71,8 @@ public abstract class TenantCollection
 
     private protected ReadOnlyMemory<byte> EncodeValue<T>(T value, IValueSerializer<T> serializer)
     {
-        var bytes = Tenant.Serialize(value, serializer);
-        TenantChecks.Value(Tenant.Limits, bytes.Length);
+        var bytes = ValueBytes.Serialize(value, serializer);
+        TenantChecks.Value(Client.Limits, bytes.Length);
         return bytes;
     }
 

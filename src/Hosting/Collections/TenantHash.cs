@@ -1,5 +1,6 @@
 using System.Runtime.CompilerServices;
 using RaftKv.Engine.Store;
+using RaftKv.Hosting.Keys;
 using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Transactions;
 
@@ -15,8 +16,8 @@ public sealed class TenantHash<T> : TenantCollection
     private readonly IValueSerializer<T> _serializer;
     private readonly IHashAccess _access;
 
-    internal TenantHash(Tenant tenant, string key, IValueSerializer<T> serializer, IHashAccess access)
-        : base(tenant, key, access) => (_serializer, _access) = (serializer, access);
+    internal TenantHash(TenantClient client, string key, IValueSerializer<T> serializer, IHashAccess access)
+        : base(client, key, access) => (_serializer, _access) = (serializer, access);
 
     /// <summary>Reads a field.</summary>
     /// <returns>The value; null if the field does not exist. Revision and expiry are those of the hash, but 0 and null in a transaction.</returns>
@@ -51,7 +52,7 @@ public sealed class TenantHash<T> : TenantCollection
     {
         ArgumentNullException.ThrowIfNull(update);
         EncodeName(field, nameof(field));
-        return _access is BufferedHash ? ReplaceAsync(this) : Tenant.TransactAsync(tx => ReplaceAsync(In(tx)), options, cancellationToken);
+        return _access is BufferedHash ? ReplaceAsync(this) : Client.TransactAsync(tx => ReplaceAsync(In(tx)), options, cancellationToken);
 
         async Task<T> ReplaceAsync(TenantHash<T> hash)
         {
@@ -94,7 +95,7 @@ public sealed class TenantHash<T> : TenantCollection
     /// <exception cref="InvalidOperationException">The transaction has ended, or is reading. The methods of the result throw this too.</exception>
     /// <exception cref="WrongValueException">The transaction already uses the key as another kind of collection.</exception>
     public TenantHash<T> In(TenantTransaction transaction) =>
-        new(Tenant, Key, _serializer, Open(transaction, ValueKind.Hash, key => new BufferedHash(transaction, key, ValueKind.Hash)));
+        new(Client, Key, _serializer, Open(transaction, ValueKind.Hash, key => new BufferedHash(transaction, key, ValueKind.Hash)));
 
     private async IAsyncEnumerable<KeyValuePair<string, T>> ReadAllAsync(byte[] prefix, [EnumeratorCancellation] CancellationToken cancellationToken)
     {

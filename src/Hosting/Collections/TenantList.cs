@@ -3,6 +3,7 @@ using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Lists;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
+using RaftKv.Hosting.Keys;
 using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Transactions;
 
@@ -18,8 +19,8 @@ public sealed class TenantList<T> : TenantCollection
     private readonly IValueSerializer<T> _serializer;
     private readonly ICommandAccess _access;
 
-    internal TenantList(Tenant tenant, string key, IValueSerializer<T> serializer, ICommandAccess access)
-        : base(tenant, key, access) => (_serializer, _access) = (serializer, access);
+    internal TenantList(TenantClient client, string key, IValueSerializer<T> serializer, ICommandAccess access)
+        : base(client, key, access) => (_serializer, _access) = (serializer, access);
 
     /// <summary>Adds an element at the start. Removes elements at the end beyond <paramref name="maxCount"/>, which is 1 or more.</summary>
     public ValueTask AddFirstAsync(
@@ -65,7 +66,7 @@ public sealed class TenantList<T> : TenantCollection
     /// sends the transaction's earlier writes to the list along. Options and exceptions are as for <see cref="TenantHash{T}.In"/>.
     /// </remarks>
     public TenantList<T> In(TenantTransaction transaction) =>
-        new(Tenant, Key, _serializer, Open(transaction, ValueKind.List, key => new PreviewedCollection(transaction, key, ValueKind.List)));
+        new(Client, Key, _serializer, Open(transaction, ValueKind.List, key => new PreviewedCollection(transaction, key, ValueKind.List)));
 
     private ValueTask AddAsync(ListEnd end, T value, int maxCount, RequestOptions options, CancellationToken cancellationToken)
     {

@@ -1,5 +1,6 @@
 using System.Runtime.CompilerServices;
 using RaftKv.Engine.Store;
+using RaftKv.Hosting.Keys;
 using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Transactions;
 
@@ -13,8 +14,8 @@ public sealed class TenantSet : TenantCollection
     // A set is stored like a hash with empty values.
     private readonly IHashAccess _access;
 
-    internal TenantSet(Tenant tenant, string key, IHashAccess access)
-        : base(tenant, key, access) => _access = access;
+    internal TenantSet(TenantClient client, string key, IHashAccess access)
+        : base(client, key, access) => _access = access;
 
     /// <summary>Adds a member. The set keeps its expiry.</summary>
     /// <returns>False if the set has the member already.</returns>
@@ -50,7 +51,7 @@ public sealed class TenantSet : TenantCollection
     /// Options and exceptions are as for <see cref="TenantHash{T}.In"/>.
     /// </remarks>
     public TenantSet In(TenantTransaction transaction) =>
-        new(Tenant, Key, Open(transaction, ValueKind.Set, key => new BufferedHash(transaction, key, ValueKind.Set)));
+        new(Client, Key, Open(transaction, ValueKind.Set, key => new BufferedHash(transaction, key, ValueKind.Set)));
 
     private async IAsyncEnumerable<string> ReadAllAsync(byte[] prefix, [EnumeratorCancellation] CancellationToken cancellationToken)
     {

@@ -3,6 +3,7 @@ using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.SortedSets;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
+using RaftKv.Hosting.Keys;
 using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Transactions;
 
@@ -18,8 +19,8 @@ public sealed class TenantSortedSet : TenantCollection
     private readonly bool _isDescending;
     private readonly ICommandAccess _access;
 
-    internal TenantSortedSet(Tenant tenant, string key, bool isDescending, ICommandAccess access)
-        : base(tenant, key, access) => (_isDescending, _access) = (isDescending, access);
+    internal TenantSortedSet(TenantClient client, string key, bool isDescending, ICommandAccess access)
+        : base(client, key, access) => (_isDescending, _access) = (isDescending, access);
 
     /// <summary>Sets the score of a member, which is added if it is missing. The set keeps its expiry.</summary>
     /// <param name="member">The member.</param>
@@ -113,7 +114,7 @@ public sealed class TenantSortedSet : TenantCollection
     /// Options and exceptions are as for <see cref="TenantHash{T}.In"/>.
     /// </remarks>
     public TenantSortedSet In(TenantTransaction transaction) =>
-        new(Tenant, Key, _isDescending, Open(transaction, ValueKind.SortedSet, key => new BufferedSortedSet(transaction, key)));
+        new(Client, Key, _isDescending, Open(transaction, ValueKind.SortedSet, key => new BufferedSortedSet(transaction, key)));
 
     private static void CheckScore(double score, [CallerArgumentExpression(nameof(score))] string? name = null)
     {

@@ -5,6 +5,7 @@ using RaftKv.Engine.State.Commands.Streams;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Streams;
 using RaftKv.Engine.Store;
+using RaftKv.Hosting.Keys;
 using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Transactions;
 
@@ -23,8 +24,8 @@ public sealed class TenantStream<T> : TenantCollection
     private readonly IValueSerializer<T> _serializer;
     private readonly ICommandAccess _access;
 
-    internal TenantStream(Tenant tenant, string key, IValueSerializer<T> serializer, ICommandAccess access)
-        : base(tenant, key, access) => (_serializer, _access) = (serializer, access);
+    internal TenantStream(TenantClient client, string key, IValueSerializer<T> serializer, ICommandAccess access)
+        : base(client, key, access) => (_serializer, _access) = (serializer, access);
 
     private static ReadOnlySpan<byte> Field => "value"u8;
 
@@ -37,7 +38,7 @@ public sealed class TenantStream<T> : TenantCollection
         var bytes = EncodeValue(value, _serializer);
         var trim = maxCount == long.MaxValue ? default : new StreamTrim { MaxLength = maxCount, Limit = long.MaxValue };
         // A transaction runs the command again for each later read, and must see the same id each time.
-        var (source, date) = _access is BufferedCollection ? (IdSource.GivenDate, (ulong)Tenant.WallNow) : (IdSource.Clock, 0UL);
+        var (source, date) = _access is BufferedCollection ? (IdSource.GivenDate, (ulong)Client.WallNow) : (IdSource.Clock, 0UL);
         var command = CollectionCommands.Encode(into =>
         {
             StreamAddCommand.Encode(into, _access.Key, source, new StreamId(date, 0), trim);
@@ -72,7 +73,7 @@ public sealed class TenantStream<T> : TenantCollection
     {
         if (_access is BufferedCollection)
             throw new InvalidOperationException("A transaction cannot wait for entries: use ScanAsync, or watch outside of the transaction.");
-        var entries = StreamFollower.FollowAsync(Tenant, _access.Key, after == "$" ? null : Parse(after), onlyNew: after == "$", cancellationToken);
+        var entries = StreamFollower.FollowAsync(Client, _access.Key, after == "$" ? null : Parse(after), onlyNew: after == "$", cancellationToken);
         return new GuardedEnumerable<StreamEntry<T>>(entries.Select(entry => ToEntry(entry.Id, entry.Fields)));
     }
 
@@ -82,7 +83,7 @@ public sealed class TenantStream<T> : TenantCollection
     /// exceptions are as for <see cref="TenantHash{T}.In"/>.
     /// </remarks>
     public TenantStream<T> In(TenantTransaction transaction) =>
-        new(Tenant, Key, _serializer, Open(transaction, ValueKind.Stream, key => new PreviewedCollection(transaction, key, ValueKind.Stream)));
+        new(Client, Key, _serializer, Open(transaction, ValueKind.Stream, key => new PreviewedCollection(transaction, key, ValueKind.Stream)));
 
     private static StreamId? Parse(string? after) => after is null ? null
         : StreamId.TryParse(StrictText.Encode(after, nameof(after)), 0, out var id) ? id

@@ -2,6 +2,7 @@ using System.Diagnostics;
 using RaftKv.Engine;
 using RaftKv.Engine.State;
 using RaftKv.Hosting.Node;
+using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting.Commands;
 
@@ -11,29 +12,28 @@ namespace RaftKv.Hosting.Commands;
 /// <c>CustomCommandClusterTests</c>.
 /// Invariant: a node that joins with the same commands stops no calls, also if it never starts: <c>CustomCommandJoinTests</c>.
 /// </remarks>
-internal sealed class AnnouncedCommands(CommandRegistry own)
+internal sealed class AnnouncedCommands(CommandRegistry own, LevelGate gate) : IAnnouncedCommands
 {
     /// <summary>Time for which the announcements of other nodes may be late after this node's, because all have just started.</summary>
     private static readonly TimeSpan StartTime = TimeSpan.FromSeconds(2);
 
     private volatile Known? _known;
+    private volatile bool _isStarting = true;
 
     /// <summary>False until the first <see cref="Update"/>.</summary>
     public bool IsKnown => _known is not null;
 
-    /// <summary>
-    /// True if obstacles are likely to end soon: the cluster may still be starting, or this node has not read the commands of a new member.
-    /// </summary>
-    public bool IsIncomplete =>
-        _known is not { } known || Stopwatch.GetElapsedTime(known.FirstReadAt) < StartTime
-        || known.Members.Version < known.Node.Runtime.Members.Version;
+    public bool IsIncomplete => _isStarting || _known is not { } known || known.Members.Version < known.Node.Runtime.Members.Version;
 
     /// <summary>Replaces the announcements by those that a node has read together with a record of members. One thread at a time.</summary>
-    public void Update(OpenNode node, CommandsRecord commands, MembersRecord members) =>
-        _known = new Known(node, commands.WithJoined(members.Members), members, _known?.FirstReadAt ?? Stopwatch.GetTimestamp());
+    public void Update(OpenNode node, CommandsRecord commands, MembersRecord members)
+    {
+        if (_known is null)
+            _ = EndStartAsync(ClientClock.Of(node.Runtime));
+        _known = new Known(node, commands.WithJoined(members.Members), members);
+        gate.Signal();
+    }
 
-    /// <summary>Returns the reason why a command cannot be called now; null if all members can apply it.</summary>
-    /// <exception cref="ArgumentException">This node does not have the command.</exception>
     public string? FindObstacle(string command)
     {
         if (!own.Contains(command))
@@ -52,7 +52,14 @@ internal sealed class AnnouncedCommands(CommandRegistry own)
             : $"the program of node {member.Name} does not have the command";
     }
 
-    private sealed record Known(OpenNode Node, CommandsRecord Commands, MembersRecord Members, long FirstReadAt)
+    private async Task EndStartAsync(ClientClock clock)
+    {
+        await clock.DelayAsync(StartTime, CancellationToken.None).ConfigureAwait(false);
+        _isStarting = false;
+        gate.Signal();
+    }
+
+    private sealed record Known(OpenNode Node, CommandsRecord Commands, MembersRecord Members)
     {
         /// <summary>True if a member has joined with commands whose names no announcement has.</summary>
         public bool HasUnknownCommands(ulong member) =>

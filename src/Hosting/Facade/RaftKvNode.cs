@@ -54,7 +54,7 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
 
     /// <summary>Creates a node that does not run yet.</summary>
     /// <param name="options">Options of the node.</param>
-    /// <param name="time">The <see cref="Tenant.Time"/> of its tenants; null for the system's clock.</param>
+    /// <param name="time">The <see cref="ClientClock.Application"/> of its tenants; null for the system's clock.</param>
     /// <exception cref="ArgumentException">An option is not allowed.</exception>
     internal RaftKvNode(RaftKvOptions options, TimeProvider? time = null)
         : this(Validated(options), time ?? TimeProvider.System, refusal: null)
@@ -69,25 +69,22 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
         _stopped = new Lazy<Task>(() => Task.Run(StopOnceAsync));
         var limits = new CommandLimits { MaxKeyBytes = Options.MaxKeyBytes, MaxValueBytes = Options.MaxValueBytes };
         Renewer = new LockRenewer(_starting);
-        Commands = new AnnouncedCommands(Options.Commands);
+        Commands = new AnnouncedCommands(Options.Commands, _link.Level);
         Metrics = new NodeMetrics(Options.NodeName);
         _restoring = Options.RestoreFrom is null ? _starting : new StartingExecutor("the cluster was restored", _starting);
-        DefaultTenant = new Tenant(_restoring, DefaultKeys, limits, Options.RequestTimeout, Limiters.Acquire(TenantRecord.Default), Renewer)
+        var context = new ClientContext(new ClientClock(time))
         {
             Metrics = Metrics.Requests,
             Commands = Commands,
-            Level = new ClusterLevel(_link),
-            Time = time,
-            Queues = new NodeQueues(time, _stopping.Token),
+            Level = _link.Level,
+            Stopping = _stopping.Token,
         };
-        Audit = DefaultTenant.Queues.Audit = new AuditTrail(_starting, Options.NodeName, Options.RequestTimeout, _stopping.Token);
-        Tenants = new TenantDirectory(_starting, _link.FindRing, limits, Options.RequestTimeout, Limiters, Renewer, Metrics.Requests)
+        DefaultTenant = new Tenant(_restoring, DefaultKeys, limits, Options.RequestTimeout, Limiters.Acquire(TenantRecord.Default), Renewer, context);
+        Audit = NodeQueues.Of(context).Audit = new AuditTrail(_starting, Options.NodeName, Options.RequestTimeout, _stopping.Token);
+        Tenants = new TenantDirectory(_starting, _link.FindRing, limits, Options.RequestTimeout, Limiters)
         {
             Audit = Audit,
-            Commands = Commands,
-            Level = DefaultTenant.Level,
-            Time = time,
-            Queues = DefaultTenant.Queues,
+            Context = context,
             Stopping = _stopping.Token,
             Restored = Options.RestoreFrom is null ? Task.CompletedTask : _restored.Task,
             AfterRestore = _restoring,
@@ -490,7 +487,8 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
     private void MarkDisposed()
     {
         _starting.MarkDisposed();
-        DefaultTenant.SetExecutor(_starting);
+        DefaultTenant.Client.SetExecutor(_starting);
+        _link.Level.Signal();
     }
 
     private void ThrowIfDisposed()
@@ -526,7 +524,7 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
             _starting.ForwardTo(open.Runtime);
             if (Options.RestoreFrom is { } path)
                 await RestoreInitiallyAsync(path, loggers, either.Token).ConfigureAwait(false);
-            DefaultTenant.SetExecutor(open.Runtime);
+            DefaultTenant.Client.SetExecutor(open.Runtime);
         }
         catch (Exception e) when (e is DataDirectoryException or InvalidDataException or IOException or UnauthorizedAccessException
             or Engine.Wal.WalDamagedException or Engine.Wal.WalForeignDataException or StoreDamagedException or StoreFailedException)
@@ -548,7 +546,7 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
     private async Task<OpenNode> OpenPartsAsync(ILoggerFactory loggers, CancellationToken cancellationToken)
     {
         var logger = loggers.CreateLogger<RaftKvNode>();
-        Renewer.Logger = DefaultTenant.Queues!.Logger = logger;
+        Renewer.Logger = DefaultTenant.Client.Context.Logger = logger;
         var choosesAddress = Options.Members.Count == 0;
         if (choosesAddress)
             Options.Members = [new RaftKvMember(Name, NodeStarter.LastAddress(Files, Options.DataDirectory, Name))];

@@ -1,28 +1,27 @@
+using System.Runtime.CompilerServices;
+using System.Text;
 using System.Text.Json.Serialization.Metadata;
+using System.Text.Unicode;
+using System.Threading.RateLimiting;
 using RaftKv.Consensus.Groups;
+using RaftKv.Consensus.Placement;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Queues;
+using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
 using RaftKv.Hosting.Collections;
+using RaftKv.Hosting.Keys;
 using RaftKv.Hosting.Node;
+using RaftKv.Hosting.RateLimits;
 using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting;
 
-/// <content>Handles of collections, and their requests.</content>
+/// <content>Collections, work queues and rate limiters.</content>
 public sealed partial class Tenant
 {
-    private static readonly TimeSpan LevelInterval = TimeSpan.FromMilliseconds(5);
-
-    /// <summary>Feature level of the cluster; null for the node's own use.</summary>
-    internal ClusterLevel? Level { get; init; }
-
-    internal CommandLimits Limits => _limits;
-
-    /// <inheritdoc cref="WallTime.Of"/>
-    internal long WallNow => WallTime.Of(_executor);
-
     /// <summary>Returns a hash: fields with texts as values. Sends no request.</summary>
     /// <exception cref="ArgumentException">The key is too long, or no valid UTF-16.</exception>
     public TenantHash<string> Hash(string key) => Hash(key, TextValueSerializer.Instance);
@@ -38,7 +37,7 @@ public sealed partial class Tenant
     public TenantHash<T> Hash<T>(string key, IValueSerializer<T> serializer)
     {
         ArgumentNullException.ThrowIfNull(serializer);
-        return new TenantHash<T>(this, key, serializer, new StoredHash(this, EncodeCollectionKey(key), ValueKind.Hash));
+        return new TenantHash<T>(Client, key, serializer, new StoredHash(Client, Client.EncodeCollectionKey(key), ValueKind.Hash));
     }
 
     /// <summary>Returns a list of texts. Sends no request.</summary>
@@ -56,19 +55,19 @@ public sealed partial class Tenant
     public TenantList<T> List<T>(string key, IValueSerializer<T> serializer)
     {
         ArgumentNullException.ThrowIfNull(serializer);
-        return new TenantList<T>(this, key, serializer, new StoredCollection(this, EncodeCollectionKey(key), ValueKind.List));
+        return new TenantList<T>(Client, key, serializer, new StoredCollection(Client, Client.EncodeCollectionKey(key), ValueKind.List));
     }
 
     /// <summary>Returns a set of different texts. Sends no request.</summary>
     /// <exception cref="ArgumentException">The key is too long, or no valid UTF-16.</exception>
-    public TenantSet Set(string key) => new(this, key, new StoredHash(this, EncodeCollectionKey(key), ValueKind.Set));
+    public TenantSet Set(string key) => new(Client, key, new StoredHash(Client, Client.EncodeCollectionKey(key), ValueKind.Set));
 
     /// <summary>Returns a set whose members are ordered by a score. Sends no request.</summary>
     /// <param name="key">Key of the set.</param>
     /// <param name="descending">True if the highest score comes first. The order belongs to the handle, and is not stored.</param>
     /// <exception cref="ArgumentException">The key is too long, or no valid UTF-16.</exception>
     public TenantSortedSet SortedSet(string key, bool descending = false) =>
-        new(this, key, descending, new StoredCollection(this, EncodeCollectionKey(key), ValueKind.SortedSet));
+        new(Client, key, descending, new StoredCollection(Client, Client.EncodeCollectionKey(key), ValueKind.SortedSet));
 
     /// <summary>Returns a stream of texts: a log that many readers follow. Sends no request.</summary>
     /// <exception cref="ArgumentException">The key is too long, or no valid UTF-16.</exception>
@@ -85,114 +84,70 @@ public sealed partial class Tenant
     public TenantStream<T> Stream<T>(string key, IValueSerializer<T> serializer)
     {
         ArgumentNullException.ThrowIfNull(serializer);
-        return new TenantStream<T>(this, key, serializer, new StoredCollection(this, EncodeCollectionKey(key), ValueKind.Stream));
+        return new TenantStream<T>(Client, key, serializer, new StoredCollection(Client, Client.EncodeCollectionKey(key), ValueKind.Stream));
     }
 
-    /// <summary>True if the other object stands for the same tenant.</summary>
-    internal bool IsSameTenant(Tenant other) => _keys.IsSameTenant(other._keys);
+    /// <summary>Returns a work queue of texts. Each message goes to one worker, and again to another if that one fails. Sends no request.</summary>
+    /// <param name="name">Name of the queue. Its keys begin with <c>{name}:</c>, or with <c>name:</c> if the name has a {tag}.</param>
+    /// <param name="options">Options of the workers.</param>
+    /// <exception cref="ArgumentException">The name is empty, too long or no valid UTF-16, or it begins with a closing brace.</exception>
+    public TenantQueue<string> Queue(string name, QueueOptions? options = null) => Queue(name, TextValueSerializer.Instance, options);
 
-    /// <summary>Sends an encoded query of a collection.</summary>
-    internal ValueTask<CollectionAnswer> QueryAsync(byte[] key, byte[] query, ReadOptions options, CancellationToken cancellationToken)
-    {
-        var operation = Rent<CollectionAnswer>(key, TenantChecks.Kind(options.Consistency), options.Timeout);
-        operation.Command.Write(query);
-        return RunAtLevelAsync(operation, o => ToAnswer(o.Group, ReadOk(o)), cancellationToken);
-    }
+    /// <summary>Returns a work queue of messages that are stored as JSON. Sends no request.</summary>
+    /// <param name="name">Name of the queue.</param>
+    /// <param name="type">Type of the values, from a <c>JsonSerializerContext</c>.</param>
+    /// <param name="options">Options of the workers.</param>
+    public TenantQueue<T> Queue<T>(string name, JsonTypeInfo<T> type, QueueOptions? options = null) =>
+        Queue(name, new JsonValueSerializer<T>(type), options);
 
-    /// <summary>Sends a write of a collection whose result is a number. With <paramref name="check"/>, that query must succeed first.</summary>
-    /// <returns>The number, or 0 with a check; and the result of the write's condition.</returns>
-    internal ValueTask<(long Number, PutResult Result)> ChangeAsync(
-        byte[] key, Action<PooledBuffer> encode, RequestOptions options, CancellationToken cancellationToken, byte[]? check = null)
-    {
-        var operation = Rent<(long, PutResult)>(key, OperationKind.Write, options.Timeout);
-        encode(operation.Command);
-        Func<PendingOperation<(long, PutResult)>, (long, PutResult)> read = check is null ? ReadChanged : ReadChecked;
-        return AddConditions(operation, key, options.Lock, check: check) is { } locksApart
-            ? RunAcrossPartitionsAsync(operation, locksApart, read, cancellationToken)
-            : RunAtLevelAsync(operation, read, cancellationToken);
-    }
+    /// <summary>Returns a work queue of messages that a serializer of the application stores. Sends no request.</summary>
+    /// <param name="name">Name of the queue.</param>
+    /// <param name="serializer">Serializer of the values.</param>
+    /// <param name="options">Options of the workers.</param>
+    public TenantQueue<T> Queue<T>(string name, IValueSerializer<T> serializer, QueueOptions? options = null) =>
+        Client.Queue(name, serializer, options);
 
-    /// <summary>Sends an encoded write of a collection. Returns its encoded result, which is Ok or NotFound.</summary>
-    internal ValueTask<byte[]> CallAsync(byte[] key, byte[] command, RequestOptions options, CancellationToken cancellationToken)
-    {
-        var operation = Rent<byte[]>(key, OperationKind.Write, options.Timeout);
-        operation.Command.Write(command);
-        operation.HasDates = CommandEnvelope.Kind(command) == CommandKind.StreamAdd;
-        return AddConditions(operation, key, options.Lock) is { } locksApart
-            ? RunAcrossPartitionsAsync(operation, locksApart, CopyResult, cancellationToken)
-            : RunAtLevelAsync(operation, CopyResult, cancellationToken);
-    }
+    /// <summary>Lists the queues that have messages or dead letters. The numbers of each queue are one consistent read.</summary>
+    /// <remarks>
+    /// The list looks through the names of all keys, up to 10,000 in a request. Queues whose names have a {tag} after other characters come last.
+    /// A queue that gets its first message or loses its last one meanwhile can be missing or repeated.
+    /// </remarks>
+    /// <exception cref="UnavailableException">The cluster does not answer, or its feature level is below 3.</exception>
+    public IAsyncEnumerable<QueueDescription> ListQueuesAsync(CancellationToken cancellationToken = default) =>
+        Client.ListQueuesAsync(cancellationToken);
 
-    /// <summary>Like <see cref="CallAsync"/>, for an encoded preview.</summary>
-    internal ValueTask<byte[]> PreviewAsync(byte[] key, byte[] preview, ReadOptions options, CancellationToken cancellationToken)
-    {
-        var operation = Rent<byte[]>(key, OperationKind.Read, options.Timeout);
-        operation.Command.Write(preview);
-        return RunAtLevelAsync(operation, CopyResult, cancellationToken);
-    }
-
-    private static byte[] CopyResult(PendingOperation<byte[]> operation) =>
-        (ReadResult(operation) is { Status: ResultStatus.NotFound } missing ? missing : ReadOk(operation)).ToArray();
-
-    private static (long, PutResult) ReadChanged(PendingOperation<(long, PutResult)> operation) =>
-        ReadResult(operation) is { Status: ResultStatus.ConditionFailed } failed
-            ? (0, new PutResult(false, failed.Revision))
-            : (ReadOk(operation).Number, new PutResult(true, ReadOk(operation).Revision));
-
-    private static (long, PutResult) ReadChecked(PendingOperation<(long, PutResult)> operation) =>
-        ReadResult(operation) is { Status: not ResultStatus.Ok } failed ? throw TenantChecks.ErrorOf(failed, operation.Request) : default;
-
-    private byte[] EncodeCollectionKey(string key)
-    {
-        var encoded = StrictText.Encode(key, nameof(key));
-        CheckKey(encoded);
-        return encoded;
-    }
-
-    private CollectionAnswer ToAnswer(uint group, CommandResult result)
-    {
-        var collection = new CollectionResult(result);
-        return new(result.Revision, ToTime(group, collection.ExpireAt), collection.Count, collection.HasMore, collection.Items.ToArray());
-    }
-
-    /// <summary>Runs an operation on collections if the cluster has the feature level of its command.</summary>
-    private ValueTask<T> RunAtLevelAsync<T>(PendingOperation<T> operation, Func<PendingOperation<T>, T> read, CancellationToken cancellationToken)
-    {
-        var level = CommandEnvelope.Level(operation.Command.Span);
-        return _executor.FeatureLevel >= level || cancellationToken.IsCancellationRequested
-            ? operation.RunAsync(_executor, read, cancellationToken)
-            : RunWhenRaisedAsync(operation, level, read, cancellationToken);
-    }
-
-    /// <summary>Waits only if the level can come by itself, because a new cluster begins at the first level.</summary>
-    private async ValueTask<T> RunWhenRaisedAsync<T>(
-        PendingOperation<T> operation, int level, Func<PendingOperation<T>, T> read, CancellationToken cancellationToken)
-    {
-        try
-        {
-            // RunAsync refuses the operation of a disposed node. A write above the level of its group would delay the writes of all tenants.
-            while (!_executor.IsDisposed && _executor.FeatureLevel < level
-                && (operation.Kind == OperationKind.Write || Level?.IsReached(level) != true))
-            {
-                if (Level is null || Level.IsBlocked(level) || _executor.Now >= operation.Deadline)
-                    throw new UnavailableException(
-                        CommandEnvelope.Kind(operation.Command.Span) switch
-                        {
-                            CommandKind.TakePermits => "Rate limiters",
-                            >= CommandKind.QueueAdd and <= CommandKind.QueueClear => "Queues",
-                            _ => "Collections",
-                        }
-                        + $" need feature level {level}, which the cluster does not have: "
-                        + $"{Level?.DescribeObstacle(level) ?? "upgrade all nodes"}. Nothing was changed.");
-                await Task.Delay(LevelInterval, cancellationToken).ConfigureAwait(false);
-            }
-        }
-        catch
-        {
-            operation.Return();
-            throw;
-        }
-
-        return await operation.RunAsync(_executor, read, cancellationToken).ConfigureAwait(false);
-    }
+    /// <summary>
+    /// Returns a token bucket that all instances share. Sends no request. Use <c>AcquireAsync</c>, which is one write: <c>AttemptAcquire</c>
+    /// would have to block, so it never grants permits.
+    /// </summary>
+    /// <remarks>
+    /// <para>
+    /// Permits return one by one, by the cluster's clock, which counts milliseconds. The returned object repeats a refusal without a write,
+    /// until the permits are due and for at most a second.
+    /// </para>
+    /// <para>
+    /// Give each policy its own keys. Permits return at the rate of the limiter that took the last one, so a generous limiter would refill
+    /// the bucket of a strict one.
+    /// </para>
+    /// <para>
+    /// A call waits a second for the cluster, or <see cref="RaftKvOptions.RequestTimeout"/> if that is shorter. After a timeout, the limiters
+    /// of this <see cref="Tenant"/> object do not wait for that group until it answers a probe. A call that gets no answer or is cancelled can
+    /// still use up its permits. A quota of the tenant refuses the lease. Without an answer and at a quota, the lease has a
+    /// <see cref="MetadataName.ReasonPhrase"/>.
+    /// </para>
+    /// <para>
+    /// The queue and the statistics belong to the returned object. They count calls of <c>AcquireAsync</c>, and estimate the available permits
+    /// from earlier answers. <c>AttemptAcquire(0)</c> answers by this estimate.
+    /// </para>
+    /// </remarks>
+    /// <param name="key">Key of the bucket. It exists while permits are missing; delete it to fill the bucket.</param>
+    /// <param name="options">Size and rate of the bucket, and the permits that can wait in the queue. They are copied.</param>
+    /// <param name="allowWhenUnavailable">Decides if the cluster does not answer, is overloaded or is below feature level 3, if the tenant does
+    /// not exist, and if the key holds other data. True: the returned object applies the limit by itself, so each instance can grant that much.
+    /// False: the lease is refused; in the last two cases the call ends with an <see cref="Tenants.UnknownTenantException"/> or a
+    /// <see cref="WrongValueException"/>.</param>
+    /// <exception cref="ArgumentException">The key is too long, or an option is out of range. <c>AutoReplenishment = false</c> and
+    /// <see cref="QueueProcessingOrder.NewestFirst"/> are not supported.</exception>
+    public RateLimiter RateLimiter(string key, TokenBucketRateLimiterOptions options, bool allowWhenUnavailable = true) =>
+        new SharedRateLimiter(Client, Client.EncodeCollectionKey(key), options, allowWhenUnavailable);
 }

@@ -3,19 +3,119 @@ using System.Text;
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Batches;
+using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
+using RaftKv.Hosting.Commands;
+using RaftKv.Hosting.Keys;
+using RaftKv.Hosting.Locks;
 using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Transactions;
 
 namespace RaftKv.Hosting;
 
-/// <content>Interactive transactions.</content>
+/// <content>Conditional writes, batches, transactions and custom commands.</content>
 public sealed partial class Tenant
 {
-    /// <summary>Transaction whose delegate the current code runs in.</summary>
-    private static readonly AsyncLocal<TenantTransaction?> s_current = new();
+    /// <summary>
+    /// Writes a value if the key still has the revision of an earlier read. Revision 0 stands for a key that does not
+    /// exist.
+    /// </summary>
+    public ValueTask<CompareAndSetResult> CompareAndSetAsync(
+        ReadOnlyMemory<byte> key,
+        ulong expectedRevision,
+        ReadOnlyMemory<byte> value,
+        WriteOptions options = default,
+        CancellationToken cancellationToken = default) =>
+        Client.CompareAsync(key, null, expectedRevision, value, options, cancellationToken);
+
+    /// <inheritdoc cref="CompareAndSetAsync(ReadOnlyMemory{byte}, ulong, ReadOnlyMemory{byte}, WriteOptions, CancellationToken)"/>
+    public ValueTask<CompareAndSetResult> CompareAndSetAsync(
+        string key, ulong expectedRevision, string value, WriteOptions options = default, CancellationToken cancellationToken = default) =>
+        Client.CompareAsync(
+            StrictText.Encode(key, nameof(key)), null, expectedRevision, StrictText.Encode(value, nameof(value)), options, cancellationToken);
+
+    /// <summary>Writes a value if the key has the expected value.</summary>
+    /// <exception cref="LimitExceededException">Both values together exceed the maximum length of a command.</exception>
+    public ValueTask<CompareAndSetResult> CompareAndSetAsync(
+        ReadOnlyMemory<byte> key,
+        ReadOnlyMemory<byte> expectedValue,
+        ReadOnlyMemory<byte> value,
+        WriteOptions options = default,
+        CancellationToken cancellationToken = default) =>
+        Client.CompareAsync(key, expectedValue, 0, value, options, cancellationToken);
+
+    /// <inheritdoc cref="CompareAndSetAsync(ReadOnlyMemory{byte}, ReadOnlyMemory{byte}, ReadOnlyMemory{byte}, WriteOptions, CancellationToken)"/>
+    public ValueTask<CompareAndSetResult> CompareAndSetAsync(
+        string key, string expectedValue, string value, WriteOptions options = default, CancellationToken cancellationToken = default) =>
+        Client.CompareAsync(
+            StrictText.Encode(key, nameof(key)),
+            StrictText.Encode(expectedValue, nameof(expectedValue)),
+            0,
+            StrictText.Encode(value, nameof(value)),
+            options,
+            cancellationToken);
+
+    /// <summary>Removes a key if it still has the revision of an earlier read.</summary>
+    public ValueTask<CompareAndSetResult> CompareAndDeleteAsync(
+        ReadOnlyMemory<byte> key, ulong expectedRevision, RequestOptions options = default, CancellationToken cancellationToken = default) =>
+        Client.CompareAsync(key, null, expectedRevision, null, new WriteOptions { Timeout = options.Timeout, Lock = options.Lock }, cancellationToken);
+
+    /// <inheritdoc cref="CompareAndDeleteAsync(ReadOnlyMemory{byte}, ulong, RequestOptions, CancellationToken)"/>
+    public ValueTask<CompareAndSetResult> CompareAndDeleteAsync(
+        string key, ulong expectedRevision, RequestOptions options = default, CancellationToken cancellationToken = default) =>
+        CompareAndDeleteAsync(StrictText.Encode(key, nameof(key)), expectedRevision, options, cancellationToken);
+
+    /// <summary>Creates an empty batch for <see cref="BatchAsync"/>.</summary>
+    public TenantBatch CreateBatch() => Client.CreateBatch();
+
+    /// <summary>
+    /// Applies all writes of a batch atomically, if all its conditions hold. The method copies the batch before it
+    /// returns, so the caller can change, reuse or dispose it.
+    /// </summary>
+    /// <exception cref="InvalidOperationException">The batch is empty, or another thread uses it. Nothing was changed.</exception>
+    /// <exception cref="ObjectDisposedException">The batch is disposed. Nothing was changed.</exception>
+    /// <exception cref="WrongValueException">A write does not fit the value of its key. Nothing was changed.</exception>
+    /// <exception cref="CommandRefusedException">The code of a custom command has refused the call. Nothing was changed.</exception>
+    /// <exception cref="CommandFailedException">The code of a custom command has thrown an exception. Nothing was changed.</exception>
+    /// <exception cref="StaleFencingTokenException">A lock that the batch requires is no longer held, or the batch does
+    /// not require the lock that guards its keys. Nothing was changed.</exception>
+    public ValueTask<BatchOutcome> BatchAsync(TenantBatch batch, RequestOptions options = default, CancellationToken cancellationToken = default) =>
+        Client.BatchAsync(batch, options, cancellationToken);
+
+    /// <summary>
+    /// Applies a batch if all its conditions hold, and another batch if not. Returns the results of all writes and reads.
+    /// The choice and all operations of the batch are atomic.
+    /// </summary>
+    /// <remarks>Do not change the batches before the task has ended.</remarks>
+    /// <param name="batch">Batch that is applied if its conditions hold.</param>
+    /// <param name="otherwise">Batch without conditions that is applied if a condition of the first batch fails. Null for none.</param>
+    /// <param name="options">Timeout of the whole transaction.</param>
+    /// <param name="cancellationToken">Ends the wait. Writes under way can still take effect.</param>
+    /// <exception cref="ArgumentException">The second batch has conditions.</exception>
+    /// <exception cref="InvalidOperationException">The first batch is empty, or another thread uses one of them. Nothing
+    /// was changed.</exception>
+    /// <exception cref="WrongValueException">A write does not fit the value of its key. Nothing was changed.</exception>
+    /// <exception cref="StaleFencingTokenException">A lock guards a key, and the batch does not require the lock. Nothing
+    /// was changed.</exception>
+    /// <exception cref="TransactionConflictException">At each attempt a condition failed, and its key changed again
+    /// before the second batch was applied.</exception>
+    public async Task<TransactionResult> TransactAsync(
+        TenantBatch batch, TenantBatch? otherwise = null, RequestOptions options = default, CancellationToken cancellationToken = default) =>
+        (await Client.TryTransactAsync(batch, otherwise, options, null, cancellationToken).ConfigureAwait(false))!;
+
+    /// <summary>
+    /// Returns the outcome of a write that ended with <see cref="OutcomeUnknownException"/>. A write that was not applied
+    /// yet is cancelled, so the answer is final. Works on any node.
+    /// </summary>
+    /// <param name="request">Value of <see cref="OutcomeUnknownException.Request"/>.</param>
+    /// <param name="options">Timeout of this call.</param>
+    /// <param name="cancellationToken">Ends the wait.</param>
+    /// <exception cref="ArgumentException">The id belongs to no write.</exception>
+    public ValueTask<Outcome> GetOutcomeAsync(RequestId request, RequestOptions options = default, CancellationToken cancellationToken = default) =>
+        Client.GetOutcomeAsync(request, options, cancellationToken);
 
     /// <summary>
     /// Runs a delegate that reads and writes keys of the tenant in a transaction: <c>await tenant.TransactAsync(async tx
@@ -47,57 +147,14 @@ public sealed partial class Tenant
     /// <exception cref="OutcomeUnknownException">The writes may have taken effect, or can still do so.</exception>
     /// <exception cref="InvalidOperationException">The delegate used the transaction concurrently or after its end, or
     /// started another one.</exception>
-    public async Task<T> TransactAsync<T>(
-        Func<TenantTransaction, Task<T>> action, RequestOptions options = default, CancellationToken cancellationToken = default)
-    {
-        ArgumentNullException.ThrowIfNull(action);
-        if (s_current.Value is { HasEnded: false })
-            throw new InvalidOperationException(
-                "Transactions cannot be nested: the inner one would take effect even if the outer one failed. Use the delegate's own transaction.");
-        var retry = new TransactionRetry(_executor, TenantChecks.Nanoseconds(options.Timeout, _timeout));
-        TransactionSnapshot? snapshot = null;
-        while (true)
-        {
-            cancellationToken.ThrowIfCancellationRequested();
-            var transaction = new TenantTransaction(this, _limits, retry, snapshot, cancellationToken);
-            var (result, failure) = await AttemptAsync(action, transaction, retry, cancellationToken).ConfigureAwait(false);
-            var commits = failure is null && transaction.HasWrites;
-            ReadOnlyMemory<byte>? changed = null;
-            if (commits)
-                changed = await CommitAsync(transaction, options, retry, cancellationToken).ConfigureAwait(false);
-            else if (!transaction.IsOfOneMoment)
-            {
-                // The delegate's result or exception can come from reads of different moments. The next run starts with a consistent view.
-                snapshot = await ReadTogetherAsync(transaction, retry, cancellationToken).ConfigureAwait(false);
-                changed = transaction.FindChange(snapshot);
-            }
-
-            if (changed is not { } key)
-            {
-                failure?.Throw();
-                return result;
-            }
-
-            await retry.PauseAsync(key, cancellationToken).ConfigureAwait(false);
-            if (commits)
-                // Reads all keys at once, which leaves little time for another change.
-                snapshot = transaction.ReadCount > 1 ? await ReadTogetherAsync(transaction, retry, cancellationToken).ConfigureAwait(false) : null;
-        }
-    }
+    public Task<T> TransactAsync<T>(
+        Func<TenantTransaction, Task<T>> action, RequestOptions options = default, CancellationToken cancellationToken = default) =>
+        Client.TransactAsync(action, options, cancellationToken);
 
     /// <inheritdoc cref="TransactAsync{T}"/>
-    public Task TransactAsync(Func<TenantTransaction, Task> action, RequestOptions options = default, CancellationToken cancellationToken = default)
-    {
-        ArgumentNullException.ThrowIfNull(action);
-        return TransactAsync(
-            async transaction =>
-            {
-                await action(transaction).ConfigureAwait(false);
-                return true;
-            },
-            options,
-            cancellationToken);
-    }
+    public Task TransactAsync(
+        Func<TenantTransaction, Task> action, RequestOptions options = default, CancellationToken cancellationToken = default) =>
+        Client.TransactAsync(action, options, cancellationToken);
 
     /// <summary>
     /// Replaces a value by the result of a delegate: <c>await tenant.UpdateAsync("names", names =&gt; names + "
@@ -113,200 +170,40 @@ public sealed partial class Tenant
         ReadOnlyMemory<byte> key,
         Func<ReadOnlyMemory<byte>?, ReadOnlyMemory<byte>?> update,
         RequestOptions options = default,
-        CancellationToken cancellationToken = default)
-    {
-        ArgumentNullException.ThrowIfNull(update);
-        CheckKey(key);
-        key = key.ToArray();
-        return TransactAsync(
-            async transaction =>
-            {
-                var next = update((await transaction.GetAsync(key).ConfigureAwait(false))?.Value);
-                if (next is { } value)
-                    transaction.Put(key, value, new WriteOptions { KeepExpiry = true });
-                else
-                    transaction.Delete(key);
-                return next;
-            },
-            options,
-            cancellationToken);
-    }
+        CancellationToken cancellationToken = default) =>
+        Client.UpdateAsync(key, update, options, cancellationToken);
 
     /// <inheritdoc cref="UpdateAsync(ReadOnlyMemory{byte}, Func{ReadOnlyMemory{byte}?, ReadOnlyMemory{byte}?}, RequestOptions, CancellationToken)"/>
-    public async Task<string?> UpdateAsync(
-        string key, Func<string?, string?> update, RequestOptions options = default, CancellationToken cancellationToken = default)
-    {
-        ArgumentNullException.ThrowIfNull(update);
-        string? next = null;
-        await UpdateAsync(StrictText.Encode(key, nameof(key)), Encoded, options, cancellationToken).ConfigureAwait(false);
-        return next;
+    public Task<string?> UpdateAsync(
+        string key, Func<string?, string?> update, RequestOptions options = default, CancellationToken cancellationToken = default) =>
+        Client.UpdateAsync(key, update, options, cancellationToken);
 
-        ReadOnlyMemory<byte>? Encoded(ReadOnlyMemory<byte>? value)
-        {
-            next = update(value is { } bytes ? Encoding.UTF8.GetString(bytes.Span) : null);
-            if (next is null)
-                return null;
-            return StrictText.Encode(next, "value");
-        }
-    }
+    /// <summary>
+    /// Runs a command of <see cref="RaftKvOptions.Commands"/>, in one round and without retries. All of its reads and writes are atomic.
+    /// </summary>
+    /// <param name="command">Name of the command.</param>
+    /// <param name="keys">Keys that the command reads and changes, at least one. With several partitions, all keys have the same {tag}.</param>
+    /// <param name="argument">Argument for the command.</param>
+    /// <param name="options">Timeout of the call.</param>
+    /// <param name="cancellationToken">Ends the wait. The command can still take effect.</param>
+    /// <returns>The reply of the command, or the reason of its refusal.</returns>
+    /// <exception cref="ArgumentException">This node does not have the command, a key is too long, or the keys are in several partitions.</exception>
+    /// <exception cref="UnavailableException">A node of the cluster does not have the command. The message names it.</exception>
+    /// <exception cref="CommandFailedException">The code of the command has thrown an exception. Nothing was changed.</exception>
+    public ValueTask<CommandOutcome> ExecuteAsync(
+        string command,
+        IReadOnlyList<ReadOnlyMemory<byte>> keys,
+        ReadOnlyMemory<byte> argument = default,
+        RequestOptions options = default,
+        CancellationToken cancellationToken = default) =>
+        Client.ExecuteAsync(command, keys, argument, options, cancellationToken);
 
-    /// <summary>Encodes a query for the kind and the revision of a key. It accepts every kind.</summary>
-    internal static byte[] HeaderQuery(byte[] key)
-    {
-        using var query = new PooledBuffer();
-        GetCommand.Encode(query, key, headerOnly: true);
-        return query.Span.ToArray();
-    }
-
-    /// <summary>Reads the kind of a key that a read has refused. The quota has counted that read. See <see cref="ReadKind"/>.</summary>
-    internal ValueTask<(ValueKind Kind, ulong Revision)> GetKindAsync(byte[] key, TimeSpan timeout, CancellationToken cancellationToken)
-    {
-        var operation = Rent<(ValueKind, ulong)>(OperationKind.Read, timeout, continues: true);
-        operation.Address(_keys, _keys.HashOf(key));
-        operation.Command.Write(HeaderQuery(key));
-        return operation.RunAsync(_executor, static o => ReadKind(ReadResult(o).Status == ResultStatus.NotFound ? ReadResult(o) : ReadOk(o)),
-            cancellationToken);
-    }
-
-    /// <summary>Reads the result of a <see cref="HeaderQuery"/>. The revision is 0 unless the key holds a collection.</summary>
-    private static (ValueKind Kind, ulong Revision) ReadKind(CommandResult header) => header.Status == ResultStatus.NotFound
-        ? default
-        : (header.ValueKind, header.ValueKind is ValueKind.Bytes or ValueKind.Lock ? 0 : header.Revision);
-
-    /// <summary>Runs the delegate. Its exception is returned, because it can come from inconsistent reads.</summary>
-    private static async Task<(T Result, ExceptionDispatchInfo? Failure)> AttemptAsync<T>(
-        Func<TenantTransaction, Task<T>> action, TenantTransaction transaction, TransactionRetry retry, CancellationToken cancellationToken)
-    {
-        var (result, failure) = (default(T)!, default(ExceptionDispatchInfo));
-        bool isIdle;
-        // The value belongs to the flow of this method. The caller's flow keeps its own.
-        s_current.Value = transaction;
-        try
-        {
-            var running = action(transaction) ?? throw new InvalidOperationException("The delegate of the transaction returned no task.");
-            await ((Task)running).WaitAsync(retry.LongestRun, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            if (!running.IsCompleted)
-            {
-                // The delegate may never end. From here on, the transaction refuses its calls.
-                cancellationToken.ThrowIfCancellationRequested();
-                throw new UnavailableException(
-                    "The delegate of the transaction did not end within the timeout of the transaction. Nothing was changed.");
-            }
-
-            result = await running.ConfigureAwait(false);
-            if (transaction.FailedQuery is { } caught)
-                failure = ExceptionDispatchInfo.Capture(caught);
-        }
-        catch (Exception e) when (e is WrongValueException or not (OperationCanceledException or RaftKvException))
-        {
-            failure = ExceptionDispatchInfo.Capture(e);
-        }
-        finally
-        {
-            isIdle = transaction.TryEnd();
-        }
-
-        if (isIdle)
-            return (result, failure);
-        failure?.Throw();
-        throw new InvalidOperationException("The delegate ended while its transaction was still reading: await each read. Nothing was changed.");
-    }
-
-    /// <summary>Applies the writes if no key that was read has changed. Otherwise returns the changed key.</summary>
-    private async ValueTask<ReadOnlyMemory<byte>?> CommitAsync(
-        TenantTransaction transaction, RequestOptions options, TransactionRetry retry, CancellationToken cancellationToken)
-    {
-        using var batch = CreateBatch();
-        foreach (var (key, entry) in transaction.Reads)
-            batch.Require(key, entry?.Revision ?? 0);
-        foreach (var (key, revision) in transaction.Queries.Values.Where(q => !q.IsOfElement).Select(q => (q.Key, q.Answer.Revision)).Distinct())
-            batch.Require(key, revision);
-        var locks = transaction.Writes.Select(w => w.Value.Options.Lease).Concat(transaction.RequiredLocks).Append(options.Lock);
-        foreach (var held in locks.Where(l => l != default).Distinct())
-            batch.RequireLock(held.Lock, held.FencingToken);
-        foreach (var collection in transaction.Collections)
-            collection.AddConditions(batch);
-        transaction.AddQueueCommands(batch);
-        foreach (var collection in transaction.Collections)
-            collection.AddWrites(batch);
-        foreach (var (key, write) in transaction.Writes)
-        {
-            if (write.Value is { } value)
-                batch.Put(key, value, write.Options);
-            else
-                batch.Delete(key);
-        }
-
-        try
-        {
-            var (outcome, changed) = await SendAsync<(BatchOutcome, byte[]?)>(batch, OperationKind.Write, retry.Left, ReadCommit, cancellationToken)
-                .ConfigureAwait(false);
-            if (!outcome.Succeeded)
-                return changed is null ? batch.ConditionAt(outcome.FailedCondition).Key : changed;
-            transaction.OnCommitted();
-            return null;
-        }
-        catch (WrongValueException) when (transaction.ReadCount > 0)
-        {
-            // One partition can refuse a write while a condition fails in another. The write then came from outdated reads.
-            if (transaction.FindChange(await ReadTogetherAsync(transaction, retry, cancellationToken).ConfigureAwait(false)) is { } changed)
-                return changed;
-            throw;
-        }
-    }
-
-    /// <summary>Also returns the key of a changed element. Its condition is a command of the batch, and no other command has one.</summary>
-    private static (BatchOutcome, byte[]?) ReadCommit(PendingOperation<(BatchOutcome, byte[]?)> operation) =>
-        ReadResult(operation) is { Status: ResultStatus.ConditionFailed, FailedOnCondition: false }
-            ? (new BatchOutcome(false, 0, -1), TenantChecks.FindFailedKey(operation))
-            : (ReadBatch(operation), null);
-
-    /// <summary>Repeats the reads of an attempt at one moment, in any partitions and groups.</summary>
-    private async ValueTask<TransactionSnapshot> ReadTogetherAsync(
-        TenantTransaction transaction, TransactionRetry retry, CancellationToken cancellationToken)
-    {
-        using var batch = CreateBatch();
-        foreach (var key in transaction.Reads.Keys)
-            batch.Get(key);
-        foreach (var (query, read) in transaction.RepeatedQueries)
-            batch.AddForCollection(read.Key, into => into.Write(query.Span), isWrite: false);
-        foreach (var key in transaction.RevisionKeys)
-            batch.AddForCollection(key, into => into.Write(HeaderQuery(key)), isWrite: false);
-        return await SendAsync<TransactionSnapshot>(batch, OperationKind.Read, retry.Left, o => ReadSnapshot(o, transaction), cancellationToken)
-            .ConfigureAwait(false);
-    }
-
-    private TransactionSnapshot ReadSnapshot(PendingOperation<TransactionSnapshot> operation, TenantTransaction transaction)
-    {
-        if (ReadResult(operation).Status == ResultStatus.WrongKind && TenantChecks.FindFailedKey(operation) is { } other)
-            return new TransactionSnapshot { KeyOfOtherKind = other };
-        var results = ReadOk(operation).Batch;
-        var (snapshot, number) = (new TransactionSnapshot(), 0);
-        foreach (var key in transaction.Reads.Keys)
-        {
-            results.MoveNext();
-            var group = operation.GroupOf(number++);
-            snapshot.Entries[key] = results.Current is { Status: ResultStatus.Ok } record
-                ? ToEntry(group, record.Value, record.Revision, record.ExpireAt)
-                : null;
-        }
-
-        foreach (var (query, _) in transaction.RepeatedQueries)
-        {
-            results.MoveNext();
-            snapshot.Answers[query] = ToAnswer(operation.GroupOf(number++), results.Current);
-        }
-
-        foreach (var key in transaction.RevisionKeys)
-        {
-            results.MoveNext();
-            var revision = ReadKind(results.Current).Revision;
-            // A plain value or a lock must not pass for a missing collection.
-            if (revision == 0 && results.Current.Status != ResultStatus.NotFound)
-                return new TransactionSnapshot { KeyOfOtherKind = key };
-            snapshot.Revisions[key] = revision;
-        }
-
-        return snapshot;
-    }
+    /// <inheritdoc cref="ExecuteAsync(string, IReadOnlyList{ReadOnlyMemory{byte}}, ReadOnlyMemory{byte}, RequestOptions, CancellationToken)"/>
+    public ValueTask<CommandOutcome> ExecuteAsync(
+        string command,
+        IReadOnlyList<string> keys,
+        string argument = "",
+        RequestOptions options = default,
+        CancellationToken cancellationToken = default) =>
+        ExecuteAsync(command, StrictText.EncodeAll(keys, nameof(keys)), StrictText.Encode(argument, nameof(argument)), options, cancellationToken);
 }

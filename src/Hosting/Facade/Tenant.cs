@@ -1,13 +1,20 @@
 using System.Buffers;
+using System.Runtime.CompilerServices;
+using System.Security.Cryptography;
+using System.Text.Json.Serialization.Metadata;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Keys;
+using RaftKv.Engine.State.Commands.Queues;
 using RaftKv.Engine.State.Commands.Strings;
+using RaftKv.Engine.State.Commands.Watches;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
+using RaftKv.Hosting.Keys;
 using RaftKv.Hosting.Locks;
 using RaftKv.Hosting.Requests;
+using RaftKv.Hosting.Watches;
 
 namespace RaftKv.Hosting;
 
@@ -49,15 +56,7 @@ namespace RaftKv.Hosting;
 /// </remarks>
 public sealed partial class Tenant
 {
-    private readonly IKeyRouter _keys;
-    private readonly CommandLimits _limits;
-    private readonly TimeSpan _timeout;
-    private readonly Func<PendingOperation<Entry?>, Entry?> _readEntry;
-    private readonly Func<PendingOperation<EntryHeader?>, EntryHeader?> _readInto;
-    private readonly Func<PendingOperation<Page>, Page> _readPage;
-    private readonly TenantLimiter? _limiter;
-    private readonly LockRenewer _renewer;
-    private volatile IOperationExecutor _executor;
+    internal Tenant(TenantClient client) => Client = client;
 
     internal Tenant(
         IOperationExecutor executor,
@@ -65,47 +64,21 @@ public sealed partial class Tenant
         CommandLimits limits,
         TimeSpan timeout,
         TenantLimiter? limiter = null,
-        LockRenewer? renewer = null)
+        LockRenewer? renewer = null,
+        ClientContext? context = null)
+        : this(new TenantClient(executor, keys, limits, timeout, limiter, context))
     {
-        _limiter = limiter;
-        _renewer = renewer ?? new LockRenewer(executor);
-        _executor = executor;
-        _keys = keys;
-        _limits = limits;
-        _timeout = timeout;
-        (_readEntry, _readInto, _readPage) = (ReadEntry, ReadInto, ReadPage);
+        if (renewer is not null)
+            Client.Context.Share(() => renewer);
     }
 
-    /// <summary>Keeps the tenant's limits up to date while this object is in use.</summary>
-    internal object? LimiterUser { get; init; }
-
-    /// <summary>The node's clock for queues and rate limiters. A test cluster advances it. Timeouts of requests do not follow it.</summary>
-    internal TimeProvider Time { get; init; } = TimeProvider.System;
-
-    /// <summary>Measures calls; null for the node's own use.</summary>
-    internal RequestMetrics? Metrics { get; init; }
-
-    /// <summary>Name of the tenant whose quota applies; null for the node's own use.</summary>
-    internal string? QuotaName => _limiter?.Name;
-
-    /// <summary>True at the feature levels whose restores refuse a default tenant with any key, also one of the library.</summary>
-    internal bool MustBeEmptyForRestore => _executor.FeatureLevel is 2 or 3;
-
-    /// <summary>Opens the cluster's catalogue, for records of the library that neither FLUSHALL nor a restore may remove.</summary>
-    internal Tenant OpenCatalogue() => new(_executor, new FixedRoute(PartitionRoute.Catalogue), CommandLimits.Default, _timeout);
+    internal TenantClient Client { get; }
 
     /// <summary>Writes a value.</summary>
     /// <returns>Whether <see cref="WriteOptions.Condition"/> held and the value was written, and the revision of the record.</returns>
     public ValueTask<PutResult> PutAsync(
-        ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> value, WriteOptions options = default, CancellationToken cancellationToken = default)
-    {
-        CheckKey(key);
-        TenantChecks.Value(_limits, value.Length);
-        var (condition, expiry) = (TenantChecks.Condition(options), TenantChecks.Expiry(options));
-        var operation = Rent<PutResult>(key.Span, OperationKind.Write, options.Timeout);
-        PutCommand.Encode(operation.Command, key.Span, value.Span, condition, expiry: expiry);
-        return RunWriteAsync(operation, AddConditions(operation, key.Span, options.Lock, options.Lease), ReadPut, cancellationToken);
-    }
+        ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> value, WriteOptions options = default, CancellationToken cancellationToken = default) =>
+        Client.PutAsync(key, value, options, cancellationToken);
 
     /// <inheritdoc cref="PutAsync(ReadOnlyMemory{byte}, ReadOnlyMemory{byte}, WriteOptions, CancellationToken)"/>
     public ValueTask<PutResult> PutAsync(string key, string value, WriteOptions options = default, CancellationToken cancellationToken = default) =>
@@ -113,20 +86,8 @@ public sealed partial class Tenant
 
     /// <summary>Reads a record. The leader's node reads its store on the calling thread while its lease holds.</summary>
     /// <returns>The record; null if the key does not exist or has expired.</returns>
-    public ValueTask<Entry?> GetAsync(ReadOnlyMemory<byte> key, ReadOptions options = default, CancellationToken cancellationToken = default)
-    {
-        CheckKey(key);
-        var operation = Rent<Entry?>(key.Span, TenantChecks.Kind(options.Consistency), options.Timeout);
-        if (!TryGetLocal(operation, key.Span, cancellationToken, out var found, out var header))
-        {
-            GetCommand.Encode(operation.Command, key.Span);
-            return operation.RunAsync(_executor, _readEntry, cancellationToken);
-        }
-
-        Entry? entry = found ? ToEntry(operation, operation.Result.Span, header.Revision, header.ExpireAt) : null;
-        operation.Return();
-        return new ValueTask<Entry?>(entry);
-    }
+    public ValueTask<Entry?> GetAsync(ReadOnlyMemory<byte> key, ReadOptions options = default, CancellationToken cancellationToken = default) =>
+        Client.GetAsync(key, options, cancellationToken);
 
     /// <inheritdoc cref="GetAsync(ReadOnlyMemory{byte}, ReadOptions, CancellationToken)"/>
     public ValueTask<Entry?> GetAsync(string key, ReadOptions options = default, CancellationToken cancellationToken = default) =>
@@ -140,61 +101,13 @@ public sealed partial class Tenant
     /// <returns>Length, revision and expiry of the value. Null if the key does not exist or has expired:
     /// <paramref name="value"/> is then unchanged.</returns>
     public ValueTask<EntryHeader?> GetAsync(
-        ReadOnlyMemory<byte> key, IBufferWriter<byte> value, ReadOptions options = default, CancellationToken cancellationToken = default)
-    {
-        ArgumentNullException.ThrowIfNull(value);
-        CheckKey(key);
-        var operation = Rent<EntryHeader?>(key.Span, TenantChecks.Kind(options.Consistency), options.Timeout);
-        if (!TryGetLocal(operation, key.Span, cancellationToken, out var found, out var header))
-        {
-            GetCommand.Encode(operation.Command, key.Span);
-            operation.Destination = value;
-            return operation.RunAsync(_executor, _readInto, cancellationToken);
-        }
-
-        try
-        {
-            return new ValueTask<EntryHeader?>(found ? CopyTo(operation, value, operation.Result.Span, header) : null);
-        }
-        finally
-        {
-            operation.Return();
-        }
-    }
-
-    /// <summary>
-    /// Reads a record if the caller has room for a number of bytes. <paramref name="hasRoomFor"/> is called on any thread, also after
-    /// a cancelled call has ended. A length that is not known yet is 0, or <see cref="int.MaxValue"/> for a value on the disk, after
-    /// a call with the true length.
-    /// </summary>
-    /// <returns>False without room; nothing is kept in memory then.</returns>
-    internal ValueTask<(bool HadRoom, Entry? Entry)> TryGetAsync(
-        ReadOnlyMemory<byte> key, Func<int, bool> hasRoomFor, CancellationToken cancellationToken)
-    {
-        CheckKey(key);
-        var operation = Rent<(bool, Entry?)>(key.Span, OperationKind.Read, null);
-        operation.HasRoomFor = hasRoomFor;
-        if (!TryGetLocal(operation, key.Span, cancellationToken, out var found, out var header))
-        {
-            GetCommand.Encode(operation.Command, key.Span);
-            return operation.RunAsync(_executor, ReadIfRoom, cancellationToken);
-        }
-
-        var hadRoom = hasRoomFor(operation.Result.Length);
-        Entry? entry = found && hadRoom ? ToEntry(operation, operation.Result.Span, header.Revision, header.ExpireAt) : null;
-        operation.Return();
-        return new ValueTask<(bool, Entry?)>((hadRoom, entry));
-    }
+        ReadOnlyMemory<byte> key, IBufferWriter<byte> value, ReadOptions options = default, CancellationToken cancellationToken = default) =>
+        Client.GetAsync(key, value, options, cancellationToken);
 
     /// <summary>Removes a key.</summary>
     /// <returns>True if the key existed.</returns>
-    public ValueTask<bool> DeleteAsync(ReadOnlyMemory<byte> key, RequestOptions options = default, CancellationToken cancellationToken = default)
-    {
-        CheckKey(key);
-        var operation = Rent<bool>(key.Span, OperationKind.Write, options.Timeout);
-        DeleteCommand.Encode(operation.Command, key.Span);
-        return RunWriteAsync(operation, AddConditions(operation, key.Span, options.Lock), ReadDeleted, cancellationToken);
-    }
+    public ValueTask<bool> DeleteAsync(ReadOnlyMemory<byte> key, RequestOptions options = default, CancellationToken cancellationToken = default) =>
+        Client.DeleteAsync(key, options, cancellationToken);
 
     /// <inheritdoc cref="DeleteAsync(ReadOnlyMemory{byte}, RequestOptions, CancellationToken)"/>
     public ValueTask<bool> DeleteAsync(string key, RequestOptions options = default, CancellationToken cancellationToken = default) =>
@@ -207,153 +120,130 @@ public sealed partial class Tenant
     /// <returns>The new value.</returns>
     /// <exception cref="WrongValueException">The value is no integer, or the sum is out of range. Nothing was changed.</exception>
     public ValueTask<long> IncrementAsync(
-        ReadOnlyMemory<byte> key, long delta = 1, WriteOptions options = default, CancellationToken cancellationToken = default)
-    {
-        CheckKey(key);
-        TenantChecks.NoCondition(options);
-        var expiry = TenantChecks.ExpiryOrKeep(options);
-        var operation = Rent<long>(key.Span, OperationKind.Write, options.Timeout);
-        IncrementCommand.Encode(operation.Command, key.Span, delta, expiry);
-        return RunWriteAsync(operation, AddConditions(operation, key.Span, options.Lock, options.Lease), ReadNumber, cancellationToken);
-    }
+        ReadOnlyMemory<byte> key, long delta = 1, WriteOptions options = default, CancellationToken cancellationToken = default) =>
+        Client.IncrementAsync(key, delta, options, cancellationToken);
 
     /// <inheritdoc cref="IncrementAsync(ReadOnlyMemory{byte}, long, WriteOptions, CancellationToken)"/>
     public ValueTask<long> IncrementAsync(
         string key, long delta = 1, WriteOptions options = default, CancellationToken cancellationToken = default) =>
         IncrementAsync(StrictText.Encode(key, nameof(key)), delta, options, cancellationToken);
 
-    /// <summary>Returns the partition and the group of a key, as this node knows them.</summary>
-    internal PartitionRoute RouteOf(ReadOnlySpan<byte> key) => _keys.RouteOf(_keys.HashOf(key));
+    /// <summary>Lists the keys with a prefix in byte order. An empty prefix lists all keys.</summary>
+    /// <remarks>
+    /// The scan reads pages. Each page is a consistent read. A key that exists during the whole scan is listed exactly
+    /// once. A scan with values skips collections, unless <see cref="ScanOptions.IncludeCollections"/> is set.
+    /// </remarks>
+    public IAsyncEnumerable<KeyEntry> ScanAsync(
+        ReadOnlyMemory<byte> prefix, ScanOptions options = default, CancellationToken cancellationToken = default) =>
+        Client.Scan(prefix, default, default, options, cancellationToken);
 
-    /// <summary>Sends later operations to another executor. The node calls it when it has started.</summary>
-    internal void SetExecutor(IOperationExecutor executor) => _executor = executor;
+    /// <inheritdoc cref="ScanAsync(ReadOnlyMemory{byte}, ScanOptions, CancellationToken)"/>
+    public IAsyncEnumerable<KeyEntry> ScanAsync(string prefix, ScanOptions options = default, CancellationToken cancellationToken = default) =>
+        ScanAsync(StrictText.Encode(prefix, nameof(prefix)), options, cancellationToken);
 
-    private PendingOperation<T> Rent<T>(ReadOnlySpan<byte> key, OperationKind kind, TimeSpan? timeout)
+    /// <summary>
+    /// Lists the keys from <paramref name="from"/>, inclusive, to <paramref name="end"/>, exclusive. An empty end stands
+    /// for no end. See <see cref="ScanAsync(ReadOnlyMemory{byte}, ScanOptions, CancellationToken)"/>.
+    /// </summary>
+    public IAsyncEnumerable<KeyEntry> ScanRangeAsync(
+        ReadOnlyMemory<byte> from, ReadOnlyMemory<byte> end, ScanOptions options = default, CancellationToken cancellationToken = default) =>
+        Client.Scan(default, from, end, options, cancellationToken);
+
+    /// <inheritdoc cref="ScanRangeAsync(ReadOnlyMemory{byte}, ReadOnlyMemory{byte}, ScanOptions, CancellationToken)"/>
+    public IAsyncEnumerable<KeyEntry> ScanRangeAsync(
+        string from, string end, ScanOptions options = default, CancellationToken cancellationToken = default) =>
+        ScanRangeAsync(StrictText.Encode(from, nameof(from)), StrictText.Encode(end, nameof(end)), options, cancellationToken);
+
+    /// <summary>
+    /// Lists the keys of a range that are in the same partition as <paramref name="key"/>, in byte order. These keys share their part of the
+    /// tenant's quota.
+    /// </summary>
+    /// <remarks>Each page is a consistent read. If the partition is divided, the scan continues in the half of the key.</remarks>
+    /// <param name="key">Selects the partition. The key need not exist.</param>
+    /// <param name="from">First key of the range, inclusive.</param>
+    /// <param name="end">End of the range, exclusive. Empty for no end.</param>
+    /// <param name="options">Options of the scan.</param>
+    /// <param name="cancellationToken">Ends the scan.</param>
+    public IAsyncEnumerable<KeyEntry> ScanPartitionAsync(
+        ReadOnlyMemory<byte> key,
+        ReadOnlyMemory<byte> from,
+        ReadOnlyMemory<byte> end,
+        ScanOptions options = default,
+        CancellationToken cancellationToken = default) =>
+        Client.ScanPartitionAsync(key, from, end, options, cancellationToken);
+
+    /// <summary>
+    /// Returns the changes of all keys with a prefix, as they happen: <c>await foreach (var batch in
+    /// tenant.WatchAsync("orders/"))</c>
+    /// </summary>
+    /// <remarks>
+    /// Each change is returned once, and the changes of a partition are in order, so those of a key are too. The first
+    /// batch is empty. It marks the start of the watch: all writes that are acknowledged after it are returned. Later
+    /// batches can be empty too. They provide a newer <see cref="ChangeBatch.Position"/>.
+    /// <para>A watch continues across changes of leaders and moves of partitions. If the cluster does not answer within
+    /// the node's request timeout, the enumeration ends with <see cref="UnavailableException"/>. Start a new one from the
+    /// last position.</para>
+    /// <para>A slow reader can fall behind as far as the nodes' change history reaches:
+    /// <see cref="RaftKvOptions.ChangeHistoryBytes"/>. It delays no writes.</para>
+    /// </remarks>
+    /// <exception cref="HistoryCompactedException">During the enumeration: the change history no longer reaches back to
+    /// the position.</exception>
+    /// <exception cref="ArgumentException">The position does not belong to this tenant.</exception>
+    public IAsyncEnumerable<ChangeBatch> WatchAsync(
+        ReadOnlyMemory<byte> prefix, WatchOptions options = default, CancellationToken cancellationToken = default) =>
+        Client.WatchWithMemoryAsync(prefix, options, null, cancellationToken);
+
+    /// <inheritdoc cref="WatchAsync(ReadOnlyMemory{byte}, WatchOptions, CancellationToken)"/>
+    public IAsyncEnumerable<ChangeBatch> WatchAsync(
+        string prefix = "", WatchOptions options = default, CancellationToken cancellationToken = default) =>
+        WatchAsync(StrictText.Encode(prefix, nameof(prefix)), options, cancellationToken);
+
+    /// <summary>Writes a value as JSON. <c>AppJson.Default.User</c> of a <c>JsonSerializerContext</c> is such a type.</summary>
+    /// <returns>Whether <see cref="WriteOptions.Condition"/> held and the value was written, and the revision of the record.</returns>
+    /// <remarks>Null is stored as the JSON <c>null</c>. A read then returns an entry whose value is null.</remarks>
+    [OverloadResolutionPriority(-1)] // Otherwise PutAsync("key", "text", default, token) would be ambiguous.
+    public ValueTask<PutResult> PutAsync<T>(
+        string key, T value, JsonTypeInfo<T> type, WriteOptions options = default, CancellationToken cancellationToken = default) =>
+        PutAsync(key, value, new JsonValueSerializer<T>(type), options, cancellationToken);
+
+    /// <summary>Writes a value with a serializer of the application.</summary>
+    /// <inheritdoc cref="PutAsync{T}(string, T, JsonTypeInfo{T}, WriteOptions, CancellationToken)" path="/returns"/>
+    [OverloadResolutionPriority(-1)]
+    public ValueTask<PutResult> PutAsync<T>(
+        string key, T value, IValueSerializer<T> serializer, WriteOptions options = default, CancellationToken cancellationToken = default) =>
+        PutAsync(StrictText.Encode(key, nameof(key)), ValueBytes.Serialize(value, serializer), options, cancellationToken);
+
+    /// <summary>Reads a value that was written as JSON.</summary>
+    /// <returns>The record; null if the key does not exist or has expired.</returns>
+    /// <exception cref="System.Text.Json.JsonException">The value is no JSON of this type. The message names the key.</exception>
+    public ValueTask<Entry<T>?> GetAsync<T>(
+        string key, JsonTypeInfo<T> type, ReadOptions options = default, CancellationToken cancellationToken = default) =>
+        GetAsync(key, new JsonValueSerializer<T>(type), options, cancellationToken);
+
+    /// <summary>Reads a value with a serializer of the application.</summary>
+    /// <returns>The record; null if the key does not exist or has expired.</returns>
+    public ValueTask<Entry<T>?> GetAsync<T>(
+        string key, IValueSerializer<T> serializer, ReadOptions options = default, CancellationToken cancellationToken = default)
     {
-        var operation = Rent<T>(kind, timeout);
-        operation.Address(_keys, _keys.HashOf(key));
-        return operation;
+        ArgumentNullException.ThrowIfNull(serializer);
+        return ReadAsync(GetAsync(key, options, cancellationToken));
+
+        async ValueTask<Entry<T>?> ReadAsync(ValueTask<Entry?> reading) =>
+            await reading.ConfigureAwait(false) is { } entry ? Entry<T>.Of(key, entry, serializer) : null;
     }
 
-    /// <summary>If <paramref name="continues"/> is true, the quota has admitted the operation with an earlier one. Only its bytes count.</summary>
-    private PendingOperation<T> Rent<T>(OperationKind kind, TimeSpan? timeout, bool continues = false)
+    /// <summary>Returns the keys with a prefix as a collection of typed values, which are stored as JSON.</summary>
+    /// <param name="prefix">Text that precedes each key of the collection in the tenant, such as <c>user:</c>.</param>
+    /// <param name="type">Type of the values, from a <c>JsonSerializerContext</c>.</param>
+    public TenantView<T> View<T>(string prefix, JsonTypeInfo<T> type) => View(prefix, new JsonValueSerializer<T>(type));
+
+    /// <summary>Returns the keys with a prefix as a collection of typed values.</summary>
+    /// <param name="prefix">Text that precedes each key of the collection in the tenant, such as <c>user:</c>.</param>
+    /// <param name="serializer">Serializer of the values.</param>
+    public TenantView<T> View<T>(string prefix, IValueSerializer<T> serializer)
     {
-        var wait = TenantChecks.Nanoseconds(timeout, _timeout);
-        var operation = PendingOperation<T>.Rent();
-        operation.Kind = kind;
-        operation.Deadline = _executor.Now + wait;
-        operation.Refusal = continues ? null : _limiter?.OperationRefusal;
-        if (Metrics is { MeasuresCalls: true } metrics && _limiter is not null)
-            operation.BeginMeasurement(metrics, _limiter.Name);
-        if (operation.Refusal is not null || _limiter is null)
-            return operation;
-        if (!continues)
-            _limiter.CountOperations();
-        operation.Limiter = _limiter;
-        return operation;
-    }
-
-    private bool TryGetLocal<T>(
-        PendingOperation<T> operation, ReadOnlySpan<byte> key, CancellationToken cancellationToken, out bool found, out RecordHeader header)
-    {
-        (found, header) = (false, default);
-        if (operation.Kind != OperationKind.Read
-            || operation.Refusal is not null
-            || cancellationToken.IsCancellationRequested
-            || !_executor.TryReadLocal(operation.Route, key, operation.Result, out found, out header))
-            return false;
-        _limiter?.CountBytes(operation.Result.Length);
-        // The group creates the error for a key that holds no plain value.
-        if (header.Kind != ValueKind.Bytes)
-            return false;
-        operation.ReportLocalRead();
-        return true;
-    }
-
-    private void CheckKey(ReadOnlyMemory<byte> key) => TenantChecks.Key(_limits, key.Length);
-
-    private static CommandResult ReadResult<T>(PendingOperation<T> operation)
-    {
-        TenantChecks.ThrowUnlessCompleted(operation);
-        var result = new CommandResult(operation.Result.Span);
-        return operation.Wrapped is null ? result : Unwrap(result);
-    }
-
-    private static CommandResult ReadOk<T>(PendingOperation<T> operation)
-    {
-        var result = ReadResult(operation);
-        return result.Status == ResultStatus.Ok ? result : throw TenantChecks.ErrorOf(result, operation.Request);
-    }
-
-    private static long ReadNumber(PendingOperation<long> operation) => ReadOk(operation).Number;
-
-    private static bool ReadDeleted(PendingOperation<bool> operation) => ReadOk(operation).Number > 0;
-
-    private static PutResult ReadPut(PendingOperation<PutResult> operation)
-    {
-        var result = ReadResult(operation);
-        return result.Status is ResultStatus.Ok or ResultStatus.ConditionFailed
-            ? new PutResult(result.Status == ResultStatus.Ok, result.Revision)
-            : throw TenantChecks.ErrorOf(result, operation.Request);
-    }
-
-    /// <summary>True if the caller has no room for the result of a read.</summary>
-    private static bool LacksRoom<T>(PendingOperation<T> operation) => operation.Status == Consensus.Groups.OperationStatus.Deferred;
-
-    private (bool HadRoom, Entry? Entry) ReadIfRoom(PendingOperation<(bool, Entry?)> operation) =>
-        LacksRoom(operation) ? (false, null) : (true, ReadEntry(operation));
-
-    private Entry? ReadEntry<T>(PendingOperation<T> operation)
-    {
-        var result = ReadResult(operation);
-        if (result.Status == ResultStatus.NotFound)
-            return null;
-        var record = ReadOk(operation);
-        return ToEntry(operation, record.Value, record.Revision, record.ExpireAt);
-    }
-
-    private EntryHeader? ReadInto(PendingOperation<EntryHeader?> operation)
-    {
-        var result = ReadResult(operation);
-        if (result.Status == ResultStatus.NotFound)
-            return null;
-        var record = ReadOk(operation);
-        return CopyTo(operation, operation.Destination!, record.Value, new RecordHeader(record.Revision, record.ExpireAt));
-    }
-
-    private EntryHeader CopyTo(Operation operation, IBufferWriter<byte> destination, ReadOnlySpan<byte> value, RecordHeader header)
-    {
-        destination.Write(value);
-        var expiresAt = ToTime(operation.Group, header.ExpireAt);
-        return new EntryHeader(value.Length, header.Revision, expiresAt)
-        {
-            TimeToLive = expiresAt is null
-                ? null : TimeSpan.FromMilliseconds(Math.Max(header.ExpireAt - _executor.TimeOf(operation.Group).Now, 0)),
-        };
-    }
-
-    private Entry ToEntry(Operation operation, ReadOnlySpan<byte> value, ulong revision, long expireAt, ValueKind kind = ValueKind.Bytes) =>
-        ToEntry(operation.Group, value, revision, expireAt) with { Kind = ToKeyKind(kind) };
-
-    private static KeyKind ToKeyKind(ValueKind kind) => kind switch
-    {
-        ValueKind.Hash => KeyKind.Hash,
-        ValueKind.List => KeyKind.List,
-        ValueKind.Set => KeyKind.Set,
-        ValueKind.SortedSet => KeyKind.SortedSet,
-        ValueKind.Stream => KeyKind.Stream,
-        _ => KeyKind.Value,
-    };
-
-    private Entry ToEntry(uint group, ReadOnlySpan<byte> value, ulong revision, long expireAt) =>
-        new(value.ToArray(), revision, ToTime(group, expireAt));
-
-    // A time beyond the range of DateTimeOffset counts as no expiry.
-    private DateTimeOffset? ToTime(uint group, long expireAt)
-    {
-        if (expireAt == 0)
-            return null;
-        var date = _executor.TimeOf(group).ToWall(expireAt);
-        return date > DateTimeOffset.MaxValue.ToUnixTimeMilliseconds() ? null : DateTimeOffset.FromUnixTimeMilliseconds(Math.Max(date, 0));
+        ArgumentNullException.ThrowIfNull(prefix);
+        ArgumentNullException.ThrowIfNull(serializer);
+        return new TenantView<T>(this, prefix, serializer);
     }
 }

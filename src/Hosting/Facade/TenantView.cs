@@ -31,7 +31,7 @@ public sealed class TenantView<T>
     public ValueTask<CompareAndSetResult> CompareAndSetAsync(
         string key, ulong expectedRevision, T value, WriteOptions options = default, CancellationToken cancellationToken = default) =>
         _tenant.CompareAndSetAsync(
-            StrictText.Encode(KeyOf(key), nameof(key)), expectedRevision, Tenant.Serialize(value, _serializer), options, cancellationToken);
+            StrictText.Encode(KeyOf(key), nameof(key)), expectedRevision, ValueBytes.Serialize(value, _serializer), options, cancellationToken);
 
     /// <summary>Removes a key.</summary>
     /// <returns>True if the key existed.</returns>

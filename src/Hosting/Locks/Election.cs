@@ -1,5 +1,7 @@
 using System.Runtime.CompilerServices;
+using System.Text;
 using RaftKv.Consensus.Placement;
+using RaftKv.Hosting.Keys;
 using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting.Locks;
@@ -17,7 +19,7 @@ public sealed class Election
     /// <summary>Time between two reads of the leader's key in <see cref="ObserveAsync"/>.</summary>
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(200);
 
-    private readonly Tenant _tenant;
+    private readonly TenantClient _client;
 
     /// <summary>Creates an election. The constructor sends no request.</summary>
     /// <param name="tenant">Tenant that stores the lock and the key.</param>
@@ -31,7 +33,8 @@ public sealed class Election
             throw new ArgumentException("The name of an election is empty; it has at least 1 character.", nameof(name));
         if (!KeyPartitioner.HasTag(key) && name.Contains('}', StringComparison.Ordinal))
             throw new ArgumentException($"'{name}' has a closing brace: give it a whole {{tag}}, or none.", nameof(name));
-        (_tenant, Name) = (tenant, name);
+        _client = tenant.Client;
+        Name = name;
         // The common tag keeps lock and key in one partition.
         LeaderKey = KeyPartitioner.HasTag(key) ? $"{name}/leader" : $"{{{name}}}/leader";
     }
@@ -59,12 +62,12 @@ public sealed class Election
                 nameof(options));
         while (true)
         {
-            var held = await _tenant.LockAsync(Name, options, cancellationToken).ConfigureAwait(false);
+            var held = await _client.LockAsync(Name, options, cancellationToken).ConfigureAwait(false);
             try
             {
-                var leadership = new Leadership(_tenant, LeaderKey, held);
+                var leadership = new Leadership(_client, LeaderKey, held);
                 if (options.IsBeyondQuota)
-                    await _tenant.PutBeyondQuotaAsync(LeaderKey, value, new() { Lock = held, Lease = held }, cancellationToken).ConfigureAwait(false);
+                    await _client.PutBeyondQuotaAsync(LeaderKey, value, new() { Lock = held, Lease = held }, cancellationToken).ConfigureAwait(false);
                 else
                     await leadership.ProclaimAsync(value, cancellationToken).ConfigureAwait(false);
                 return leadership;
@@ -84,7 +87,7 @@ public sealed class Election
 
     /// <summary>Returns the value that the leader publishes; null if there is no leader.</summary>
     public async ValueTask<Proclamation?> GetLeaderAsync(CancellationToken cancellationToken = default) =>
-        await _tenant.GetAsync(LeaderKey, cancellationToken: cancellationToken).ConfigureAwait(false) is { } entry
+        await _client.GetAsync(Encoding.UTF8.GetBytes(LeaderKey), cancellationToken: cancellationToken).ConfigureAwait(false) is { } entry
             ? new Proclamation(entry.Text, entry.Revision)
             : null;
 

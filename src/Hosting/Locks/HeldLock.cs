@@ -1,4 +1,6 @@
 using RaftKv.Consensus.Groups;
+using RaftKv.Hosting.Keys;
+using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting.Locks;
 
@@ -23,16 +25,16 @@ public sealed class HeldLock : IAsyncDisposable
     /// <summary>Time between two attempts to release the lock.</summary>
     private static readonly TimeSpan ReleaseAgainAfter = TimeSpan.FromSeconds(1);
 
-    private readonly Tenant _tenant;
+    private readonly TenantClient _client;
     private readonly LockRenewer _renewer;
     private readonly TimeSpan _timeToLive;
     private readonly CancellationSignal _lost;
     private readonly Lock _gate = new();
     private bool _isDisposed;
 
-    internal HeldLock(Tenant tenant, LockRenewer renewer, string name, string owner, ulong token, TimeSpan timeToLive, long askedAt)
+    internal HeldLock(TenantClient client, LockRenewer renewer, string name, string owner, ulong token, TimeSpan timeToLive, long askedAt)
     {
-        (_tenant, _renewer, Name, Owner, FencingToken, _timeToLive) = (tenant, renewer, name, owner, token, timeToLive);
+        (_client, _renewer, Name, Owner, FencingToken, _timeToLive) = (client, renewer, name, owner, token, timeToLive);
         (Key, OwnerKey) = (System.Text.Encoding.UTF8.GetBytes(name), System.Text.Encoding.UTF8.GetBytes(owner));
         _lost = new CancellationSignal(renewer.Logger, TimeProvider.System);
         Lost = _lost.Token;
@@ -70,7 +72,7 @@ public sealed class HeldLock : IAsyncDisposable
     internal byte[] OwnerKey { get; }
 
     /// <summary>Partition and group of the lock, as this node knows them.</summary>
-    internal PartitionRoute Route => _tenant.RouteOf(Key);
+    internal PartitionRoute Route => _client.RouteOf(Key);
 
     internal uint Milliseconds => (uint)_timeToLive.TotalMilliseconds;
 
@@ -178,7 +180,7 @@ public sealed class HeldLock : IAsyncDisposable
     {
         try
         {
-            await _tenant.ReleaseAsync(this).ConfigureAwait(false);
+            await _client.ReleaseAsync(this).ConfigureAwait(false);
             return true;
         }
         catch (Exception e) when (e is RaftKvException or ObjectDisposedException)
@@ -194,7 +196,7 @@ public sealed class HeldLock : IAsyncDisposable
         try
         {
             var askedAt = _renewer.Now;
-            var state = await _tenant.RenewLockAsync(
+            var state = await _client.RenewLockAsync(
                 Name, Owner, _timeToLive, new RequestOptions { Timeout = RenewalInterval }).ConfigureAwait(false);
             if (state is { IsHeld: true } && state.FencingToken == FencingToken)
                 RestartTimeToLive(askedAt);

@@ -1,3 +1,6 @@
+using RaftKv.Hosting.Keys;
+using RaftKv.Hosting.Requests;
+
 namespace RaftKv.Hosting.Locks;
 
 /// <summary>
@@ -6,10 +9,10 @@ namespace RaftKv.Hosting.Locks;
 /// </summary>
 public sealed class Leadership : IAsyncDisposable
 {
-    private readonly Tenant _tenant;
+    private readonly TenantClient _client;
     private readonly string _key;
 
-    internal Leadership(Tenant tenant, string key, HeldLock held) => (_tenant, _key, Lock) = (tenant, key, held);
+    internal Leadership(TenantClient client, string key, HeldLock held) => (_client, _key, Lock) = (client, key, held);
 
     /// <summary>Lock of the election. Writes of the leader can require it: <c>new WriteOptions { Lock = leadership.Lock }</c>.</summary>
     public HeldLock Lock { get; }
@@ -23,7 +26,9 @@ public sealed class Leadership : IAsyncDisposable
     /// <summary>Publishes another value to the observers of the election.</summary>
     /// <exception cref="StaleFencingTokenException">This process no longer leads. Nothing was changed.</exception>
     public async Task ProclaimAsync(string value, CancellationToken cancellationToken = default) =>
-        await _tenant.PutAsync(_key, value, new WriteOptions { Lock = Lock, Lease = Lock }, cancellationToken).ConfigureAwait(false);
+        await _client.PutAsync(
+            StrictText.Encode(_key, "key"), StrictText.Encode(value, nameof(value)), new WriteOptions { Lock = Lock, Lease = Lock },
+            cancellationToken).ConfigureAwait(false);
 
     /// <summary>Resigns and removes the published value. The next candidate becomes the leader at once.</summary>
     public ValueTask DisposeAsync()

@@ -40,6 +40,9 @@ internal sealed class LockRenewer : IDisposable
     /// <summary>See <see cref="IOperationExecutor.Now"/>.</summary>
     public long Now => _executor.Now;
 
+    /// <summary>Returns the renewer that a client shares with those of the other tenants.</summary>
+    public static LockRenewer Of(TenantClient client) => client.Context.Share(() => new LockRenewer(client.Executor));
+
     /// <summary>Returns the time that has passed since a value of <see cref="Now"/>.</summary>
     public TimeSpan Since(long time) => TimeSpan.FromTicks((Now - time) / 100);
 

@@ -1,22 +1,21 @@
+using RaftKv.Engine.State;
+using RaftKv.Hosting.Requests;
+
 namespace RaftKv.Hosting.Node;
 
-/// <summary>Tells callers whether they may send commands of a feature level. Sends no request. Thread-safe.</summary>
-internal sealed class ClusterLevel(NodeLink link)
+/// <summary>The feature level of the cluster, as a node knows it from its peers and its data directory. Thread-safe.</summary>
+internal sealed class ClusterLevel(NodeLink link) : LevelGate(ClientClock.Default)
 {
-    /// <summary>
-    /// True if this node has recorded the level, so the programs of all members know its commands. That is enough for a query. A write needs
-    /// the level of the executor.
-    /// </summary>
-    public bool IsReached(int level) => link.FindNode()?.Runtime.Versions.ClusterLevel >= level;
+    public override int Current => link.FindNode()?.Runtime.FeatureLevel ?? FeatureLevel.First;
 
-    /// <summary>True if the cluster cannot reach the level without an operator. False while a cluster or this node is only starting.</summary>
-    public bool IsBlocked(int level) =>
+    public override bool IsReached(int level) => link.FindNode()?.Runtime.Versions.ClusterLevel >= level;
+
+    public override bool IsBlocked(int level) =>
         link.FindNode()?.Runtime is { Versions: var versions } runtime && versions.ClusterLevel < level
         && (versions.IsUpgradeManual
             || runtime.Members.Members.Any(m => versions.VersionOf(m.Number) is { } peer && (peer.Level < level || peer.IsUpgradeManual)));
 
-    /// <summary>Returns the reason why the cluster does not have the level.</summary>
-    public string DescribeObstacle(int level) => link.FindNode() is { } open
+    public override string DescribeObstacle(int level) => link.FindNode() is { } open
         ? UpgradeObstacle.Describe(open.Runtime, open.Directory.Identity.Number, level)
         : "this node does not run yet";
 }

@@ -10,12 +10,22 @@ internal sealed class NodeLink
 {
     private volatile OpenNode? _node;
 
+    public NodeLink() => Level = new ClusterLevel(this);
+
+    /// <summary>The feature level as the node knows it.</summary>
+    public ClusterLevel Level { get; }
+
     /// <summary>The open node.</summary>
     /// <exception cref="UnavailableException">The node has not started.</exception>
     public OpenNode Node => _node ?? throw new UnavailableException("This node does not run yet.");
 
     /// <summary>Call it before operations are forwarded to the node.</summary>
-    public void Connect(OpenNode node) => _node = node;
+    public void Connect(OpenNode node)
+    {
+        _node = node;
+        node.Runtime.Versions.Changed += Level.Signal;
+        Level.Signal();
+    }
 
     /// <summary>Returns the open node; null before the start.</summary>
     public OpenNode? FindNode() => _node;

@@ -2,6 +2,8 @@ using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
 using RaftKv.Hosting.Audit;
 using RaftKv.Hosting.Collections;
+using RaftKv.Hosting.Keys;
+using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting;
 
@@ -9,26 +11,23 @@ namespace RaftKv.Hosting;
 /// The work that a node does for the callers of its work queues. A queue has a receiver while callers wait, and a renewer while they have
 /// messages. Thread-safe.
 /// </summary>
-/// <param name="time">The node's <see cref="Tenant.Time"/>.</param>
-/// <param name="stopping">Fires when the node stops.</param>
-internal sealed class NodeQueues(TimeProvider time, CancellationToken stopping)
+internal sealed class NodeQueues(ClientContext context)
 {
     private readonly Lock _gate = new();
     private readonly Dictionary<StoredQueue, QueueReceiver> _receivers = [];
     private readonly Dictionary<StoredQueue, QueueRenewer> _renewers = [];
 
-    public TimeProvider Time => time;
+    public TimeProvider Time => context.Clock.Application;
 
-    /// <summary>Set when the node starts.</summary>
-    public ILogger Logger { get; set; } = NullLogger.Instance;
+    public ILogger Logger => context.Logger;
 
     /// <summary>Records retries and discards of dead letters; null if there is no log.</summary>
     public AuditTrail? Audit { get; set; }
 
-    public CancellationToken Stopping => stopping;
+    public CancellationToken Stopping => context.Stopping;
 
-    /// <summary>Problems of the workers, and of the node's other background services.</summary>
-    public ServiceProblems Problems { get; } = new(time);
+    /// <summary>Returns the object that the clients of all tenants share.</summary>
+    public static NodeQueues Of(ClientContext context) => context.Share(() => new NodeQueues(context));
 
     public static UnavailableException Stopped() => new("This node has stopped. Its messages go to other workers after their lease time.");
 
@@ -89,7 +88,7 @@ internal sealed class NodeQueues(TimeProvider time, CancellationToken stopping)
 
         return Task.WhenAll(renewers.Select(static renewer => renewer.RenewAsync()));
 
-        bool IsInGroup(StoredQueue queue) => queue.Tenant.RouteOf(queue.DueKey).Group == group;
+        bool IsInGroup(StoredQueue queue) => queue.Client.RouteOf(queue.DueKey).Group == group;
     }
 
     /// <summary>The work serves all callers, so it does not get the execution context of the first one.</summary>

@@ -1,6 +1,8 @@
 using System.Text;
 using System.Text.Json;
 using RaftKv.Engine.State.Commands.Queues;
+using RaftKv.Hosting.Keys;
+using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting.Collections;
 
@@ -12,14 +14,14 @@ public sealed class PeekedMessage<T>
 
     internal PeekedMessage(StoredQueue queue, BrowsedMessage message, IValueSerializer<T> serializer)
     {
-        var (state, tenant) = (message.State, queue.Tenant);
+        var (state, client) = (message.State, queue.Client);
         (_serializer, Bytes, Length) = (serializer, message.Value, message.Length);
         Id = queue.IdOf(message.Number, state);
         Attempts = int.CreateSaturating(state.Attempts + (queue.HasDeadLetters ? 0 : state.EarlierAttempts));
         EnqueueId = state.Id.IsEmpty ? null : Encoding.UTF8.GetString(state.Id.Span);
         Error = state.Error.IsEmpty ? null : Encoding.UTF8.GetString(state.Error.Span);
-        (EnqueuedAt, DueAt) = (tenant.ToDate(queue.DueKey, state.AddedAt), tenant.ToDate(queue.DueKey, message.DueAt));
-        State = message.DueAt <= tenant.LogTimeOf(queue.DueKey) ? QueueMessageState.Ready
+        (EnqueuedAt, DueAt) = (client.ToDate(queue.DueKey, state.AddedAt), client.ToDate(queue.DueKey, message.DueAt));
+        State = message.DueAt <= client.LogTimeOf(queue.DueKey) ? QueueMessageState.Ready
             : state.Token == 0 ? QueueMessageState.Delayed : QueueMessageState.InWork;
     }
 

@@ -1,4 +1,6 @@
 using Microsoft.Extensions.Logging;
+using RaftKv.Hosting.Keys;
+using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting.Collections;
 
@@ -6,34 +8,34 @@ namespace RaftKv.Hosting.Collections;
 internal static partial class QueueLog
 {
     public static void HandlerFailed(QueueDelivery delivery, Exception exception) =>
-        HandlerFailed(delivery.Queue.Node.Logger, exception, delivery.Queue.Prefix, delivery.Queue.Tenant.Name, delivery.Id, delivery.State.Attempts);
+        HandlerFailed(delivery.Queue.Node.Logger, exception, delivery.Queue.Prefix, delivery.Queue.Client.Name, delivery.Id, delivery.State.Attempts);
 
     public static void DeadLetter(QueueDelivery delivery) =>
-        DeadLetters(delivery.Queue.Node.Logger, delivery.Queue.Prefix, delivery.Queue.Tenant.Name, $"message {delivery.Id}");
+        DeadLetters(delivery.Queue.Node.Logger, delivery.Queue.Prefix, delivery.Queue.Client.Name, $"message {delivery.Id}");
 
     /// <summary>Logs the messages that a take has moved, if there are any.</summary>
     public static void DeadLetters(StoredQueue queue, int count)
     {
         if (count > 0)
-            DeadLetters(queue.Node.Logger, queue.Prefix, queue.Tenant.Name, $"{count} of its messages without attempts left");
+            DeadLetters(queue.Node.Logger, queue.Prefix, queue.Client.Name, $"{count} of its messages without attempts left");
     }
 
     public static void NotRenewed(StoredQueue queue, int count, string reason) =>
-        NotRenewed(queue.Node.Logger, queue.Prefix, queue.Tenant.Name, count, reason);
+        NotRenewed(queue.Node.Logger, queue.Prefix, queue.Client.Name, count, reason);
 
     public static void NotSettled(QueueDelivery delivery, string reason) =>
-        NotSettled(delivery.Queue.Node.Logger, delivery.Queue.Prefix, delivery.Queue.Tenant.Name, delivery.Id, reason);
+        NotSettled(delivery.Queue.Node.Logger, delivery.Queue.Prefix, delivery.Queue.Client.Name, delivery.Id, reason);
 
     public static void CannotTake(StoredQueue queue, string reason)
     {
-        if (queue.Tenant.ReportProblem($"queue {queue.Prefix}", reason, QueueBackoff.Pause))
-            CannotTake(queue.Node.Logger, queue.Prefix, queue.Tenant.Name, reason);
+        if (queue.Client.ReportProblem($"queue {queue.Prefix}", reason, QueueBackoff.Pause))
+            CannotTake(queue.Node.Logger, queue.Prefix, queue.Client.Name, reason);
     }
 
     public static void HandlerRefused(QueueDelivery delivery, string reason, TimeSpan delay)
     {
-        if (delivery.Queue.Tenant.ReportProblem($"handlers of queue {delivery.Queue.Prefix}", reason, delay))
-            HandlerRefused(delivery.Queue.Node.Logger, delivery.Queue.Prefix, delivery.Queue.Tenant.Name, delivery.Id, reason);
+        if (delivery.Queue.Client.ReportProblem($"handlers of queue {delivery.Queue.Prefix}", reason, delay))
+            HandlerRefused(delivery.Queue.Node.Logger, delivery.Queue.Prefix, delivery.Queue.Client.Name, delivery.Id, reason);
     }
 
     [LoggerMessage(40, LogLevel.Warning, "queue {queue} of tenant {tenant}: the handler of message {id} has thrown in attempt {attempt}")]

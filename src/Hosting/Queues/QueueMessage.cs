@@ -1,5 +1,7 @@
 using System.Text;
 using RaftKv.Engine.State.Commands.Queues;
+using RaftKv.Hosting.Keys;
+using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Transactions;
 
 namespace RaftKv.Hosting.Collections;
@@ -18,7 +20,7 @@ public sealed class QueueMessage<T> : IAsyncDisposable
         Delivery = delivery;
         EnqueueId = state.Id.IsEmpty ? null : Encoding.UTF8.GetString(state.Id.Span);
         Error = state.Error.IsEmpty ? null : Encoding.UTF8.GetString(state.Error.Span);
-        EnqueuedAt = delivery.Queue.Tenant.ToDate(delivery.Queue.DueKey, state.AddedAt);
+        EnqueuedAt = delivery.Queue.Client.ToDate(delivery.Queue.DueKey, state.AddedAt);
         try
         {
             _value = serializer.Read(delivery.Value);

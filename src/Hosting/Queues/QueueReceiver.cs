@@ -1,3 +1,5 @@
+using RaftKv.Hosting.Keys;
+using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Watches;
 
 namespace RaftKv.Hosting.Collections;
@@ -150,7 +152,7 @@ internal sealed class QueueReceiver(StoredQueue queue, Lock gate, Action unregis
         {
             if (_changes is null)
             {
-                _changes = queue.Tenant.WatchAsync(queue.DueKey, new WatchOptions { IsKey = true }, stop).GetAsyncEnumerator(stop);
+                _changes = queue.Client.WatchWithMemoryAsync(queue.DueKey, new WatchOptions { IsKey = true }, null, stop).GetAsyncEnumerator(stop);
                 await _changes.MoveNextAsync().ConfigureAwait(false);
                 return;
             }

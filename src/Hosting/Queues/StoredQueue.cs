@@ -7,6 +7,7 @@ using RaftKv.Engine.State.Commands.Queues;
 using RaftKv.Engine.State.Commands.SortedSets;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
+using RaftKv.Hosting.Keys;
 using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Transactions;
 
@@ -27,17 +28,17 @@ internal sealed class StoredQueue
     // Also has the keys to which messages move. Null for dead letters, which stay where they are.
     private readonly byte[]? _keysWithDeadLetters;
 
-    public StoredQueue(Tenant tenant, string prefix, QueueOptions options)
+    public StoredQueue(TenantClient client, string prefix, QueueOptions options)
     {
-        (Tenant, Prefix, Options, _prefix) = (tenant, prefix, options, Encoding.UTF8.GetBytes(prefix));
+        (Client, Prefix, Options, _prefix) = (client, prefix, options, Encoding.UTF8.GetBytes(prefix));
         (DueKey, _keys) = (QueueKeys.DueOf(_prefix), QueueKeys.Encode(_prefix));
         _keysWithDeadLetters = prefix.EndsWith(DeadPrefixOf(""), StringComparison.Ordinal)
             ? null : QueueKeys.Encode(_prefix, QueueKeys.DeadOf(_prefix));
     }
 
-    public Tenant Tenant { get; }
+    public TenantClient Client { get; }
 
-    public NodeQueues Node => Tenant.Queues!;
+    public NodeQueues Node => field ??= NodeQueues.Of(Client.Context);
 
     /// <summary>Beginning of all keys. It has a hash tag.</summary>
     public string Prefix { get; }
@@ -47,11 +48,19 @@ internal sealed class StoredQueue
     /// <summary>The key that routes requests. Every change of a message's time changes it.</summary>
     public byte[] DueKey { get; }
 
-    public string IdsKey => Encoding.UTF8.GetString(QueueKeys.IdsOf(_prefix));
+    /// <summary>The numbers of the messages that have an id of the application.</summary>
+    public TenantHash<string> Ids
+    {
+        get
+        {
+            var key = QueueKeys.IdsOf(_prefix);
+            return new(Client, Encoding.UTF8.GetString(key), TextValueSerializer.Instance, new StoredHash(Client, key, ValueKind.Hash));
+        }
+    }
 
     public bool HasDeadLetters => _keysWithDeadLetters is not null;
 
-    public StoredQueue DeadLetters => HasDeadLetters ? field ??= new(Tenant, DeadPrefixOf(Prefix), Options) : this;
+    public StoredQueue DeadLetters => HasDeadLetters ? field ??= new(Client, DeadPrefixOf(Prefix), Options) : this;
 
     /// <summary>
     /// Returns the number of a message, and a hash of the tenant, the queue and the time of adding. Numbers alone repeat in other queues and in a
@@ -60,7 +69,7 @@ internal sealed class StoredQueue
     public string IdOf(byte[] number, in MessageState state)
     {
         var prefix = HasDeadLetters ? Prefix : Prefix[..^DeadPrefixOf("").Length];
-        var hash = SHA256.HashData(Encoding.UTF8.GetBytes(FormattableString.Invariant($"{Tenant.Name} {state.Origin} {prefix}")));
+        var hash = SHA256.HashData(Encoding.UTF8.GetBytes(FormattableString.Invariant($"{Client.Name} {state.Origin} {prefix}")));
         return $"{Encoding.UTF8.GetString(number)}-{Convert.ToHexStringLower(hash, 0, 7)}";
     }
 
@@ -68,7 +77,7 @@ internal sealed class StoredQueue
     public TenantTransaction Check(TenantTransaction transaction)
     {
         ArgumentNullException.ThrowIfNull(transaction);
-        return transaction.IsFor(Tenant)
+        return transaction.IsFor(Client)
             ? transaction : throw new ArgumentException("The transaction belongs to another tenant than the queue.", nameof(transaction));
     }
 
@@ -91,7 +100,7 @@ internal sealed class StoredQueue
         await PeekAsync(cancellationToken).ConfigureAwait(false);
         var command = CollectionCommands.Encode(into =>
         {
-            if (Tenant.Level?.IsReached(FeatureLevel.Of(CommandKind.QueueClear)) != false)
+            if (Client.Level?.IsReached(FeatureLevel.Of(CommandKind.QueueClear)) != false)
             {
                 QueueClearCommand.Encode(into, _keys);
                 return;
@@ -108,9 +117,9 @@ internal sealed class StoredQueue
     public async ValueTask<bool> ContainsAsync(byte[] number, CancellationToken cancellationToken)
     {
         var messages = QueueKeys.MessagesOf(_prefix);
-        var due = await Tenant.QueryAsync(DueKey, SortedSetQueries.Member(DueKey, number, PlaceOrder.Ascending), default, cancellationToken)
+        var due = await Client.QueryAsync(DueKey, SortedSetQueries.Member(DueKey, number, PlaceOrder.Ascending), default, cancellationToken)
             .ConfigureAwait(false);
-        var value = await Tenant.QueryAsync(
+        var value = await Client.QueryAsync(
             messages, HashQueries.Count(ValueKind.Hash, messages, [QueueKeys.ValueName(number)]), default, cancellationToken).ConfigureAwait(false);
         return SortedSetQueries.ReadPlace(due) is not null && HashQueries.ReadExistence(value).Single();
     }
@@ -120,7 +129,7 @@ internal sealed class StoredQueue
     {
         var result = await SendAsync(CollectionCommands.Encode(into => QueuePeekCommand.Encode(into, DueKey)), null, cancellationToken)
             .ConfigureAwait(false);
-        return (QueuePeekCommand.ReadWait(new CommandResult(result), Tenant.LogTimeOf(DueKey)), new CommandResult(result).Revision);
+        return (QueuePeekCommand.ReadWait(new CommandResult(result), Client.LogTimeOf(DueKey)), new CommandResult(result).Revision);
     }
 
     /// <summary>Takes messages, and has the node renew them. It cannot be cancelled, because taken messages would wait for their leases.</summary>
@@ -161,7 +170,7 @@ internal sealed class StoredQueue
     {
         var query = CollectionCommands.Encode(into => QueueBrowseCommand.Encode(into, _prefix, count, valueBytes, place));
         var result = await SendAsync(query, null, cancellationToken).ConfigureAwait(false);
-        await Tenant.AwaitLogTimesAsync(cancellationToken).ConfigureAwait(false);
+        await Client.AwaitLogTimesAsync(cancellationToken).ConfigureAwait(false);
         return QueueBrowseCommand.ReadResult(new CommandResult(result));
     }
 
@@ -188,7 +197,7 @@ internal sealed class StoredQueue
     {
         try
         {
-            return await Tenant.SendForQueueAsync(DueKey, command, timeout, cancellationToken).ConfigureAwait(false);
+            return await Client.SendForQueueAsync(DueKey, command, timeout, cancellationToken).ConfigureAwait(false);
         }
         catch (WrongValueException e) when (e.Key.IsEmpty)
         {
@@ -197,10 +206,10 @@ internal sealed class StoredQueue
         }
     }
 
-    public override bool Equals(object? obj) => obj is StoredQueue other && Tenant.IsSameTenant(other.Tenant) && Prefix == other.Prefix
+    public override bool Equals(object? obj) => obj is StoredQueue other && Client.IsSameTenant(other.Client) && Prefix == other.Prefix
         && (Options.MaxAttempts, Options.LeaseTime) == (other.Options.MaxAttempts, other.Options.LeaseTime);
 
-    public override int GetHashCode() => HashCode.Combine(Tenant.Name, Prefix);
+    public override int GetHashCode() => HashCode.Combine(Client.Name, Prefix);
 
     private static string DeadPrefixOf(string prefix) => Encoding.UTF8.GetString(QueueKeys.DeadOf(Encoding.UTF8.GetBytes(prefix)));
 

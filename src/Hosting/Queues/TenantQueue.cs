@@ -6,6 +6,7 @@ using RaftKv.Engine.State.Commands.Queues;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
 using RaftKv.Hosting.Audit;
+using RaftKv.Hosting.Keys;
 using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Transactions;
 
@@ -46,10 +47,10 @@ public sealed class TenantQueue<T>
         var id = options.Id is null ? [] : StrictText.Encode(options.Id, nameof(options));
         if (options.Id is "")
             throw new ArgumentException("Id is empty. Use null for a message without an id.", nameof(options));
-        if (_stored.Tenant.Limits.CheckName(id.Length, "id", MessageState.IdCeiling) is { } sentence)
+        if (_stored.Client.Limits.CheckName(id.Length, "id", MessageState.IdCeiling) is { } sentence)
             throw new TooLongException(sentence);
-        var bytes = Tenant.Serialize(value, _serializer);
-        TenantChecks.Value(_stored.Tenant.Limits, bytes.Length);
+        var bytes = ValueBytes.Serialize(value, _serializer);
+        TenantChecks.Value(_stored.Client.Limits, bytes.Length);
         var command = _stored.EncodeAdd(bytes, options.Delay, id);
         return _transaction is null ? AddAsync(command, cancellationToken) : AddAsync(_transaction, command, options.Id, cancellationToken);
     }
@@ -153,7 +154,7 @@ public sealed class TenantQueue<T>
     public ValueTask<long> CountAsync(CancellationToken cancellationToken = default)
     {
         ThrowInTransaction();
-        return new StoredCollection(_stored.Tenant, _stored.DueKey, ValueKind.SortedSet).CountAsync(default, cancellationToken);
+        return new StoredCollection(_stored.Client, _stored.DueKey, ValueKind.SortedSet).CountAsync(default, cancellationToken);
     }
 
     /// <summary>Removes all messages at once, but no dead letters. Workers lose the messages that they have taken.</summary>
@@ -170,8 +171,8 @@ public sealed class TenantQueue<T>
     /// <summary>Adds the run of a schedule in a transaction, also in a full tenant.</summary>
     internal ValueTask<bool> EnqueueBeyondQuotaAsync(TenantTransaction transaction, T value, string id)
     {
-        var command = _stored.EncodeAdd(Tenant.Serialize(value, _serializer), TimeSpan.Zero, Encoding.UTF8.GetBytes(id));
-        _stored.Tenant.WaiveQuota(command, CommandKind.QueueAddBeyondQuota);
+        var command = _stored.EncodeAdd(ValueBytes.Serialize(value, _serializer), TimeSpan.Zero, Encoding.UTF8.GetBytes(id));
+        _stored.Client.WaiveQuota(command, CommandKind.QueueAddBeyondQuota);
         return AddAsync(transaction, command, id, CancellationToken.None);
     }
 
@@ -236,7 +237,7 @@ public sealed class TenantQueue<T>
         cancellationToken.ThrowIfCancellationRequested();
         // A Redis client may have removed the message of an id. The transaction need not depend on that read: a take changes the id too.
         var isWaiting = id is not null
-            && await _stored.Tenant.Hash(_stored.IdsKey).In(transaction).GetAsync(id, default, cancellationToken).ConfigureAwait(false) is { } number
+            && await _stored.Ids.In(transaction).GetAsync(id, default, cancellationToken).ConfigureAwait(false) is { } number
             && await _stored.ContainsAsync(Encoding.UTF8.GetBytes(number.Value), cancellationToken).ConfigureAwait(false);
         return !isWaiting && transaction.AddQueueCommand(_stored.DueKey, command, id is null ? null : (_stored.Prefix, id));
     }
@@ -255,7 +256,7 @@ public sealed class TenantQueue<T>
         _stored.HasDeadLetters ? discard() : AuditAsync(AuditTrail.DiscardDeadLetter, messages, discard);
 
     private Task<TResult> AuditAsync<TResult>(string action, string messages, Func<Task<TResult>> work) =>
-        AuditTrail.RecordAsync(_stored.Tenant.Queues?.Audit, action, $"{messages} of queue {Name} of tenant {_stored.Tenant.Name}", work);
+        AuditTrail.RecordAsync(_stored.Node.Audit, action, $"{messages} of queue {Name} of tenant {_stored.Client.Name}", work);
 
     private void ThrowInTransaction()
     {

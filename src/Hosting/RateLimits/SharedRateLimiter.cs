@@ -1,6 +1,12 @@
 using System.Threading.RateLimiting;
 using Microsoft.Extensions.Logging;
+using RaftKv.Consensus.Groups;
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Hosting.Keys;
+using RaftKv.Hosting.Requests;
+using static RaftKv.Hosting.Requests.TenantClient;
 
 namespace RaftKv.Hosting.RateLimits;
 
@@ -12,7 +18,8 @@ namespace RaftKv.Hosting.RateLimits;
 /// </remarks>
 internal sealed partial class SharedRateLimiter : RateLimiter
 {
-    private readonly Tenant _tenant;
+    private readonly TenantClient _client;
+    private readonly GroupOutages _outages;
     private readonly byte[] _key;
     private readonly int _limit;
     private readonly RefillRate _rate;
@@ -31,14 +38,15 @@ internal sealed partial class SharedRateLimiter : RateLimiter
     // The last refusal of the cluster: its permits, the time until which it is trusted, and the time at which the permits are due.
     private (int Permits, long Until, long Due) _refusal = (0, long.MinValue, 0);
 
-    public SharedRateLimiter(Tenant tenant, byte[] key, TokenBucketRateLimiterOptions options, bool allowWhenUnavailable)
+    public SharedRateLimiter(TenantClient client, byte[] key, TokenBucketRateLimiterOptions options, bool allowWhenUnavailable)
     {
         ArgumentNullException.ThrowIfNull(options);
         if (FindProblem(options) is { } problem)
             throw new ArgumentException(problem, nameof(options));
-        (_tenant, _key, _allowWhenUnavailable) = (tenant, key, allowWhenUnavailable);
+        (_client, _key, _allowWhenUnavailable) = (client, key, allowWhenUnavailable);
         _limit = options.TokenLimit;
-        _queue = new PermitQueue(options.QueueLimit, tenant.Time, CountAvailable, permits => AskAsync(permits, CancellationToken.None));
+        _outages = GroupOutages.Of(client);
+        _queue = new PermitQueue(options.QueueLimit, client.Clock.Application, CountAvailable, permits => AskAsync(permits, CancellationToken.None));
         _rate = new RefillRate(options.TokensPerPeriod, options.ReplenishmentPeriod.Ticks);
         _local = new TokenBucket(_rate);
         _busyUntil = _localTime = Now;
@@ -58,7 +66,7 @@ internal sealed partial class SharedRateLimiter : RateLimiter
     }
 
     /// <summary>Milliseconds on the clock of the local bucket.</summary>
-    private long Now => _tenant.Time.GetElapsedTime(0).Ticks / TimeSpan.TicksPerMillisecond;
+    private long Now => _client.Clock.Application.GetElapsedTime(0).Ticks / TimeSpan.TicksPerMillisecond;
 
     public override RateLimiterStatistics GetStatistics()
     {
@@ -162,12 +170,12 @@ internal sealed partial class SharedRateLimiter : RateLimiter
 
     private async ValueTask<PermitLease> AskAsync(int permits, CancellationToken cancellationToken)
     {
-        var (group, sentAt) = (_tenant.RouteOf(_key).Group, _tenant.Milliseconds);
-        if (_tenant.Outages.FindReason(group) is { } reason)
+        var (group, sentAt) = (_client.RouteOf(_key).Group, _outages.Milliseconds);
+        if (_outages.FindReason(group) is { } reason)
             return FallBack(permits, reason);
         try
         {
-            var (available, wait) = await _tenant.TakePermitsAsync(_key, permits, _limit, _rate, cancellationToken).ConfigureAwait(false);
+            var (available, wait) = await TakePermitsAsync(permits, cancellationToken).ConfigureAwait(false);
             lock (_gate)
             {
                 if (Refill().CountAvailable(_limit) - available is > 0 and var surplus)
@@ -185,7 +193,7 @@ internal sealed partial class SharedRateLimiter : RateLimiter
         }
         catch (Exception e) when (_allowWhenUnavailable ? e.IsObstacle() : e.IsOutage())
         {
-            _tenant.Outages.NoteFailure(group, sentAt, e.Message, () => _tenant.TakePermitsAsync(_key, 0, _limit, _rate, CancellationToken.None));
+            _outages.NoteFailure(group, sentAt, e.Message, () => TakePermitsAsync(0, CancellationToken.None));
             return FallBack(permits, e.Message);
         }
     }
@@ -193,16 +201,26 @@ internal sealed partial class SharedRateLimiter : RateLimiter
     [LoggerMessage(301, LogLevel.Warning, "rate limiters of tenant {tenant} decide without their shared buckets: {reason}")]
     private static partial void LogNotShared(ILogger logger, string? tenant, string reason);
 
+    private static (int, long) ReadPermits(PendingOperation<(int, long)> operation) =>
+        TakePermitsCommand.ReadResult(ReadResult(operation) is { Status: ResultStatus.ConditionFailed } refused ? refused : ReadOk(operation));
+
+    private ValueTask<(int Available, long Wait)> TakePermitsAsync(int permits, CancellationToken cancellationToken)
+    {
+        var operation = _client.Rent<(int, long)>(_key, OperationKind.Write, _outages.Timeout);
+        TakePermitsCommand.Encode(operation.Command, _key, permits, _limit, _rate);
+        return _client.RunAtLevelAsync(operation, ReadPermits, cancellationToken);
+    }
+
     private void ReportProblem(string reason)
     {
-        if (_tenant.ReportProblem("rate limiters", reason, TimeSpan.Zero))
-            LogNotShared(_tenant.Queues!.Logger, _tenant.Name, reason);
+        if (_client.ReportProblem("rate limiters", reason, TimeSpan.Zero))
+            LogNotShared(_client.Context.Logger, _client.Name, reason);
     }
 
     private PermitLease FallBack(int permits, string reason)
     {
         ReportProblem(reason);
-        _tenant.CountFallback();
+        _client.Context.Metrics?.CountFallback(_client.Name);
         return _allowWhenUnavailable ? TakeLocally(permits, reason) : new(false, null, reason);
     }
 

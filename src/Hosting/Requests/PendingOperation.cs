@@ -42,7 +42,7 @@ internal sealed class PendingOperation<T> : Operation, IValueTaskSource<T>, IThr
     private Func<PendingOperation<T>, T>? _read;
 
     // Null for callers that continue on the thread pool.
-    private ICallerTime? _time;
+    private ClientClock? _clock;
 
     // Null unless the caller's thread waits for the result.
     private BlockedCaller? _blocked;
@@ -57,6 +57,9 @@ internal sealed class PendingOperation<T> : Operation, IValueTaskSource<T>, IThr
     private Activity? _span;
     private long _startedAt;
     private TimeSpan _duration;
+
+    /// <summary>The client that has rented the operation, so that a reader of the result needs no closure. Unset if no client has.</summary>
+    public TenantClient Client { get; set; } = null!;
 
     /// <summary>Buffer of the caller that receives the value of a read; null if there is none.</summary>
     public IBufferWriter<byte>? Destination { get; set; }
@@ -152,7 +155,9 @@ internal sealed class PendingOperation<T> : Operation, IValueTaskSource<T>, IThr
         }
 
         Limiter?.CountBytes(Command.Length);
-        (_read, _time, _blocked) = (read, executor as ICallerTime, BlockedCaller.Current);
+        _read = read;
+        _clock = executor.CallerClock as ClientClock;
+        _blocked = BlockedCaller.Current;
         _state = Waiting;
         _owners = 2;
         _cancellation = cancellationToken;
@@ -290,8 +295,8 @@ internal sealed class PendingOperation<T> : Operation, IValueTaskSource<T>, IThr
 
     private void ContinueCaller()
     {
-        if (_time is not null)
-            _time.Continue(this);
+        if (_clock is not null)
+            _clock.Continue(this);
         else if (_blocked is not null)
             _blocked.Continue(this);
         else
@@ -311,7 +316,8 @@ internal sealed class PendingOperation<T> : Operation, IValueTaskSource<T>, IThr
         Wrapped = null;
         (_metrics, _tenant, _span, Trace) = (null, null, null, default);
         // They refer to their tenant and node. In the pool, they would keep a stopped node in memory.
-        (_read, _time, _blocked) = (null, null, null);
+        (_read, _clock, _blocked) = (null, null, null);
+        Client = null!;
         Route = default;
         _cancellation = default;
         _registration = default;

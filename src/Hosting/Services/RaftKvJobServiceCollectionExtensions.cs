@@ -94,7 +94,7 @@ public static class RaftKvJobServiceCollectionExtensions
         AddCandidate(services, key, options, (singleton, node) =>
         {
             var queue = singleton.Tenant.Queue(singleton.Name, queueOptions);
-            var planner = new SchedulePlanner(singleton, schedule, queue, DateTimeOffset.FromUnixTimeMilliseconds(node.DefaultTenant.WallNow));
+            var planner = new SchedulePlanner(singleton, schedule, queue, DateTimeOffset.FromUnixTimeMilliseconds(node.DefaultTenant.Client.WallNow));
             return scope => new ScheduleWorker(planner, queue, scope.GetRequiredService<Leadership>(), singleton.Scopes, handler);
         });
         return services;

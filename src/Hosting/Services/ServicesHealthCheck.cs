@@ -13,7 +13,7 @@ internal sealed class ServicesHealthCheck(RaftKvNode node) : IHealthCheck
 
     public HealthCheckResult Check()
     {
-        var problems = node.DefaultTenant.Queues!.Problems.List();
+        var problems = node.DefaultTenant.Client.Context.Problems.List();
         if (problems.Count == 0)
             return HealthCheckResult.Healthy("no service waits");
         var description = string.Join("; ", problems.Take(MaxDescribed).Select(p => $"{p.Service}: {p.Reason.TrimEnd('.')}"))

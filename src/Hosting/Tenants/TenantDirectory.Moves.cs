@@ -9,6 +9,7 @@ using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Transactions;
 using RaftKv.Engine.State.Commands.Transfers;
 using RaftKv.Hosting.Audit;
+using RaftKv.Hosting.Locks;
 using RaftKv.Hosting.Requests;
 using GroupChangeException = RaftKv.Hosting.Cluster.GroupChangeException;
 
@@ -39,7 +40,7 @@ public sealed partial class TenantDirectory
                 + "The cluster repeats the question until the group has a leader.");
         var key = PartitionMoveRecord.KeyOf(move.Partition);
         while ((await FindMoveAsync(key, cancellationToken).ConfigureAwait(false)).Move is { } noted && !IsOver(noted))
-            await ICallerTime.DelayAsync(PollInterval, _clock, cancellationToken).ConfigureAwait(false);
+            await _clock.DelayAsync(PollInterval, cancellationToken).ConfigureAwait(false);
         // A partition that was divided since then had arrived before.
         var now = (await FindAsync(name, cancellationToken).ConfigureAwait(false)).Record.Partitions.FirstOrDefault(p => p.Number == move.Partition);
         if (now.Number != 0 && now.Group != move.To)
@@ -479,7 +480,7 @@ public sealed partial class TenantDirectory
                 _executor,
                 new TenantRoutes(_executor, name, record),
                 _limits,
-                _timeout).FindSeparableGuardAsync(cancellationToken).ConfigureAwait(false) is null)
+                _timeout).Client.FindSeparableGuardAsync(cancellationToken).ConfigureAwait(false) is null)
             return true;
         await ChangeAsync(name, static present => present with { TargetPartitionCount = 0 }, cancellationToken).ConfigureAwait(false);
         return false;

@@ -71,7 +71,7 @@ public sealed partial class TenantDirectory
                         $"A group has not created its partition of tenant {change.Tenant} within {_timeout.TotalSeconds:0.#} s. "
                         + "The change takes effect later.");
                 // A partition has just moved to another group. The catalogue names that group in a moment.
-                await ICallerTime.DelayAsync(PollInterval, _clock, cancellationToken).ConfigureAwait(false);
+                await _clock.DelayAsync(PollInterval, cancellationToken).ConfigureAwait(false);
                 continue;
             }
 

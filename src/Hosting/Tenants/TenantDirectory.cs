@@ -46,26 +46,22 @@ public sealed partial class TenantDirectory
     private static readonly byte[] GrowingPrefix = Encoding.UTF8.GetBytes("growing/");
 
     private readonly IOperationExecutor _executor;
-    private readonly TimeProvider _clock;
+    private readonly ClientClock _clock;
     private readonly Func<HashRing?> _ring;
     private readonly CommandLimits _limits;
     private readonly TimeSpan _timeout;
     private readonly Tenant _catalogue;
     private readonly TenantLimiters? _limiters;
-    private readonly LockRenewer? _renewer;
-    private readonly RequestMetrics? _metrics;
 
     internal TenantDirectory(
         IOperationExecutor executor,
         Func<HashRing?> ring,
         CommandLimits limits,
         TimeSpan timeout,
-        TenantLimiters? limiters = null,
-        LockRenewer? renewer = null,
-        RequestMetrics? metrics = null)
+        TenantLimiters? limiters = null)
     {
-        (_limiters, _renewer, _metrics) = (limiters, renewer, metrics);
-        (_executor, _ring, _limits, _timeout, _clock) = (executor, ring, limits, timeout, ICallerTime.ClockOf(executor));
+        _limiters = limiters;
+        (_executor, _ring, _limits, _timeout, _clock) = (executor, ring, limits, timeout, ClientClock.Of(executor));
         _catalogue = new Tenant(executor, new FixedRoute(PartitionRoute.Catalogue), CommandLimits.Default, timeout);
     }
 
@@ -75,17 +71,8 @@ public sealed partial class TenantDirectory
     /// <summary>Fires when the node stops.</summary>
     internal CancellationToken Stopping { get; init; }
 
-    /// <summary>Custom commands for the tenants.</summary>
-    internal AnnouncedCommands? Commands { get; init; }
-
-    /// <summary>Feature level of the cluster, for the tenants.</summary>
-    internal ClusterLevel? Level { get; init; }
-
-    /// <summary>The <see cref="Tenant.Time"/> of the tenants.</summary>
-    internal TimeProvider Time { get; init; } = TimeProvider.System;
-
-    /// <summary>Receivers and renewers of work queues, for the tenants.</summary>
-    internal NodeQueues? Queues { get; init; }
+    /// <summary>What the clients of the tenants share.</summary>
+    internal ClientContext? Context { get; init; }
 
     /// <summary>True if a text can be the name of a tenant.</summary>
     public static bool IsName(string? name) => RaftKvOptions.IsName(name);
@@ -101,15 +88,12 @@ public sealed partial class TenantDirectory
         TenantLimiter? limiter = null;
         // Callers can open any number of names, so an unused limiter must be collected.
         var user = _limiters?.AcquireUntilCollected(name, out limiter);
-        return new Tenant(AfterRestore ?? _executor, keys, _limits, _timeout, limiter, _renewer)
-        {
-            LimiterUser = user, Metrics = _metrics, Commands = Commands, Level = Level, Time = Time, Queues = Queues,
-        };
+        return new Tenant(new TenantClient(AfterRestore ?? _executor, keys, _limits, _timeout, limiter, Context) { LimiterUser = user });
     }
 
     /// <summary>Returns a tenant for the node's own reads, which its quota neither counts nor refuses.</summary>
     internal Tenant OpenWithoutQuota(string name, TimeSpan leastTimeout) =>
-        new(_executor, RoutesOf(name), _limits, leastTimeout > _timeout ? leastTimeout : _timeout) { Level = Level };
+        new(_executor, RoutesOf(name), _limits, leastTimeout > _timeout ? leastTimeout : _timeout, context: Context);
 
     private IKeyRouter RoutesOf(string name) => CheckName(name) == TenantRecord.Default ? new FixedRoute(PartitionRoute.Default)
         : new TenantRoutes(_executor, name, onMissing: () => DescribeMissingAsync(name));
@@ -164,10 +148,7 @@ public sealed partial class TenantDirectory
                 return;
             }
         });
-        return new Tenant(waiting, RoutesOf(name), _limits, _timeout, _limiters?.Acquire(name), _renewer)
-        {
-            Metrics = _metrics, Commands = Commands, Level = Level, Time = Time, Queues = Queues,
-        };
+        return new Tenant(waiting, RoutesOf(name), _limits, _timeout, _limiters?.Acquire(name), context: Context);
     }
 
     /// <summary>Creates a tenant. After the call, every node accepts requests for it.</summary>
@@ -328,7 +309,7 @@ public sealed partial class TenantDirectory
         var (present, _) = await FindAsync(CheckName(name), cancellationToken).ConfigureAwait(false);
         if (present is { Id: not 0, Partitions.Count: 1 }
             && Next(present).Partitions > 1
-            && await Open(name).FindSeparableGuardAsync(cancellationToken).ConfigureAwait(false) is { } guard)
+            && await Open(name).Client.FindSeparableGuardAsync(cancellationToken).ConfigureAwait(false) is { } guard)
             throw new ArgumentException(
                 $"More partitions could separate the keys '{guard.Prefix}...' of tenant {name} from the lock '{guard.Lock}' that guards them. "
                 + "Remove the guard, or give keys and lock the same {tag}.",
@@ -585,7 +566,7 @@ public sealed partial class TenantDirectory
                 throw new UnavailableException(
                     $"A partition of tenant {name} did not answer within {_timeout.TotalSeconds:0.#} s, because it moves or is being created.");
             // A partition has moved to another group, or the tenant was dropped.
-            await ICallerTime.DelayAsync(PollInterval, _clock, cancellationToken).ConfigureAwait(false);
+            await _clock.DelayAsync(PollInterval, cancellationToken).ConfigureAwait(false);
             if (await _catalogue.GetAsync(TenantRecord.KeyOf(name), cancellationToken: cancellationToken).ConfigureAwait(false) is not { } entry
                 || entry.Read(TenantRecord.Read) is var now && now.Id != record.Id)
                 return null;
@@ -602,7 +583,7 @@ public sealed partial class TenantDirectory
             var ring = Ring;
             if (entry is not { } found || GroupRing.WeightsOf(found.Read(GroupMap.Read)).SequenceEqual(ring.Groups))
                 return (ring, entry?.Revision ?? 0);
-            await ICallerTime.DelayAsync(PollInterval, _clock, cancellationToken).ConfigureAwait(false);
+            await _clock.DelayAsync(PollInterval, cancellationToken).ConfigureAwait(false);
         }
     }
 

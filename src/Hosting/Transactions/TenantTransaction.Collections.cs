@@ -1,6 +1,7 @@
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
+using RaftKv.Hosting.Keys;
 using RaftKv.Hosting.Locks;
 using RaftKv.Hosting.Requests;
 
@@ -34,7 +35,7 @@ public sealed partial class TenantTransaction
     /// <summary>Exception of a handle that found a key of another kind; null if there is none. It fails the transaction, even if caught.</summary>
     internal WrongValueException? FailedQuery { get; private set; }
 
-    internal bool IsFor(Tenant tenant) => _tenant.IsSameTenant(tenant);
+    internal bool IsFor(TenantClient client) => _client.IsSameTenant(client);
 
     /// <summary>Returns the only buffer of a key's collection.</summary>
     /// <exception cref="WrongValueException">The transaction has opened the key as another kind.</exception>
@@ -85,7 +86,7 @@ public sealed partial class TenantTransaction
         if (_snapshot is null || !_snapshot.Answers.TryGetValue(query, out var answer))
         {
             _ownReads++;
-            answer = await SendAsync((options, token) => _tenant.QueryAsync(key, query, options, token), cancellationToken).ConfigureAwait(false);
+            answer = await SendAsync((options, token) => _client.QueryAsync(key, query, options, token), cancellationToken).ConfigureAwait(false);
         }
 
         CountRead(query.Length, answer.Items.Length);
@@ -97,7 +98,7 @@ public sealed partial class TenantTransaction
     /// <remarks>No preview is kept or repeated: each contains all earlier writes of its collection.</remarks>
     internal async ValueTask<byte[]> PreviewAsync(byte[] key, byte[] preview, bool dependsOnStored, CancellationToken cancellationToken)
     {
-        var result = await SendAsync((options, token) => _tenant.PreviewAsync(key, preview, options, token), cancellationToken).ConfigureAwait(false);
+        var result = await SendAsync((options, token) => _client.PreviewAsync(key, preview, options, token), cancellationToken).ConfigureAwait(false);
         if (dependsOnStored)
         {
             _ownReads++;
@@ -120,11 +121,11 @@ public sealed partial class TenantTransaction
             _ownReads++;
             try
             {
-                return await _tenant.GetAsync(key, new ReadOptions { Timeout = _retry.Left }, _cancellation).ConfigureAwait(false);
+                return await _client.GetAsync(key, new ReadOptions { Timeout = _retry.Left }, _cancellation).ConfigureAwait(false);
             }
             catch (WrongValueException)
             {
-                (var kind, revision) = await _tenant.GetKindAsync(key, _retry.Left, _cancellation).ConfigureAwait(false);
+                (var kind, revision) = await _client.GetKindAsync(key, _retry.Left, _cancellation).ConfigureAwait(false);
                 if (kind == ValueKind.Lock)
                 {
                     _hasSeenOtherKind = true;

@@ -1,4 +1,5 @@
 using RaftKv.Engine.State;
+using RaftKv.Hosting.Keys;
 using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting.Transactions;
@@ -23,7 +24,7 @@ public sealed partial class TenantTransaction
     /// <summary>Maximum overhead of a key or a record in a command or a result, in bytes.</summary>
     private const int Overhead = 64;
 
-    private readonly Tenant _tenant;
+    private readonly TenantClient _client;
     private readonly CommandLimits _limits;
     private readonly Dictionary<ReadOnlyMemory<byte>, Entry?> _reads = new(KeyComparer.Instance);
     private readonly Dictionary<ReadOnlyMemory<byte>, BufferedWrite> _writes = new(KeyComparer.Instance);
@@ -39,12 +40,12 @@ public sealed partial class TenantTransaction
     private int _state;
 
     internal TenantTransaction(
-        Tenant tenant,
+        TenantClient client,
         CommandLimits limits,
         TransactionRetry retry,
         TransactionSnapshot? snapshot,
         CancellationToken cancellation) =>
-        (_tenant, _limits, _retry, _snapshot, _cancellation) = (tenant, limits, retry, snapshot, cancellation);
+        (_client, _limits, _retry, _snapshot, _cancellation) = (client, limits, retry, snapshot, cancellation);
 
     /// <summary>Records that were read before the transaction wrote them.</summary>
     internal IReadOnlyDictionary<ReadOnlyMemory<byte>, Entry?> Reads => _reads;

@@ -26,7 +26,7 @@ internal sealed class ServerContext(IOperationExecutor executor, IKeyRouter keys
     public IOperationExecutor Executor => executor;
 
     /// <summary>Tells whether a feature level that <see cref="Executor"/> lacks is worth waiting for; null if commands never wait.</summary>
-    public ClusterLevel? Level { get; init; }
+    public LevelGate? Level { get; init; }
 
     /// <summary>Router of the default tenant's keys.</summary>
     public IKeyRouter Keys => keys;

@@ -37,8 +37,8 @@ internal sealed class RespServerBuilder(RaftKvNode node, ILogger logger, Adminis
         var context = new ServerContext(node.Executor, node.DefaultKeys, node.Describe, logger)
         {
             NodeName = node.Name,
-            Clock = node.DefaultTenant.Time,
-            Level = node.Tenants.Level,
+            Clock = node.DefaultTenant.Client.Clock.Application,
+            Level = node.DefaultTenant.Client.Level,
             RoutesOf = node.RoutesOf,
             RoutesOfDatabase = node.Tenants.RoutesOfDatabase,
             HasDatabases = node.Tenants.HasDatabases,

@@ -83,7 +83,7 @@ public sealed class DataProtectionKeysTests : IAsyncLifetime
         Assert.Equal(["a", "b"], Read(keys));
     }
 
-    private DataProtectionKeys Open(Tenant? catalogue = null) => new(new(_cluster.Tenant, catalogue ?? _cluster.Tenant.OpenCatalogue()));
+    private DataProtectionKeys Open(Tenant? catalogue = null) => new(new(_cluster.Tenant, catalogue ?? KeyRingStore.OpenCatalogue(_cluster.Tenant)));
 
     private static IEnumerable<string> Read(DataProtectionKeys keys) => keys.GetAllElements().Select(e => e.Value).Order(StringComparer.Ordinal);
 }

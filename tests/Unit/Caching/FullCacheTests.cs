@@ -108,8 +108,8 @@ public sealed class FullCacheTests : IAsyncLifetime
     public async Task Only_the_full_partition_loses_entries()
     {
         var (cache, tenant) = await CreateAsync(new TenantSettings { Partitions = 4, MaxKeys = 40 });
-        var full = tenant.RouteOf("{a}"u8);
-        var others = Enumerable.Range(0, 100).Select(i => $"{i}").Where(k => tenant.RouteOf(Encoding.UTF8.GetBytes($"cache:{k}")) != full)
+        var full = tenant.Client.RouteOf("{a}"u8);
+        var others = Enumerable.Range(0, 100).Select(i => $"{i}").Where(k => tenant.Client.RouteOf(Encoding.UTF8.GetBytes($"cache:{k}")) != full)
             .Take(8).ToList();
         foreach (var key in others.Concat(Enumerable.Range(0, 30).Select(i => $"{{a}}{i}")))
             await cache.SetStringAsync(key, "v");
@@ -212,7 +212,7 @@ public sealed class FullCacheTests : IAsyncLifetime
         var keys = Enumerable.Range(10, 40).Select(i => Encoding.UTF8.GetBytes($"{i}")).ToList();
         foreach (var key in keys)
             await tenant.PutAsync(key, key);
-        foreach (var partition in keys[5..35].GroupBy(k => tenant.RouteOf(k)))
+        foreach (var partition in keys[5..35].GroupBy(k => tenant.Client.RouteOf(k)))
         {
             var found = new List<byte[]>();
             await foreach (var entry in tenant.ScanPartitionAsync(partition.First(), keys[5], keys[35], new ScanOptions { PageSize = 2 }))

@@ -131,7 +131,7 @@ public sealed class KeyRingRestoreTests : IAsyncLifetime
     public void Cookies_with_unknown_keys_cause_few_reads()
     {
         var executor = new HeldUpExecutor(_cluster.Nodes[0].Node.Executor);
-        _cluster.Tenant.SetExecutor(executor);
+        _cluster.Tenant.Client.SetExecutor(executor);
         using var running = new Instance(_cluster);
         running.Protector.Protect("secret");
         var requests = 0;
@@ -156,7 +156,7 @@ public sealed class KeyRingRestoreTests : IAsyncLifetime
     /// <summary>Leaves the only key as 0.3 stores it: in the tenant alone, under a name that every cluster uses.</summary>
     private static async Task StoreAsEarlierVersionAsync(TestCluster cluster)
     {
-        var (copy, catalogue) = (Assert.Single(await CopiesAsync(cluster)), cluster.Tenant.OpenCatalogue());
+        var (copy, catalogue) = (Assert.Single(await CopiesAsync(cluster)), KeyRingStore.OpenCatalogue(cluster.Tenant));
         await cluster.Tenant.PutAsync("data-protection:first", copy.Entry.Text);
         await cluster.Tenant.DeleteAsync(copy.Key);
         await foreach (var record in catalogue.ScanAsync("key-ring"))

@@ -8,6 +8,7 @@ using RaftKv.Engine.State.Streams;
 using RaftKv.Engine.Store;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Collections;
+using RaftKv.Hosting.Keys;
 using RaftKv.Testing;
 using RaftKv.Tests.Harness;
 using Xunit;
@@ -94,7 +95,7 @@ public sealed partial class CollectionHandleTests : IAsyncLifetime
         Assert.Contains("-8 of key 'x'", thrown.Message, StringComparison.Ordinal);
 
         async Task WriteAsync(string key, Action<PooledBuffer> encode) =>
-            await Tenant.CallAsync([(byte)key[0]], CollectionCommands.Encode(encode), default, default);
+            await Tenant.Client.CallAsync([(byte)key[0]], CollectionCommands.Encode(encode), default, default);
 
         static async Task AssertWrongAsync<T>(string pattern, IAsyncEnumerable<T> scan) =>
             Assert.Matches(pattern, (await Assert.ThrowsAsync<WrongValueException>(async () => await scan.FirstAsync())).Message);

@@ -309,7 +309,7 @@ public sealed class HashTransactionTests : IAsyncLifetime
     public async Task Concurrent_transfers_between_fields_keep_the_sum()
     {
         // Two hashes in different groups.
-        var banks = Enumerable.Range(0, 100).Select(i => $"bank {i}").DistinctBy(key => _tenant.RouteOf(Encoding.UTF8.GetBytes(key)).Group)
+        var banks = Enumerable.Range(0, 100).Select(i => $"bank {i}").DistinctBy(key => _tenant.Client.RouteOf(Encoding.UTF8.GetBytes(key)).Group)
             .Select(key => _tenant.Hash(key)).ToList();
         Assert.Equal(2, banks.Count);
         await banks[0].PutAsync("0", "100");

@@ -101,7 +101,7 @@ public sealed class QueueFailureTests : IDisposable
 
         async Task ChangeAsync()
         {
-            await tenants.MoveAsync("shop", 0, shop.RouteOf("{q}"u8).Group == 1 ? 2u : 1u, Patience);
+            await tenants.MoveAsync("shop", 0, shop.Client.RouteOf("{q}"u8).Group == 1 ? 2u : 1u, Patience);
             await tenants.AlterAsync("shop", settings => settings with { Partitions = 2 }, Patience);
             while ((await tenants.DescribeAsync("shop", Patience)).Groups.Count < 2)
                 await shop.PutAsync("other", "");
@@ -148,10 +148,7 @@ public sealed class QueueFailureTests : IDisposable
 
     /// <summary>Returns the default tenant behind another executor.</summary>
     private static Tenant Through(IOperationExecutor executor, TestCluster cluster) =>
-        new(executor, new FixedRoute(PartitionRoute.Default), CommandLimits.Default, TimeSpan.FromMinutes(1))
-        {
-            Level = cluster.Tenant.Level, Queues = cluster.Tenant.Queues,
-        };
+        new(executor, new FixedRoute(PartitionRoute.Default), CommandLimits.Default, TimeSpan.FromMinutes(1), context: cluster.Tenant.Client.Context);
 
     private static Task<TestCluster> StartAsync(int nodes) => TestCluster.StartAsync(nodes, o => o.RequestTimeout = TimeSpan.FromMinutes(1));
 

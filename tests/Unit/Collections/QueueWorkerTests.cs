@@ -9,6 +9,7 @@ using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Collections;
+using RaftKv.Hosting.Requests;
 using RaftKv.Testing;
 using RaftKv.Tests.Harness;
 using Xunit;
@@ -45,11 +46,8 @@ public sealed class QueueWorkerTests : IAsyncLifetime, IDisposable
     {
         _cluster = await TestCluster.StartAsync(1, o => o.RequestTimeout = TimeSpan.FromMinutes(1));
         _executor = new HoldingExecutor(_cluster.Nodes[0].Node.Executor);
-        _worker = new Tenant(_executor, new FixedRoute(PartitionRoute.Default), CommandLimits.Default, TimeSpan.FromMinutes(1))
-        {
-            Level = _cluster.Tenant.Level,
-            Queues = new NodeQueues(_clock, _nodeStop.Token) { Logger = _log },
-        };
+        var context = new ClientContext(new ClientClock(_clock)) { Level = _cluster.Tenant.Client.Level, Stopping = _nodeStop.Token, Logger = _log };
+        _worker = new Tenant(_executor, new FixedRoute(PartitionRoute.Default), CommandLimits.Default, TimeSpan.FromMinutes(1), context: context);
         await Direct.EnqueueAsync("secret");
     }
 
@@ -144,7 +142,7 @@ public sealed class QueueWorkerTests : IAsyncLifetime, IDisposable
     public async Task Exceptions_of_cancellation_callbacks_are_logged()
     {
         var node = _cluster.Nodes[0].Node;
-        Assert.All([node.Renewer.Logger, node.DefaultTenant.Queues!.Logger], logger => Assert.IsType<Logger<RaftKvNode>>(logger));
+        Assert.All([node.Renewer.Logger, node.DefaultTenant.Client.Context.Logger], logger => Assert.IsType<Logger<RaftKvNode>>(logger));
         node.Renewer.Logger = _log;
         await using var held = await _cluster.Tenant.LockAsync("job");
         held.Lost.Register(() => throw new IOException("lock"));

@@ -4,6 +4,7 @@ using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Streams;
 using RaftKv.Engine.State.Streams;
 using RaftKv.Hosting.Collections;
+using RaftKv.Hosting.Keys;
 using RaftKv.Hosting.Watches;
 using RaftKv.Testing;
 using RaftKv.Tests.Harness;
@@ -161,7 +162,7 @@ public sealed class StreamWatchTests : IDisposable
     private static async Task WriteAsync(TestCluster cluster, params Action<PooledBuffer>[] commands)
     {
         foreach (var command in commands)
-            await cluster.Tenant.CallAsync([.. "x"u8], CollectionCommands.Encode(command), default, default);
+            await cluster.Tenant.Client.CallAsync([.. "x"u8], CollectionCommands.Encode(command), default, default);
     }
 
     private static async Task<string> NextAsync(IAsyncEnumerator<StreamEntry<string>> reader)

@@ -118,7 +118,7 @@ public sealed partial class TenantHashTests
         var tenant = await cluster.Nodes[0].Node.Tenants.CreateAsync("wide", new TenantSettings { Partitions = 4, MaxValueBytes = 1_000 });
         // The first request loads the routes.
         await tenant.GetAsync("any");
-        var keys = Enumerable.Range(0, 100).Select(i => $"{{{i}}}").DistinctBy(key => tenant.RouteOf(Encoding.UTF8.GetBytes(key))).ToList();
+        var keys = Enumerable.Range(0, 100).Select(i => $"{{{i}}}").DistinctBy(key => tenant.Client.RouteOf(Encoding.UTF8.GetBytes(key))).ToList();
         Assert.Equal(4, keys.Count);
         foreach (var tag in keys)
         {

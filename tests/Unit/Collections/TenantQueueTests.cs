@@ -109,7 +109,7 @@ public sealed class TenantQueueTests : IAsyncLifetime, IDisposable
             message.Complete(tx);
             message.Complete(tx);
             await Mail.EnqueueAsync("other");
-            await Tenant.Queues!.RefreshAsync(Tenant.RouteOf("{mail}"u8).Group);
+            await NodeQueues.Of(Tenant.Client.Context).RefreshAsync(Tenant.Client.RouteOf("{mail}"u8).Group);
         });
         await _cluster.Clock.AdvanceAsync(24 * Hour);
         Assert.Equal((1, false, 1), (runs, message.Lost.IsCancellationRequested, await Mail.CountAsync()));

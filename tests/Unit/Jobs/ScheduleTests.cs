@@ -6,6 +6,7 @@ using RaftKv.Engine.State;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Collections;
 using RaftKv.Hosting.Jobs;
+using RaftKv.Hosting.Requests;
 using RaftKv.Tests.Harness;
 using Xunit;
 
@@ -158,10 +159,10 @@ public sealed class ScheduleTests
         var (node, clock) = (hosts.Cluster.Nodes[0].Node, new ShiftedClock(hosts.Cluster.Clock, TimeSpan.FromDays(days)));
         var logTime = node.Runtime.TimeOf(node.DefaultGroup).Now + (long)TimeSpan.FromDays(10).TotalMilliseconds;
         await hosts.Cluster.Nodes[0].AdvanceAsync(new Dictionary<uint, long> { [node.DefaultGroup] = logTime });
-        var tenant = new Tenant(node.Executor, node.DefaultKeys, CommandLimits.Default, node.Options.RequestTimeout, renewer: node.Renewer)
-        {
-            Level = node.DefaultTenant.Level, Queues = node.DefaultTenant.Queues, Time = clock,
-        };
+        var context = new ClientContext(new ClientClock(clock)) { Level = node.DefaultTenant.Client.Level };
+        context.Share(() => NodeQueues.Of(node.DefaultTenant.Client.Context));
+        var tenant = new Tenant(
+            node.Executor, node.DefaultKeys, CommandLimits.Default, node.Options.RequestTimeout, renewer: node.Renewer, context: context);
         await hosts.StartAsync(s => Register(s.AddSingleton(tenant).AddSingleton<TimeProvider>(clock), Nightly, null));
         await AssertPlannedAsync(hosts, "01T12:");
         await AdvanceToAsync(hosts, "02T03:00");

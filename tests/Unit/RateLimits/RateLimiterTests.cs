@@ -374,7 +374,7 @@ public sealed class RateLimiterTests : IDisposable
         };
 
     /// <summary>Completes operations at once, or holds them for the test. Its clocks stand still until the test lets time pass.</summary>
-    private sealed class OneGroup : TimeProvider, ICallerTime, IDisposable
+    private sealed class OneGroup : TimeProvider, ClientClock, IDisposable
     {
         private readonly Lock _gate = new();
         private readonly Channel<Operation> _held = Channel.CreateUnbounded<Operation>();

@@ -177,7 +177,7 @@ public sealed class InitialRestoreTests : IAsyncLifetime
         var node = cluster.Nodes[0].Node;
         await node.Tenants.CreateAsync("orders");
         var route = (await node.Tenants.ReadLocalRecordAsync("orders", default))!.Partitions[0].Route;
-        var order = (await cluster.Tenant.OpenCatalogue().PutAsync("last-restore", "0")).Revision;
+        var order = (await KeyRingStore.OpenCatalogue(cluster.Tenant).PutAsync("last-restore", "0")).Revision;
         // The command succeeds when the new cluster has raised its feature level.
         await NodeWaits.UntilAsync(async () => await PendingOperation<bool>.SendAsync(
             node.Executor, route, OperationKind.Write, node.Options.RequestTimeout,

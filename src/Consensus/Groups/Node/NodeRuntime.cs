@@ -287,6 +287,7 @@ public sealed partial class NodeRuntime : IOperationExecutor, ITransportHandler,
         if (level <= _featureLevel)
             return;
         _featureLevel = level;
+        Versions.NotifyChanged();
         foreach (var shard in _shards)
             shard.Inbox.Post(shard.Context.Replicas.ScheduleAll);
     }

@@ -1,4 +1,6 @@
 using Medallion.Threading;
+using RaftKv.Hosting.Keys;
+using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting.Locks.Medallion;
 
@@ -10,13 +12,13 @@ internal sealed class LockAdapter
 {
     private static readonly TimeSpan Longest = TimeSpan.FromDays(1);
 
-    private readonly Tenant _tenant;
+    private readonly TenantClient _client;
     private readonly LockOptions _options;
 
-    public LockAdapter(Tenant tenant, string name, LockOptions options)
+    public LockAdapter(TenantClient client, string name, LockOptions options)
     {
         ArgumentNullException.ThrowIfNull(name);
-        (_tenant, Name, _options) = (tenant, name, options);
+        (_client, Name, _options) = (client, name, options);
     }
 
     public string Name { get; }
@@ -28,8 +30,8 @@ internal sealed class LockAdapter
             throw new ArgumentOutOfRangeException(nameof(timeout), timeout, "The timeout must be 0 or more, or Timeout.InfiniteTimeSpan.");
         // A wait of more than a day counts as a wait without a limit.
         var held = timeout == Timeout.InfiniteTimeSpan || timeout > Longest
-            ? await _tenant.LockAsync(Name, _options, cancellationToken).ConfigureAwait(false)
-            : await _tenant.TryLockAsync(Name, _options with { Wait = timeout }, cancellationToken).ConfigureAwait(false);
+            ? await _client.LockAsync(Name, _options, cancellationToken).ConfigureAwait(false)
+            : await _client.TryLockAsync(Name, _options with { Wait = timeout }, cancellationToken).ConfigureAwait(false);
         return held is null ? null : new Handle(held);
     }
 

@@ -15,16 +15,16 @@ public sealed class RaftKvSynchronizationProvider(
     private readonly LockOptions _options = new() { TimeToLive = options.TimeToLive };
 
     /// <inheritdoc/>
-    public IDistributedLock CreateLock(string name) => new DistributedLock(new LockAdapter(tenant, name, _options));
+    public IDistributedLock CreateLock(string name) => new DistributedLock(new LockAdapter(tenant.Client, name, _options));
 
     /// <inheritdoc/>
     public IDistributedReaderWriterLock CreateReaderWriterLock(string name) =>
-        new DistributedReaderWriterLock(new LockAdapter(tenant, name, _options with { IsShared = true }), new LockAdapter(tenant, name, _options));
+        new DistributedReaderWriterLock(new LockAdapter(tenant.Client, name, _options with { IsShared = true }), new LockAdapter(tenant.Client, name, _options));
 
     /// <inheritdoc/>
     public IDistributedSemaphore CreateSemaphore(string name, int maxCount)
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(maxCount, 1);
-        return new DistributedSemaphore(new LockAdapter(tenant, name, _options with { Permits = maxCount }), maxCount);
+        return new DistributedSemaphore(new LockAdapter(tenant.Client, name, _options with { Permits = maxCount }), maxCount);
     }
 }

@@ -143,7 +143,7 @@ internal sealed partial class SettingsWatcher(SettingsSource source, RaftKvNode 
     }
 
     private bool ReportProblem(string service, string reason) =>
-        node.DefaultTenant.Queues!.Problems.Report(service, reason, LongestPause + times.Total + node.Options.RequestTimeout);
+        node.DefaultTenant.Client.Context.Problems.Report(service, reason, LongestPause + times.Total + node.Options.RequestTimeout);
 
     private void LoadSaved()
     {

@@ -4,6 +4,7 @@ using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Hosting.Collections;
 using RaftKv.Hosting.Locks;
+using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Transactions;
 
 namespace RaftKv.Hosting.Jobs;
@@ -47,13 +48,13 @@ internal sealed class SchedulePlanner(Singleton singleton, CronSchedule cron, Te
     private static readonly TimeSpan ClockInterval = TimeSpan.FromSeconds(1);
 
     private readonly byte[] _key = Encoding.UTF8.GetBytes($"{{{singleton.Name}}}:planned");
-    private readonly long _startedAt = singleton.Tenant.Time.GetTimestamp();
+    private readonly long _startedAt = singleton.Tenant.Client.Clock.Application.GetTimestamp();
     private long? _setBackAt;
 
-    private TimeProvider Time => singleton.Tenant.Time;
+    private TimeProvider Time => singleton.Tenant.Client.Clock.Application;
 
-    private DateTimeOffset Now => singleton.Tenant.LogTimeOf(_key) is > 0 and var time
-        ? singleton.Tenant.ToDate(_key, time) : throw new UnavailableException("This node does not know the time of the cluster yet.");
+    private DateTimeOffset Now => singleton.Tenant.Client.LogTimeOf(_key) is > 0 and var time
+        ? singleton.Tenant.Client.ToDate(_key, time) : throw new UnavailableException("This node does not know the time of the cluster yet.");
 
     /// <summary>Returns the time of a message's occurrence, in the zone of the schedule.</summary>
     /// <exception cref="FormatException">The message has no time.</exception>
@@ -127,7 +128,7 @@ internal sealed class SchedulePlanner(Singleton singleton, CronSchedule cron, Te
         if ($"{Format(planned)}\n{cron.Expression}\n{cron.Zone.Id}" is var state && state != stored)
         {
             var put = CollectionCommands.Encode(into => PutCommand.Encode(into, _key, Encoding.UTF8.GetBytes(state)));
-            singleton.Tenant.WaiveQuota(put, CommandKind.PutBeyondQuota);
+            singleton.Tenant.Client.WaiveQuota(put, CommandKind.PutBeyondQuota);
             transaction.AddQueueCommand(_key, put, identity: null);
         }
 

@@ -22,19 +22,19 @@ internal sealed partial class Singleton(string name, Tenant tenant, TimeSpan loc
 
     public IServiceScopeFactory Scopes => scopes;
 
-    public CancellationSignal CreateSignal() => new(logger, tenant.Time);
+    public CancellationSignal CreateSignal() => new(logger, tenant.Client.Clock.Application);
 
     /// <summary>Waits before the next attempt of a request. Logs the failure, at most once a minute.</summary>
     public async Task BackOffAsync(string action, Exception failure, CancellationToken stop)
     {
-        if (!stop.IsCancellationRequested && tenant.ReportProblem($"singleton {name}", failure.Message, Backoff))
+        if (!stop.IsCancellationRequested && tenant.Client.ReportProblem($"singleton {name}", failure.Message, Backoff))
             LogCannot(logger, name, action, failure.Message);
         await Task.Delay(Backoff, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
     /// <summary>Shows in the health check that the service has thrown. Only a message of the store is known to have no values.</summary>
     public void ReportFailure(Exception failure, TimeSpan pause) =>
-        tenant.ReportProblem($"service {name}", failure.IsObstacle() ? failure.Message : $"It has thrown {failure.GetType().Name}.", pause);
+        tenant.Client.ReportProblem($"service {name}", failure.IsObstacle() ? failure.Message : $"It has thrown {failure.GetType().Name}.", pause);
 
     public void LogStarts() => LogStarts(logger, name);
 

@@ -34,8 +34,8 @@ internal sealed class SingletonCandidate(Singleton singleton, string instance, F
 
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
-        using var stop = CancellationTokenSource.CreateLinkedTokenSource(stoppingToken, _stopping.Token, singleton.Tenant.Queues!.Stopping);
-        var (time, pause, former) = (singleton.Tenant.Time, ShortestPause, default(HeldLock));
+        using var stop = CancellationTokenSource.CreateLinkedTokenSource(stoppingToken, _stopping.Token, singleton.Tenant.Client.Context.Stopping);
+        var (time, pause, former) = (singleton.Tenant.Client.Clock.Application, ShortestPause, default(HeldLock));
         while (await CampaignAsync(former, stop.Token).ConfigureAwait(false) is { } leadership)
         {
             var (began, term) = (time.GetTimestamp(), new SingletonTerm(singleton, leadership, stop.Token));
@@ -62,7 +62,7 @@ internal sealed class SingletonCandidate(Singleton singleton, string instance, F
             {
                 // Locks do not age in an outage. A lock that was lost in one would keep all instances waiting for its time to live.
                 if (former is not null)
-                    await singleton.Tenant.ReleaseAsync(former).AsTask().WaitAsync(stop).ConfigureAwait(false);
+                    await singleton.Tenant.Client.ReleaseAsync(former).AsTask().WaitAsync(stop).ConfigureAwait(false);
                 former = null;
                 var options = new LockOptions { TimeToLive = singleton.LockTime, IsBeyondQuota = true };
                 return await _election.CampaignAsync(instance, options, stop).ConfigureAwait(false);

@@ -90,7 +90,7 @@ internal sealed class SingletonTerm(Singleton singleton, Leadership leadership, 
     /// <summary>Like <see cref="TryAsync"/>, with a warning after the lock time. The step may block its thread.</summary>
     private async Task<bool> WarnIfSlowAsync(string name, Func<Task> step)
     {
-        using var timer = singleton.Tenant.Time.CreateTimer(_ => singleton.LogSlow(name), null, singleton.LockTime, Timeout.InfiniteTimeSpan);
+        using var timer = singleton.Tenant.Client.Clock.Application.CreateTimer(_ => singleton.LogSlow(name), null, singleton.LockTime, Timeout.InfiniteTimeSpan);
         return await TryAsync(step).ConfigureAwait(false);
     }
 

@@ -4,6 +4,7 @@ using System.Text.Json;
 using System.Text.Unicode;
 using Microsoft.Net.Http.Headers;
 using RaftKv.Hosting;
+using RaftKv.Hosting.Collections;
 using RaftKv.Hosting.Tenants;
 
 namespace RaftKv.Server.Http;
@@ -58,7 +59,7 @@ internal static class ElementApi
         var needed = 0L;
         while (true)
         {
-            var (hadRoom, page) = await tenant.TryListElementsAsync(key, prefix, after, limit, HasRoomFor, cancellationToken);
+            var (hadRoom, page) = await tenant.Client.TryListElementsAsync(key, prefix, after, limit, HasRoomFor, cancellationToken);
             if (hadRoom)
                 return page;
             // Otherwise the shares of all waiting requests could keep each of them from its memory.

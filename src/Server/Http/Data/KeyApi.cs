@@ -2,6 +2,8 @@ using System.Globalization;
 using Microsoft.AspNetCore.Server.Kestrel.Core.Features;
 using Microsoft.Net.Http.Headers;
 using RaftKv.Hosting;
+using RaftKv.Hosting.Collections;
+using RaftKv.Hosting.Keys;
 using RaftKv.Hosting.Tenants;
 
 namespace RaftKv.Server.Http;
@@ -58,7 +60,7 @@ internal static class KeyApi
             catch (WrongValueException e)
             {
                 // The key can also be a lock.
-                if (!await tenants.Open(name).IsCollectionAsync(ByteQuery.KeyOf(context), context.RequestAborted))
+                if (!await tenants.Open(name).Client.IsCollectionAsync(ByteQuery.KeyOf(context), context.RequestAborted))
                     throw;
                 throw new WrongValueException($"{e.Message} For a collection, use GET /v1/tenants/{name}{ElementApi.EndOfHint}");
             }
@@ -177,7 +179,7 @@ internal static class KeyApi
         while (true)
         {
             var needed = 0L;
-            var (hadRoom, entry) = await tenant.TryGetAsync(key, HasRoomFor, cancellationToken);
+            var (hadRoom, entry) = await tenant.Client.TryGetAsync(key, HasRoomFor, cancellationToken);
             if (hadRoom)
                 return entry;
             await HoldAsync(memory, needed, cancellationToken);
@@ -253,7 +255,7 @@ internal static class KeyApi
 
     public static ProblemException IsMissing() => new(ProblemCode.UnknownKey, "The key does not exist.");
 
-    /// <summary>False for a short result, and for a length that is not known yet: see <see cref="Tenant.TryGetAsync"/>.</summary>
+    /// <summary>False for a short result, and for a length that is not known yet: see <see cref="KeyReads.TryGetAsync"/>.</summary>
     public static bool NeedsMemory(int bytes) => bytes is > ApiResponse.MaxBody and not int.MaxValue;
 
     public static async ValueTask HoldAsync(BodyMemory.Share memory, long bytes, CancellationToken cancellationToken)

@@ -96,7 +96,7 @@ internal static class TransactionApi
         while (true)
         {
             var needed = held;
-            if (await tenant.TryTransactAsync(batch, otherwise, default, RoomOf, cancellationToken) is { } result)
+            if (await tenant.Client.TryTransactAsync(batch, otherwise, default, RoomOf, cancellationToken) is { } result)
                 return result;
             // Otherwise the estimates of all waiting requests could keep each of them from its memory.
             await ResizeAsync(memory, held, cancellationToken);

@@ -1,7 +1,6 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Store;
-using RaftKv.Hosting.Requests;
 using RaftKv.Tests.Jepsenish.Simulation.Machines;
 using static RaftKv.Tests.Jepsenish.Simulation.SimulatedTime;
 
@@ -11,7 +10,7 @@ namespace RaftKv.Tests.Jepsenish.Simulation.Clients;
 /// Runs the parts of a node that wait for answers, such as <c>TenantDirectory</c> and <c>ClusterRestore</c>, in simulated time instead of on
 /// the thread pool. They pause and end with their process.
 /// </summary>
-internal sealed class SimulatedExecutor(Process process) : ICallerTime
+internal sealed class SimulatedExecutor(Process process) : IOperationExecutor
 {
     private readonly int _thread = Environment.CurrentManagedThreadId;
 
@@ -21,7 +20,7 @@ internal sealed class SimulatedExecutor(Process process) : ICallerTime
 
     public int FeatureLevel => Node.FeatureLevel;
 
-    public TimeProvider Clock { get; } = new ProcessTimers(process);
+    public TimeProvider CallerClock { get; } = new ProcessTimers(process);
 
     /// <summary>Returns the nanoseconds by which an operation leaves late.</summary>
     public Func<Operation, long>? DelayOf { get; init; }
@@ -50,8 +49,6 @@ internal sealed class SimulatedExecutor(Process process) : ICallerTime
         else
             Node.Submit(operation);
     }
-
-    public void Continue(IThreadPoolWorkItem caller) => process.After(Microsecond, caller.Execute);
 
     public bool TryReadLocal(PartitionRoute route, ReadOnlySpan<byte> key, PooledBuffer value, out bool found, out RecordHeader header) =>
         Node.TryReadLocal(route, key, value, out found, out header);

@@ -1,7 +1,9 @@
+using RaftKv.Hosting.Requests;
+
 namespace RaftKv.Tests.Jepsenish.Simulation.Machines;
 
-/// <summary>The clocks of a process's machine. Timers pause and end with the process.</summary>
-internal sealed class ProcessTimers(Process process) : TimeProvider
+/// <summary>The clocks of a process's machine. Timers and callers pause and end with the process.</summary>
+internal sealed class ProcessTimers(Process process) : ClientClock
 {
     public override long TimestampFrequency => process.Machine.Clock.TimestampFrequency;
 
@@ -12,4 +14,15 @@ internal sealed class ProcessTimers(Process process) : TimeProvider
     /// <summary>Creates a timer that fires once.</summary>
     public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period) =>
         process.Machine.Clock.CreateTimer(_ => process.Run(() => callback(state)), null, dueTime, period);
+
+    /// <summary>Waits. A cancelled delay of the runtime would continue on the thread pool.</summary>
+    public override async Task DelayAsync(TimeSpan time, CancellationToken cancellationToken)
+    {
+        var cancelled = new TaskCompletionSource();
+        using var registration = cancellationToken.UnsafeRegister(_ => cancelled.TrySetResult(), null);
+        await Task.WhenAny(cancelled.Task, base.DelayAsync(time, CancellationToken.None)).ConfigureAwait(false);
+        cancellationToken.ThrowIfCancellationRequested();
+    }
+
+    public override void Continue(IThreadPoolWorkItem caller) => process.After(SimulatedTime.Microsecond, caller.Execute);
 }

@@ -51,7 +51,7 @@ internal static class TestCollections
         await tenant.ScanAsync(key).AnyAsync();
         byte[] whole = [CollectionHead.SmallForm, .. Join(elements)];
         Assert.Equal(ResultStatus.Ok, await PendingOperation<ResultStatus>.SendAsync(
-            node.Executor, tenant.RouteOf(Bytes(key)), OperationKind.Write, TimeSpan.FromMinutes(1),
+            node.Executor, tenant.Client.RouteOf(Bytes(key)), OperationKind.Write, TimeSpan.FromMinutes(1),
             command => PutAnyCommand.Encode(command, Bytes(key), kind, whole),
             operation => new CommandResult(operation.Result.Span).Status, default));
     }

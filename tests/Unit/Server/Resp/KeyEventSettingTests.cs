@@ -67,7 +67,7 @@ public sealed class KeyEventSettingTests : IDisposable
             var node = cluster.Nodes[index].Node;
             var context = new ServerContext(node.Executor, node.DefaultKeys, node.Describe, NullLogger.Instance)
             {
-                Level = node.Tenants.Level,
+                Level = node.DefaultTenant.Client.Level,
                 Channels = channels,
                 RequestTimeout = TimeSpan.FromSeconds(60),
             };

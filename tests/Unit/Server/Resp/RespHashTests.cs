@@ -4,6 +4,7 @@ using Microsoft.Extensions.Caching.StackExchangeRedis;
 using Microsoft.Extensions.Logging.Abstractions;
 using RaftKv.Engine.State;
 using RaftKv.Hosting;
+using RaftKv.Hosting.Collections;
 using RaftKv.Redis.Connections;
 using RaftKv.Redis.Execution;
 using RaftKv.Redis.Protocol;
@@ -215,12 +216,12 @@ public sealed class RespHashTests : IDisposable
             var node = await cluster.StartAsync(0);
             var context = new ServerContext(node.Executor, node.DefaultKeys, node.Describe, NullLogger.Instance)
             {
-                Level = node.Tenants.Level,
+                Level = node.DefaultTenant.Client.Level,
                 RequestTimeout = TimeSpan.FromSeconds(30),
             };
             using (var client = new RespFixture.Client(new RespServer(context), 64 << 10))
             {
-                var page = node.DefaultTenant.TryListElementsAsync("absent"u8.ToArray(), [], null, 1, static _ => true, default).AsTask();
+                var page = node.DefaultTenant.Client.TryListElementsAsync("absent"u8.ToArray(), [], null, 1, static _ => true, default).AsTask();
                 var replies = client.Send(commands);
                 while (replies.Length < expected.Length)
                     replies += await client.ReceiveAsync(1).WaitAsync(TimeSpan.FromSeconds(60));
@@ -241,7 +242,7 @@ public sealed class RespHashTests : IDisposable
         var node = await cluster.StartAsync(0);
         var context = new ServerContext(node.Executor, node.DefaultKeys, node.Describe, NullLogger.Instance)
         {
-            Level = node.Tenants.Level,
+            Level = node.DefaultTenant.Client.Level,
             RequestTimeout = TimeSpan.FromMilliseconds(50),
         };
         using var client = new RespFixture.Client(new RespServer(context), 64 << 10);
@@ -292,7 +293,7 @@ public sealed class RespHashTests : IDisposable
         node.Runtime.Versions.ClusterLevel = 3;
         var context = new ServerContext(node.Executor, node.DefaultKeys, node.Describe, NullLogger.Instance)
         {
-            Level = node.Tenants.Level,
+            Level = node.DefaultTenant.Client.Level,
             RoutesOf = node.RoutesOf,
             RoutesOfDatabase = node.Tenants.RoutesOfDatabase,
             RequestTimeout = TimeSpan.FromMilliseconds(timeout),

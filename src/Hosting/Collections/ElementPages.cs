@@ -3,52 +3,59 @@ using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Elements;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
+using RaftKv.Hosting.Keys;
 using RaftKv.Hosting.Requests;
+using RaftKv.Hosting.Transactions;
+using static RaftKv.Hosting.Requests.TenantClient;
 
-namespace RaftKv.Hosting;
+namespace RaftKv.Hosting.Collections;
 
-/// <content>Pages of collections as bytes, for HTTP.</content>
-public sealed partial class Tenant
+/// <summary>Reads pages of any kind of collection as bytes, for HTTP.</summary>
+internal static class ElementPages
 {
     /// <summary>
     /// Reads up to <paramref name="limit"/> elements of any kind of collection, in one query. Fields and members must have the prefix.
-    /// <paramref name="after"/> is the <see cref="ListedElements.Next"/> of the previous page, or null.
-    /// <paramref name="hasRoomFor"/> is used as in <see cref="TryGetAsync"/>.
     /// </summary>
     /// <returns>False without room. The page is null if the key does not exist.</returns>
     /// <exception cref="WrongValueException">
     /// The key holds no collection, another kind than in the previous page, or a kind without names for the prefix. Or an operator has to raise
     /// the feature level first.
     /// </exception>
-    internal ValueTask<(bool HadRoom, ListedElements? Page)> TryListElementsAsync(
-        byte[] key, byte[] prefix, byte[]? after, int limit, Func<int, bool> hasRoomFor, CancellationToken cancellationToken)
+    public static ValueTask<(bool HadRoom, ListedElements? Page)> TryListElementsAsync(
+        this TenantClient client,
+        byte[] key,
+        byte[] prefix,
+        byte[]? after,
+        int limit,
+        Func<int, bool> hasRoomFor,
+        CancellationToken cancellationToken)
     {
-        CheckKey(key);
-        if (_limits.CheckName(prefix.Length) is { } sentence)
+        client.CheckKey(key);
+        if (client.Limits.CheckName(prefix.Length) is { } sentence)
             throw new TooLongException(sentence);
         if (after is not null && (after is [] || after.Length > 1 + CommandLimits.NameCeiling || !((ValueKind)after[0]).HasElements()))
             throw new ArgumentException(ListedElements.UnknownPlace);
-        if (FeatureLevel.Of(CommandKind.ElementBrowse) is var level && _executor.FeatureLevel < level && Level?.IsBlocked(level) != false)
-            throw new WrongValueException($"Collections need feature level {level}, and the cluster has level {_executor.FeatureLevel}.");
-        var operation = Rent<(bool, ListedElements?)>(key, OperationKind.Read, null);
+        if (FeatureLevel.Of(CommandKind.ElementBrowse) is var level && client.Executor.FeatureLevel < level && client.Level?.IsBlocked(level) != false)
+            throw new WrongValueException($"Collections need feature level {level}, and the cluster has level {client.Executor.FeatureLevel}.");
+        var operation = client.Rent<(bool, ListedElements?)>(key, OperationKind.Read, null);
         operation.HasRoomFor = hasRoomFor;
         ElementBrowseCommand.Encode(operation.Command, (ValueKind?)after?[0], key, prefix, after?[1..], (uint)limit, ListedElements.PageBytes);
-        return RunAtLevelAsync(
-            operation, done => LacksRoom(done) ? (false, null) : (true, ReadListedElements(done, hasPrefix: prefix is not [])), cancellationToken);
+        return client.RunAtLevelAsync(
+            operation, done => LacksRoom(done) ? (false, null) : (true, client.ReadListedElements(done, hasPrefix: prefix is not [])), cancellationToken);
     }
 
     /// <summary>True if the key holds a collection. Called after a refused read, so the quota does not count another operation.</summary>
-    internal ValueTask<bool> IsCollectionAsync(byte[] key, CancellationToken cancellationToken)
+    public static ValueTask<bool> IsCollectionAsync(this TenantClient client, byte[] key, CancellationToken cancellationToken)
     {
-        if (FeatureLevel.Of(CommandKind.ElementGet) is var level && _executor.FeatureLevel < level && Level?.IsReached(level) != true)
+        if (FeatureLevel.Of(CommandKind.ElementGet) is var level && client.Executor.FeatureLevel < level && client.Level?.IsReached(level) != true)
             return new(false);
-        var operation = Rent<bool>(OperationKind.Read, null, continues: true);
-        operation.Address(_keys, _keys.HashOf(key));
+        var operation = client.Rent<bool>(OperationKind.Read, null, continues: true);
+        operation.Address(client.Keys, client.Keys.HashOf(key));
         ElementGetCommand.Encode(operation.Command, null, key);
-        return operation.RunAsync(_executor, static done => ReadResult(done) is { Status: ResultStatus.Ok, Revision: not 0 }, cancellationToken);
+        return client.RunAsync(operation, static done => ReadResult(done) is { Status: ResultStatus.Ok, Revision: not 0 }, cancellationToken);
     }
 
-    private ListedElements? ReadListedElements<T>(PendingOperation<T> operation, bool hasPrefix)
+    private static ListedElements? ReadListedElements<T>(this TenantClient client, PendingOperation<T> operation, bool hasPrefix)
     {
         var result = ReadOk(operation);
         if (result.Revision == 0)
@@ -67,6 +74,6 @@ public sealed partial class Tenant
         }
 
         return new ListedElements(
-            ToEntry(operation, [], result.Revision, collection.ExpireAt, collection.Kind), collection.Count, collection.Bytes, elements, next);
+            client.ToEntry(operation, [], result.Revision, collection.ExpireAt, collection.Kind), collection.Count, collection.Bytes, elements, next);
     }
 }

@@ -4,49 +4,36 @@ using RaftKv.Consensus.Placement;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Locks;
 using RaftKv.Engine.State.Locks;
-using RaftKv.Hosting.Locks;
+using RaftKv.Hosting.Keys;
 using RaftKv.Hosting.Requests;
+using RaftKv.Hosting.Transactions;
+using static RaftKv.Hosting.Requests.TenantClient;
 
-namespace RaftKv.Hosting;
+namespace RaftKv.Hosting.Locks;
 
-/// <content>Guards: keys that only the holder of a lock can change.</content>
-public sealed partial class Tenant
+/// <summary>Sets, removes and lists guards: keys that only the holder of a lock can change.</summary>
+internal static class GuardRequests
 {
-    /// <summary>
-    /// Protects all keys with a prefix by a lock. From then on, a write to these keys needs the fencing token of the
-    /// lock's only current holder.
-    /// </summary>
-    /// <remarks>
-    /// <see cref="WriteOptions.Lock"/> adds the token to a write, <see cref="TenantBatch.RequireLock(HeldLock)"/> to a
-    /// batch. Other writes end with <see cref="StaleFencingTokenException"/>, whichever client sends them. Reads need no
-    /// token, and keys still expire. A second call with the same prefix replaces the lock.
-    /// </remarks>
-    /// <param name="prefix">Prefix of the protected keys. Empty for all keys.</param>
-    /// <param name="lockName">Name of the lock. The partition that applies a write compares the tokens, so in a tenant
-    /// with several partitions the keys and the lock need the same {tag}.</param>
-    /// <param name="cancellationToken">Ends the wait.</param>
-    /// <exception cref="ArgumentException">The name of the lock is empty, keys and lock can be in different partitions,
-    /// or the guards of a partition exceed 64 KiB.</exception>
-    public async Task GuardAsync(string prefix, string lockName, CancellationToken cancellationToken = default)
+    public static async Task GuardAsync(this TenantClient client, string prefix, string lockName, CancellationToken cancellationToken = default)
     {
-        var (keys, name) = (StrictText.Encode(prefix, nameof(prefix)), LockKey(lockName, nameof(lockName)));
-        CheckKey(keys);
+        var (keys, name) = (StrictText.Encode(prefix, nameof(prefix)), client.LockKey(lockName, nameof(lockName)));
+        client.CheckKey(keys);
         // The number of partitions is known after the first answer.
-        while (await ReadGuardsAsync(0, cancellationToken).ConfigureAwait(false) is null)
+        while (await client.ReadGuardsAsync(0, cancellationToken).ConfigureAwait(false) is null)
             await Task.Yield();
         var isTogether = KeyPartitioner.AreColocated(keys, name);
-        if (!isTogether && _keys.Partitions > 1)
+        if (!isTogether && client.Keys.Partitions > 1)
             throw Apart();
-        var operation = Rent<ResultStatus>(OperationKind.Write, null);
+        var operation = client.Rent<ResultStatus>(OperationKind.Write, null);
         if (isTogether)
-            operation.Address(_keys, _keys.HashOf(keys));
+            operation.Address(client.Keys, client.Keys.HashOf(keys));
         else
             // The partition refuses the guard if its division is planned. After a division, the request does not reach either half.
-            operation.AddressPartition(_keys, 0);
+            operation.AddressPartition(client.Keys, 0);
         SetGuardCommand.Encode(operation.Command, keys, name, isTagged: isTogether);
-        var status = await operation.RunAsync(_executor, ReadGuarded, cancellationToken).ConfigureAwait(false);
+        var status = await client.RunAsync(operation, ReadGuarded, cancellationToken).ConfigureAwait(false);
         if (status == ResultStatus.Moved)
-            await GuardAsync(prefix, lockName, cancellationToken).ConfigureAwait(false);
+            await client.GuardAsync(prefix, lockName, cancellationToken).ConfigureAwait(false);
         if (status == ResultStatus.DifferentPartitions)
             throw Apart();
         if (status == ResultStatus.TooLarge)
@@ -60,19 +47,18 @@ public sealed partial class Tenant
                 nameof(lockName));
     }
 
-    /// <summary>Removes a guard, so that writes need no token. Returns false if the prefix had no guard.</summary>
-    public async Task<bool> UnguardAsync(string prefix, CancellationToken cancellationToken = default)
+    public static async Task<bool> UnguardAsync(this TenantClient client, string prefix, CancellationToken cancellationToken = default)
     {
         var keys = StrictText.Encode(prefix, nameof(prefix));
-        CheckKey(keys);
+        client.CheckKey(keys);
         var existed = false;
         // After a division, both halves of a partition have its guards.
-        for (var i = 0; i < _keys.Partitions; i++)
+        for (var i = 0; i < client.Keys.Partitions; i++)
         {
-            var operation = Rent<ResultStatus>(OperationKind.Write, null);
-            operation.AddressPartition(_keys, i);
+            var operation = client.Rent<ResultStatus>(OperationKind.Write, null);
+            operation.AddressPartition(client.Keys, i);
             SetGuardCommand.Encode(operation.Command, keys, [], isGuarded: false);
-            var status = await operation.RunAsync(_executor, ReadGuarded, cancellationToken).ConfigureAwait(false);
+            var status = await client.RunAsync(operation, ReadGuarded, cancellationToken).ConfigureAwait(false);
             existed |= status == ResultStatus.Ok;
             // A partition was divided during the loop. Start again with the new partitions: one of them can have the
             // guard from a partition that was not visited.
@@ -83,13 +69,12 @@ public sealed partial class Tenant
         return existed;
     }
 
-    /// <summary>Lists the guards, sorted by prefix.</summary>
-    public async Task<IReadOnlyList<GuardDescription>> ListGuardsAsync(CancellationToken cancellationToken = default)
+    public static async Task<IReadOnlyList<GuardDescription>> ListGuardsAsync(this TenantClient client, CancellationToken cancellationToken = default)
     {
         var found = new SortedDictionary<string, GuardDescription>(StringComparer.Ordinal);
-        for (var i = 0; i < _keys.Partitions; i++)
+        for (var i = 0; i < client.Keys.Partitions; i++)
         {
-            if (await ReadGuardsAsync(i, cancellationToken).ConfigureAwait(false) is not { } guards)
+            if (await client.ReadGuardsAsync(i, cancellationToken).ConfigureAwait(false) is not { } guards)
             {
                 // A partition was divided: start again.
                 found.Clear();
@@ -100,7 +85,7 @@ public sealed partial class Tenant
             foreach (var guard in guards.All)
             {
                 // After a division, the half without the keys still has the guard, which protects nothing there.
-                if (_keys.RouteOf(_keys.HashOf(guard.Prefix)) == _keys.RouteOfPartition(i))
+                if (client.Keys.RouteOf(client.Keys.HashOf(guard.Prefix)) == client.Keys.RouteOfPartition(i))
                     found[Encoding.UTF8.GetString(guard.Prefix)] = new GuardDescription(
                         Encoding.UTF8.GetString(guard.Prefix), Encoding.UTF8.GetString(guard.Lock));
             }
@@ -113,18 +98,18 @@ public sealed partial class Tenant
     /// Returns a guard whose keys and lock would lie apart if the tenant's only partition were divided; null if there is
     /// none.
     /// </summary>
-    internal async Task<GuardDescription?> FindSeparableGuardAsync(CancellationToken cancellationToken) =>
-        (await ListGuardsAsync(cancellationToken).ConfigureAwait(false)).FirstOrDefault(g =>
+    public static async Task<GuardDescription?> FindSeparableGuardAsync(this TenantClient client, CancellationToken cancellationToken) =>
+        (await client.ListGuardsAsync(cancellationToken).ConfigureAwait(false)).FirstOrDefault(g =>
             !KeyPartitioner.AreColocated(Encoding.UTF8.GetBytes(g.Prefix), Encoding.UTF8.GetBytes(g.Lock)));
 
     /// <summary>Returns the guards of a partition; null if it was divided meanwhile.</summary>
-    private async Task<PartitionGuards?> ReadGuardsAsync(int partition, CancellationToken cancellationToken)
+    private static async Task<PartitionGuards?> ReadGuardsAsync(this TenantClient client, int partition, CancellationToken cancellationToken)
     {
-        var operation = Rent<PartitionGuards?>(OperationKind.Read, null);
-        operation.AddressPartition(_keys, partition);
+        var operation = client.Rent<PartitionGuards?>(OperationKind.Read, null);
+        operation.AddressPartition(client.Keys, partition);
         ListGuardsCommand.Encode(operation.Command);
-        return await operation.RunAsync(
-            _executor,
+        return await client.RunAsync(
+            operation,
             static o => !o.IsPartitionDivided && PartitionGuards.TryRead(ReadOk(o).Body, out var guards) ? guards : null,
             cancellationToken).ConfigureAwait(false);
     }

@@ -3,13 +3,15 @@ using System.Text;
 using System.Text.Unicode;
 using RaftKv.Consensus.Placement;
 using RaftKv.Engine.State.Commands.Queues;
-using RaftKv.Hosting.Collections;
+using RaftKv.Hosting.Keys;
 using RaftKv.Hosting.Requests;
+using RaftKv.Hosting.Transactions;
+using static RaftKv.Hosting.Requests.TenantClient;
 
-namespace RaftKv.Hosting;
+namespace RaftKv.Hosting.Collections;
 
-/// <content>The list of work queues.</content>
-public sealed partial class Tenant
+/// <summary>Lists the work queues of a tenant.</summary>
+internal static class QueueListing
 {
     /// <summary>Pages of keys without a queue after which a page of queues ends, beside one for each partition.</summary>
     private const int MaxEmptyPages = 32;
@@ -17,25 +19,20 @@ public sealed partial class Tenant
     /// <summary>The keys of all queues whose names have no tag begin with a brace. The search begins there, and wraps around.</summary>
     private static ReadOnlySpan<byte> FirstQueueKey => "{"u8;
 
-    /// <summary>Lists the queues that have messages or dead letters. The numbers of each queue are one consistent read.</summary>
-    /// <remarks>
-    /// The list looks through the names of all keys, up to 10,000 in a request. Queues whose names have a {tag} after other characters come last.
-    /// A queue that gets its first message or loses its last one meanwhile can be missing or repeated.
-    /// </remarks>
-    /// <exception cref="UnavailableException">The cluster does not answer, or its feature level is below 3.</exception>
-    public IAsyncEnumerable<QueueDescription> ListQueuesAsync(CancellationToken cancellationToken = default) =>
+    public static IAsyncEnumerable<QueueDescription> ListQueuesAsync(this TenantClient client, CancellationToken cancellationToken = default) =>
         new GuardedEnumerable<QueueDescription>(
-            FindQueuesAsync(null, cancellationToken).Where(static found => found.Queue is not null).Select(static found => found.Queue!));
+            client.FindQueuesAsync(null, cancellationToken).Where(static found => found.Queue is not null).Select(static found => found.Queue!));
 
     /// <summary>Returns a page of the list, and the key behind which the next one begins. An empty page need not be the last.</summary>
-    internal async Task<(List<QueueDescription> Queues, byte[]? Next)> ListQueuesAsync(byte[]? after, int limit, CancellationToken cancellationToken)
+    public static async Task<(List<QueueDescription> Queues, byte[]? Next)> ListQueuesAsync(
+        this TenantClient client, byte[]? after, int limit, CancellationToken cancellationToken)
     {
         var (queues, emptyPages, bytes) = (new List<QueueDescription>(), 0, 0);
-        await foreach (var (key, queue) in FindQueuesAsync(after, cancellationToken).ConfigureAwait(false))
+        await foreach (var (key, queue) in client.FindQueuesAsync(after, cancellationToken).ConfigureAwait(false))
         {
             if (queue is not null)
                 queues.Add(queue);
-            if (queues.Count == limit || (bytes += key.Length) > PageBytes || (queue is null && ++emptyPages > MaxEmptyPages + _keys.Partitions))
+            if (queues.Count == limit || (bytes += key.Length) > KeyScans.PageBytes || (queue is null && ++emptyPages > MaxEmptyPages + client.Keys.Partitions))
                 return (queues, key.ToArray());
         }
 
@@ -61,16 +58,16 @@ public sealed partial class Tenant
     }
 
     /// <summary>Lists the queues behind a key, and between them the keys at which pages have ended.</summary>
-    private async IAsyncEnumerable<(ReadOnlyMemory<byte> Key, QueueDescription? Queue)> FindQueuesAsync(
-        byte[]? after, [EnumeratorCancellation] CancellationToken cancellationToken)
+    private static async IAsyncEnumerable<(ReadOnlyMemory<byte> Key, QueueDescription? Queue)> FindQueuesAsync(
+        this TenantClient client, byte[]? after, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
-        await AwaitLogTimesAsync(cancellationToken).ConfigureAwait(false);
+        await client.AwaitLogTimesAsync(cancellationToken).ConfigureAwait(false);
         var first = FirstQueueKey.ToArray();
         (byte[] From, byte[] End)[] ranges = after is not null && after.AsSpan().SequenceCompareTo(first) < 0
             ? [(after, first)] : [(after ?? first, []), ([], first)];
         foreach (var (from, end) in ranges)
         {
-            await foreach (var entry in MergeAsync([], from, end, default, cancellationToken, queues: true).ConfigureAwait(false))
+            await foreach (var entry in client.MergeAsync([], from, end, default, cancellationToken, queues: true).ConfigureAwait(false))
             {
                 if (after is null || !entry.Key.Span.SequenceEqual(after))
                     yield return (entry.Key, DescribeQueue(entry));

@@ -2,62 +2,49 @@ using System.Runtime.CompilerServices;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Queues;
 using RaftKv.Hosting.Requests;
+using RaftKv.Hosting.Transactions;
+using static RaftKv.Hosting.Requests.TenantClient;
 
-namespace RaftKv.Hosting;
+namespace RaftKv.Hosting.Keys;
 
-/// <content>Scans.</content>
-public sealed partial class Tenant
+/// <summary>Lists the keys of all partitions in order.</summary>
+internal static class KeyScans
 {
     // A scan holds one page for each partition.
-    private const int PageBytes = 1 << 20, LeastPageBytes = 16 << 10;
+    public const int PageBytes = 1 << 20, LeastPageBytes = 16 << 10;
 
     /// <summary>Keys in the first page of a partition, and the factor by which the next pages grow.</summary>
     private const int FirstPageSize = 10, PageGrowth = 10;
 
-    /// <summary>Lists the keys with a prefix in byte order. An empty prefix lists all keys.</summary>
-    /// <remarks>
-    /// The scan reads pages. Each page is a consistent read. A key that exists during the whole scan is listed exactly
-    /// once. A scan with values skips collections, unless <see cref="ScanOptions.IncludeCollections"/> is set.
-    /// </remarks>
-    public IAsyncEnumerable<KeyEntry> ScanAsync(
-        ReadOnlyMemory<byte> prefix, ScanOptions options = default, CancellationToken cancellationToken = default) =>
-        Scan(prefix, default, default, options, cancellationToken);
-
-    /// <inheritdoc cref="ScanAsync(ReadOnlyMemory{byte}, ScanOptions, CancellationToken)"/>
-    public IAsyncEnumerable<KeyEntry> ScanAsync(string prefix, ScanOptions options = default, CancellationToken cancellationToken = default) =>
-        ScanAsync(StrictText.Encode(prefix, nameof(prefix)), options, cancellationToken);
-
-    /// <summary>
-    /// Lists the keys from <paramref name="from"/>, inclusive, to <paramref name="end"/>, exclusive. An empty end stands
-    /// for no end. See <see cref="ScanAsync(ReadOnlyMemory{byte}, ScanOptions, CancellationToken)"/>.
-    /// </summary>
-    public IAsyncEnumerable<KeyEntry> ScanRangeAsync(
-        ReadOnlyMemory<byte> from, ReadOnlyMemory<byte> end, ScanOptions options = default, CancellationToken cancellationToken = default) =>
-        Scan(default, from, end, options, cancellationToken);
-
-    /// <inheritdoc cref="ScanRangeAsync(ReadOnlyMemory{byte}, ReadOnlyMemory{byte}, ScanOptions, CancellationToken)"/>
-    public IAsyncEnumerable<KeyEntry> ScanRangeAsync(
-        string from, string end, ScanOptions options = default, CancellationToken cancellationToken = default) =>
-        ScanRangeAsync(StrictText.Encode(from, nameof(from)), StrictText.Encode(end, nameof(end)), options, cancellationToken);
-
     /// <summary>Checks and copies the arguments at the call, because the caller can reuse its memory before later pages are read.</summary>
-    private GuardedEnumerable<KeyEntry> Scan(
-        ReadOnlyMemory<byte> prefix, ReadOnlyMemory<byte> from, ReadOnlyMemory<byte> end, ScanOptions options, CancellationToken cancellationToken)
+    public static GuardedEnumerable<KeyEntry> Scan(
+        this TenantClient client,
+        ReadOnlyMemory<byte> prefix,
+        ReadOnlyMemory<byte> from,
+        ReadOnlyMemory<byte> end,
+        ScanOptions options,
+        CancellationToken cancellationToken)
     {
-        CheckKey(prefix);
-        CheckKey(from);
-        CheckKey(end);
+        client.CheckKey(prefix);
+        client.CheckKey(from);
+        client.CheckKey(end);
         var (copiedPrefix, copiedFrom, copiedEnd) = (prefix.ToArray(), from.ToArray(), end.ToArray());
-        return new GuardedEnumerable<KeyEntry>(MergeAsync(copiedPrefix, copiedFrom, copiedEnd, options, cancellationToken));
+        return new GuardedEnumerable<KeyEntry>(client.MergeAsync(copiedPrefix, copiedFrom, copiedEnd, options, cancellationToken));
     }
 
     /// <summary>
     /// Merges the keys of all partitions in order. If a partition is divided, the scan restarts after the last key, so
     /// each key is listed once.
     /// </summary>
-    private async IAsyncEnumerable<KeyEntry> MergeAsync(
-        byte[] prefix, byte[] from, byte[] end, ScanOptions options, [EnumeratorCancellation] CancellationToken cancellationToken,
-        bool locks = false, bool queues = false)
+    public static async IAsyncEnumerable<KeyEntry> MergeAsync(
+        this TenantClient client,
+        byte[] prefix,
+        byte[] from,
+        byte[] end,
+        ScanOptions options,
+        [EnumeratorCancellation] CancellationToken cancellationToken,
+        bool locks = false,
+        bool queues = false)
     {
         ReadOnlyMemory<byte> last = from;
         for (var (isExclusive, isWhole) = (false, false); !isWhole;)
@@ -67,14 +54,14 @@ public sealed partial class Tenant
             var scans = new List<PartitionScan>();
             isWhole = true;
             // The number of partitions is known after the first answer.
-            for (var i = 0; i < _keys.Partitions && isWhole; i++)
+            for (var i = 0; i < client.Keys.Partitions && isWhole; i++)
             {
                 scans.Add(new PartitionScan(i) { Page = new Page([], last, true), IsExclusive = isExclusive });
                 isWhole = await TryReadNextAsync(scans[i], next).ConfigureAwait(false);
             }
 
-            await WaitForRoutesAsync(null, cancellationToken).ConfigureAwait(false);
-            isWhole &= scans.Count == _keys.Partitions && scans.TrueForAll(s => s.Number == _keys.RouteOfPartition(s.Index).Partition);
+            await client.WaitForRoutesAsync(null, cancellationToken).ConfigureAwait(false);
+            isWhole &= scans.Count == client.Keys.Partitions && scans.TrueForAll(s => s.Number == client.Keys.RouteOfPartition(s.Index).Partition);
             while (isWhole && next.TryDequeue(out var first, out _))
             {
                 var entry = first.Page.Entries[first.Position++];
@@ -92,22 +79,22 @@ public sealed partial class Tenant
             {
                 // The short pages and the first full one are one operation for the tenant's quota.
                 var continues = scan.PageSize is > 0 and < ScanOptions.DefaultPageSize;
-                var operation = Rent<Page>(TenantChecks.Kind(options.Consistency), options.Timeout, continues);
-                operation.AddressPartition(_keys, scan.Index);
+                var operation = client.Rent<Page>(TenantChecks.Kind(options.Consistency), options.Timeout, continues);
+                operation.AddressPartition(client.Keys, scan.Index);
                 if (scan.Number is { } number && operation.Route.Partition != number)
                 {
                     operation.Return();
                     return false;
                 }
 
-                var count = (uint)(options.PageSize == 0 ? GrowPage(scan) : options.PageSize);
-                var bytes = (uint)Math.Max(PageBytes / _keys.Partitions, LeastPageBytes);
+                var count = (uint)(options.PageSize == 0 ? client.GrowPage(scan) : options.PageSize);
+                var bytes = (uint)Math.Max(PageBytes / client.Keys.Partitions, LeastPageBytes);
                 var cursor = scan.Page.Cursor;
                 if (queues)
-                    QueueListCommand.Encode(operation.Command, _executor.TimeOf(operation.Route.Group).Now, cursor.Span, scan.IsExclusive, end);
+                    QueueListCommand.Encode(operation.Command, client.Executor.TimeOf(operation.Route.Group).Now, cursor.Span, scan.IsExclusive, end);
                 else
                     ScanCommand.Encode(operation.Command, prefix, cursor.Span, scan.IsExclusive, end, count, bytes, options.KeysOnly, locks);
-                scan.Page = await RunAtLevelAsync(operation, _readPage, cancellationToken).ConfigureAwait(false);
+                scan.Page = await client.RunAtLevelAsync(operation, ReadPage, cancellationToken).ConfigureAwait(false);
                 if (scan.Page.Partition is null)
                     return false;
                 (scan.Number, scan.Position, scan.IsExclusive) = (scan.Page.Partition, 0, true);
@@ -119,26 +106,26 @@ public sealed partial class Tenant
         }
     }
 
-    /// <summary>
-    /// Returns the number of keys for the next page. The node's own tenants have no limiter. Their scans need all keys, and read a small
-    /// catalogue as of one moment.
-    /// </summary>
-    private int GrowPage(PartitionScan scan) => scan.PageSize = _limiter is null
-        ? ScanOptions.DefaultPageSize
-        : Math.Clamp(scan.PageSize * PageGrowth, FirstPageSize, ScanOptions.DefaultPageSize);
-
-    private Page ReadPage(PendingOperation<Page> operation)
+    public static Page ReadPage(PendingOperation<Page> operation)
     {
         if (operation.IsPartitionDivided)
             return new Page([], default, true);
         var scan = ReadOk(operation).Scan;
         var entries = new List<KeyEntry>();
         while (scan.MoveNext())
-            entries.Add(new KeyEntry(scan.Key.ToArray(), ToEntry(operation, scan.Value, scan.Revision, scan.ExpireAt, scan.Kind)));
+            entries.Add(new KeyEntry(scan.Key.ToArray(), operation.Client.ToEntry(operation, scan.Value, scan.Revision, scan.ExpireAt, scan.Kind)));
         return new Page(entries, scan.Cursor.ToArray(), scan.HasMore) { Partition = operation.Route.Partition };
     }
 
-    private sealed record Page(List<KeyEntry> Entries, ReadOnlyMemory<byte> Cursor, bool HasMore)
+    /// <summary>
+    /// Returns the number of keys for the next page. The node's own tenants have no limiter. Their scans need all keys, and read a small
+    /// catalogue as of one moment.
+    /// </summary>
+    private static int GrowPage(this TenantClient client, PartitionScan scan) => scan.PageSize = client.Limiter is null
+        ? ScanOptions.DefaultPageSize
+        : Math.Clamp(scan.PageSize * PageGrowth, FirstPageSize, ScanOptions.DefaultPageSize);
+
+    public sealed record Page(List<KeyEntry> Entries, ReadOnlyMemory<byte> Cursor, bool HasMore)
     {
         /// <summary>Partition of the page; null if it was divided.</summary>
         public uint? Partition { get; init; }

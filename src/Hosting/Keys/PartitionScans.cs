@@ -1,0 +1,85 @@
+using System.Runtime.CompilerServices;
+using System.Security.Cryptography;
+using RaftKv.Consensus.Groups;
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Keys;
+using RaftKv.Hosting.Requests;
+using RaftKv.Hosting.Transactions;
+using static RaftKv.Hosting.Requests.TenantClient;
+
+namespace RaftKv.Hosting.Keys;
+
+/// <summary>Lists and samples the keys of one partition.</summary>
+internal static class PartitionScans
+{
+    public static IAsyncEnumerable<KeyEntry> ScanPartitionAsync(
+        this TenantClient client,
+        ReadOnlyMemory<byte> key,
+        ReadOnlyMemory<byte> from,
+        ReadOnlyMemory<byte> end,
+        ScanOptions options = default,
+        CancellationToken cancellationToken = default)
+    {
+        client.CheckKey(key);
+        client.CheckKey(from);
+        client.CheckKey(end);
+        return new GuardedEnumerable<KeyEntry>(client.ReadPartitionAsync(key.ToArray(), from.ToArray(), end.ToArray(), options, cancellationToken));
+    }
+
+    /// <summary>
+    /// Returns a random sample of the keys with plain values in some ranges of a key's partition, without the values. It is empty only if there
+    /// are none. Below feature level 4, and if the sample meets only other keys, it has the keys that follow the given one.
+    /// </summary>
+    public static async Task<List<KeyEntry>> SamplePartitionAsync(
+        this TenantClient client, byte[] key, (byte[] From, byte[] End)[] ranges, byte count, CancellationToken cancellationToken)
+    {
+        if (client.Executor.FeatureLevel >= FeatureLevel.Of(CommandKind.SampleKeys))
+        {
+            var operation = client.Rent<KeyScans.Page>(key, OperationKind.Read, null);
+            SampleKeysCommand.Encode(operation.Command, (uint)RandomNumberGenerator.GetInt32(int.MaxValue), count, ranges);
+            var drawn = (await client.RunAsync(operation, KeyScans.ReadPage, cancellationToken).ConfigureAwait(false)).Entries.FindAll(IsValue);
+            if (drawn.Count > 0)
+                return drawn;
+        }
+
+        var (sample, options) = (new List<KeyEntry>(), new ScanOptions { KeysOnly = true, PageSize = count });
+        var fromKey = ranges.Select(r => (From: IsBefore(r.From, key) ? key : r.From, r.End))
+            .Concat(ranges.Select(r => (r.From, End: IsBefore(key, r.End) ? key : r.End)));
+        foreach (var (from, end) in fromKey.Where(r => IsBefore(r.From, r.End)))
+        {
+            await foreach (var entry in client.ReadPartitionAsync(key, from, end, options, cancellationToken).ConfigureAwait(false))
+            {
+                if (IsValue(entry))
+                    sample.Add(entry);
+                if (sample.Count == count)
+                    return sample;
+            }
+        }
+
+        return sample;
+
+        static bool IsBefore(byte[] one, byte[] other) => one.AsSpan().SequenceCompareTo(other) < 0;
+
+        static bool IsValue(KeyEntry entry) => entry.Entry.Kind == KeyKind.Value;
+    }
+
+    private static async IAsyncEnumerable<KeyEntry> ReadPartitionAsync(
+        this TenantClient client,
+        byte[] key,
+        byte[] from,
+        byte[] end,
+        ScanOptions options,
+        [EnumeratorCancellation] CancellationToken cancellationToken)
+    {
+        var count = (uint)(options.PageSize == 0 ? ScanOptions.DefaultPageSize : options.PageSize);
+        for (var (page, isExclusive) = (new KeyScans.Page([], from, true), false); page.HasMore; isExclusive = true)
+        {
+            // A request that is addressed by a key follows it through moves and divisions.
+            var operation = client.Rent<KeyScans.Page>(key, TenantChecks.Kind(options.Consistency), options.Timeout);
+            ScanCommand.Encode(operation.Command, [], page.Cursor.Span, isExclusive, end, count, KeyScans.PageBytes, options.KeysOnly);
+            page = await client.RunAsync(operation, KeyScans.ReadPage, cancellationToken).ConfigureAwait(false);
+            foreach (var entry in page.Entries.Where(options.Includes))
+                yield return entry;
+        }
+    }
+}

@@ -1,0 +1,190 @@
+using System.Runtime.CompilerServices;
+using System.Text;
+using RaftKv.Consensus.Groups;
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Locks;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Locks;
+using RaftKv.Engine.State.Machine;
+using RaftKv.Hosting.Keys;
+using RaftKv.Hosting.Requests;
+using RaftKv.Hosting.Transactions;
+using static RaftKv.Hosting.Requests.TenantClient;
+
+namespace RaftKv.Hosting.Locks;
+
+/// <summary>Acquires, renews, releases and lists locks.</summary>
+internal static class LockRequests
+{
+    private const int MostPermits = 1_000_000;
+
+    private static readonly TimeSpan ShortestTimeToLive = TimeSpan.FromMilliseconds(100);
+    public static readonly TimeSpan LongestTimeToLive = TimeSpan.FromMilliseconds(AcquireLockCommand.MaxTimeToLive);
+
+    public static async Task<HeldLock> LockAsync(
+        this TenantClient client, string name, LockOptions options = default, CancellationToken cancellationToken = default)
+    {
+        var (held, state) = await client.HoldAsync(name, options, cancellationToken).ConfigureAwait(false);
+        return held
+            ?? throw new TimeoutException(
+                $"Lock {name} was not free in time{(state.Holder is null ? "" : $": {state.Holder} has held it since {state.HeldSince:O}")}.");
+    }
+
+    public static async Task<HeldLock?> TryLockAsync(
+        this TenantClient client, string name, LockOptions options = default, CancellationToken cancellationToken = default) =>
+        (await client.HoldAsync(name, options with { Wait = options.Wait ?? TimeSpan.Zero }, cancellationToken).ConfigureAwait(false)).Held;
+
+    public static async Task<LockState> AcquireLockAsync(
+        this TenantClient client, string name, string owner, LockOptions options = default, CancellationToken cancellationToken = default) =>
+        await new LockAcquisition(new LockCommands(client, name, options with { Owner = owner }), LockRenewer.Of(client), name, options, client.Timeout)
+            .RunAsync(cancellationToken).ConfigureAwait(false);
+
+    public static ValueTask<LockState> RenewLockAsync(
+        this TenantClient client,
+        string name,
+        string owner,
+        TimeSpan timeToLive,
+        RequestOptions options = default,
+        CancellationToken cancellationToken = default)
+    {
+        TenantChecks.NoLock(options);
+        var (key, who, milliseconds) = client.EncodeClaim(name, owner, timeToLive);
+        var operation = client.Rent<LockState>(key, OperationKind.Write, options.Timeout);
+        operation.Refusal = null;
+        RenewLockCommand.Encode(operation.Command, key, who, milliseconds);
+        return client.RunAsync(operation, ReadLock, cancellationToken);
+    }
+
+    public static ValueTask<bool> ReleaseLockAsync(
+        this TenantClient client, string name, string owner, RequestOptions options = default, CancellationToken cancellationToken = default)
+    {
+        TenantChecks.NoLock(options);
+        var (key, who, _) = client.EncodeClaim(name, owner, LongestTimeToLive);
+        var operation = client.Rent<bool>(key, OperationKind.Write, options.Timeout);
+        // A used-up quota must not delay the next owner.
+        operation.Refusal = null;
+        ReleaseLockCommand.Encode(operation.Command, key, who);
+        return client.RunAsync(operation, ReadReleased, cancellationToken);
+    }
+
+    /// <summary>Releases a lock once, if it still has the fencing token of this holder. Another holder can have the same name.</summary>
+    public static ValueTask<bool> ReleaseAsync(this TenantClient client, HeldLock held)
+    {
+        var operation = client.Rent<bool>(held.Key, OperationKind.Write, null);
+        operation.Refusal = null;
+        ReleaseLockCommand.Encode(operation.Command, held.Key, held.OwnerKey, held.FencingToken);
+        return client.RunAsync(operation, ReadReleased, default);
+    }
+
+    public static IAsyncEnumerable<LockDescription> ListLocksAsync(
+        this TenantClient client, string prefix = "", CancellationToken cancellationToken = default) =>
+        new GuardedEnumerable<LockDescription>(client.ListLocksAsync(StrictText.Encode(prefix, nameof(prefix)).ToArray(), cancellationToken));
+
+    public static (byte[] Key, byte[] Owner, uint Milliseconds) EncodeClaim(this TenantClient client, string name, string owner, TimeSpan timeToLive)
+    {
+        var (key, who) = (client.LockKey(name, nameof(name)), StrictText.Encode(owner, nameof(owner)));
+        if (who.Length is 0 or > AcquireLockCommand.MaxOwnerBytes)
+            throw new ArgumentException($"The owner of a lock has 1 to {AcquireLockCommand.MaxOwnerBytes} bytes, not {who.Length}.", nameof(owner));
+        if (timeToLive < ShortestTimeToLive || timeToLive > LongestTimeToLive)
+            throw new ArgumentOutOfRangeException(nameof(timeToLive), timeToLive, "The time to live of a lock is 100 ms to 1 day.");
+        return (key, who, (uint)timeToLive.TotalMilliseconds);
+    }
+
+    public static byte[] LockKey(this TenantClient client, string name, string parameter)
+    {
+        var key = StrictText.Encode(name, parameter);
+        TenantChecks.Key(client.Limits, key.Length);
+        return key.Length > 0 ? key : throw new ArgumentException("The name of a lock is empty; it has at least 1 character.", parameter);
+    }
+
+    /// <summary>Returns false if the owner had no claim.</summary>
+    public static bool ReadReleased(PendingOperation<bool> operation) =>
+        ReadResult(operation).Status != ResultStatus.NotFound && ReadOk(operation).Status == ResultStatus.Ok;
+
+    public static LockState ReadLock(PendingOperation<LockState> operation)
+    {
+        var result = ReadResult(operation);
+        return result.Status switch
+        {
+            ResultStatus.Ok or ResultStatus.NotYet => LockState.Of(LockClaimResult.Read(result), time => operation.Client.ToTime(operation.Group, time)),
+            ResultStatus.ConditionFailed => throw new LockMismatchException(LockRefusal.Read(result).Describe($"Lock {NameOf(operation)}") + "."),
+            ResultStatus.WrongKind =>
+                throw new LockMismatchException(
+                    $"Key {NameOf(operation)} holds a value, and only a key without one can be a lock; nothing was changed."),
+            _ => throw TenantChecks.ErrorOf(result, operation.Request, operation.Client.Executor.TimeOf(operation.Group)),
+        };
+    }
+
+    private static async IAsyncEnumerable<LockDescription> ListLocksAsync(
+        this TenantClient client, byte[] from, [EnumeratorCancellation] CancellationToken cancellationToken)
+    {
+        await foreach (var entry in client.MergeAsync(from, from, [], default, cancellationToken, locks: true).ConfigureAwait(false))
+            yield return LockDescription.Of(entry, client.Executor.TimeOf(client.Keys.RouteOf(client.Keys.HashOf(entry.Key.Span)).Group));
+    }
+
+    private static async Task<(HeldLock? Held, LockState State)> HoldAsync(
+        this TenantClient client, string name, LockOptions options, CancellationToken cancellationToken)
+    {
+        options = options with { Owner = options.Owner ?? Guid.NewGuid().ToString("N") };
+        var claim = new LockAcquisition(new LockCommands(client, name, options), LockRenewer.Of(client), name, options, client.Timeout);
+        var state = await claim.RunAsync(cancellationToken).ConfigureAwait(false);
+        var held = state.IsHeld
+            ? new HeldLock(client, LockRenewer.Of(client), name, options.Owner, state.FencingToken, options.EffectiveTimeToLive, claim.SentAt)
+            : null;
+        return (held, state);
+    }
+
+    private static (int Permits, int Of) PermitsOf(LockOptions options)
+    {
+        if (options.Wait is { } wait && (wait < TimeSpan.Zero || wait > LongestTimeToLive))
+            throw new ArgumentOutOfRangeException(nameof(options), wait, "The time to wait for a lock is 0 to 1 day.");
+        if (options.Permits is < 0 or > MostPermits)
+            throw new ArgumentOutOfRangeException(nameof(options), options.Permits, $"A semaphore has 1 to {MostPermits} permits.");
+        if (options.Permits > 0)
+            return options.IsShared
+                ? throw new ArgumentException(
+                    $"IsShared is true and Permits is {options.Permits}, but they exclude each other: a semaphore is always shared.",
+                    nameof(options))
+                : (1, options.Permits);
+        return (options.IsShared ? 1 : LockValue.SharedPermits, LockValue.SharedPermits);
+    }
+
+    private static string NameOf(Operation operation)
+    {
+        var command = operation.Command.Span;
+        foreach (var name in CommandTable.ReadKeys(CommandEnvelope.Kind(command), command[CommandEnvelope.Size..]))
+            return Encoding.UTF8.GetString(name);
+        return "";
+    }
+
+    /// <summary>Sends the commands of a claim through this node.</summary>
+    private sealed class LockCommands(TenantClient client, string name, LockOptions options) : ILockCommands
+    {
+        public Task<LockState> AcquireAsync(TimeSpan timeout)
+        {
+            var (permits, of) = PermitsOf(options);
+            var (key, owner, milliseconds) = client.EncodeClaim(name, options.Owner!, options.EffectiveTimeToLive);
+            var operation = client.Rent<LockState>(key, OperationKind.Write, timeout);
+            AcquireLockCommand.Encode(operation.Command, key, owner, milliseconds, options.Wait != TimeSpan.Zero, permits, of);
+            if (options.IsBeyondQuota)
+                client.WaiveQuota(operation.Command.WritableSpan, CommandKind.AcquireLockBeyondQuota);
+            return client.RunAsync(operation, ReadLock, default).AsTask();
+        }
+
+        public Task<LockState> RenewAsync(CancellationToken cancellationToken) =>
+            client.RenewLockAsync(name, options.Owner!, options.EffectiveTimeToLive, cancellationToken: cancellationToken).AsTask();
+
+        public Task<LockState> AwaitChangeAsync(CancellationToken cancellationToken)
+        {
+            var (key, owner, _) = client.EncodeClaim(name, options.Owner!, LongestTimeToLive);
+            var operation = client.RentWithoutQuota<LockState>(OperationKind.Read);
+            operation.Address(client.Keys, client.Keys.HashOf(key));
+            AwaitLockCommand.Encode(operation.Command, key, owner);
+            return client.RunAsync(operation, ReadLock, cancellationToken).AsTask();
+        }
+
+        public Task ReleaseAsync() => client.ReleaseLockAsync(name, options.Owner!).AsTask();
+
+        public Task<Outcome> GetOutcomeAsync(RequestId request) => client.GetOutcomeAsync(request).AsTask();
+    }
+}

@@ -1,0 +1,45 @@
+using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Logging.Abstractions;
+
+namespace RaftKv.Hosting.Requests;
+
+/// <summary>What the clients of all tenants of an application share. Thread-safe.</summary>
+internal sealed class ClientContext(ClientClock clock)
+{
+    private readonly Dictionary<Type, object> _shared = [];
+
+    public ClientClock Clock => clock;
+
+    /// <summary>Null if callers do not wait for a feature level.</summary>
+    public LevelGate? Level { get; init; }
+
+    /// <summary>Null if custom commands are sent without a check.</summary>
+    public IAnnouncedCommands? Commands { get; init; }
+
+    /// <summary>Null if calls are not measured.</summary>
+    public RequestMetrics? Metrics { get; init; }
+
+    /// <summary>Fires when background work has to end.</summary>
+    public CancellationToken Stopping { get; init; }
+
+    /// <summary>Logger of background work. Set at the start.</summary>
+    public ILogger Logger { get; set; } = NullLogger.Instance;
+
+    public ServiceProblems Problems { get; } = new(clock.Application);
+
+    /// <summary>Returns the one object of a type that serves all tenants, such as the renewer of locks. The first call creates it.</summary>
+    public T Share<T>(Func<T> create)
+        where T : class
+    {
+        lock (_shared)
+        {
+            if (!_shared.TryGetValue(typeof(T), out var shared))
+            {
+                shared = create();
+                _shared.Add(typeof(T), shared);
+            }
+
+            return (T)shared;
+        }
+    }
+}

@@ -1,0 +1,56 @@
+using System.Buffers;
+using System.Text;
+using System.Text.Json.Serialization.Metadata;
+using RaftKv.Consensus.Groups;
+using RaftKv.Consensus.Placement;
+using RaftKv.Consensus.Tenants;
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Keys;
+using RaftKv.Engine.State.Commands.Queues;
+using RaftKv.Engine.State.Commands.Strings;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.Store;
+using RaftKv.Hosting.Collections;
+using RaftKv.Hosting.Keys;
+using RaftKv.Hosting.Locks;
+using RaftKv.Hosting.Transactions;
+using static RaftKv.Hosting.Requests.TenantClient;
+
+namespace RaftKv.Hosting.Requests;
+
+/// <summary>Converts the log times of groups to dates, and records to entries.</summary>
+internal static class LogTimes
+{
+    public static Entry ToEntry(
+        this TenantClient client, Operation operation, ReadOnlySpan<byte> value, ulong revision, long expireAt, ValueKind kind = ValueKind.Bytes) =>
+        client.ToEntry(operation.Group, value, revision, expireAt) with { Kind = ToKeyKind(kind) };
+
+    public static Entry ToEntry(this TenantClient client, uint group, ReadOnlySpan<byte> value, ulong revision, long expireAt) =>
+        new(value.ToArray(), revision, client.ToTime(group, expireAt));
+
+    // A time beyond the range of DateTimeOffset counts as no expiry.
+    public static DateTimeOffset? ToTime(this TenantClient client, uint group, long expireAt)
+    {
+        if (expireAt == 0)
+            return null;
+        var date = client.Executor.TimeOf(group).ToWall(expireAt);
+        return date > DateTimeOffset.MaxValue.ToUnixTimeMilliseconds() ? null : DateTimeOffset.FromUnixTimeMilliseconds(Math.Max(date, 0));
+    }
+
+    /// <summary>Returns the log time of a key's group, as this node knows it.</summary>
+    public static long LogTimeOf(this TenantClient client, byte[] key) => client.Executor.TimeOf(client.RouteOf(key).Group).Now;
+
+    /// <summary>Converts a log time of a key's group to a date.</summary>
+    public static DateTimeOffset ToDate(this TenantClient client, byte[] key, long time) =>
+        client.ToTime(client.RouteOf(key).Group, time) ?? DateTimeOffset.UnixEpoch;
+
+    private static KeyKind ToKeyKind(ValueKind kind) => kind switch
+    {
+        ValueKind.Hash => KeyKind.Hash,
+        ValueKind.List => KeyKind.List,
+        ValueKind.Set => KeyKind.Set,
+        ValueKind.SortedSet => KeyKind.SortedSet,
+        ValueKind.Stream => KeyKind.Stream,
+        _ => KeyKind.Value,
+    };
+}

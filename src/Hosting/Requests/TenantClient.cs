@@ -1,0 +1,196 @@
+using RaftKv.Consensus.Groups;
+using RaftKv.Consensus.Tenants;
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Encoding;
+
+namespace RaftKv.Hosting.Requests;
+
+/// <summary>
+/// Sends the requests of one tenant: rent an operation, encode its command, run it, and read its result. The features add their requests as
+/// extension methods in their own folders. The client needs an executor and a router, but no node or replica. Thread-safe.
+/// </summary>
+internal sealed class TenantClient(
+    IOperationExecutor executor,
+    IKeyRouter keys,
+    CommandLimits limits,
+    TimeSpan timeout,
+    TenantLimiter? limiter = null,
+    ClientContext? context = null)
+{
+    private volatile IOperationExecutor _executor = executor;
+
+    public IOperationExecutor Executor => _executor;
+
+    public IKeyRouter Keys => keys;
+
+    public CommandLimits Limits => limits;
+
+    /// <summary>Timeout of a request that has none of its own.</summary>
+    public TimeSpan Timeout => timeout;
+
+    /// <summary>The tenant's quota of operations; null for the library's own requests.</summary>
+    public TenantLimiter? Limiter => limiter;
+
+    /// <summary>Keeps the tenant's limits up to date while this object is in use.</summary>
+    public object? LimiterUser { get; init; }
+
+    /// <summary>Name of the tenant whose quota applies; null for the library's own requests.</summary>
+    public string? Name => limiter?.Name;
+
+    public ClientContext Context { get; } = context ?? new ClientContext(ClientClock.Of(executor));
+
+    public ClientClock Clock => Context.Clock;
+
+    public LevelGate? Level => Context.Level;
+
+    /// <inheritdoc cref="WallTime.Of"/>
+    public long WallNow => WallTime.Of(_executor);
+
+    /// <summary>Returns the result of a completed operation, or throws. Of a write that was wrapped into a batch, it is the write's own.</summary>
+    public static CommandResult ReadResult<T>(PendingOperation<T> operation)
+    {
+        TenantChecks.ThrowUnlessCompleted(operation);
+        var result = new CommandResult(operation.Result.Span);
+        if (operation.Wrapped is null)
+            return result;
+        return result.Status == ResultStatus.Ok ? result.Batch.First : HasFailedCommand(result) ? result.FailedResult : result;
+    }
+
+    /// <summary>Like <see cref="ReadResult"/>, and throws for any status but Ok.</summary>
+    public static CommandResult ReadOk<T>(PendingOperation<T> operation)
+    {
+        var result = ReadResult(operation);
+        return result.Status == ResultStatus.Ok ? result : throw TenantChecks.ErrorOf(result, operation.Request);
+    }
+
+    /// <summary>True if a command has failed its batch. False for a failed condition, and for a refusal of the whole batch.</summary>
+    public static bool HasFailedCommand(CommandResult batch) =>
+        batch is { Status: not (ResultStatus.Ok or ResultStatus.Conflict), Body.Length: > CommandResult.HeadSize, FailedOnCondition: false };
+
+    /// <summary>True if the caller has no room for the result of a read.</summary>
+    public static bool LacksRoom(Operation operation) => operation.Status == OperationStatus.Deferred;
+
+    /// <summary>Sends later operations to another executor.</summary>
+    public void SetExecutor(IOperationExecutor next) => _executor = next;
+
+    /// <summary>True if the other client stands for the same tenant.</summary>
+    public bool IsSameTenant(TenantClient other) => keys.IsSameTenant(other.Keys);
+
+    /// <summary>Returns the partition and the group of a key, as the router knows them.</summary>
+    public PartitionRoute RouteOf(ReadOnlySpan<byte> key) => keys.RouteOf(keys.HashOf(key));
+
+    public void CheckKey(ReadOnlyMemory<byte> key) => TenantChecks.Key(limits, key.Length);
+
+    /// <summary>Returns an operation that is addressed to a key.</summary>
+    public PendingOperation<T> Rent<T>(ReadOnlySpan<byte> key, OperationKind kind, TimeSpan? ownTimeout, bool continues = false)
+    {
+        var operation = Rent<T>(kind, ownTimeout, continues);
+        operation.Address(keys, keys.HashOf(key));
+        return operation;
+    }
+
+    /// <summary>If <paramref name="continues"/> is true, the quota has admitted the operation with an earlier one. Only its bytes count.</summary>
+    public PendingOperation<T> Rent<T>(OperationKind kind, TimeSpan? ownTimeout, bool continues = false)
+    {
+        var operation = RentWithoutQuota<T>(kind, ownTimeout);
+        if (limiter is null)
+            return operation;
+        operation.Refusal = continues ? null : limiter.OperationRefusal;
+        if (Context.Metrics is { MeasuresCalls: true } metrics)
+            operation.BeginMeasurement(metrics, limiter.Name);
+        if (operation.Refusal is not null)
+            return operation;
+        if (!continues)
+            limiter.CountOperations();
+        operation.Limiter = limiter;
+        return operation;
+    }
+
+    /// <summary>Returns an operation that is neither counted nor measured, because the library decides how often it is sent.</summary>
+    public PendingOperation<T> RentWithoutQuota<T>(OperationKind kind, TimeSpan? ownTimeout = null)
+    {
+        var operation = PendingOperation<T>.Rent();
+        operation.Client = this;
+        operation.Kind = kind;
+        operation.Deadline = _executor.Now + TenantChecks.Nanoseconds(ownTimeout, timeout);
+        return operation;
+    }
+
+    /// <summary>Submits an operation: see <see cref="PendingOperation{T}.RunAsync"/>.</summary>
+    public ValueTask<T> RunAsync<T>(PendingOperation<T> operation, Func<PendingOperation<T>, T> read, CancellationToken cancellationToken) =>
+        operation.RunAsync(_executor, read, cancellationToken);
+
+    /// <summary>Runs an operation when the cluster has the feature level of its command. Waits only if the level can come by itself.</summary>
+    public ValueTask<T> RunAtLevelAsync<T>(PendingOperation<T> operation, Func<PendingOperation<T>, T> read, CancellationToken cancellationToken)
+    {
+        var level = CommandEnvelope.Level(operation.Command.Span);
+        return _executor.FeatureLevel >= level || cancellationToken.IsCancellationRequested
+            ? RunAsync(operation, read, cancellationToken)
+            : RunWhenRaisedAsync(operation, level, read, cancellationToken);
+    }
+
+    /// <summary>
+    /// Runs an operation when it has no obstacle. Waits at the <see cref="LevelGate"/> while <paramref name="isTemporary"/> holds, at most
+    /// until the deadline. An obstacle that remains is the message of an <see cref="UnavailableException"/>.
+    /// </summary>
+    public async ValueTask<T> RunWhenAllowedAsync<T>(
+        PendingOperation<T> operation,
+        Func<string?> findObstacle,
+        Func<bool> isTemporary,
+        Func<PendingOperation<T>, T> read,
+        CancellationToken cancellationToken)
+    {
+        try
+        {
+            var left = TimeSpan.FromTicks((operation.Deadline - _executor.Now) / TimeSpan.NanosecondsPerTick);
+            if (Level is { } gate)
+                await gate.WaitAsync(IsDecided, left, cancellationToken).ConfigureAwait(false);
+            // RunAsync refuses the operation of a disposed node.
+            if (!_executor.IsDisposed && findObstacle() is { } obstacle)
+                throw new UnavailableException(obstacle);
+        }
+        catch
+        {
+            operation.Return();
+            throw;
+        }
+
+        return await RunAsync(operation, read, cancellationToken).ConfigureAwait(false);
+
+        bool IsDecided() => _executor.IsDisposed || findObstacle() is null || !isTemporary();
+    }
+
+    /// <summary>Gives an encoded command its kind that no quota of keys or bytes refuses, if the cluster has the feature level.</summary>
+    public void WaiveQuota(Span<byte> command, CommandKind kind)
+    {
+        if (_executor.FeatureLevel >= FeatureLevel.Of(kind))
+            CommandEnvelope.SetKind(command, kind);
+    }
+
+    /// <summary>Shows in the health check that a service of this tenant waits. Returns true if the caller should log the reason.</summary>
+    /// <param name="service">Name of the service.</param>
+    /// <param name="reason">Reason without stored values.</param>
+    /// <param name="pause">Time before the service's next request.</param>
+    public bool ReportProblem(string service, string reason, TimeSpan pause) =>
+        Context.Problems.Report($"{service} of tenant {Name}", reason, pause + timeout);
+
+    // A method of its own, so that the usual path allocates no closure.
+    private ValueTask<T> RunWhenRaisedAsync<T>(
+        PendingOperation<T> operation, int level, Func<PendingOperation<T>, T> read, CancellationToken cancellationToken) =>
+        RunWhenAllowedAsync(operation, () => FindLevelObstacle(operation, level), () => !Level!.IsBlocked(level), read, cancellationToken);
+
+    private string? FindLevelObstacle(Operation operation, int level)
+    {
+        // A write above the level of its group would delay the writes of all tenants.
+        if (Level is { } gate && (gate.Current >= level || (operation.Kind != OperationKind.Write && gate.IsReached(level))))
+            return null;
+        var feature = CommandEnvelope.Kind(operation.Command.Span) switch
+        {
+            CommandKind.TakePermits => "Rate limiters",
+            >= CommandKind.QueueAdd and <= CommandKind.QueueClear => "Queues",
+            _ => "Collections",
+        };
+        return $"{feature} need feature level {level}, which the cluster does not have: "
+            + $"{Level?.DescribeObstacle(level) ?? "upgrade all nodes"}. Nothing was changed.";
+    }
+}

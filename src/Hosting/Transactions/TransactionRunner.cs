@@ -1,0 +1,211 @@
+using System.Runtime.ExceptionServices;
+using System.Text;
+using RaftKv.Consensus.Groups;
+using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Strings;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.Store;
+using RaftKv.Hosting.Keys;
+using RaftKv.Hosting.Requests;
+using static RaftKv.Hosting.Requests.TenantClient;
+
+namespace RaftKv.Hosting.Transactions;
+
+/// <summary>Runs the delegate of an interactive transaction until its reads are current, and commits its writes.</summary>
+internal static class TransactionRunner
+{
+    /// <summary>Transaction whose delegate the current code runs in.</summary>
+    private static readonly AsyncLocal<TenantTransaction?> s_current = new();
+
+    public static async Task<T> TransactAsync<T>(
+        this TenantClient client,
+        Func<TenantTransaction, Task<T>> action,
+        RequestOptions options = default,
+        CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(action);
+        if (s_current.Value is { HasEnded: false })
+            throw new InvalidOperationException(
+                "Transactions cannot be nested: the inner one would take effect even if the outer one failed. Use the delegate's own transaction.");
+        var retry = new TransactionRetry(client.Executor, TenantChecks.Nanoseconds(options.Timeout, client.Timeout));
+        TransactionSnapshot? snapshot = null;
+        while (true)
+        {
+            cancellationToken.ThrowIfCancellationRequested();
+            var transaction = new TenantTransaction(client, client.Limits, retry, snapshot, cancellationToken);
+            var (result, failure) = await AttemptAsync(action, transaction, retry, cancellationToken).ConfigureAwait(false);
+            var commits = failure is null && transaction.HasWrites;
+            ReadOnlyMemory<byte>? changed = null;
+            if (commits)
+                changed = await client.CommitAsync(transaction, options, retry, cancellationToken).ConfigureAwait(false);
+            else if (!transaction.IsOfOneMoment)
+            {
+                // The delegate's result or exception can come from reads of different moments. The next run starts with a consistent view.
+                snapshot = await client.ReadTogetherAsync(transaction, retry, cancellationToken).ConfigureAwait(false);
+                changed = transaction.FindChange(snapshot);
+            }
+
+            if (changed is not { } key)
+            {
+                failure?.Throw();
+                return result;
+            }
+
+            await retry.PauseAsync(key, cancellationToken).ConfigureAwait(false);
+            if (commits)
+                // Reads all keys at once, which leaves little time for another change.
+                snapshot = transaction.ReadCount > 1 ? await client.ReadTogetherAsync(transaction, retry, cancellationToken).ConfigureAwait(false) : null;
+        }
+    }
+
+    public static Task TransactAsync(
+        this TenantClient client,
+        Func<TenantTransaction, Task> action,
+        RequestOptions options = default,
+        CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(action);
+        return client.TransactAsync(
+            async transaction =>
+            {
+                await action(transaction).ConfigureAwait(false);
+                return true;
+            },
+            options,
+            cancellationToken);
+    }
+
+    public static Task<ReadOnlyMemory<byte>?> UpdateAsync(
+        this TenantClient client,
+        ReadOnlyMemory<byte> key,
+        Func<ReadOnlyMemory<byte>?, ReadOnlyMemory<byte>?> update,
+        RequestOptions options = default,
+        CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(update);
+        client.CheckKey(key);
+        key = key.ToArray();
+        return client.TransactAsync(
+            async transaction =>
+            {
+                var next = update((await transaction.GetAsync(key).ConfigureAwait(false))?.Value);
+                if (next is { } value)
+                    transaction.Put(key, value, new WriteOptions { KeepExpiry = true });
+                else
+                    transaction.Delete(key);
+                return next;
+            },
+            options,
+            cancellationToken);
+    }
+
+    public static async Task<string?> UpdateAsync(
+        this TenantClient client,
+        string key,
+        Func<string?, string?> update,
+        RequestOptions options = default,
+        CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(update);
+        string? next = null;
+        await client.UpdateAsync(StrictText.Encode(key, nameof(key)), Encoded, options, cancellationToken).ConfigureAwait(false);
+        return next;
+
+        ReadOnlyMemory<byte>? Encoded(ReadOnlyMemory<byte>? value)
+        {
+            next = update(value is { } bytes ? Encoding.UTF8.GetString(bytes.Span) : null);
+            if (next is null)
+                return null;
+            return StrictText.Encode(next, "value");
+        }
+    }
+
+    /// <summary>Runs the delegate. Its exception is returned, because it can come from inconsistent reads.</summary>
+    private static async Task<(T Result, ExceptionDispatchInfo? Failure)> AttemptAsync<T>(
+        Func<TenantTransaction, Task<T>> action, TenantTransaction transaction, TransactionRetry retry, CancellationToken cancellationToken)
+    {
+        var (result, failure) = (default(T)!, default(ExceptionDispatchInfo));
+        bool isIdle;
+        // The value belongs to the flow of this method. The caller's flow keeps its own.
+        s_current.Value = transaction;
+        try
+        {
+            var running = action(transaction) ?? throw new InvalidOperationException("The delegate of the transaction returned no task.");
+            await ((Task)running).WaitAsync(retry.LongestRun, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            if (!running.IsCompleted)
+            {
+                // The delegate may never end. From here on, the transaction refuses its calls.
+                cancellationToken.ThrowIfCancellationRequested();
+                throw new UnavailableException(
+                    "The delegate of the transaction did not end within the timeout of the transaction. Nothing was changed.");
+            }
+
+            result = await running.ConfigureAwait(false);
+            if (transaction.FailedQuery is { } caught)
+                failure = ExceptionDispatchInfo.Capture(caught);
+        }
+        catch (Exception e) when (e is WrongValueException or not (OperationCanceledException or RaftKvException))
+        {
+            failure = ExceptionDispatchInfo.Capture(e);
+        }
+        finally
+        {
+            isIdle = transaction.TryEnd();
+        }
+
+        if (isIdle)
+            return (result, failure);
+        failure?.Throw();
+        throw new InvalidOperationException("The delegate ended while its transaction was still reading: await each read. Nothing was changed.");
+    }
+
+    /// <summary>Applies the writes if no key that was read has changed. Otherwise returns the changed key.</summary>
+    private static async ValueTask<ReadOnlyMemory<byte>?> CommitAsync(
+        this TenantClient client, TenantTransaction transaction, RequestOptions options, TransactionRetry retry, CancellationToken cancellationToken)
+    {
+        using var batch = client.CreateBatch();
+        foreach (var (key, entry) in transaction.Reads)
+            batch.Require(key, entry?.Revision ?? 0);
+        foreach (var (key, revision) in transaction.Queries.Values.Where(q => !q.IsOfElement).Select(q => (q.Key, q.Answer.Revision)).Distinct())
+            batch.Require(key, revision);
+        var locks = transaction.Writes.Select(w => w.Value.Options.Lease).Concat(transaction.RequiredLocks).Append(options.Lock);
+        foreach (var held in locks.Where(l => l != default).Distinct())
+            batch.RequireLock(held.Lock, held.FencingToken);
+        foreach (var collection in transaction.Collections)
+            collection.AddConditions(batch);
+        transaction.AddQueueCommands(batch);
+        foreach (var collection in transaction.Collections)
+            collection.AddWrites(batch);
+        foreach (var (key, write) in transaction.Writes)
+        {
+            if (write.Value is { } value)
+                batch.Put(key, value, write.Options);
+            else
+                batch.Delete(key);
+        }
+
+        try
+        {
+            var (outcome, changed) = await client.SendAsync<(BatchOutcome, byte[]?)>(batch, OperationKind.Write, retry.Left, ReadCommit, cancellationToken)
+                .ConfigureAwait(false);
+            if (!outcome.Succeeded)
+                return changed is null ? batch.ConditionAt(outcome.FailedCondition).Key : changed;
+            transaction.OnCommitted();
+            return null;
+        }
+        catch (WrongValueException) when (transaction.ReadCount > 0)
+        {
+            // One partition can refuse a write while a condition fails in another. The write then came from outdated reads.
+            if (transaction.FindChange(await client.ReadTogetherAsync(transaction, retry, cancellationToken).ConfigureAwait(false)) is { } changed)
+                return changed;
+            throw;
+        }
+    }
+
+    /// <summary>Also returns the key of a changed element. Its condition is a command of the batch, and no other command has one.</summary>
+    private static (BatchOutcome, byte[]?) ReadCommit(PendingOperation<(BatchOutcome, byte[]?)> operation) =>
+        ReadResult(operation) is { Status: ResultStatus.ConditionFailed, FailedOnCondition: false }
+            ? (new BatchOutcome(false, 0, -1), TenantChecks.FindFailedKey(operation))
+            : (WriteFences.ReadBatch(operation), null);
+}
