@@ -117,7 +117,7 @@ public sealed class BackgroundServiceTests : IAsyncLifetime
         await Node.Tenants.AlterAsync("shop", s => s with { MaxBytes = 1 });
         await _host.StartAsync();
         await AdvanceUntilAsync(() => Task.FromResult(
-            Volatile.Read(ref _runs) > 0 || _shop.Queues!.Problems.List().Exists(p => p.Reason.Contains("quota", StringComparison.Ordinal))));
+            Volatile.Read(ref _runs) > 0 || _shop.Client.Context.Problems.List().Exists(p => p.Reason.Contains("quota", StringComparison.Ordinal))));
         Assert.Equal(0, _runs);
         Assert.True(await (await dead.DequeueAsync()).CompleteAsync());
         await AwaitRunAsync();
@@ -167,7 +167,7 @@ public sealed class BackgroundServiceTests : IAsyncLifetime
         await HealthCheckTests.CheckAsync(Node) is (HealthStatus.Healthy, { } reason)
         && services.All(service => reason.Contains($"; {service} of tenant ", StringComparison.Ordinal)
             || (reason.EndsWith("wait in all", StringComparison.Ordinal)
-                && _shop.Queues!.Problems.List().Exists(p => p.Service.StartsWith(service, StringComparison.Ordinal)))));
+                && _shop.Client.Context.Problems.List().Exists(p => p.Service.StartsWith(service, StringComparison.Ordinal)))));
 
     private Task AwaitRunAsync()
     {

@@ -367,14 +367,11 @@ public sealed class RateLimiterTests : IDisposable
     }
 
     private Tenant CreateTenant(uint partition = 0, RequestMetrics? metrics = null, TimeProvider? time = null) =>
-        new(_group, new FixedRoute(new PartitionRoute(1, partition)), CommandLimits.Default, TimeSpan.FromSeconds(5))
-        {
-            Metrics = metrics,
-            Time = time ?? _group,
-        };
+        new(_group, new FixedRoute(new PartitionRoute(1, partition)), CommandLimits.Default, TimeSpan.FromSeconds(5),
+            context: new ClientContext(new ClientClock(time ?? _group)) { Metrics = metrics });
 
     /// <summary>Completes operations at once, or holds them for the test. Its clocks stand still until the test lets time pass.</summary>
-    private sealed class OneGroup : TimeProvider, ClientClock, IDisposable
+    private sealed class OneGroup : ClientClock, IOperationExecutor, IDisposable
     {
         private readonly Lock _gate = new();
         private readonly Channel<Operation> _held = Channel.CreateUnbounded<Operation>();
@@ -395,13 +392,13 @@ public sealed class RateLimiterTests : IDisposable
 
         public long Now => Driver.Time * 1_000_000;
 
-        public TimeProvider Clock => TimeProvider.System;
+        public TimeProvider CallerClock => this;
 
         public override long TimestampFrequency => 1_000;
 
         public override long GetTimestamp() => Driver.Time;
 
-        public void Continue(IThreadPoolWorkItem caller) => caller.Execute();
+        public override void Continue(IThreadPoolWorkItem caller) => caller.Execute();
 
         public void Pass(TimeSpan time)
         {
