@@ -41,6 +41,9 @@ internal sealed class GroupPlaces(Cluster cluster)
     /// <summary>Highest group number ever used.</summary>
     public uint HighestNumber => _latest.HighestNumber;
 
+    /// <summary>A machine that puts off reading the record; null for none.</summary>
+    public Machine? Uninformed { get; set; }
+
     /// <summary>True if replicas move in this run.</summary>
     public bool AreMoved { get; } = cluster.Options.Faults.Any(f => f.Kind == FaultKind.Membership);
 
@@ -66,7 +69,10 @@ internal sealed class GroupPlaces(Cluster cluster)
             process.After(random.Time(0, random.Chance(800) ? 5 * Millisecond : 500 * Millisecond), () =>
             {
                 isUnderWay = false;
-                seen = Read(process, seen);
+                if (process.Machine == Uninformed)
+                    ReadSoon();
+                else
+                    seen = Read(process, seen);
             });
         }
     }

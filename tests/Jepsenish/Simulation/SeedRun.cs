@@ -17,6 +17,9 @@ internal sealed class SeedRun(SimulationTally tally, IEnumerable<ulong> seeds, T
     private readonly IEnumerator<ulong> _left = seeds.GetEnumerator();
     private bool _stops;
 
+    /// <summary>Derives the options of a seed.</summary>
+    public Func<ulong, SimulationOptions> Draw { get; init; } = SimulationOptions.Draw;
+
     /// <summary>Returns successive seeds.</summary>
     public static IEnumerable<ulong> Range(ulong from, int count)
     {
@@ -44,7 +47,7 @@ internal sealed class SeedRun(SimulationTally tally, IEnumerable<ulong> seeds, T
             Scheduler? scheduler = null;
             var seen = -1L;
             using (new Timer(_ => Watch(), null, LongestEvent, LongestEvent))
-                result = Simulation.Run(SimulationOptions.Draw(seed), started: s => scheduler = s);
+                result = Simulation.Run(Draw(seed), started: s => scheduler = s);
             lock (_gate)
             {
                 tally.Add(result);

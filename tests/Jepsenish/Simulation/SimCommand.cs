@@ -3,6 +3,7 @@ using System.Diagnostics;
 using System.Globalization;
 using System.Reflection;
 using RaftKv.Tests.Jepsenish.Simulation.Clients;
+using RaftKv.Tests.Jepsenish.Simulation.Order;
 using Spectre.Console;
 
 namespace RaftKv.Tests.Jepsenish.Simulation;
@@ -14,6 +15,8 @@ internal static class SimCommand
     private static readonly Option<int?> Seeds = new("--seeds") { Description = "How many; default 200." };
     private static readonly Option<ulong> From = new("--from") { Description = "The first of them.", DefaultValueFactory = _ => 1 };
     private static readonly Option<WorkloadKinds> With = new("--with") { Description = "Skips seeds that lack this workload." };
+    private static readonly Option<bool> Order =
+        new("--order") { Description = "Runs the short scenario for the order of writes. From 100 seeds on, writes must meet every transition." };
     private static readonly Option<double?> Minutes = new("--minutes") { Description = "Instead of a number: for how long." };
     private static readonly Option<int> Threads =
         new("--threads") { Description = "Runs at a time, each on one thread.", DefaultValueFactory = _ => Math.Max(1, Environment.ProcessorCount) };
@@ -41,17 +44,22 @@ internal static class SimCommand
               sim --seed 42 --log          one seed with its full event log
               sim --seed 42 --shrink       the smallest scenario file that still fails
             """)
-        { Seed, Seeds, From, With, Minutes, Threads, Log, Shrink, Scenario, StopAtFirst, MarkersMustBeReached, Json };
+        { Seed, Seeds, From, With, Order, Minutes, Threads, Log, Shrink, Scenario, StopAtFirst, MarkersMustBeReached, Json };
         command.SetAction(Run);
         return command;
     }
+
+    /// <summary>Returns the arguments that repeat a run.</summary>
+    public static string ArgumentsOf(SimulationOptions options) => $"{(options.IsOrderScenario ? "--order " : "")}--seed {options.Seed}";
+
+    private static Func<ulong, SimulationOptions> DrawOf(ParseResult parsed) => parsed.GetValue(Order) ? OrderScenario.Draw : SimulationOptions.Draw;
 
     private static int Run(ParseResult parsed)
     {
         if (parsed.GetValue(Scenario) is { } file)
             return RunFile(file, parsed);
         if (parsed.GetValue(Seed) is [_, ..] seeds)
-            return seeds.Max(seed => RunOne(SimulationOptions.Draw(seed), $"--seed {seed}", parsed));
+            return seeds.Select(DrawOf(parsed)).Max(options => RunOne(options, ArgumentsOf(options), parsed));
         return RunMany(parsed);
     }
 
@@ -105,7 +113,7 @@ internal static class SimCommand
                 return;
             if (tally.Failures.Count == 1)
                 Console.WriteLine($"first failure: seed {result.Options.Seed} after {tally.Runs} seeds");
-            Tell(result, $"--seed {result.Options.Seed}");
+            Tell(result, ArgumentsOf(result.Options));
         }
 
         void RunAll(Action onProgress) =>
@@ -114,7 +122,8 @@ internal static class SimCommand
         {
             OnResult(result);
             onProgress();
-        }).Run();
+        })
+            { Draw = DrawOf(parsed) }.Run();
 
         if (Console.IsOutputRedirected)
             RunAll(() => { });
@@ -123,13 +132,19 @@ internal static class SimCommand
         var json = parsed.GetValue(Json);
         Console.WriteLine(json ? tally.ToJson(clock.Elapsed, threads) : tally.ToText(clock.Elapsed, threads));
         foreach (var failure in json ? [] : tally.Failures)
-            Console.WriteLine($"failed: seed {failure.Options.Seed}: dotnet run -c Release --project tests/Jepsenish -- sim --seed "
-                + $"{failure.Options.Seed} --log");
+            Console.WriteLine($"failed: seed {failure.Options.Seed}: dotnet run -c Release --project tests/Jepsenish -- sim "
+                + $"{ArgumentsOf(failure.Options)} --log");
         if (tally.Failures.Count > 0 && parsed.GetValue(Shrink))
             ShrinkAndWrite(tally.Failures[0]);
         if (parsed.GetValue(MarkersMustBeReached) && tally.NeverReached.Count > 0)
         {
             Console.WriteLine($"{tally.NeverReached.Count} markers were never reached");
+            return Commands.Bad;
+        }
+
+        if (parsed.GetValue(Order) && tally.Runs >= 100 && OrderScenario.FindUnreached(tally) is [_, ..] unreached)
+        {
+            Console.WriteLine($"no write has met {string.Join(", ", unreached)}");
             return Commands.Bad;
         }
 

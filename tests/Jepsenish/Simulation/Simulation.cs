@@ -2,6 +2,7 @@ using RaftKv.Engine;
 using RaftKv.Tests.Harness.Io;
 using RaftKv.Tests.Jepsenish.Simulation.Clients;
 using RaftKv.Tests.Jepsenish.Simulation.Faults;
+using RaftKv.Tests.Jepsenish.Simulation.Order;
 using static RaftKv.Tests.Jepsenish.Simulation.SimulatedTime;
 
 namespace RaftKv.Tests.Jepsenish.Simulation;
@@ -36,6 +37,7 @@ internal sealed class Simulation
             (WorkloadKinds.Cuts, () => new CutWorkload(_cluster)), (WorkloadKinds.Restores, () => new RestoreWorkload(_cluster, backup)),
             (WorkloadKinds.Hashes, () => new HashWorkload(_cluster)), (WorkloadKinds.Collections, () => new CollectionWorkload(_cluster)),
             (WorkloadKinds.Queues, () => new WorkQueueWorkload(_cluster)), (WorkloadKinds.Rollbacks, () => new RollbackWorkload(_cluster, _faults)),
+            (WorkloadKinds.Order, () => new OrderWorkload(_cluster)),
         ];
         _workloads = [.. all.Where(w => options.Workloads.HasFlag(w.Kind)).Select(w => w.Make())];
     }
@@ -110,6 +112,12 @@ internal sealed class Simulation
         var options = _cluster.Options;
         foreach (var machine in _cluster.Machines)
             _cluster.StartLater(machine, (long)machine.Number * Millisecond);
+        if (options.IsOrderScenario)
+        {
+            DriveOrder();
+            return;
+        }
+
         _faults.Begin(options.Faults);
         StartClients();
         if (options.MovesPartitions)
@@ -138,6 +146,32 @@ internal sealed class Simulation
         foreach (var workload in _workloads)
             workload.Check();
         _cluster.WallTime.Check();
+    }
+
+    private void DriveOrder()
+    {
+        new Recovery(_cluster, RunUntil).AwaitLeaders();
+        _faults.Begin(_cluster.Options.Faults);
+        var scenario = new OrderScenario(_cluster);
+        var faultsEnd = _cluster.Scheduler.Now + _cluster.Options.Duration;
+        var steps = scenario.RunAsync();
+        Guard(steps);
+        try
+        {
+            while (!steps.IsCompleted && _cluster.Scheduler.Now < faultsEnd)
+                RunUntil(_cluster.Scheduler.Now + (10 * Millisecond));
+            _faults.Mend(0, Randomness.Fork(_cluster.Options.Seed, "mend"));
+            Await(() => steps.IsCompleted, 30 * Second, () => "order: the last step does not end when all is mended");
+            // An abandoned restore ends after 15 s.
+            var finished = scenario.Callers.Select(caller => caller.FinishAsync(40 * Second)).ToList();
+            finished.ForEach(Guard);
+            Await(() => finished.TrueForAll(task => task.IsCompleted), 60 * Second, () => "order: the callers do not end");
+            OrderCaller.Check(scenario.Callers);
+        }
+        catch (SimulationViolationException e)
+        {
+            throw new SimulationViolationException($"{e.Message}\nsteps: {string.Join(", ", scenario.Steps)}");
+        }
     }
 
     /// <summary>Describes replicas that keep their nodes from being ready although their groups serve requests.</summary>

@@ -24,6 +24,9 @@ internal sealed record SimulationOptions
     /// <summary>The same for rollbacks.</summary>
     private const ulong RollbackStream = 85;
 
+    /// <summary>The same for the order of writes.</summary>
+    private const ulong OrderStream = 11142;
+
     /// <summary>Seed of all random choices.</summary>
     public required ulong Seed { get; init; }
 
@@ -185,6 +188,9 @@ internal sealed record SimulationOptions
     /// <summary>True if clients use tenants whose partitions move.</summary>
     public bool MovesPartitions { get; init; }
 
+    /// <summary>True if <see cref="Order.OrderScenario"/> runs in the place of clients.</summary>
+    public bool IsOrderScenario { get; init; }
+
     /// <summary>Number of nodes that stay broken at the end.</summary>
     public int BrokenForGood { get; init; }
 
@@ -269,6 +275,7 @@ internal sealed record SimulationOptions
             options = WithDataTypes(options, WorkloadKinds.Queues, queues);
         else if (Randomness.Fork(seed, "rollbacks", RollbackStream) is var rollbacks && rollbacks.Chance(50))
             options = WithRollbacks(options, rollbacks);
+        options = DrawOrder(options, Randomness.Fork(seed, "ordered writes", OrderStream));
         options = options with { UsesCustomCommands = Randomness.Fork(seed, "custom commands").Chance(300) };
         options = options with { EncryptedPerMille = Randomness.Fork(seed, "encryption").Pick([0, 0, 0, 500, 1000]) };
         options = options with { HasTlsRoundTrips = Randomness.Fork(seed, "TLS").Chance(200) };
@@ -340,6 +347,16 @@ internal sealed record SimulationOptions
             Workloads = options.Workloads | WorkloadKinds.Watches,
             HistoryBytes = random.Pick([16 << 10, 64 << 10, 64 << 20, 64 << 20])
         } : options;
+
+    /// <summary>Checks the order of writes in some of the runs that have moves and none of the rare workloads.</summary>
+    private static SimulationOptions DrawOrder(SimulationOptions options, SeededRandom random) =>
+        !options.MovesPartitions || (options.Workloads & ~(WorkloadKinds.All | WorkloadKinds.Watches)) != 0 || !random.Chance(250)
+            ? options : options with
+            {
+                Workloads = WorkloadKinds.Order | random.Pick<WorkloadKinds>([0, WorkloadKinds.Registers, WorkloadKinds.Bank]),
+                Clients = Math.Max(options.Clients, 4),
+                UpgradedAt = 0,
+            };
 
     /// <summary>Adds cuts through several groups, whose partitions move.</summary>
     private static SimulationOptions DrawCuts(SimulationOptions options, SeededRandom random) =>

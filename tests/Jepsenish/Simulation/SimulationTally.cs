@@ -49,6 +49,9 @@ internal sealed class SimulationTally
 
     private double MedianSpeed => _speeds.Count == 0 ? 0 : _speeds.Order().ElementAt(_speeds.Count / 2);
 
+    /// <summary>True if a run has counted this outcome.</summary>
+    public bool HasOutcome(string name) => _outcomes.ContainsKey(name);
+
     /// <summary>Adds a run.</summary>
     public void Add(SimulationResult result)
     {

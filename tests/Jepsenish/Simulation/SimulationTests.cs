@@ -72,6 +72,10 @@ public sealed class SimulationTests(ITestOutputHelper output)
 
     [Fact]
     [Trait(Tier.Name, Tier.Gate)]
+    public void Writes_keep_their_order_under_all_faults() => RunAll([.. SeedRun.With(WorkloadKinds.Order, (ulong)Number("RAFTKV_SEED_FROM", 1), 5)]);
+
+    [Fact]
+    [Trait(Tier.Name, Tier.Gate)]
     public void Every_promise_holds_in_seeds_that_failed_once() => RunAll([.. SeedList.Read(SeedList.File).Select(s => s.Seed)]);
 
     [Theory]

@@ -34,6 +34,8 @@ internal sealed class Rebalancer(Cluster cluster)
 
     private readonly SeededRandom _clocks = Randomness.Fork(cluster.Options.Seed, "clocks before a new group");
 
+    private readonly SeededRandom _handOvers = Randomness.Fork(cluster.Options.Seed, "hand-overs");
+
     // Tenants whose partitions are where the catalogue says, or on their way there.
     private readonly HashSet<uint> _created = [];
     private readonly List<PartitionMover> _seconds = [];
@@ -136,7 +138,8 @@ internal sealed class Rebalancer(Cluster cluster)
         (_added, _leaves) = (null, false);
     }
 
-    private async Task<bool> UntilGroupsAsync(Func<GroupMap, GroupMap> change)
+    /// <summary>Repeats a change of the groups until it succeeds. Returns false if the meta group is lost.</summary>
+    public async Task<bool> UntilGroupsAsync(Func<GroupMap, GroupMap> change)
     {
         while (await AnyAsync() is not { } process || await cluster.Places.ChangeAsync(process, change) is null)
         {
@@ -187,39 +190,72 @@ internal sealed class Rebalancer(Cluster cluster)
     /// <param name="leaves">The group that must release the partition; null for any.</param>
     private async Task<bool> ChangeAsync(uint tenant, uint? leaves = null)
     {
-        var key = TenantRecord.KeyOf(TenantOf(tenant));
+        var hasMoved = await MoveAsync(TenantOf(tenant), record => Choose(tenant, record, leaves));
+        // The partition stays where it is, which may be unknown.
+        if (hasMoved is null)
+            _created.Remove(tenant);
+        return hasMoved ?? true;
+    }
+
+    /// <summary>Writes a tenant's record again and returns it. Its revision orders the next move, and must be above that of a restore.</summary>
+    public async Task<TenantRecord> RenewRecordAsync(string tenant)
+    {
+        var key = TenantRecord.KeyOf(tenant);
+        while (true)
+        {
+            if (await AskAsync(PartitionRoute.Catalogue, OperationKind.Read, into => GetCommand.Encode(into, key)) is not { } read)
+                continue;
+            var written = await AskAsync(PartitionRoute.Catalogue, OperationKind.Write, into =>
+                CompareAndSetCommand.Encode(into, key, Expectation.OfRevision(new CommandResult(read).Revision), new CommandResult(read).Value));
+            if (written is not null && new CommandResult(written).Status == ResultStatus.Ok)
+                return TenantRecord.Read(new CommandResult(read).Value);
+        }
+    }
+
+    /// <summary>Moves or splits a partition. Returns false if none was chosen, and null if one of the groups is lost.</summary>
+    /// <param name="tenant">Name of the tenant.</param>
+    /// <param name="choose">Chooses the move.</param>
+    /// <param name="onHandOver">Called with the new record, right before it is written.</param>
+    public async Task<bool?> MoveAsync(string tenant, Func<TenantRecord, PartitionMoveRecord?> choose, Action<TenantRecord>? onHandOver = null)
+    {
+        var key = TenantRecord.KeyOf(tenant);
         PartitionMoveRecord? move = null;
         while (!IsHopeless([0, .. move?.Targets.Select(t => t.Group).Append(move.From) ?? []]))
         {
-            Doing = $"a partition of {TenantOf(tenant)} is to go: {move}";
+            Doing = $"a partition of {tenant} is to go: {move}";
             var result = await AskAsync(PartitionRoute.Catalogue, OperationKind.Read, into => GetCommand.Encode(into, key));
             if (result is null)
                 continue;
             var (revision, record) = (new CommandResult(result).Revision, TenantRecord.Read(new CommandResult(result).Value));
-            move ??= Choose(tenant, record, leaves);
+            move ??= choose(record);
             if (move is null)
                 return false;
             if (record.Partitions.All(p => p.Route != move.Source))
             {
-                cluster.Story.Tell($"partition {move.Partition} of {TenantOf(tenant)} has gone from group {move.From} to "
+                cluster.Story.Tell($"partition {move.Partition} of {tenant} has gone from group {move.From} to "
                     + $"{string.Join(" and ", move.Targets)}");
                 Moves++;
                 return true;
             }
 
-            if (await SendAsync(move, revision) is not { } mover)
+            // One part of a slow hand-over passes before the new groups serve the keys, and the rest before the record says so.
+            var handOver = cluster.Options.Workloads.HasFlag(WorkloadKinds.Order)
+                ? _handOvers.Time(0, _handOvers.Pick([1, 30, 300, 300]) * Millisecond) : 0;
+            var beforeActivation = handOver * _handOvers.Between(0, 2) / 2;
+            if (await SendAsync(move, revision, beforeActivation / move.Targets.Count()) is not { } mover)
                 continue;
+            if (handOver > 0)
+                await SleepAsync(handOver - beforeActivation);
             var index = record.IndexOf(move.Partition);
             var moved = record.With(index, move.Halves.Count > 0 ? [.. move.Halves] : [record.Partitions[index] with { Group = mover.To }]);
+            onHandOver?.Invoke(moved);
             var shown = await AskAsync(PartitionRoute.Catalogue, OperationKind.Write,
                 into => CompareAndSetCommand.Encode(into, key, Expectation.OfRevision(revision), moved.Write()));
             if (shown is not null && new CommandResult(shown).Status == ResultStatus.Ok && _random.Chance(800))
                 await UntilOkAsync(move.Source, into => DropPartitionCommand.Encode(into, revision));
         }
 
-        // The partition stays where it is, which may be unknown.
-        _created.Remove(tenant);
-        return true;
+        return null;
     }
 
     private PartitionMoveRecord? Choose(uint tenant, TenantRecord record, uint? leaves)
@@ -245,7 +281,7 @@ internal sealed class Rebalancer(Cluster cluster)
         ? _added!.Value : group;
 
     /// <summary>Moves a partition. Returns null if it did not move or the outcome is unknown.</summary>
-    private async Task<PartitionMover?> SendAsync(PartitionMoveRecord move, ulong order)
+    private async Task<PartitionMover?> SendAsync(PartitionMoveRecord move, ulong order, long activationDelay)
     {
         if (await AnyAsync() is not { } process)
             return null;
@@ -259,7 +295,11 @@ internal sealed class Rebalancer(Cluster cluster)
 
         Doing += $", sent by {process.Machine.Name}";
         var ended = new TaskCompletionSource<MoveOutcome>();
-        var mover = new PartitionMover(process.Node.Runtime, move, order, process.Node.Runtime.LongestCommand,
+        var executor = new SimulatedExecutor(process)
+        {
+            DelayOf = step => CommandEnvelope.Kind(step.Command.Span) == CommandKind.Activate ? activationDelay : 0,
+        };
+        var mover = new PartitionMover(executor, move, order, process.Node.Runtime.LongestCommand,
             (_, outcome) => ended.TrySetResult(outcome));
         process.Run(mover.Start);
         // Removes all keys at once. Neither clients nor the receiving group may see an intermediate state.
@@ -303,7 +343,8 @@ internal sealed class Rebalancer(Cluster cluster)
 
     private async Task<Process?> AnyAsync()
     {
-        var running = cluster.Running.ToList();
+        // A move is to go on while such a node does not know of it.
+        var running = cluster.Running.Where(p => p.Machine != cluster.Wire.CatalogueLag.Machine && p.Machine != cluster.Places.Uninformed).ToList();
         if (running.Count > 0)
             return _random.Pick(running);
         await SleepAsync(50 * Millisecond);

@@ -48,6 +48,9 @@ internal enum WorkloadKinds
     /// <summary>Restores that replace a tenant while its clients work.</summary>
     Rollbacks = 8192,
 
+    /// <summary>Increments that are sent without waiting, while partitions move with slow hand-overs.</summary>
+    Order = 16384,
+
     /// <summary>The workloads that share most runs. The others are chosen separately.</summary>
     All = Registers | Bank | Lists | Expiry | Locks,
 }

@@ -276,9 +276,15 @@ internal sealed class Process
             _cluster.Oracles.AfterTurn(this, shard);
     }
 
+    /// <summary>Returns the router of a tenant. All simulated callers of the process get it here.</summary>
+    /// <param name="tenant">Name of the tenant.</param>
+    /// <param name="record">The record by which the caller was admitted; null for none.</param>
+    public IKeyRouter RouterOf(string tenant, TenantRecord? record = null) =>
+        tenant == TenantRecord.Default ? new FixedRoute(PartitionRoute.Default) : new TenantRoutes(Node.Runtime, tenant, record);
+
     /// <summary>Returns the routes to a group's keys.</summary>
     public IKeyRouter KeysOf(uint group) => _cluster.Options.MovesPartitions
-        ? new TenantRoutes(Node.Runtime, Rebalancer.TenantOf(group)) : new FixedRoute(new PartitionRoute(group, 0));
+        ? RouterOf(Rebalancer.TenantOf(group)) : new FixedRoute(new PartitionRoute(group, 0));
 
     /// <summary>Returns the RESP server for a group's keys.</summary>
     public RespServer Server(uint group)
@@ -292,7 +298,7 @@ internal sealed class Process
                 RequestTimeout = TimeSpan.FromSeconds(2),
                 Limits = new RespLimits { MaxReplyBytes = _cluster.Options.ReplyBytes },
                 Channels = new ChannelHub(static _ => { }, item => After(SimulatedTime.Microsecond, item.Execute)),
-                RoutesOf = (name, record) => new TenantRoutes(Node.Runtime, name, record),
+                RoutesOf = RouterOf,
                 RoutesOfDatabase = (_, _, database) => KeysOf(ListWorkload.GroupOfDatabase(_cluster.Options, group, database)),
                 Limiters = new TenantLimiters(Machine.Clock),
                 Logins = new(Machine.Clock),

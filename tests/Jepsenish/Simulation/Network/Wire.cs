@@ -31,6 +31,8 @@ internal sealed class Wire(Cluster cluster, SeededRandom random)
     /// <summary>Appends per thousand that lose their last entries.</summary>
     public int ShortenAppendsPerMille { get; set; }
 
+    public CatalogueLag CatalogueLag { get; } = new(cluster);
+
     /// <summary>The cluster.</summary>
     public Cluster Cluster => cluster;
 

@@ -106,6 +106,12 @@ internal sealed class WireTransport(Wire wire, Process process, SeededRandom ran
             process.Cluster.Oracles.OnSent(process, peer, frame.Span);
             if (wire.SpoilSnapshotsPerMille > 0)
                 SpoilSnapshots(frame.WritableSpan);
+            if (wire.CatalogueLag.Machine?.Number == peer)
+            {
+                SendToLagging(end, frame.Span.ToArray(), isBulk);
+                return true;
+            }
+
             if (wire.ShortenAppendsPerMille == 0)
             {
                 Send(end, frame.Span, isBulk);
@@ -236,6 +242,12 @@ internal sealed class WireTransport(Wire wire, Process process, SeededRandom ran
         _probes.RemoveAll(p => p.Before == before || p.Dialler.IsClosed);
         return diallers;
     }
+
+    private void SendToLagging(WireEnd end, byte[] frame, bool isBulk) => wire.CatalogueLag.Send(frame, part =>
+    {
+        if (!_ended && !end.IsClosed)
+            Send(end, part, isBulk);
+    });
 
     private void Send(WireEnd end, ReadOnlySpan<byte> frame, bool isBulk)
     {

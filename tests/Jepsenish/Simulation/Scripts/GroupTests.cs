@@ -467,11 +467,11 @@ public sealed class GroupTests
     }
 
     /// <summary>Records a tenant whose keys are partition 0 of a group, and returns a node's routes for it.</summary>
-    private static TenantRoutes RoutesToGroup(Stage stage, Machine machine, uint group)
+    private static IKeyRouter RoutesToGroup(Stage stage, Machine machine, uint group)
     {
         var record = new TenantRecord { Id = 7, InitialPartitionCount = 1, Partitions = [new TenantPartition(0, group)] };
         stage.Execute(stage.AwaitLeader(0), PartitionRoute.Catalogue, into => PutCommand.Encode(into, TenantRecord.KeyOf("orders"), record.Write()));
-        return new TenantRoutes(machine.Process!.Node.Runtime, "orders", record);
+        return machine.Process!.RouterOf("orders", record);
     }
 
     private static long Number(RespReply reply) => long.Parse(reply.Text!, CultureInfo.InvariantCulture);

@@ -21,7 +21,7 @@ public sealed class SlowNetworkTests
         stage.Execute(stage.AwaitLeader(0), PartitionRoute.Catalogue, into => PutCommand.Encode(into, TenantRecord.KeyOf("orders"), record.Write()));
         foreach (var machine in stage.Machines)
         {
-            var write = stage.Write(machine, "k", machine.Name, new TenantRoutes(machine.Process!.Node.Runtime, "orders"));
+            var write = stage.Write(machine, "k", machine.Name, machine.Process!.RouterOf("orders"));
             stage.Until(() => write.IsCompleted, "the write ends");
             Stage.Assert(write.Result is { Status: OperationStatus.Completed }, $"{machine.Name}: {write.Result?.Reason}");
         }

@@ -1,6 +1,7 @@
 using System.Runtime.InteropServices;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Raft;
+using RaftKv.Consensus.Tenants;
 using RaftKv.Engine;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Control;
@@ -379,11 +380,19 @@ internal sealed class Stage
         }
     }
 
+    /// <summary>Moves a partition, and waits until its tenant's record says so.</summary>
+    public void Move(PartitionMoveRecord move)
+    {
+        var moved = new Rebalancer(_cluster).MoveAsync(move.Tenant, _ => move);
+        Until(() => moved.IsCompleted, "the move ends");
+        Assert(moved.Result is true, "the partition has not moved");
+    }
+
     /// <summary>Submits a write of a tenant without waiting for earlier ones. Returns it when it has ended.</summary>
     /// <param name="keys">The tenant's routes; null for the default tenant.</param>
     public Task<Operation?> Write(Machine machine, string key, string value, IKeyRouter? keys = null)
     {
-        var (name, router) = (System.Text.Encoding.UTF8.GetBytes(key), keys ?? new FixedRoute(new PartitionRoute(1, 0)));
+        var (name, router) = (System.Text.Encoding.UTF8.GetBytes(key), keys ?? machine.Process!.RouterOf(TenantRecord.Default));
         return SimulatedOperation.RunAsync(_cluster, machine.Process!, operation => operation.Address(router, router.HashOf(name)),
             OperationKind.Write, into => PutCommand.Encode(into, name, System.Text.Encoding.UTF8.GetBytes(value)), timeout: 5 * Second);
     }

@@ -1,0 +1,41 @@
+using RaftKv.Tests.Harness.Io;
+using RaftKv.Tests.Jepsenish.Simulation.Clients;
+using static RaftKv.Tests.Jepsenish.Simulation.SimulatedTime;
+
+namespace RaftKv.Tests.Jepsenish.Simulation.Order;
+
+/// <summary>Each client is an <see cref="OrderCaller"/> of a tenant whose partitions <see cref="Rebalancer"/> moves and splits.</summary>
+internal sealed class OrderWorkload(Cluster cluster) : IWorkload
+{
+    /// <summary>A group with the smallest messages commits only a few writes a second.</summary>
+    private const int MostPending = 40;
+
+    private readonly SortedDictionary<int, OrderCaller> _callers = [];
+
+    /// <inheritdoc/>
+    public async Task StepAsync(Client client)
+    {
+        if (!_callers.TryGetValue(client.Number, out var caller))
+        {
+            caller = new OrderCaller(cluster, client.Random.Pick(cluster.Machines), Rebalancer.TenantOf(client.Group), client.Number);
+            _callers.Add(client.Number, caller);
+        }
+
+        caller.IsTenantReady = caller.HasAnswer;
+        for (var left = client.Random.Between(1, 10); left > 0 && caller.Pending.Count() < MostPending; left--)
+        {
+            caller.Send();
+            await client.Sleep(client.Random.Time(1, (10 * Millisecond) + (4 * cluster.Options.MaxDelay)));
+        }
+    }
+
+    /// <inheritdoc/>
+    public async Task FinishAsync(Client client)
+    {
+        foreach (var caller in _callers.Values.Where(c => c.Machine.Number == client.Home && c.Tenant == Rebalancer.TenantOf(client.Group)))
+            await caller.FinishAsync(20 * Second);
+    }
+
+    /// <inheritdoc/>
+    public void Check() => OrderCaller.Check(_callers.Values);
+}
