@@ -3,9 +3,7 @@ using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Elements;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
-using RaftKv.Hosting.Keys;
 using RaftKv.Hosting.Requests;
-using RaftKv.Hosting.Transactions;
 using static RaftKv.Hosting.Requests.TenantClient;
 
 namespace RaftKv.Hosting.Collections;

@@ -4,7 +4,6 @@ using System.Text.Unicode;
 using RaftKv.Engine;
 using RaftKv.Engine.State;
 using RaftKv.Engine.Store;
-using RaftKv.Hosting.Keys;
 using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Transactions;
 

@@ -1,6 +1,5 @@
 using System.Runtime.CompilerServices;
 using RaftKv.Engine.Store;
-using RaftKv.Hosting.Keys;
 using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Transactions;
 

@@ -3,7 +3,6 @@ using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Lists;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
-using RaftKv.Hosting.Keys;
 using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Transactions;
 

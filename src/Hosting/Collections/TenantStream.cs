@@ -5,7 +5,6 @@ using RaftKv.Engine.State.Commands.Streams;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Streams;
 using RaftKv.Engine.Store;
-using RaftKv.Hosting.Keys;
 using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Transactions;
 

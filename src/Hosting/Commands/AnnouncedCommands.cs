@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using RaftKv.Engine;
 using RaftKv.Engine.State;
 using RaftKv.Hosting.Node;

@@ -1,6 +1,5 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine.State;
-using RaftKv.Hosting.Keys;
 using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Transactions;
 using static RaftKv.Hosting.Requests.TenantClient;

@@ -1,21 +1,9 @@
-using System.Runtime.CompilerServices;
-using System.Text;
 using System.Text.Json.Serialization.Metadata;
-using System.Text.Unicode;
 using System.Threading.RateLimiting;
-using RaftKv.Consensus.Groups;
-using RaftKv.Consensus.Placement;
-using RaftKv.Engine.Buffers;
-using RaftKv.Engine.State;
-using RaftKv.Engine.State.Commands.Queues;
-using RaftKv.Engine.State.Commands.Strings;
-using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
 using RaftKv.Hosting.Collections;
 using RaftKv.Hosting.Keys;
-using RaftKv.Hosting.Node;
 using RaftKv.Hosting.RateLimits;
-using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting;
 

@@ -1,17 +1,4 @@
-using System.Runtime.CompilerServices;
-using System.Text;
-using RaftKv.Consensus.Groups;
-using RaftKv.Consensus.Placement;
-using RaftKv.Engine.Buffers;
-using RaftKv.Engine.State;
-using RaftKv.Engine.State.Commands.Batches;
-using RaftKv.Engine.State.Commands.Locks;
-using RaftKv.Engine.State.Encoding;
-using RaftKv.Engine.State.Locks;
-using RaftKv.Engine.State.Machine;
-using RaftKv.Hosting.Keys;
 using RaftKv.Hosting.Locks;
-using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting;
 

@@ -1,13 +1,4 @@
-using System.Runtime.ExceptionServices;
-using System.Text;
 using RaftKv.Consensus.Groups;
-using RaftKv.Engine.Buffers;
-using RaftKv.Engine.State;
-using RaftKv.Engine.State.Commands.Batches;
-using RaftKv.Engine.State.Commands.Control;
-using RaftKv.Engine.State.Commands.Strings;
-using RaftKv.Engine.State.Encoding;
-using RaftKv.Engine.Store;
 using RaftKv.Hosting.Commands;
 using RaftKv.Hosting.Keys;
 using RaftKv.Hosting.Locks;

@@ -1,16 +1,9 @@
 using System.Buffers;
 using System.Runtime.CompilerServices;
-using System.Security.Cryptography;
 using System.Text.Json.Serialization.Metadata;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Engine.State;
-using RaftKv.Engine.State.Commands.Keys;
-using RaftKv.Engine.State.Commands.Queues;
-using RaftKv.Engine.State.Commands.Strings;
-using RaftKv.Engine.State.Commands.Watches;
-using RaftKv.Engine.State.Encoding;
-using RaftKv.Engine.Store;
 using RaftKv.Hosting.Keys;
 using RaftKv.Hosting.Locks;
 using RaftKv.Hosting.Requests;

@@ -1,13 +1,8 @@
-using System.Text.Json.Serialization.Metadata;
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Encoding;
-using RaftKv.Engine.Store;
-using RaftKv.Hosting.Collections;
-using RaftKv.Hosting.Node;
 using RaftKv.Hosting.Requests;
-using RaftKv.Hosting.Transactions;
 using static RaftKv.Hosting.Requests.TenantClient;
 
 namespace RaftKv.Hosting.Keys;

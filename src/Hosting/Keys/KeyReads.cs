@@ -1,14 +1,9 @@
 using System.Buffers;
 using RaftKv.Consensus.Groups;
-using RaftKv.Consensus.Tenants;
 using RaftKv.Engine.State;
-using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Strings;
-using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
-using RaftKv.Hosting.Locks;
 using RaftKv.Hosting.Requests;
-using RaftKv.Hosting.Transactions;
 using static RaftKv.Hosting.Requests.TenantClient;
 
 namespace RaftKv.Hosting.Keys;

@@ -2,7 +2,6 @@ using System.Runtime.CompilerServices;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Queues;
 using RaftKv.Hosting.Requests;
-using RaftKv.Hosting.Transactions;
 using static RaftKv.Hosting.Requests.TenantClient;
 
 namespace RaftKv.Hosting.Keys;

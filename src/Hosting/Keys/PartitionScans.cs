@@ -4,8 +4,6 @@ using RaftKv.Consensus.Groups;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Hosting.Requests;
-using RaftKv.Hosting.Transactions;
-using static RaftKv.Hosting.Requests.TenantClient;
 
 namespace RaftKv.Hosting.Keys;
 

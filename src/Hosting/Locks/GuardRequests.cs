@@ -4,9 +4,7 @@ using RaftKv.Consensus.Placement;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Locks;
 using RaftKv.Engine.State.Locks;
-using RaftKv.Hosting.Keys;
 using RaftKv.Hosting.Requests;
-using RaftKv.Hosting.Transactions;
 using static RaftKv.Hosting.Requests.TenantClient;
 
 namespace RaftKv.Hosting.Locks;

@@ -1,5 +1,4 @@
 using RaftKv.Consensus.Groups;
-using RaftKv.Hosting.Keys;
 using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting.Locks;

@@ -1,14 +1,7 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Placement;
-using RaftKv.Engine.Buffers;
-using RaftKv.Engine.State;
-using RaftKv.Engine.State.Commands.Batches;
 using RaftKv.Engine.State.Commands.Locks;
-using RaftKv.Engine.State.Encoding;
-using RaftKv.Hosting.Keys;
 using RaftKv.Hosting.Requests;
-using RaftKv.Hosting.Transactions;
-using static RaftKv.Hosting.Requests.TenantClient;
 
 namespace RaftKv.Hosting.Locks;
 

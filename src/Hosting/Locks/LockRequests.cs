@@ -8,7 +8,6 @@ using RaftKv.Engine.State.Locks;
 using RaftKv.Engine.State.Machine;
 using RaftKv.Hosting.Keys;
 using RaftKv.Hosting.Requests;
-using RaftKv.Hosting.Transactions;
 using static RaftKv.Hosting.Requests.TenantClient;
 
 namespace RaftKv.Hosting.Locks;

@@ -1,8 +1,6 @@
 using Microsoft.Extensions.Logging;
-using Microsoft.Extensions.Logging.Abstractions;
 using RaftKv.Hosting.Audit;
 using RaftKv.Hosting.Collections;
-using RaftKv.Hosting.Keys;
 using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting;

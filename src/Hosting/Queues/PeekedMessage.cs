@@ -1,7 +1,6 @@
 using System.Text;
 using System.Text.Json;
 using RaftKv.Engine.State.Commands.Queues;
-using RaftKv.Hosting.Keys;
 using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting.Collections;

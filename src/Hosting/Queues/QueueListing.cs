@@ -5,8 +5,6 @@ using RaftKv.Consensus.Placement;
 using RaftKv.Engine.State.Commands.Queues;
 using RaftKv.Hosting.Keys;
 using RaftKv.Hosting.Requests;
-using RaftKv.Hosting.Transactions;
-using static RaftKv.Hosting.Requests.TenantClient;
 
 namespace RaftKv.Hosting.Collections;
 

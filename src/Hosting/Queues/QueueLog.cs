@@ -1,6 +1,4 @@
 using Microsoft.Extensions.Logging;
-using RaftKv.Hosting.Keys;
-using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting.Collections;
 

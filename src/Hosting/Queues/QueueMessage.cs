@@ -1,6 +1,5 @@
 using System.Text;
 using RaftKv.Engine.State.Commands.Queues;
-using RaftKv.Hosting.Keys;
 using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Transactions;
 

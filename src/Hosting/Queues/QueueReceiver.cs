@@ -1,5 +1,3 @@
-using RaftKv.Hosting.Keys;
-using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Watches;
 
 namespace RaftKv.Hosting.Collections;

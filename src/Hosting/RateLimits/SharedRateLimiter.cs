@@ -4,7 +4,6 @@ using RaftKv.Consensus.Groups;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Encoding;
-using RaftKv.Hosting.Keys;
 using RaftKv.Hosting.Requests;
 using static RaftKv.Hosting.Requests.TenantClient;
 

@@ -1,20 +1,5 @@
-using System.Buffers;
-using System.Text;
-using System.Text.Json.Serialization.Metadata;
 using RaftKv.Consensus.Groups;
-using RaftKv.Consensus.Placement;
-using RaftKv.Consensus.Tenants;
-using RaftKv.Engine.State;
-using RaftKv.Engine.State.Commands.Keys;
-using RaftKv.Engine.State.Commands.Queues;
-using RaftKv.Engine.State.Commands.Strings;
-using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
-using RaftKv.Hosting.Collections;
-using RaftKv.Hosting.Keys;
-using RaftKv.Hosting.Locks;
-using RaftKv.Hosting.Transactions;
-using static RaftKv.Hosting.Requests.TenantClient;
 
 namespace RaftKv.Hosting.Requests;
 

@@ -1,17 +1,4 @@
-using System.Runtime.CompilerServices;
-using System.Text;
-using System.Text.Json.Serialization.Metadata;
 using RaftKv.Consensus.Groups;
-using RaftKv.Consensus.Placement;
-using RaftKv.Engine.State;
-using RaftKv.Engine.State.Commands.Queues;
-using RaftKv.Engine.State.Commands.Watches;
-using RaftKv.Engine.State.Encoding;
-using RaftKv.Hosting.Collections;
-using RaftKv.Hosting.Keys;
-using RaftKv.Hosting.Transactions;
-using RaftKv.Hosting.Watches;
-using static RaftKv.Hosting.Requests.TenantClient;
 
 namespace RaftKv.Hosting.Requests;
 

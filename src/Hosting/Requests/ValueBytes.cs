@@ -1,9 +1,4 @@
 using System.Buffers;
-using System.Runtime.CompilerServices;
-using System.Text.Json.Serialization.Metadata;
-using RaftKv.Hosting.Keys;
-using RaftKv.Hosting.Transactions;
-using static RaftKv.Hosting.Requests.TenantClient;
 
 namespace RaftKv.Hosting.Requests;
 

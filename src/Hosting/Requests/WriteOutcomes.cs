@@ -1,12 +1,6 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine.State;
-using RaftKv.Engine.State.Commands.Batches;
 using RaftKv.Engine.State.Commands.Control;
-using RaftKv.Engine.State.Commands.Strings;
-using RaftKv.Engine.State.Encoding;
-using RaftKv.Hosting.Keys;
-using RaftKv.Hosting.Locks;
-using RaftKv.Hosting.Transactions;
 using static RaftKv.Hosting.Requests.TenantClient;
 
 namespace RaftKv.Hosting.Requests;

@@ -9,7 +9,6 @@ using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Hosting.Audit;
-using RaftKv.Hosting.Commands;
 using RaftKv.Hosting.Locks;
 using RaftKv.Hosting.Node;
 using RaftKv.Hosting.Requests;

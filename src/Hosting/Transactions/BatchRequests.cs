@@ -1,12 +1,8 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Batches;
-using RaftKv.Engine.State.Commands.Control;
-using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Encoding;
-using RaftKv.Hosting.Commands;
 using RaftKv.Hosting.Keys;
-using RaftKv.Hosting.Locks;
 using RaftKv.Hosting.Requests;
 using static RaftKv.Hosting.Requests.TenantClient;
 

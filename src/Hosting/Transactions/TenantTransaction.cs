@@ -1,5 +1,4 @@
 using RaftKv.Engine.State;
-using RaftKv.Hosting.Keys;
 using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting.Transactions;

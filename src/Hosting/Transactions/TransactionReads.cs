@@ -1,5 +1,3 @@
-using System.Runtime.ExceptionServices;
-using System.Text;
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;

@@ -1,11 +1,7 @@
 using System.Runtime.ExceptionServices;
 using System.Text;
 using RaftKv.Consensus.Groups;
-using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
-using RaftKv.Engine.State.Commands.Strings;
-using RaftKv.Engine.State.Encoding;
-using RaftKv.Engine.Store;
 using RaftKv.Hosting.Keys;
 using RaftKv.Hosting.Requests;
 using static RaftKv.Hosting.Requests.TenantClient;

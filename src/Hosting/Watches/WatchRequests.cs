@@ -3,7 +3,6 @@ using RaftKv.Consensus.Groups;
 using RaftKv.Engine.State.Commands.Watches;
 using RaftKv.Hosting.Keys;
 using RaftKv.Hosting.Requests;
-using RaftKv.Hosting.Transactions;
 using static RaftKv.Hosting.Requests.TenantClient;
 
 namespace RaftKv.Hosting.Watches;

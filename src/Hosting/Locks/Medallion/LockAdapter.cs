@@ -1,5 +1,4 @@
 using Medallion.Threading;
-using RaftKv.Hosting.Keys;
 using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting.Locks.Medallion;
