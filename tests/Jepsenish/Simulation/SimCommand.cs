@@ -17,6 +17,8 @@ internal static class SimCommand
     private static readonly Option<WorkloadKinds> With = new("--with") { Description = "Skips seeds that lack this workload." };
     private static readonly Option<bool> Order =
         new("--order") { Description = "Runs the short scenario for the order of writes. From 100 seeds on, writes must meet every transition." };
+
+    private static readonly Option<bool> Pipelines = new("--pipelines") { Description = "Runs clients that mix reads and writes in pipelines." };
     private static readonly Option<double?> Minutes = new("--minutes") { Description = "Instead of a number: for how long." };
     private static readonly Option<int> Threads =
         new("--threads") { Description = "Runs at a time, each on one thread.", DefaultValueFactory = _ => Math.Max(1, Environment.ProcessorCount) };
@@ -44,15 +46,17 @@ internal static class SimCommand
               sim --seed 42 --log          one seed with its full event log
               sim --seed 42 --shrink       the smallest scenario file that still fails
             """)
-        { Seed, Seeds, From, With, Order, Minutes, Threads, Log, Shrink, Scenario, StopAtFirst, MarkersMustBeReached, Json };
+        { Seed, Seeds, From, With, Order, Pipelines, Minutes, Threads, Log, Shrink, Scenario, StopAtFirst, MarkersMustBeReached, Json };
         command.SetAction(Run);
         return command;
     }
 
     /// <summary>Returns the arguments that repeat a run.</summary>
-    public static string ArgumentsOf(SimulationOptions options) => $"{(options.IsOrderScenario ? "--order " : "")}--seed {options.Seed}";
+    public static string ArgumentsOf(SimulationOptions options) =>
+        $"{(options.IsOrderScenario ? "--order " : options.Workloads == Clients.WorkloadKinds.Pipelines ? "--pipelines " : "")}--seed {options.Seed}";
 
-    private static Func<ulong, SimulationOptions> DrawOf(ParseResult parsed) => parsed.GetValue(Order) ? OrderScenario.Draw : SimulationOptions.Draw;
+    private static Func<ulong, SimulationOptions> DrawOf(ParseResult parsed) =>
+        parsed.GetValue(Order) ? OrderScenario.Draw : parsed.GetValue(Pipelines) ? SimulationOptions.DrawPipelines : SimulationOptions.Draw;
 
     private static int Run(ParseResult parsed)
     {

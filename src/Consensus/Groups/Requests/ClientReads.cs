@@ -107,13 +107,15 @@ internal sealed class ClientReads
     public bool CanServeUnderLease(long now) => _core.LeaseUntil > now && _machine.Applied.Index >= _core.CommitIndex;
 
     /// <summary>
-    /// Writes the result of a linked read whose entry cannot be committed, for example because the disk has become full. False without a lease.
+    /// Writes the result of a linked read whose entry cannot be committed, for example because the disk has become full. False unless a quorum
+    /// has confirmed this node as the leader since the read arrived.
     /// The entry is not applied, so the state contains no later write of its chain.
     /// </summary>
     public bool TryServeUnapplied(Operation read)
     {
         var command = read.Command.Span;
-        if (_replica.IsHalted || !CanServeUnderLease(_context.Now) || !_machine.IsUnapplied(command) || _gate.IsHidden(command))
+        var isCurrent = _core.QuorumContactAt > read.WaitsSince && _machine.Applied.Term == _core.Term && _machine.Applied.Index >= _core.CommitIndex;
+        if (_replica.IsHalted || !isCurrent || !_machine.IsUnapplied(command) || _gate.IsHidden(command))
             return false;
         if (_replica.Proposals!.LinkedReads.TryRun(command, read.Place.MaxResultBytes, read.Result, _context.Now))
             return true;

@@ -1,4 +1,3 @@
-using System.Globalization;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Jepsenish.Simulation.Clients;
 using RaftKv.Tests.Jepsenish.Workloads;
@@ -14,9 +13,8 @@ public sealed class MixedPipelineTests(ITestOutputHelper output)
     private static readonly SimulationOptions Upgraded =
         Stage.Nodes(3) with { UpgradedAt = 0, CheckpointBytes = 1 << 30, SegmentBytes = 1 << 20 };
 
-    /// <summary>RAFTKV_PIPELINE_SEEDS selects more seeds.</summary>
-    public static TheoryData<int> Seeds() =>
-        [.. Enumerable.Range(1, int.Parse(Environment.GetEnvironmentVariable("RAFTKV_PIPELINE_SEEDS") ?? "6", CultureInfo.InvariantCulture))];
+    /// <summary><c>sim --pipelines</c> runs more seeds.</summary>
+    public static TheoryData<int> Seeds() => [.. Enumerable.Range(1, 6)];
 
     [Theory]
     [MemberData(nameof(Seeds))]
