@@ -356,6 +356,8 @@ internal sealed record SimulationOptions
                 Workloads = WorkloadKinds.Order | random.Pick<WorkloadKinds>([0, WorkloadKinds.Registers, WorkloadKinds.Bank]),
                 Clients = Math.Max(options.Clients, 4),
                 UpgradedAt = 0,
+                // Forwarded writes keep their order only if a connection delivers its frames in order, as ITransport promises.
+                Faults = [.. options.Faults.Select(f => f.Kind == FaultKind.LossyNetwork ? f with { Kind = FaultKind.CorruptingNetwork } : f)],
             };
 
     /// <summary>Adds cuts through several groups, whose partitions move.</summary>

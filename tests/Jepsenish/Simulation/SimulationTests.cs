@@ -72,7 +72,8 @@ public sealed class SimulationTests(ITestOutputHelper output)
 
     [Fact]
     [Trait(Tier.Name, Tier.Gate)]
-    public void Writes_keep_their_order_under_all_faults() => RunAll([.. SeedRun.With(WorkloadKinds.Order, (ulong)Number("RAFTKV_SEED_FROM", 1), 5)]);
+    public void Writes_keep_their_order_in_the_general_simulation() =>
+        RunAll([.. SeedRun.With(WorkloadKinds.Order, (ulong)Number("RAFTKV_SEED_FROM", 1), 5)]);
 
     [Fact]
     [Trait(Tier.Name, Tier.Gate)]

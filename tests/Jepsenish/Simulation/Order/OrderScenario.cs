@@ -13,10 +13,11 @@ namespace RaftKv.Tests.Jepsenish.Simulation.Order;
 /// </summary>
 internal sealed class OrderScenario
 {
+    // LossyNetwork is absent: it reorders frames within a connection, which ITransport excludes. Corrupted bytes break the connection.
     private static readonly FaultKind[] FaultKinds =
     [
         FaultKind.Kill, FaultKind.PowerCut, FaultKind.Stop, FaultKind.Pause, FaultKind.Partition, FaultKind.Isolate, FaultKind.CutOneWay,
-        FaultKind.SlowLink, FaultKind.LossyNetwork, FaultKind.ResetLinks, FaultKind.SlowDisk, FaultKind.Transfer,
+        FaultKind.SlowLink, FaultKind.CorruptingNetwork, FaultKind.ResetLinks, FaultKind.SlowDisk, FaultKind.Transfer,
     ];
 
     private readonly Cluster _cluster;
