@@ -102,7 +102,10 @@ public sealed class MemoryExecutor : IOperationExecutor, IDisposable
         : new(Math.Max(_machine.Time, Time == 0 ? DateTimeOffset.UtcNow.ToUnixTimeMilliseconds() : Time), WallLead);
 
     /// <summary>Stands still in manual mode, where no time may pass between the steps of a test.</summary>
-    public long Now => (_manual ? _createdAt : Environment.TickCount64) * 1_000_000;
+    public long Now => ((_manual ? _createdAt : Environment.TickCount64) * 1_000_000) + SkippedTime;
+
+    /// <summary>Nanoseconds that are added to <see cref="Now"/>.</summary>
+    public long SkippedTime { get; set; }
 
     public void Submit(Operation operation)
     {

@@ -206,7 +206,7 @@ public abstract class Operation
     /// <summary>True if a router sends the operation again when a group does not hold its partition.</summary>
     internal bool HasRouter => _router is not (null or FixedRoute);
 
-    internal IKeyRouter? Router => _router;
+    public IKeyRouter? Router => _router;
 
     /// <summary>True if the sender finds the partition again when a group does not hold it.</summary>
     internal virtual bool CanPartitionMove => false;
@@ -264,26 +264,6 @@ public abstract class Operation
         AddressPartition(keys, Math.Max(keys.Layout?.IndexOf(number) ?? 0, 0));
         Route = Route with { Partition = number };
         _router = keys;
-    }
-
-    /// <summary>
-    /// For a command that concerns all partitions: addresses it to the tenant's next one. False after the last.
-    /// </summary>
-    public bool TryNextPartition()
-    {
-        if (_router is not { } keys || PartitionIndex is not { } index)
-            return false;
-        // The division of an earlier partition gives this one a higher index (OperationTests).
-        for (var i = index + 1; i < keys.Partitions && keys.Version != RouteVersion; i++)
-        {
-            if (keys.RouteOfPartition(i).Partition == Route.Partition)
-                index = i;
-        }
-
-        if (index + 1 >= keys.Partitions)
-            return false;
-        AddressPartition(keys, index + 1);
-        return true;
     }
 
     /// <summary>Addresses a batch whose keys may be in several partitions. The node runs it as a transaction.</summary>

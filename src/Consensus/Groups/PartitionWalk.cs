@@ -31,13 +31,20 @@ public sealed class PartitionWalk(IKeyRouter keys, KeyLayout layout, WalkPositio
     public void Address(Operation operation)
     {
         ArgumentNullException.ThrowIfNull(operation);
+        var index = Locate();
+        operation.AddressPartition(keys, Layout, index);
+    }
+
+    /// <summary>Like <see cref="Address"/>, for a caller that addresses the step itself. Returns an index in <see cref="Layout"/>.</summary>
+    public int Locate()
+    {
         var latest = keys.Layout ?? Layout;
         if (latest.Tenant != Layout.Tenant || !Position.Fits(latest))
             Position = WalkPosition.Beginning;
         Layout = latest;
         var index = latest.IndexAt(Position.Start);
         _end = latest.StartOf(index + 1);
-        operation.AddressPartition(keys, latest, index);
+        return index;
     }
 
     /// <summary>True if the addressed partition holds the keys with a hash, or held them before it was split.</summary>

@@ -17,7 +17,7 @@ namespace RaftKv.Redis.Execution;
 /// under way is delivered (<c>BlockingTests</c>).
 /// An attempt that finds nothing must not write its key, or the client would wake itself.
 /// </remarks>
-internal abstract class BlockingCommand(WaitRule rule) : IPartialReply
+internal abstract class BlockingCommand(WaitRule rule) : SteppedCommand
 {
     /// <summary>Joining and leaving queues takes a lock that all clients share.</summary>
     private const int MaxKeys = 1024;
@@ -28,14 +28,12 @@ internal abstract class BlockingCommand(WaitRule rule) : IPartialReply
     /// <summary>Milliseconds. Timers do not accept much more.</summary>
     private const long MaxTimerPeriod = int.MaxValue;
 
-    private static readonly ReplyFormat OnAttempted = static (RespSession s, RespOperation operation, in ReplyPlan plan, ref ResultCursor _) =>
-        ((BlockingCommand)plan.State!).Continue(s, operation);
-
     private RespSession _session = null!;
     private ReplyPlan _reply;
     private byte[][] _keys = [];
     private WaitQueues.Waiter? _waiter;
     private WaitQueues.Place? _turn;
+    private long _bytes;
     private long _attemptedAt;
     private long _startedAt;
     private long _millisecondsLeft;
@@ -49,7 +47,7 @@ internal abstract class BlockingCommand(WaitRule rule) : IPartialReply
 
     public bool CanContinue => _isOver || _session.IsDisconnecting || _waiter!.Turn is not null;
 
-    public long Bytes { get; private set; }
+    public override long Bytes => _bytes;
 
     /// <summary>Index of the key of the latest attempt, among the awaited keys; null for the first attempt, which has all of them.</summary>
     protected int? AttemptedKey => _turn?.KeyIndex;
@@ -79,9 +77,9 @@ internal abstract class BlockingCommand(WaitRule rule) : IPartialReply
             return ReplyPlan.Fail($"ERR the command would wait for {count} keys; the limit is {MaxKeys} keys");
         (_session, _reply, _keys, _millisecondsLeft) = (session, reply, new byte[count][], milliseconds);
         for (var i = 0; i < count; i++)
-            Bytes += PlaceBytes + (_keys[i] = a[awaited.First + i].ToArray()).Length;
+            _bytes += PlaceBytes + (_keys[i] = a[awaited.First + i].ToArray()).Length;
         (_attemptedAt, _startedAt) = (Queues.Now, session.Server.Clock.GetTimestamp());
-        return reply with { Write = OnAttempted, State = this, IsExclusive = true, HandlesFailures = true };
+        return Plan with { ReturnsValue = reply.ReturnsValue, HandlesFailures = true };
     }
 
     /// <summary>Ends the wait with an error, or like a timeout. Callable from any thread.</summary>
@@ -104,6 +102,12 @@ internal abstract class BlockingCommand(WaitRule rule) : IPartialReply
         Queues.Leave(_waiter!);
     }
 
+    public sealed override bool ContinueAfterSplit(RespSession session, RespOperation operation)
+    {
+        session.Blocked?.Leave();
+        return base.ContinueAfterSplit(session, operation);
+    }
+
     /// <summary>Encodes a later attempt: one command of the state machine for one of the awaited keys.</summary>
     protected abstract void EncodeAttempt(PooledBuffer into, ReadOnlySpan<byte> key);
 
@@ -113,8 +117,7 @@ internal abstract class BlockingCommand(WaitRule rule) : IPartialReply
     /// <summary>True if the key of an attempt is missing. As in Redis, a client that waits also goes on if the key has another kind.</summary>
     protected bool IsAbsent(ResultStatus status) => status == ResultStatus.NotFound || (status == ResultStatus.WrongKind && AttemptedKey is not null);
 
-    /// <summary>Returns true if the command is answered.</summary>
-    private bool Continue(RespSession session, RespOperation operation)
+    protected sealed override bool Continue(RespSession session, RespOperation operation, ref ResultCursor results)
     {
         var isAnswered = (!IsResting && !TryRest(operation)) || (CanContinue && !TryAttempt(operation));
         if (isAnswered)
@@ -187,11 +190,9 @@ internal abstract class BlockingCommand(WaitRule rule) : IPartialReply
         operation.Command.Clear();
         EncodeAttempt(operation.Command, _keys[_turn.KeyIndex]);
         var (kind, keys) = (CommandEnvelope.Kind(operation.Command.Span), new RequestKeys(_session.Keys));
-        foreach (var key in CommandTable.ReadKeys(kind, operation.Command.Span[CommandEnvelope.Size..]))
+        // The partition may have been split during the wait.
+        if (!CommandSink.TryAddKeys(operation.Command.Span, ref keys))
         {
-            // The partition may have been divided during the wait.
-            if (keys.TryAdd(key))
-                continue;
             _session.Writer.Error(Replies.KeysApart);
             return false;
         }

@@ -88,6 +88,8 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
             return Refuse(command, refusal);
         if (command is not null && command.AcceptsCount(arguments.Count))
         {
+            if (!session.TryLoadRoutes(command, out var failure))
+                return failure is null ? CommandProgress.AwaitsPause : Refuse(command, failure);
             if (command.TryPrepare?.Invoke(session, arguments) is false)
                 return CommandProgress.AwaitsPause;
             if (!session.MultiExec.IsOpen && command.AsksNodesWhen?.Invoke(session, arguments) is true)
@@ -288,7 +290,9 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
     {
         _isExclusive = plan.IsForCatalogue || plan.IsExclusive || !isOnePartition
             || (kind == OperationKind.Write && keys.Hash is null && keys.Router.Partitions > 1);
-        if (plan.IsForCatalogue)
+        if (plan.Steps is WalkingCommand walk)
+            walk.Address(operation);
+        else if (plan.IsForCatalogue)
             operation.Route = PartitionRoute.Catalogue;
         else if (keysOfParts is not null)
             operation.AddressTransaction(keysOfParts);
@@ -297,7 +301,7 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
         else if (keys.Hash is not null)
             operation.Address(keys);
         else
-            operation.AddressPartition(keys.Router, plan.PartitionIndex);
+            operation.Address(keys.Router, 0);
         if (pending.Count > 0 && pending.RouteVersion != operation.RouteVersion)
         {
             _isExclusive = false;

@@ -1,7 +1,9 @@
+using RaftKv.Consensus.Groups;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Batches;
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Machine;
 
 namespace RaftKv.Redis.Execution;
 
@@ -42,7 +44,7 @@ internal sealed class CommandSink : IDisposable
         AuditAction = null;
     }
 
-    /// <inheritdoc cref="Consensus.Groups.Operation.HasDates"/>
+    /// <inheritdoc cref="Operation.HasDates"/>
     public bool HasDates { get; set; }
 
     /// <summary>Entry for the administration log; null if the command is not administrative.</summary>
@@ -79,6 +81,29 @@ internal sealed class CommandSink : IDisposable
     {
         _conditions.Add((_conditionKeys.Length, key.Length, revision));
         _conditionKeys.Write(key);
+    }
+
+    /// <summary>Adds the keys of an encoded command to a request. False if they are not all in its partition.</summary>
+    public static bool TryAddKeys(ReadOnlySpan<byte> command, ref RequestKeys keys)
+    {
+        foreach (var key in CommandTable.ReadKeys(CommandEnvelope.Kind(command), command[CommandEnvelope.Size..]))
+        {
+            if (!keys.TryAdd(key))
+                return false;
+        }
+
+        return true;
+    }
+
+    /// <summary>Adds the keys of all conditions and commands, before <see cref="Complete"/>. False if they are in several partitions.</summary>
+    public bool TryAddKeys(ref RequestKeys keys)
+    {
+        var isOnePartition = true;
+        foreach (var (start, length, _) in _conditions)
+            isOnePartition &= keys.TryAdd(_conditionKeys.Span.Slice(start, length));
+        for (var i = 0; i < Count && isOnePartition; i++)
+            isOnePartition = TryAddKeys(_target.Span[_starts[i]..(i + 1 < Count ? _starts[i + 1] : Length)], ref keys);
+        return isOnePartition;
     }
 
     /// <summary>Finishes the encoding. True if the result is a batch.</summary>

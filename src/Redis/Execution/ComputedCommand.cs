@@ -9,19 +9,6 @@ namespace RaftKv.Redis.Execution;
 /// </summary>
 internal abstract class ComputedCommand : ReadThenWrite
 {
-    private static readonly ReplyFormat OnOnlyRead = static (RespSession s, RespOperation _, in ReplyPlan plan, ref ResultCursor results) =>
-    {
-        var command = (ComputedCommand)plan.State!;
-        command.TryWidenReads(results);
-        for (var i = 0; i < plan.ResultCount; i++)
-            results.Next();
-        if (command._error is null)
-            command.Reply(s.Writer);
-        else
-            s.Writer.Error(command._error);
-        return true;
-    };
-
     private string? _error;
 
     protected sealed override bool IsSlow => true;
@@ -34,7 +21,7 @@ internal abstract class ComputedCommand : ReadThenWrite
             return ReplyPlan.Fail("ERR " + CommandLimits.Describe(CeilingKind.Command));
         var before = sink.Count;
         EncodeReads(sink);
-        return ReplyPlan.Of(OnOnlyRead, sink.Count - before) with { IsSlow = true, State = this };
+        return ReplyPlan.Of(WriteOnlyRead, sink.Count - before) with { IsSlow = true };
     }
 
     /// <summary>Computes the result, or an error. Returns false if other reads are needed.</summary>
@@ -54,5 +41,17 @@ internal abstract class ComputedCommand : ReadThenWrite
         if (_error is null)
             EncodeStore(sink);
         return _error;
+    }
+
+    private bool WriteOnlyRead(RespSession s, RespOperation operation, in ReplyPlan plan, ref ResultCursor results)
+    {
+        TryWidenReads(results);
+        for (var i = 0; i < plan.ResultCount; i++)
+            results.Next();
+        if (_error is null)
+            Reply(s.Writer);
+        else
+            s.Writer.Error(_error);
+        return true;
     }
 }

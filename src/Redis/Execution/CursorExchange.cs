@@ -6,12 +6,9 @@ namespace RaftKv.Redis.Execution;
 /// <summary>
 /// Moves the position of a SCAN to the node that gets its cursor: a load balancer or a pool of connections may send each page to
 /// another node. Question: <see cref="Mark"/>, cursor (8), database (1), tenant. Answer of the node that has the cursor: partition (4),
-/// its index (4), key. The other nodes answer with no bytes.
+/// <see cref="ScanPlace.Index"/> (4), key. The other nodes answer with no bytes.
 /// Invariant: a position is on one node at a time, so a scan over several nodes has at most two cursors, too (ClusterScanTests).
 /// </summary>
-/// <remarks>
-/// The position names its partition by number, because each connection has its own routes.
-/// </remarks>
 internal static class CursorExchange
 {
     /// <summary>First byte of the question. A published message begins with the length of a tenant's name.</summary>

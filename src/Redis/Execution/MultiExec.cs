@@ -50,9 +50,8 @@ internal sealed class MultiExec : IDisposable
     private static readonly ReplyFormat WriteAnswers =
         static (RespSession s, RespOperation operation, in ReplyPlan _, ref ResultCursor results) => s.MultiExec.Write(s, operation, ref results);
 
-    private static readonly ReplyFormat WriteWatched = static (RespSession s, RespOperation _, in ReplyPlan plan, ref ResultCursor results) =>
+    private static ReplyFormat WriteWatched(Watched[] watches) => (RespSession s, RespOperation _, in ReplyPlan _, ref ResultCursor results) =>
     {
-        var watches = (Watched[])plan.State!;
         foreach (var watch in watches)
         {
             var result = results.Next();
@@ -224,7 +223,7 @@ internal sealed class MultiExec : IDisposable
         _watched.AddRange(watches);
         // A later read in the same pipeline must not be older than the revisions. If a reply is lost, WATCH reads
         // again, and the key may have changed since that later read (RespConnectionTests).
-        return new ReplyPlan { Write = WriteWatched, ResultCount = watches.Length, IsExclusive = true, State = watches };
+        return new ReplyPlan { Write = WriteWatched(watches), ResultCount = watches.Length, IsExclusive = true };
     }
 
     /// <summary>
@@ -309,10 +308,10 @@ internal sealed class MultiExec : IDisposable
         // its own, and its commands must not run with the next EXEC.
         ForgetQueue();
         // The plan keeps the messages, because the answers are dropped when the client is disconnected.
-        var messages = hasMessages ? _answers.Select(static a => a.Plan.State).OfType<QueuedMessage>().ToArray() : null;
+        var messages = hasMessages ? _answers.SelectMany(static a => a.Plan.Messages ?? []).ToArray() : null;
         if (sink.Count == 0 && !hasConditions)
         {
-            plan = new ReplyPlan { Write = WriteAnswers, IsLocal = true, IsSlow = takesLong, State = messages };
+            plan = new ReplyPlan { Write = WriteAnswers, IsLocal = true, IsSlow = takesLong, Messages = messages };
             if (hasMessages && session.Server.Channels.Nodes.HasPeers)
                 return true;
             var none = default(ResultCursor);
@@ -327,7 +326,7 @@ internal sealed class MultiExec : IDisposable
             IsSlow = takesLong,
             HandlesRefusals = sink.HasRequired,
             IsExclusive = sink.HasRequired || hasLocal,
-            State = messages,
+            Messages = messages,
         };
         return true;
     }
@@ -335,7 +334,7 @@ internal sealed class MultiExec : IDisposable
     /// <summary>Returns the messages of a completed operation if it is an EXEC that has taken effect; otherwise none.</summary>
     public static QueuedMessage[] MessagesOf(RespOperation operation)
     {
-        if (operation.Plan.State is not QueuedMessage[] messages)
+        if (operation.Plan.Messages is not { } messages)
             return [];
         // An operation that was never submitted has the status of its last use, and no result.
         var hasTakenEffect = operation.Plan.IsLocal || (operation.Status == OperationStatus.Completed && operation.Result.Length > 0
@@ -511,7 +510,7 @@ internal sealed class MultiExec : IDisposable
         // Nodes answer in order, so the last question usually ends last.
         NodeQuestion? last = null;
         foreach (var answer in _answers)
-            last = (answer.Plan.State as QueuedMessage)?.PublishOnce(session).OpenQuestion ?? last;
+            last = answer.Plan.Messages?[0].PublishOnce(session).OpenQuestion ?? last;
         if (operation.WaitsFor(last))
             return false;
         WriteList(session, operation, ref results);

@@ -10,6 +10,8 @@ internal static class OperationReply
     /// <summary>Writes the reply. False if the command needs another step, which the operation then holds.</summary>
     public static bool Write(RespSession session, RespOperation operation)
     {
+        if (operation.IsPartitionDivided && !operation.Plan.IsLocal)
+            return operation.Plan.Steps?.ContinueAfterSplit(session, operation) ?? SeparatedKeys.Refuse(session, operation);
         if (operation.Plan.HandlesFailures || operation.Plan.IsLocal)
         {
             var result = operation.Status == OperationStatus.Completed && !operation.Plan.IsLocal
@@ -24,7 +26,8 @@ internal static class OperationReply
                 if (!Replies.IsRefusal(results.Overall.Status)
                     || (operation.Plan.HandlesRefusals && results.Overall.Status == ResultStatus.StaleToken))
                     return operation.Plan.Write!(session, operation, operation.Plan, ref results);
-                session.Writer.Error(Replies.Describe(results.Overall));
+                var isApart = results.Overall is { Status: ResultStatus.DifferentPartitions, Body.IsEmpty: true };
+                session.Writer.Error((isApart ? SeparatedKeys.FindRefusal(operation) : null) ?? Replies.Describe(results.Overall));
                 break;
             case OperationStatus.Unavailable or OperationStatus.OutcomeUnknown when operation.Plan.PossibleEffect is { } pending:
                 session.Writer.Error($"UNKNOWN {pending}: {operation.Reason}");

@@ -83,7 +83,7 @@ internal sealed class PendingOperations(IOperationExecutor executor, long timeou
 
     /// <summary>Memory of commands and results, bytes.</summary>
     public long HeldBytes => _commandBytes + Interlocked.Read(ref _resultBytes)
-        + (First?.Plan.State is IPartialReply collected ? collected.Bytes : 0);
+        + (First?.Plan.Steps?.Bytes ?? 0);
 
     /// <summary>
     /// True if another operation may begin. False while an operation takes unusually long: the client is not read,

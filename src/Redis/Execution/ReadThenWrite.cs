@@ -10,7 +10,7 @@ namespace RaftKv.Redis.Execution;
 /// effect atomically and once.
 /// Invariant: the write has a condition for each key that was read (BitCommandTests, TenantCommandTests).
 /// </summary>
-internal abstract class ReadThenWrite
+internal abstract class ReadThenWrite : SteppedCommand
 {
     /// <summary>Attempts before the command fails because other clients keep changing the keys.</summary>
     private const int MaxAttempts = 1_000;
@@ -18,13 +18,7 @@ internal abstract class ReadThenWrite
     /// <summary>Bytes that failed attempts may read and write. Beyond them, no attempt begins after the request timeout.</summary>
     private const long MaxWastedBytes = 16 << 20;
 
-    private static readonly ReplyFormat OnRead = static (RespSession s, RespOperation operation, in ReplyPlan plan, ref ResultCursor results) =>
-        ((ReadThenWrite)plan.State!).AfterRead(s, operation, ref results);
-
-    private static readonly ReplyFormat OnWritten = static (RespSession s, RespOperation operation, in ReplyPlan plan, ref ResultCursor results) =>
-        ((ReadThenWrite)plan.State!).AfterWrite(s, operation, ref results);
-
-    private bool _isOnePartition;
+    private bool _isWriting;
     private int _attempts;
     private long _spentBytes;
 
@@ -34,19 +28,17 @@ internal abstract class ReadThenWrite
     /// <summary>Encodes the first step.</summary>
     public ReplyPlan Begin(CommandSink sink)
     {
-        _isOnePartition = sink.IsOnePartition;
         EncodeReads(sink);
-        return new ReplyPlan { Write = OnRead, ResultCount = sink.Count, IsExclusive = true, IsSlow = IsSlow, State = this };
+        return Plan with { IsSlow = IsSlow };
     }
+
+    public sealed override bool ContinueAfterSplit(RespSession session, RespOperation operation) => !TryReadAgain(session, operation);
 
     /// <summary>
     /// For writes to several databases: a router for each condition, then one for each command. Null if all keys are in
     /// the selected database. Reads always use that database.
     /// </summary>
     protected virtual IReadOnlyList<IKeyRouter>? RoutersOfWrites => null;
-
-    /// <summary>For a command whose values name further keys: all keys of the next step. Null if the arguments have all keys.</summary>
-    protected virtual IEnumerable<byte[]>? KeysOfNextStep => null;
 
     /// <summary>True if the computation may take too long for a thread that serves sockets.</summary>
     protected virtual bool IsSlow => false;
@@ -66,6 +58,9 @@ internal abstract class ReadThenWrite
 
     protected abstract void Reply(RespWriter writer);
 
+    protected sealed override bool Continue(RespSession session, RespOperation operation, ref ResultCursor results) =>
+        _isWriting ? AfterWrite(session, operation, ref results) : AfterRead(session, operation, ref results);
+
     private bool AfterRead(RespSession session, RespOperation operation, ref ResultCursor results)
     {
         _deadline ??= operation.Deadline;
@@ -74,7 +69,7 @@ internal abstract class ReadThenWrite
             return !TryReadAgain(session, operation);
 
         using var sink = new CommandSink();
-        sink.Begin(operation.Command, _isOnePartition);
+        sink.Begin(operation.Command, isOnePartition: false);
         sink.IsAllOrNothing = true;
         if (EncodeWrites(session, ref results, sink) is { } error)
             session.Writer.Error(error);
@@ -82,7 +77,7 @@ internal abstract class ReadThenWrite
             Reply(session.Writer);
         else
         {
-            Submit(session, operation, sink, OperationKind.Write, OnWritten);
+            Submit(session, operation, sink, OperationKind.Write);
             // The write belongs to the operation that was counted for its read.
             session.CountBytes(operation.Command.Length);
             _spentBytes += operation.Command.Length;
@@ -115,33 +110,30 @@ internal abstract class ReadThenWrite
         }
 
         using var sink = new CommandSink();
-        sink.Begin(operation.Command, _isOnePartition);
+        sink.Begin(operation.Command, isOnePartition: false);
         EncodeReads(sink);
-        Submit(session, operation, sink, OperationKind.Read, OnRead);
+        Submit(session, operation, sink, OperationKind.Read);
         session.CountOperation(operation.Command.Length);
         return true;
     }
 
-    private void Submit(RespSession session, RespOperation operation, CommandSink sink, OperationKind kind, ReplyFormat next)
+    /// <summary>Addresses each step by its own keys: values can name further keys, and a partition can be split between two steps.</summary>
+    private void Submit(RespSession session, RespOperation operation, CommandSink sink, OperationKind kind)
     {
-        var (several, keys) = (RoutersOfWrites, session.Keys);
-        var isOnePartition = _isOnePartition && several is null;
-        if (KeysOfNextStep is { } named)
-        {
-            var found = new RequestKeys(keys);
-            isOnePartition = named.All(key => found.TryAdd(key));
-            if (isOnePartition)
-                operation.Address(found);
-        }
-
+        _isWriting = kind == OperationKind.Write;
+        var several = RoutersOfWrites;
+        var keys = new RequestKeys(session.Keys);
+        var isOnePartition = several is null && sink.TryAddKeys(ref keys);
         var isBatch = sink.Complete(mustBeBatch: !isOnePartition);
-        if (several is not null && kind == OperationKind.Write)
+        if (isOnePartition)
+            operation.Address(keys);
+        else if (several is not null && _isWriting)
             operation.AddressTransaction(several);
-        else if (!isOnePartition)
-            operation.AddressTransaction(keys);
+        else
+            operation.AddressTransaction(session.Keys);
         // A read in several partitions is a transaction.
         operation.Kind = isOnePartition ? kind : OperationKind.Write;
         operation.HasDates = sink.HasDates;
-        operation.Plan = new ReplyPlan { Write = next, IsBatch = isBatch, IsSlow = IsSlow, State = this };
+        operation.Plan = Plan with { IsBatch = isBatch, IsSlow = IsSlow };
     }
 }

@@ -32,6 +32,8 @@ internal static class Replies
         + "the same {tag}. Nothing was changed";
     public const string ApartFromLock =
         "CROSSSLOT The guarded keys and the lock may be in different partitions of the tenant; give both the same {tag}";
+    public const string ApartWithLock =
+        "CROSSSLOT With LOCK.WITH the lock and both keys must be in one partition of the tenant; give them the same {tag}";
     public const string NotTogetherInExec =
         "CROSSSLOT Commands without keys concern all partitions of the tenant, and cannot be in a transaction; nothing was changed";
     public const string SeveralDatabasesInExec =
@@ -77,23 +79,6 @@ internal static class Replies
         if (!TryWriteError(s, result))
             s.Writer.Integer(result.Number);
         return true;
-    };
-
-    /// <summary>Sum of the numbers of all partitions, which are visited one after the other.</summary>
-    public static readonly ReplyFormat Sum = static (RespSession s, RespOperation operation, in ReplyPlan plan, ref ResultCursor results) =>
-    {
-        var result = results.Next();
-        if (TryWriteError(s, result))
-            return true;
-        var sum = plan.FirstNumber + result.Number;
-        if (!operation.TryNextPartition())
-        {
-            s.Writer.Integer(sum);
-            return true;
-        }
-
-        operation.Plan = new ReplyPlan { Write = Sum, ResultCount = 1, FirstNumber = sum };
-        return false;
     };
 
     /// <summary>OK, or null if the condition did not hold.</summary>

@@ -1,4 +1,5 @@
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Redis.Channels;
 
 namespace RaftKv.Redis.Execution;
 
@@ -38,9 +39,6 @@ internal readonly struct ReplyPlan
     /// <summary>Number of results that belong to the command.</summary>
     public int ResultCount { get; init; }
 
-    /// <summary>For commands without a key: index of the tenant's partition to visit first.</summary>
-    public int PartitionIndex { get; init; }
-
     /// <summary>True if the command reads the cluster's catalogue, not the tenant's keys.</summary>
     public bool IsForCatalogue { get; init; }
 
@@ -62,14 +60,20 @@ internal readonly struct ReplyPlan
     /// <summary>Effect that earlier steps may still have if the next step is not answered; null if there is none.</summary>
     public string? PossibleEffect { get; init; }
 
-    /// <summary>A number for <see cref="Write"/>.</summary>
-    public long FirstNumber { get; init; }
+    /// <summary>The command, if its operation can be followed by further steps; null for a single step.</summary>
+    public SteppedCommand? Steps { get; init; }
 
-    /// <summary>A second number for <see cref="Write"/>.</summary>
-    public long SecondNumber { get; init; }
+    /// <summary>The first and the last requested position in a value: bytes for GETRANGE, bits for GETBIT.</summary>
+    public (long Start, long End) Range { get; init; }
 
-    /// <summary>Other state for <see cref="Write"/>; null on the hot path.</summary>
-    public object? State { get; init; }
+    /// <summary>For MEMORY USAGE: the length of the key, which no result contains.</summary>
+    public int KeyLength { get; init; }
+
+    /// <summary>For PUBLISH: the message whose subscribers the other nodes count.</summary>
+    public Publication? Publication { get; init; }
+
+    /// <summary>For an EXEC or a part of one: the messages to publish if it takes effect; null if there are none.</summary>
+    public QueuedMessage[]? Messages { get; init; }
 
     public static ReplyPlan Fail(string error) => new() { Error = error };
 

@@ -170,6 +170,9 @@ internal sealed record RespCommand(string Name, int Arity, CommandFlags Flags, K
     /// <summary>True if clients whose token can only read may not use the command. Defaults to true for writes.</summary>
     public bool NeedsWriteAccess { get; init; } = (Flags & CommandFlags.Write) != 0;
 
+    /// <summary>True if the command works on keys of the selected database. AUTH, INFO and the commands for channels do not.</summary>
+    public bool UsesDatabase => Encode is not null && NeedsGroupWhen is null && !IsAllowedWithoutToken;
+
     public bool NeedsGroup(RespSession session, RespArguments arguments) =>
         Encode is not null && NeedsGroupWhen?.Invoke(session, arguments) is not false;
 

@@ -29,8 +29,7 @@ internal sealed class RespSession(ServerContext server, IClients clients, long i
     // True if the other nodes were asked for the cursor of the next command.
     private bool _hasAskedForCursor;
 
-    // True if the routes were looked up for the next command.
-    private bool _hasRefreshedRoutes;
+    private RouteLookup? _routes;
 
     // End of the latest wait for a feature level.
     private long _levelDeadline = long.MinValue;
@@ -95,7 +94,7 @@ internal sealed class RespSession(ServerContext server, IClients clients, long i
 
     /// <summary>
     /// No further command is executed until this task ends: a long published message is still being sent, other
-    /// clients write the same key first, a SCAN waits for its cursor or for routes, or a command waits for a feature level.
+    /// clients write the same key first, a SCAN waits for its cursor, or a command waits for routes or a feature level.
     /// Null if there was no reason yet.
     /// </summary>
     public Task? PauseTask { get; private set; }
@@ -127,6 +126,12 @@ internal sealed class RespSession(ServerContext server, IClients clients, long i
     public int Database { get; private set; }
 
     public IKeyRouter Keys { get; private set; } = server.Keys;
+
+    /// <summary>False if the selected database is one partition for ever, as database 0 of the default tenant is.</summary>
+    public bool CanSplit => Keys.Layout is not { Tenant: 0, Partitions.Count: 1 };
+
+    /// <summary>True if two keys are in different partitions, or can be after a split.</summary>
+    public bool CanSeparate(ReadOnlySpan<byte> key, ReadOnlySpan<byte> other) => CanSplit && Keys.HashOf(key) != Keys.HashOf(other);
 
     /// <summary>Selects a database of the tenant, 0 to <see cref="TenantDatabase.Count"/> - 1.</summary>
     public void Select(int database) => (Database, Keys) = (database, KeysOf(database));
@@ -319,17 +324,28 @@ internal sealed class RespSession(ServerContext server, IClients clients, long i
     }
 
     /// <summary>
-    /// Looks up routes again, once for each command. False until the look-up has succeeded or failed; <see cref="PauseTask"/> ends with it.
+    /// Loads the routes of a command's database if they are unknown, because checks and encodings depend on its partitions.
+    /// Returns as <see cref="TryRefreshRoutes"/> does.
     /// </summary>
-    public bool TryRefreshRoutes(IKeyRouter keys)
+    public bool TryLoadRoutes(RespCommand command, out string? error)
     {
-        if (_hasRefreshedRoutes)
-            return true;
-        _hasRefreshedRoutes = true;
-        var refreshed = new TaskCompletionSource();
-        PauseTask = refreshed.Task;
-        keys.Refresh(server.Executor.Now + server.RequestTimeoutNanoseconds, _ => refreshed.SetResult());
-        return refreshed.Task.IsCompleted;
+        error = null;
+        var keys = MultiExec.QueuedDatabase is { } database ? KeysOf(database) : Keys;
+        return keys.Layout is not null || !command.UsesDatabase || TryRefreshRoutes(keys, out error);
+    }
+
+    /// <summary>
+    /// Looks up routes, once for each command. Returns false with an error reply if that has failed, and false without one while the command has
+    /// to wait for <see cref="PauseTask"/>.
+    /// </summary>
+    public bool TryRefreshRoutes(IKeyRouter keys, out string? error)
+    {
+        _routes ??= new RouteLookup(server);
+        var lookup = _routes.RunAsync(keys);
+        PauseTask = lookup;
+        var hasEnded = lookup.IsCompleted;
+        error = hasEnded ? lookup.Result : null;
+        return hasEnded && error is null;
     }
 
     /// <summary>
@@ -367,7 +383,8 @@ internal sealed class RespSession(ServerContext server, IClients clients, long i
     public void OnCommandExecuted()
     {
         Commands++;
-        _hasAskedForCursor = _hasRefreshedRoutes = false;
+        _hasAskedForCursor = false;
+        _routes?.OnCommandExecuted();
         Channel.OnCommandExecuted();
     }
 

@@ -11,45 +11,16 @@ internal static class BitCommands
     private const long MaxBits = 1L << 32;
 
     private static readonly RecordFormat Bit =
-        static (RespSession s, in ReplyPlan plan, RecordView record) => s.Writer.Integer(Bits.At(record.Value, plan.FirstNumber));
-
-    private static readonly RecordFormat Count = static (RespSession s, in ReplyPlan plan, RecordView record) =>
-    {
-        var range = (BitRange)plan.State!;
-        if (record.Found && range.Error is { } error)
-            s.Writer.Error(error);
-        else
-            s.Writer.Integer(!range.IsBackward && range.TryLimitTo(record.Value.Length, out var from, out var to)
-                ? Bits.Count(record.Value, from, to) : 0);
-    };
-
-    // FirstNumber is the bit to search for.
-    private static readonly RecordFormat Position = static (RespSession s, in ReplyPlan plan, RecordView record) =>
-    {
-        var (range, one) = ((BitRange)plan.State!, plan.FirstNumber == 1);
-        if (!record.Found)
-            s.Writer.Integer(one ? -1 : 0);
-        else if (range.Error is { } error)
-            s.Writer.Error(error);
-        else if (!range.TryLimitTo(record.Value.Length, out var from, out var to))
-            s.Writer.Integer(-1);
-        else
-        {
-            var position = Bits.Find(record.Value, one, from, to);
-            // Without an end, zeros follow the value.
-            s.Writer.Integer(position < 0 && !one && !range.HasEnd ? to + 1 : position);
-        }
-    };
+        static (RespSession s, in ReplyPlan plan, RecordView record) => s.Writer.Integer(Bits.At(record.Value, plan.Range.Start));
 
     public static ReplyPlan GetBit(RespArguments a) =>
-        TryReadOffset(a[2], out var offset) ? new() { Write = Replies.Record, Record = Bit, FirstNumber = offset } : ReplyPlan.Fail(WrongOffset);
+        TryReadOffset(a[2], out var offset) ? new() { Write = Replies.Record, Record = Bit, Range = (offset, offset) } : ReplyPlan.Fail(WrongOffset);
 
     /// <summary>BITCOUNT key [start end [BYTE | BIT]]</summary>
     public static ReplyPlan BitCount(RespArguments a) => new()
     {
         Write = Replies.Record,
-        Record = Count,
-        State = BitRange.Read(a, 2, needsEnd: true),
+        Record = Count(BitRange.Read(a, 2, needsEnd: true)),
     };
 
     /// <summary>BITPOS key bit [start [end [BYTE | BIT]]]</summary>
@@ -59,7 +30,7 @@ internal static class BitCommands
             return ReplyPlan.Fail(Replies.NotAnInteger);
         if (bit is not (0 or 1))
             return ReplyPlan.Fail("ERR The bit argument must be 1 or 0.");
-        return new() { Write = Replies.Record, Record = Position, FirstNumber = bit, State = BitRange.Read(a, 3, needsEnd: false) };
+        return new() { Write = Replies.Record, Record = Position(bit == 1, BitRange.Read(a, 3, needsEnd: false)) };
     }
 
     public static ReplyPlan SetBit(RespSession session, RespArguments a, CommandSink sink)
@@ -168,4 +139,29 @@ internal static class BitCommands
 
     private static bool TryReadOffset(ReadOnlySpan<byte> text, out long offset) =>
         RespNumbers.TryParse(text, out offset) && offset is >= 0 and < MaxBits;
+
+    private static RecordFormat Count(BitRange range) => (s, in _, record) =>
+    {
+        if (record.Found && range.Error is { } error)
+            s.Writer.Error(error);
+        else
+            s.Writer.Integer(!range.IsBackward && range.TryLimitTo(record.Value.Length, out var from, out var to)
+                ? Bits.Count(record.Value, from, to) : 0);
+    };
+
+    private static RecordFormat Position(bool one, BitRange range) => (s, in _, record) =>
+    {
+        if (!record.Found)
+            s.Writer.Integer(one ? -1 : 0);
+        else if (range.Error is { } error)
+            s.Writer.Error(error);
+        else if (!range.TryLimitTo(record.Value.Length, out var from, out var to))
+            s.Writer.Integer(-1);
+        else
+        {
+            var position = Bits.Find(record.Value, one, from, to);
+            // Without an end, zeros follow the value.
+            s.Writer.Integer(position < 0 && !one && !range.HasEnd ? to + 1 : position);
+        }
+    };
 }

@@ -10,26 +10,14 @@ namespace RaftKv.Redis.Commands;
 
 /// <summary>
 /// HSCAN and the same command for other kinds. A small collection is one page. The cursors of a large one are in <see cref="ScanCursors"/>,
-/// and stay valid when its partition moves or is divided.
+/// and stay valid when its partition moves or is split.
 /// Invariant: an element that exists throughout the scan is returned exactly once, and a cursor is valid only for its key (RespHashTests).
 /// </summary>
 /// <param name="prefix">Beginning of the stored names of the elements that are listed. Clients and their patterns do not see it.</param>
 /// <param name="writeValue">Writes the value behind each name; null to list names only.</param>
 internal sealed class CollectionScan(ValueKind kind, byte[] prefix, Action<RespWriter, ReadOnlySpan<byte>>? writeValue)
 {
-    private sealed record ScanState(CollectionScan Scan, byte[] Key, ulong Cursor, bool IsKnown, ScanOptions Options);
-
-    private static readonly ReplyFormat Page = Replies.OfCollection(static (s, in plan, collection) =>
-    {
-        var state = (ScanState)plan.State!;
-        // As in Redis, the options matter only if the key exists, and the cursor only if the collection is large.
-        if (collection.Count > 0 && state.Options.Error is { } error)
-            s.Writer.Error(error);
-        else if (collection.IsLarge && !state.IsKnown)
-            s.Writer.Error(ScanOptions.UnknownCursor);
-        else
-            state.Scan.WritePage(s, state, collection);
-    });
+    private sealed record ScanState(byte[] Key, ulong Cursor, bool IsKnown, ScanOptions Options);
 
     /// <summary>Awaits the feature level, and fetches a cursor of another node. False while the command has to wait.</summary>
     public static bool TryPrepare(RespSession session, RespArguments a) =>
@@ -51,8 +39,8 @@ internal sealed class CollectionScan(ValueKind kind, byte[] prefix, Action<RespW
             MaxCount = options.Count,
             MaxBytes = ScanOptions.PageBytes,
         });
-        var state = new ScanState(this, a[1].ToArray(), cursor, cursor == 0 || last is not null, options);
-        return ReplyPlan.Of(Page) with { State = state, IsSlow = options.IsSlow };
+        var state = new ScanState(a[1].ToArray(), cursor, cursor == 0 || last is not null, options);
+        return ReplyPlan.Of(PageOf(state)) with { IsSlow = options.IsSlow };
     }
 
     private void WritePage(RespSession session, ScanState state, CollectionResult collection)
@@ -81,4 +69,15 @@ internal sealed class CollectionScan(ValueKind kind, byte[] prefix, Action<RespW
         session.Writer.Array(count);
         session.Writer.Raw(found.Span);
     }
+
+    private ReplyFormat PageOf(ScanState state) => Replies.OfCollection((s, in _, collection) =>
+    {
+        // As in Redis, the options matter only if the key exists, and the cursor only if the collection is large.
+        if (collection.Count > 0 && state.Options.Error is { } error)
+            s.Writer.Error(error);
+        else if (collection.IsLarge && !state.IsKnown)
+            s.Writer.Error(ScanOptions.UnknownCursor);
+        else
+            WritePage(s, state, collection);
+    });
 }

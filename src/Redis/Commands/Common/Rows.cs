@@ -91,12 +91,10 @@ internal static class Rows
         ReplyPlan Encode(RespSession session, RespArguments a, CommandSink sink) =>
             !sink.IsOnePartition && CheckKeys(session.Keys, a) is { } error ? ReplyPlan.Fail(error) : encode(session, a, sink);
 
-        // While the routes are unknown, the command is sent as a transaction. Its coordinator then refuses keys that are apart.
         string? CheckKeys(IKeyRouter router, RespArguments a)
         {
             var keys = new RequestKeys(router);
-            return command.TryAddKeys(a, ref keys) || keys.Route == PartitionRoute.Unknown ? null
-                : Replies.KeysApart;
+            return command.TryAddKeys(a, ref keys) ? null : Replies.KeysApart;
         }
     }
 

@@ -19,16 +19,6 @@ internal static class GeoCommands
     private static readonly ReplyFormat Geohashes =
         OfPoints(static (writer, point) => writer.Bulk(point.ToGeohash()), static writer => writer.Null());
 
-    /// <summary>State is the meters of the unit.</summary>
-    private static readonly ReplyFormat Distance = Replies.OfCollection(static (s, in plan, set) =>
-    {
-        var items = new ByteReader(set.Items);
-        if (ReadPoint(ref items) is { } from && ReadPoint(ref items) is { } to)
-            GeoText.WriteDistance(s.Writer, from.DistanceTo(to) / (double)plan.State!);
-        else
-            s.Writer.Null();
-    });
-
     /// <summary>GEOADD key [NX | XX] [CH] longitude latitude member [longitude latitude member ...]</summary>
     public static ReplyPlan GeoAdd(RespSession session, RespArguments a, CommandSink sink)
     {
@@ -58,7 +48,7 @@ internal static class GeoCommands
         SortedSetAddCommand.Encode(into, a[1], a[first + 2], points[0].Score, options);
         for (var i = 1; i < points.Length; i++)
             MemberList.Write(into, a[first + (3 * i) + 2], points[i].Score);
-        return ReplyPlan.Of(SortedSetReplies.Added) with { FirstNumber = countsChanges ? 1 : 0 };
+        return ReplyPlan.Of(countsChanges ? SortedSetReplies.AddedOrChanged : Replies.Number);
     }
 
     public static ReplyPlan GeoPos(RespSession session, RespArguments a, CommandSink sink) =>
@@ -77,16 +67,16 @@ internal static class GeoCommands
         SortedSetGetCommand.Encode(into, a[1]);
         SortedSetGetCommand.AddMember(into, a[2]);
         SortedSetGetCommand.AddMember(into, a[3]);
-        return ReplyPlan.Of(Distance) with { State = unit };
+        return ReplyPlan.Of(Distance(unit));
     }
 
     /// <summary>Reads the next item in the result of a <see cref="SortedSetGetCommand"/>. Returns null for an absent member.</summary>
     public static GeoPoint? ReadPoint(scoped ref ByteReader items) =>
         SortedSetGetCommand.ReadPlace(ref items) is { } place ? GeoPoint.FromScore(place.Score) : null;
 
-    private static ReplyFormat OfPoints(Action<RespWriter, GeoPoint> write, Action<RespWriter> absent) => Replies.OfCollection((s, in plan, set) =>
+    private static ReplyFormat OfPoints(Action<RespWriter, GeoPoint> write, Action<RespWriter> absent) => Replies.OfCollection((s, in _, set) =>
     {
-        s.Writer.Array(plan.FirstNumber);
+        s.Writer.Array(SortedSetReplies.CountPlaces(set));
         for (var items = new ByteReader(set.Items); !items.AtEnd;)
         {
             if (ReadPoint(ref items) is { } point)
@@ -94,5 +84,14 @@ internal static class GeoCommands
             else
                 absent(s.Writer);
         }
+    });
+
+    private static ReplyFormat Distance(double metersOfUnit) => Replies.OfCollection((s, in _, set) =>
+    {
+        var items = new ByteReader(set.Items);
+        if (ReadPoint(ref items) is { } from && ReadPoint(ref items) is { } to)
+            GeoText.WriteDistance(s.Writer, from.DistanceTo(to) / metersOfUnit);
+        else
+            s.Writer.Null();
     });
 }

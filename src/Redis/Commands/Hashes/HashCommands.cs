@@ -41,10 +41,9 @@ internal static class HashCommands
 
     private static readonly ReplyFormat ValueOrNull = Replies.OfCollection(static (s, in _, hash) => WriteValues(s.Writer, hash));
 
-    // FirstNumber is the number of fields in the command.
-    private static readonly ReplyFormat ValuesOrNulls = Replies.OfCollection(static (s, in plan, hash) =>
+    private static readonly ReplyFormat ValuesOrNulls = Replies.OfCollection(static (s, in _, hash) =>
     {
-        s.Writer.Array(plan.FirstNumber);
+        s.Writer.Array(CountValues(hash));
         WriteValues(s.Writer, hash);
     });
 
@@ -193,7 +192,7 @@ internal static class HashCommands
         ElementGetCommand.Encode(into, ValueKind.Hash, a[1], lengthsOnly);
         for (var i = 2; i < a.Count; i++)
             ElementGetCommand.AddElement(into, a[i]);
-        return ReplyPlan.Of(reply) with { FirstNumber = a.Count - 2 };
+        return ReplyPlan.Of(reply);
     }
 
     private static ReplyPlan GetAll(RespArguments a, CommandSink sink, ReplyFormat reply, bool namesOnly = false)
@@ -231,5 +230,13 @@ internal static class HashCommands
             writer.Bulk(fields.Name);
             writer.Bulk(fields.Value);
         }
+    }
+
+    private static int CountValues(CollectionResult collection)
+    {
+        var count = 0;
+        for (var items = new ByteReader(collection.Items); !items.AtEnd; count++)
+            _ = ElementGetCommand.ReadValue(ref items, out _);
+        return count;
     }
 }

@@ -1,7 +1,8 @@
 using RaftKv.Consensus.Groups;
-using RaftKv.Consensus.Tenants;
+using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Locks;
+using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Locks;
 using RaftKv.Redis.Execution;
 using RaftKv.Redis.Protocol;
@@ -15,68 +16,16 @@ namespace RaftKv.Redis.Commands;
 /// </summary>
 internal static class FlushCommands
 {
-    /// <summary>Reads the list of the tenant's databases. FLUSHALL then empties them like FLUSHDB.</summary>
-    private static readonly ReplyFormat DatabasesRead = static (RespSession s, RespOperation operation, in ReplyPlan _, ref ResultCursor results) =>
-    {
-        var result = results.Next();
-        if (Replies.TryWriteError(s, result))
-            return true;
-        var databases = new List<IKeyRouter> { s.KeysOf(0) };
-        for (var page = result.Scan; page.MoveNext();)
-            databases.Add(s.KeysOf(TenantDatabase.Read(page.Key, page.Value).Number));
-        operation.Command.Clear();
-        operation.Plan = databases is [{ Partitions: 1 }] ? BeginClear(operation.Command, databases) : BeginReadGuards(operation.Command, databases);
-        operation.AddressPartition(databases[0], 0);
-        return false;
-    };
-
-    /// <summary>
-    /// Checks all partitions for guards before the first one is emptied, so that a refused command changes nothing.
-    /// </summary>
-    private static readonly ReplyFormat GuardsRead = static (RespSession s, RespOperation operation, in ReplyPlan plan, ref ResultCursor results) =>
-    {
-        var result = results.Next();
-        if (Replies.TryWriteError(s, result))
-            return true;
-        if (PartitionGuards.TryRead(result.Body, out var guards) && !guards.IsEmpty)
-        {
-            s.Writer.Error($"STALETOKEN Lock {Text.UTF8.GetString(guards.All[0].Lock)} guards keys of the tenant, so they cannot all be "
-                + "deleted. Nothing was changed.");
-            return true;
-        }
-
-        if (TryNextPartition(operation, plan))
-            return false;
-        var databases = (IReadOnlyList<IKeyRouter>)plan.State!;
-        operation.Command.Clear();
-        operation.Plan = BeginClear(operation.Command, databases) with
-        {
-            PossibleEffect = "some partitions of the tenant may be empty and others not; repeat the command",
-        };
-        operation.AddressPartition(databases[0], 0);
-        return false;
-    };
-
-    private static readonly ReplyFormat PartitionCleared =
-        static (RespSession s, RespOperation operation, in ReplyPlan plan, ref ResultCursor results) =>
-    {
-        if (Replies.TryWriteError(s, results.Next()))
-            return true;
-        if (TryNextPartition(operation, plan))
-            return false;
-        s.Writer.Ok();
-        return true;
-    };
-
     /// <summary>FLUSHDB [ASYNC | SYNC]</summary>
     public static ReplyPlan FlushDb(RespSession session, RespArguments a, CommandSink sink)
     {
         if (HasOtherOptions(a))
             return ReplyPlan.Fail(Replies.Syntax);
         sink.AuditAction = $"FLUSHDB of database {session.Database}";
-        IReadOnlyList<IKeyRouter> databases = [session.Keys];
-        return session.Keys.Partitions > 1 && !sink.IsExec ? BeginReadGuards(sink.BeginCommand(), databases)
-            : BeginClear(sink.BeginCommand(), databases);
+        if (WalkingCommand.IsNeeded(session, sink))
+            return new Flush([session.Keys]).Begin(session.Keys, sink);
+        ClearCommand.Encode(sink.BeginCommand());
+        return ReplyPlan.Of(Replies.Ok);
     }
 
     /// <summary>Inside MULTI, FLUSHALL runs as FLUSHDB and is allowed only for tenants without other databases.</summary>
@@ -90,44 +39,58 @@ internal static class FlushCommands
         if (sink.IsExec || HasOtherOptions(a))
             return FlushDb(session, a, sink);
         sink.AuditAction = "FLUSHALL";
-        ScanCommand.Encode(sink.BeginCommand(), TenantDatabase.PrefixOf(session.TenantId), [], false, [], TenantDatabase.Count,
-            ScanCommand.PageCeiling);
-        return new ReplyPlan { Write = DatabasesRead, ResultCount = 1, IsForCatalogue = true };
+        return new Flush([]).BeginWithDatabases(session, sink);
     }
 
     private static bool HasOtherOptions(RespArguments a) => a.Count > 2 || (a.Count == 2 && !a.Is(1, "ASYNC"u8) && !a.Is(1, "SYNC"u8));
 
-    private static ReplyPlan BeginReadGuards(Engine.Buffers.PooledBuffer into, IReadOnlyList<IKeyRouter> databases)
+    /// <summary>Checks all partitions for guards before the first one is emptied, so that a refused command changes nothing.</summary>
+    private sealed class Flush(List<IKeyRouter> databases) : WalkingCommand
     {
-        ListGuardsCommand.Encode(into);
-        return new ReplyPlan { Write = GuardsRead, ResultCount = 1, State = databases };
-    }
+        private int _database;
+        private bool _hasCheckedGuards;
 
-    private static ReplyPlan BeginClear(Engine.Buffers.PooledBuffer into, IReadOnlyList<IKeyRouter> databases)
-    {
-        ClearCommand.Encode(into);
-        return new ReplyPlan { Write = PartitionCleared, ResultCount = 1, State = databases };
-    }
+        // A single partition checks its guards itself. If it is split on the way, the repeated step reads the guards of its halves.
+        private bool _isClearing;
 
-    /// <summary>
-    /// Continues with the next partition, also of the next database. FirstNumber is the index of the current database.
-    /// </summary>
-    private static bool TryNextPartition(RespOperation operation, in ReplyPlan plan)
-    {
-        if (operation.TryNextPartition())
-            return true;
-        var (databases, next) = ((IReadOnlyList<IKeyRouter>)plan.State!, plan.FirstNumber + 1);
-        if (next >= databases.Count)
-            return false;
-        operation.Plan = new ReplyPlan
+        protected override bool OnCatalogueRead(RespSession session, RespOperation operation, CommandResult result)
         {
-            Write = plan.Write,
-            ResultCount = 1,
-            State = databases,
-            FirstNumber = next,
-            PossibleEffect = plan.PossibleEffect,
-        };
-        operation.AddressPartition(databases[(int)next], 0);
-        return true;
+            databases.AddRange(ReadDatabaseList(result).Select(session.KeysOf));
+            return BeginWalk(databases[0], operation);
+        }
+
+        protected override void EncodeVisit(PooledBuffer into, byte[]? after)
+        {
+            _isClearing = _hasCheckedGuards || (databases.Count == 1 && Walk.Layout.Partitions.Count == 1);
+            if (_isClearing)
+                ClearCommand.Encode(into);
+            else
+                ListGuardsCommand.Encode(into);
+        }
+
+        protected override bool OnVisited(RespSession session, RespOperation operation, CommandResult result)
+        {
+            if (!_isClearing && PartitionGuards.TryRead(result.Body, out var guards) && !guards.IsEmpty)
+            {
+                session.Writer.Error($"STALETOKEN Lock {Text.UTF8.GetString(guards.All[0].Lock)} guards keys of the tenant, so they cannot all be "
+                    + "deleted. Nothing was changed.");
+                return true;
+            }
+
+            if (TryVisitNext(operation))
+                return false;
+            if (++_database < databases.Count)
+                return BeginWalk(databases[_database], operation);
+            if (_isClearing)
+            {
+                session.Writer.Ok();
+                return true;
+            }
+
+            _hasCheckedGuards = true;
+            _database = 0;
+            operation.Plan = Plan with { PossibleEffect = "some partitions of the tenant may be empty and others not; repeat the command" };
+            return BeginWalk(databases[0], operation);
+        }
     }
 }

@@ -48,14 +48,6 @@ internal static class KeyCommands
     private static readonly RecordFormat TypeName = static (RespSession s, in ReplyPlan _, RecordView record) =>
         s.Writer.Simple(record.Found ? ValueKindTable.NameOf(record.Kind) : "none"u8);
 
-    private static readonly RecordFormat NumberIfFound = static (RespSession s, in ReplyPlan plan, RecordView record) =>
-    {
-        if (record.Found)
-            s.Writer.Integer(plan.FirstNumber);
-        else
-            s.Writer.Null();
-    };
-
     private static readonly RecordFormat Frequency = static (RespSession s, in ReplyPlan plan, RecordView record) =>
     {
         if (record.Found)
@@ -65,20 +57,10 @@ internal static class KeyCommands
             s.Writer.Null();
     };
 
-    // FirstNumber is the unit in milliseconds: 1 or 1000. SecondNumber is 1 for the expiry itself, 0 for the time to
-    // live.
-    private static readonly RecordFormat TimeLeft = static (RespSession s, in ReplyPlan plan, RecordView record) =>
-    {
-        if (!record.Found || record.ExpireAt == 0)
-        {
-            s.Writer.Integer(record.Found ? -1 : -2);
-            return;
-        }
-        // Only the state machine removes keys, so an expired record may still be there. Its time to live is 0.
-        var now = s.Server.Executor.TimeOf(record.Group);
-        var time = plan.SecondNumber == 1 ? now.ToWall(record.ExpireAt) : Math.Max(record.ExpireAt - now.Now, 0);
-        s.Writer.Integer(plan.FirstNumber == 1 ? time : time / 1000 + (time % 1000 >= 500 ? 1 : 0));
-    };
+    private static readonly RecordFormat RefCount = NumberIfFound(1), IdleTime = NumberIfFound(0);
+    private static readonly RecordFormat SecondsLeft = ExpiryFormat(ExpiryUnit.Seconds), MillisecondsLeft = ExpiryFormat(ExpiryUnit.Milliseconds);
+    private static readonly RecordFormat UnixSeconds = ExpiryFormat(ExpiryUnit.UnixSeconds);
+    private static readonly RecordFormat UnixMilliseconds = ExpiryFormat(ExpiryUnit.UnixMilliseconds);
 
     /// <summary>Encodes a read of revision, kind and expiry of a key.</summary>
     public static void ReadHeader(RespSession session, CommandSink sink, ReadOnlySpan<byte> key) =>
@@ -86,7 +68,11 @@ internal static class KeyCommands
 
     public static ReplyPlan Del(RespSession session, RespArguments a, CommandSink sink)
     {
-        if (!sink.IsOnePartition)
+        // A batch can become a transaction, also if its partition is split on the way. One command with several keys cannot.
+        var isSeparable = false;
+        for (var i = 2; i < a.Count && !isSeparable; i++)
+            isSeparable = session.CanSeparate(a[1], a[i]);
+        if (isSeparable)
         {
             for (var i = 1; i < a.Count; i++)
                 DeleteCommand.Encode(sink.BeginCommand(), a[i]);
@@ -113,51 +99,25 @@ internal static class KeyCommands
 
     public static ReplyPlan Type(RespArguments a) => new() { Write = Replies.Record, Record = TypeName };
 
-    public static ReplyPlan Ttl(RespArguments a) => new() { Write = Replies.Header, Record = TimeLeft, FirstNumber = 1000 };
+    public static ReplyPlan Ttl(RespArguments a) => new() { Write = Replies.Header, Record = SecondsLeft };
 
-    public static ReplyPlan PTtl(RespArguments a) => new() { Write = Replies.Header, Record = TimeLeft, FirstNumber = 1 };
+    public static ReplyPlan PTtl(RespArguments a) => new() { Write = Replies.Header, Record = MillisecondsLeft };
 
-    public static ReplyPlan ExpireTime(RespArguments a) => new() { Write = Replies.Header, Record = TimeLeft, FirstNumber = 1000, SecondNumber = 1 };
+    public static ReplyPlan ExpireTime(RespArguments a) => new() { Write = Replies.Header, Record = UnixSeconds };
 
-    public static ReplyPlan PExpireTime(RespArguments a) => new() { Write = Replies.Header, Record = TimeLeft, FirstNumber = 1, SecondNumber = 1 };
+    public static ReplyPlan PExpireTime(RespArguments a) => new() { Write = Replies.Header, Record = UnixMilliseconds };
 
-    public static ReplyPlan ObjectRefCount(RespArguments a) => new() { Write = Replies.Header, Record = NumberIfFound, FirstNumber = 1 };
+    public static ReplyPlan ObjectRefCount(RespArguments a) => new() { Write = Replies.Header, Record = RefCount };
 
-    public static ReplyPlan ObjectIdleTime(RespArguments a) => new() { Write = Replies.Header, Record = NumberIfFound, FirstNumber = 0 };
+    public static ReplyPlan ObjectIdleTime(RespArguments a) => new() { Write = Replies.Header, Record = IdleTime };
 
     public static ReplyPlan ObjectFreq(RespArguments a) => new() { Write = Replies.Header, Record = Frequency };
 
-    public static ReplyPlan Rename(RespSession session, RespArguments a, CommandSink sink)
-    {
-        if (KeyTransfer.IsNeeded(sink))
-        {
-            return new KeyTransfer(session, a[1].ToArray(), session.Database, a[2].ToArray())
-            {
-                ReplacesTarget = true,
-                DeletesSource = true,
-                RequiresSource = true,
-                RepliesOk = true,
-            }.Begin(sink);
-        }
+    public static ReplyPlan Rename(RespSession session, RespArguments a, CommandSink sink) =>
+        RenameOrCopy(session, a, sink, replaces: true, isCopy: false);
 
-        RenameCommand.Encode(sink.BeginCommand(), a[1], a[2]);
-        return ReplyPlan.Of(Replies.Ok);
-    }
-
-    public static ReplyPlan RenameNx(RespSession session, RespArguments a, CommandSink sink)
-    {
-        if (KeyTransfer.IsNeeded(sink))
-        {
-            return new KeyTransfer(session, a[1].ToArray(), session.Database, a[2].ToArray())
-            {
-                DeletesSource = true,
-                RequiresSource = true,
-            }.Begin(sink);
-        }
-
-        RenameCommand.Encode(sink.BeginCommand(), a[1], a[2], onlyIfAbsent: true);
-        return ReplyPlan.Of(Replies.Number);
-    }
+    public static ReplyPlan RenameNx(RespSession session, RespArguments a, CommandSink sink) =>
+        RenameOrCopy(session, a, sink, replaces: false, isCopy: false);
 
     /// <summary>COPY source destination [DB database] [REPLACE]</summary>
     public static ReplyPlan Copy(RespSession session, RespArguments a, CommandSink sink)
@@ -177,10 +137,9 @@ internal static class KeyCommands
         }
         if (database == session.Database && a[1].SequenceEqual(a[2]))
             return ReplyPlan.Fail(Replies.SameObjects);
-        if (database != session.Database || KeyTransfer.IsNeeded(sink))
+        if (database != session.Database)
             return new KeyTransfer(session, a[1].ToArray(), database, a[2].ToArray()) { ReplacesTarget = replace }.Begin(sink);
-        RenameCommand.Encode(sink.BeginCommand(), a[1], a[2], onlyIfAbsent: !replace, copy: true);
-        return ReplyPlan.Of(CopyReply);
+        return RenameOrCopy(session, a, sink, replace, isCopy: true);
     }
 
     public static ReplyPlan Expire(RespSession session, RespArguments a, CommandSink sink) => Expire(session, a, sink, ExpiryUnit.Seconds, "expire");
@@ -198,6 +157,24 @@ internal static class KeyCommands
     {
         ExpireCommand.Encode(sink.BeginCommand(), a[1], Expiry.None);
         return ReplyPlan.Of(Replies.Number);
+    }
+
+    private static ReplyPlan RenameOrCopy(RespSession session, RespArguments a, CommandSink sink, bool replaces, bool isCopy)
+    {
+        // Inside MULTI no command can read before it writes.
+        var transfer = sink.IsExec || (sink.IsOnePartition && !session.CanSeparate(a[1], a[2])) ? null
+            : new KeyTransfer(session, a[1].ToArray(), session.Database, a[2].ToArray())
+            {
+                ReplacesTarget = replaces,
+                DeletesSource = !isCopy,
+                RequiresSource = !isCopy,
+                RepliesOk = replaces && !isCopy,
+            };
+        if (transfer is not null && !sink.IsOnePartition)
+            return transfer.Begin(sink);
+        RenameCommand.Encode(sink.BeginCommand(), a[1], a[2], onlyIfAbsent: !replaces, copy: isCopy);
+        var inPlace = ReplyPlan.Of(isCopy ? CopyReply : replaces ? Replies.Ok : Replies.Number);
+        return transfer is null ? inPlace : new SeparableRename(inPlace, transfer).Begin();
     }
 
     private static ReplyPlan Expire(RespSession session, RespArguments a, CommandSink sink, ExpiryUnit unit, string name)
@@ -230,4 +207,25 @@ internal static class KeyCommands
         ExpireCommand.Encode(sink.BeginCommand(), a[1], expiry, condition);
         return ReplyPlan.Of(Replies.Number);
     }
+
+    private static RecordFormat NumberIfFound(long number) => (s, in _, record) =>
+    {
+        if (record.Found)
+            s.Writer.Integer(number);
+        else
+            s.Writer.Null();
+    };
+
+    private static RecordFormat ExpiryFormat(ExpiryUnit unit) => (s, in _, record) =>
+    {
+        if (!record.Found || record.ExpireAt == 0)
+        {
+            s.Writer.Integer(record.Found ? -1 : -2);
+            return;
+        }
+        // Only the state machine removes keys, so an expired record may still be there. Its time to live is 0.
+        var now = s.Server.Executor.TimeOf(record.Group);
+        var time = unit is ExpiryUnit.UnixSeconds or ExpiryUnit.UnixMilliseconds ? now.ToWall(record.ExpireAt) : Math.Max(record.ExpireAt - now.Now, 0);
+        s.Writer.Integer(unit is ExpiryUnit.Milliseconds or ExpiryUnit.UnixMilliseconds ? time : time / 1000 + (time % 1000 >= 500 ? 1 : 0));
+    };
 }

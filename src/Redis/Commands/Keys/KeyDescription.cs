@@ -24,11 +24,10 @@ internal static class KeyDescription
             s.Writer.Bulk(RespNumbers.TryParse(record.Value, out var _) ? "int"u8 : record.Value.Length <= 44 ? "embstr"u8 : "raw"u8);
     };
 
-    // FirstNumber is the length of the key.
     private static readonly RecordFormat StringUsage = static (RespSession s, in ReplyPlan plan, RecordView record) =>
     {
         if (record.Found)
-            s.Writer.Integer(plan.FirstNumber + record.Value.Length);
+            s.Writer.Integer(plan.KeyLength + record.Value.Length);
         else
             s.Writer.Null();
     };
@@ -43,7 +42,7 @@ internal static class KeyDescription
         _ => "hashtable"u8,
     }));
 
-    private static readonly ReplyFormat UsageReply = ByKind(static (s, in plan, collection) => s.Writer.Integer(plan.FirstNumber + collection.Bytes));
+    private static readonly ReplyFormat UsageReply = ByKind(static (s, in plan, collection) => s.Writer.Integer(plan.KeyLength + collection.Bytes));
 
     public static ReplyPlan ObjectEncoding(RespArguments a) => new() { Write = EncodingReply, Record = StringEncoding };
 
@@ -60,7 +59,7 @@ internal static class KeyDescription
                 return ReplyPlan.Fail(Replies.Syntax);
         }
 
-        return new() { Write = UsageReply, Record = StringUsage, FirstNumber = a[2].Length };
+        return new() { Write = UsageReply, Record = StringUsage, KeyLength = a[2].Length };
     }
 
     /// <summary>Encodes the three reads. Below the level of collections the third is that of a string, which refuses a restored collection.</summary>

@@ -20,7 +20,7 @@ internal static class KeyRows
         {
             RefusalInMulti = DatabaseCommands.RefuseCopyInMulti,
         },
-        OnGroup("keys", 2, Read | CommandFlags.NoMulti, NoKeys, "generic", "Lists the keys that match a pattern.", ScanCommands.Keys),
+        OnGroup("keys", 2, Read | CommandFlags.NoMulti, NoKeys, "generic", "Lists the keys that match a pattern.", KeyListing.Encode),
         OnGroup("scan", -2, Read, NoKeys, "generic", "Lists keys a page at a time.", ScanCommands.Scan) with
         {
             TryPrepare = ScanCommands.TryFetchCursor,

@@ -48,11 +48,6 @@ internal sealed class KeyTransfer(RespSession session, byte[] from, int database
         .. DeletesSource ? [_source] : Array.Empty<IKeyRouter>(),
     ];
 
-    /// <summary>
-    /// True if two keys of a command are in different partitions. Inside MULTI no command can read before it writes.
-    /// </summary>
-    public static bool IsNeeded(CommandSink sink) => !sink.IsOnePartition && !sink.IsExec;
-
     /// <summary>The read goes through the log, so the recorded feature level is not enough for a read of any kind.</summary>
     protected override void EncodeReads(CommandSink sink)
     {

@@ -14,7 +14,7 @@ namespace RaftKv.Redis.Commands;
 /// SORT and SORT_RO. The first read has the elements, the second one also their weights, and the third one also the values for those within
 /// LIMIT. If all elements are within LIMIT, the second read has their values. A read that the patterns do not need is left out.
 /// </summary>
-internal sealed class SortCommand(SortOptions options, SortLookups lookups) : ComputedCommand, IPartialReply
+internal sealed class SortCommand(SortOptions options, SortLookups lookups) : ComputedCommand
 {
     /// <summary>Maximum number of elements times patterns of GET.</summary>
     private const int MaxResults = CommandLimits.AccessCeiling;
@@ -28,9 +28,7 @@ internal sealed class SortCommand(SortOptions options, SortLookups lookups) : Co
     private int _count;
     private ulong _revision;
 
-    public long Bytes => lookups.Bytes;
-
-    protected override IEnumerable<byte[]> KeysOfNextStep => lookups.Keys.Prepend(options.Target ?? options.Key).Prepend(options.Key);
+    public override long Bytes => lookups.Bytes;
 
     public static ReplyPlan Encode(RespSession session, SortOptions options, CommandSink sink)
     {

@@ -34,8 +34,6 @@ internal sealed class SortLookups(int maxKeyBytes, bool needsRevisions)
     public string? Error => _needed.Count > MaxLookups ? $"ERR the patterns name more than the limit of {MaxLookups} keys and fields"
         : Bytes > MaxBytes ? $"ERR the keys and values of the patterns are longer than the limit of {MaxBytes} bytes" : null;
 
-    public IEnumerable<byte[]> Keys => _needed.Select(static lookup => lookup.Key);
-
     public void EncodeReads(CommandSink sink)
     {
         _read.Clear();

@@ -18,8 +18,10 @@ internal sealed class FencedWrite(Func<CommandIndex> commands)
 
         var plan = inner.Encode!(session, a.From(RespCommand.InnerCommandIndex), sink);
         // A write in two steps would check the token only in one of them.
-        if (plan.State is ReadThenWrite)
-            return ReplyPlan.Fail("CROSSSLOT With LOCK.WITH the lock and both keys must be in one partition of the tenant; give them the same {tag}");
+        if (plan.Steps is SeparableRename rename)
+            plan = rename.InPlace;
+        if (plan.Steps is not null)
+            return ReplyPlan.Fail(Replies.ApartWithLock);
         if (plan.Error is null)
             sink.AddCondition(a[1], token | BatchCommand.LockFlag);
         return plan;

@@ -29,45 +29,6 @@ internal static class LeaseCommands
         return true;
     };
 
-    /// <summary>Collects the leases page by page and partition by partition.</summary>
-    private static readonly ReplyFormat Leases = static (RespSession s, RespOperation operation, in ReplyPlan plan, ref ResultCursor results) =>
-    {
-        var found = (LeaseList)plan.State!;
-        var result = results.Next();
-        if (Replies.TryWriteError(s, result))
-        {
-            found.Encoded.Dispose();
-            return true;
-        }
-
-        var page = result.Scan;
-        while (page.MoveNext())
-        {
-            var value = LockValue.Read(page.Value);
-            if (value.Holders is [var claim] && claim.Permits == value.Permits)
-                found.Add(page.Key, claim);
-        }
-
-        if (found.Encoded.Length > CommandLimits.ResultCeiling)
-        {
-            s.Writer.Error($"ERR the list of leases exceeds the limit of {CommandLimits.ResultCeiling} bytes");
-            found.Encoded.Dispose();
-            return true;
-        }
-
-        if (page.HasMore || operation.TryNextPartition())
-        {
-            operation.Command.Clear();
-            ScanCommand.Encode(operation.Command, [], page.HasMore ? page.Cursor : [], page.HasMore, [], PageCount, PageBytes, locks: true);
-            return false;
-        }
-
-        s.Writer.Array(found.Count);
-        s.Writer.Raw(found.Encoded.Span);
-        found.Encoded.Dispose();
-        return true;
-    };
-
     /// <summary>LEASE.GRANT name ttl: returns the token; null if a lease or lock with this name exists.</summary>
     public static ReplyPlan Grant(RespSession session, RespArguments a, CommandSink sink)
     {
@@ -113,32 +74,51 @@ internal static class LeaseCommands
     }
 
     /// <summary>LEASE.LIST: name, token and time to live of each lease and of each lock with a single holder.</summary>
-    public static ReplyPlan List(RespSession session, RespArguments a, CommandSink sink)
+    public static ReplyPlan List(RespSession session, RespArguments a, CommandSink sink) => new LeaseList(new()).Begin(session.Keys, sink);
+
+    /// <param name="found">Receives the leases, encoded as RESP.</param>
+    private sealed class LeaseList(PooledBuffer found) : WalkingCommand
     {
-        ScanCommand.Encode(sink.BeginCommand(), [], [], false, [], PageCount, PageBytes, locks: true);
-        return new ReplyPlan { Write = Leases, ResultCount = 1, State = new LeaseList() };
-    }
+        private int _count;
 
-    /// <summary>Leases found so far, encoded as RESP.</summary>
-    private sealed class LeaseList : IPartialReply
-    {
-        private readonly RespWriter _writer;
+        public override long Bytes => found.Capacity;
 
-        public LeaseList() => _writer = new RespWriter(Encoded);
+        protected override void EncodeVisit(PooledBuffer into, byte[]? after) =>
+            ScanCommand.Encode(into, [], after, after is not null, [], PageCount, PageBytes, locks: true);
 
-        public long Bytes => Encoded.Capacity;
-
-        public PooledBuffer Encoded { get; } = new();
-
-        public int Count { get; private set; }
-
-        public void Add(ReadOnlySpan<byte> name, LockClaim claim)
+        protected override bool OnVisited(RespSession session, RespOperation operation, CommandResult result)
         {
-            _writer.Array(3);
-            _writer.Bulk(name);
-            _writer.Integer((long)claim.Token);
-            _writer.Integer(claim.TimeToLive);
-            Count++;
+            var collector = new RespWriter(found);
+            for (var page = result.Scan; page.MoveNext();)
+            {
+                var value = LockValue.Read(page.Value);
+                if (value.Holders is not [var claim] || claim.Permits != value.Permits)
+                    continue;
+                collector.Array(3);
+                collector.Bulk(page.Key);
+                collector.Integer((long)claim.Token);
+                collector.Integer(claim.TimeToLive);
+                _count++;
+            }
+
+            if (found.Length > CommandLimits.ResultCeiling)
+            {
+                WriteFailure(session, $"ERR the list of leases exceeds the limit of {CommandLimits.ResultCeiling} bytes");
+                return true;
+            }
+
+            if (TryReadNextPage(operation, result))
+                return false;
+            session.Writer.Array(_count);
+            session.Writer.Raw(found.Span);
+            found.Dispose();
+            return true;
+        }
+
+        protected override void WriteFailure(RespSession session, string error)
+        {
+            found.Dispose();
+            base.WriteFailure(session, error);
         }
     }
 }

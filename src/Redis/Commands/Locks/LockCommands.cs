@@ -1,7 +1,8 @@
-using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Placement;
+using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Locks;
+using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Locks;
 using RaftKv.Redis.Execution;
 using RaftKv.Redis.Protocol;
@@ -16,7 +17,6 @@ internal static class LockCommands
     private const string WrongOwner = "ERR the owner must have 1 to 256 bytes";
     private const uint MinTimeToLive = 100;
     private const int MaxPermits = 1_000_000;
-    private const double MaxExtraTimeout = 60e9;
 
     /// <summary>The fencing token, or null if the owner does not hold the lock.</summary>
     public static readonly ReplyFormat TokenOrNull = static (RespSession s, RespOperation operation, in ReplyPlan _, ref ResultCursor results) =>
@@ -31,70 +31,6 @@ internal static class LockCommands
         else if (result.Status == ResultStatus.NotYet || !Replies.TryWriteError(s, result))
             WriteToken(s, LockClaimResult.Read(result));
         return true;
-    };
-
-    /// <summary>
-    /// Runs step by step until the lock is granted or the time is over: it waits for the claim, renews it, and finally
-    /// releases it.
-    /// </summary>
-    private static readonly ReplyFormat TokenAfterWait =
-        static (RespSession s, RespOperation operation, in ReplyPlan plan, ref ResultCursor results) =>
-    {
-        var wait = (LockWait)plan.State!;
-        var result = results.Overall;
-        if (wait.IsReleasing && s.IsServerStopping && s.Server.Clock.GetElapsedTime(wait.StartedAt) < wait.MaxWait
-            && result.Status is (ResultStatus.Ok or ResultStatus.NotFound or ResultStatus.NotYet))
-        {
-            // Null would mean that the lock was not free during the whole time.
-            results.Next();
-            s.Writer.Error("CLUSTERDOWN the wait for the lock ended because this node is stopping; the claim was released; retry at another node");
-            return true;
-        }
-
-        if (wait.IsReleasing || result.Status is not (ResultStatus.Ok or ResultStatus.NotYet))
-            return TokenOrNull(s, operation, plan, ref results);
-        var standing = LockClaimResult.Read(result).Status;
-        // A client that is disconnecting does not wait.
-        var isOver = s.IsDisconnecting || s.Server.Clock.GetElapsedTime(wait.StartedAt) >= wait.MaxWait;
-        // A lock that was granted during the wait has to be renewed first, because its time to live has been running.
-        if ((standing == LockClaimStatus.Holding && operation.Kind == OperationKind.Write) || (standing == LockClaimStatus.None && isOver))
-            return TokenOrNull(s, operation, plan, ref results);
-        var renews = standing == LockClaimStatus.Holding
-            || s.Server.Clock.GetElapsedTime(wait.RenewedAt).TotalMilliseconds >= Math.Min(wait.TimeToLive, LockValue.WaitingTimeToLive) / 3.0;
-        operation.Command.Clear();
-        operation.Kind = OperationKind.Write;
-        operation.Plan = new ReplyPlan
-        {
-            Write = TokenAfterWait,
-            ResultCount = 1,
-            IsExclusive = true,
-            State = wait,
-            ExtraTimeout = wait.ExtraTimeoutAt(s.Server.Clock),
-            PossibleEffect = "the owner may still be granted the lock; release it",
-        };
-        if (isOver && (standing == LockClaimStatus.Waiting || s.IsDisconnecting))
-        {
-            wait.IsReleasing = true;
-            ReleaseLockCommand.Encode(operation.Command, wait.Name, wait.Owner);
-        }
-        else if (standing == LockClaimStatus.None)
-        {
-            // The lock was deleted together with all claims.
-            AcquireLockCommand.Encode(operation.Command, wait.Name, wait.Owner, wait.TimeToLive, wait: true, wait.Permits, wait.TotalPermits);
-        }
-        else if (renews)
-        {
-            RenewLockCommand.Encode(operation.Command, wait.Name, wait.Owner, wait.TimeToLive);
-        }
-        else
-        {
-            operation.Kind = OperationKind.Read;
-            AwaitLockCommand.Encode(operation.Command, wait.Name, wait.Owner);
-            return false;
-        }
-
-        wait.RenewedAt = s.Server.Clock.GetTimestamp();
-        return false;
     };
 
     /// <summary>LOCK.ACQUIRE name owner ttl [WAIT ms] [SHARED | PERMITS n]</summary>
@@ -127,19 +63,12 @@ internal static class LockCommands
         AcquireLockCommand.Encode(sink.BeginCommand(), a[1], a[2], timeToLive, wait > 0, permits, (int)of);
         if (wait == 0)
             return ReplyPlan.Of(TokenOrNull);
-        var state = new LockWait(a[1].ToArray(), a[2].ToArray(), timeToLive, TimeSpan.FromMilliseconds(wait), session.Server.Clock.GetTimestamp())
+        var state = new LockWait(a[1].ToArray(), a[2].ToArray(), timeToLive, TimeSpan.FromMilliseconds(wait), session.Server.Clock)
         {
             Permits = permits,
             TotalPermits = (int)of,
         };
-        return new ReplyPlan
-        {
-            Write = TokenAfterWait,
-            ResultCount = 1,
-            IsExclusive = true,
-            State = state,
-            ExtraTimeout = state.ExtraTimeoutAt(session.Server.Clock),
-        };
+        return state.PlanStep();
     }
 
     /// <summary>LOCK.RENEW name owner ttl</summary>
@@ -204,6 +133,8 @@ internal static class LockCommands
     /// <summary>LOCK.UNGUARD prefix: returns 1, or 0 if there was no such guard.</summary>
     public static ReplyPlan Unguard(RespSession session, RespArguments a, CommandSink sink)
     {
+        if (WalkingCommand.IsNeeded(session, sink))
+            return new GuardRemoval(a[1].ToArray()).Begin(session.Keys, sink);
         SetGuardCommand.Encode(sink.BeginCommand(), a[1], [], isGuarded: false);
         return ReplyPlan.Of(Replies.OneIfExisted);
     }
@@ -242,34 +173,22 @@ internal static class LockCommands
         return isToken;
     }
 
-    /// <summary>State of a client that waits for a lock.</summary>
-    private sealed class LockWait(byte[] name, byte[] owner, uint timeToLive, TimeSpan time, long began)
+    /// <summary>A split leaves a guard in both halves. In the half without its keys it would still prevent FLUSHDB.</summary>
+    private sealed class GuardRemoval(byte[] prefix) : WalkingCommand
     {
-        public byte[] Name => name;
+        private bool _hasExisted;
 
-        public byte[] Owner => owner;
+        protected override void EncodeVisit(PooledBuffer into, byte[]? after) => SetGuardCommand.Encode(into, prefix, [], isGuarded: false);
 
-        public uint TimeToLive => timeToLive;
-
-        /// <summary>Number of requested permits.</summary>
-        public required int Permits { get; init; }
-
-        public required int TotalPermits { get; init; }
-
-        public TimeSpan MaxWait => time;
-
-        public long StartedAt { get; } = began;
-
-        /// <summary>
-        /// Nanoseconds that are added to the request timeout: the rest of the client's time, because a timeout would
-        /// end the wait. At most a minute, because the client may be gone.
-        /// </summary>
-        public long ExtraTimeoutAt(TimeProvider clock) =>
-            (long)Math.Clamp((time - clock.GetElapsedTime(StartedAt)).TotalNanoseconds, 0, MaxExtraTimeout);
-
-        public long RenewedAt { get; set; } = began;
-
-        /// <summary>True when the time is over and the claim is being released.</summary>
-        public bool IsReleasing { get; set; }
+        protected override bool OnVisited(RespSession session, RespOperation operation, CommandResult result)
+        {
+            _hasExisted |= result.Status == ResultStatus.Ok;
+            if (_hasExisted)
+                operation.Plan = Plan with { PossibleEffect = "the guard may be removed in some partitions of the tenant only; repeat the command" };
+            if (TryVisitNext(operation))
+                return false;
+            session.Writer.Integer(_hasExisted ? 1 : 0);
+            return true;
+        }
     }
 }

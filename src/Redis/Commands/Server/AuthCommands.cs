@@ -18,35 +18,6 @@ internal static class AuthCommands
     private const int MaxTokenBytes = 256;
     private const string Refused = "WRONGPASS invalid username-password pair or user is disabled.";
 
-    private static readonly ReplyFormat CheckToken = static (RespSession s, RespOperation _, in ReplyPlan plan, ref ResultCursor results) =>
-    {
-        var claim = (Claim)plan.State!;
-        var tenant = results.Next();
-        var token = results.Next();
-        if ((tenant.Status != ResultStatus.NotFound && Replies.TryWriteError(s, tenant))
-            || (token.Status != ResultStatus.NotFound && Replies.TryWriteError(s, token)))
-            return true;
-        var record = tenant.Status == ResultStatus.Ok ? Read(tenant.Value)
-            : claim.Tenant == TenantRecord.Default ? TenantRecord.CreateDefault() : null;
-        var named = token.Status == ResultStatus.Ok ? token.Value : default;
-        if (record is null || (TokenGrant.Find(claim.Token, named, claim.Tenant, record, s.Server.WallTime)
-            ?? s.Server.FindAdministrator(claim.Token)) is not { } grant || !grant.AdmitsTo(claim.Tenant))
-        {
-            var expired = TokenGrant.FindExpired(claim.Token, named, claim.Tenant, record, s.Server.WallTime);
-            s.Server.Administration.AddRefusal(s.RemoteAddress, $"tenant {claim.Tenant}", expired?.Name, expired?.DescribeEnd());
-            s.Server.Logins.OnWrong(s.ClientAddress, claim.Token);
-            s.Writer.Error(expired is null ? Refused : $"WRONGPASS {expired.DescribeEnd()}");
-            return true;
-        }
-
-        s.Server.Logins.OnValid(claim.Token);
-        if (s.TryEnterTenant(claim.Tenant, record, grant) is { } refusal)
-            s.Writer.Error($"{Replies.QuotaCode} {refusal}");
-        else
-            claim.Then(s);
-        return true;
-    };
-
     /// <summary>AUTH tenant token. AUTH token uses the default tenant, if the server requires a token.</summary>
     public static ReplyPlan Auth(RespSession session, RespArguments a, CommandSink sink)
     {
@@ -79,8 +50,36 @@ internal static class AuthCommands
             return ReplyPlan.Fail(Replies.TooManyLogins);
         GetCommand.Encode(sink.BeginCommand(), TenantRecord.KeyOf(tenant));
         GetCommand.Encode(sink.BeginCommand(), TokenRecord.KeyOf(token));
-        return new() { Write = CheckToken, ResultCount = 2, IsForCatalogue = true, State = new Claim(tenant, token.ToArray(), then) };
+        return new() { Write = CheckToken(new Claim(tenant, token.ToArray(), then)), ResultCount = 2, IsForCatalogue = true };
     }
+
+    private static ReplyFormat CheckToken(Claim claim) => (RespSession s, RespOperation _, in ReplyPlan _, ref ResultCursor results) =>
+    {
+        var tenant = results.Next();
+        var token = results.Next();
+        if ((tenant.Status != ResultStatus.NotFound && Replies.TryWriteError(s, tenant))
+            || (token.Status != ResultStatus.NotFound && Replies.TryWriteError(s, token)))
+            return true;
+        var record = tenant.Status == ResultStatus.Ok ? Read(tenant.Value)
+            : claim.Tenant == TenantRecord.Default ? TenantRecord.CreateDefault() : null;
+        var named = token.Status == ResultStatus.Ok ? token.Value : default;
+        if (record is null || (TokenGrant.Find(claim.Token, named, claim.Tenant, record, s.Server.WallTime)
+            ?? s.Server.FindAdministrator(claim.Token)) is not { } grant || !grant.AdmitsTo(claim.Tenant))
+        {
+            var expired = TokenGrant.FindExpired(claim.Token, named, claim.Tenant, record, s.Server.WallTime);
+            s.Server.Administration.AddRefusal(s.RemoteAddress, $"tenant {claim.Tenant}", expired?.Name, expired?.DescribeEnd());
+            s.Server.Logins.OnWrong(s.ClientAddress, claim.Token);
+            s.Writer.Error(expired is null ? Refused : $"WRONGPASS {expired.DescribeEnd()}");
+            return true;
+        }
+
+        s.Server.Logins.OnValid(claim.Token);
+        if (s.TryEnterTenant(claim.Tenant, record, grant) is { } refusal)
+            s.Writer.Error($"{Replies.QuotaCode} {refusal}");
+        else
+            claim.Then(s);
+        return true;
+    };
 
     private static TenantRecord? Read(ReadOnlySpan<byte> value)
     {

@@ -2,8 +2,7 @@ using System.Globalization;
 using System.Runtime.InteropServices;
 using System.Text;
 using RaftKv.Consensus.Groups;
-using RaftKv.Consensus.Tenants;
-using RaftKv.Engine.State;
+using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Redis.Execution;
@@ -27,49 +26,7 @@ internal static class InfoCommand
         public long Keys { get; set; }
     }
 
-    /// <summary>Requested sections, and the databases that are counted one after the other.</summary>
-    private sealed record Counting(bool[] Sections, List<Database> Databases);
-
     private static readonly string RunId = Convert.ToHexStringLower(System.Security.Cryptography.RandomNumberGenerator.GetBytes(20));
-
-    private static readonly ReplyFormat DatabasesRead =
-        static (RespSession s, RespOperation operation, in ReplyPlan plan, ref ResultCursor results) =>
-    {
-        var counting = (Counting)plan.State!;
-        if (!TryReadResult(operation, ref results, out var result))
-            return Write(s, counting.Sections, null);
-        var databases = counting.Databases;
-        databases.Add(new Database(0, s.KeysOf(0)));
-        for (var page = result.Scan; page.MoveNext();)
-        {
-            var number = TenantDatabase.Read(page.Key, page.Value).Number;
-            databases.Add(new Database(number, s.KeysOf(number)));
-        }
-
-        if (!databases.All(d => IsServed(s, d.Router)))
-            return Write(s, counting.Sections, null);
-        operation.Command.Clear();
-        CountCommand.Encode(operation.Command);
-        operation.Plan = new ReplyPlan { Write = KeysCounted, ResultCount = 1, HandlesFailures = true, State = counting };
-        operation.AddressPartition(databases[0].Router, 0);
-        return false;
-    };
-
-    private static readonly ReplyFormat KeysCounted = static (RespSession s, RespOperation operation, in ReplyPlan plan, ref ResultCursor results) =>
-    {
-        var (sections, databases) = (Counting)plan.State!;
-        if (!TryReadResult(operation, ref results, out var result))
-            return Write(s, sections, null);
-        databases[(int)plan.FirstNumber].Keys += result.Number;
-        if (operation.TryNextPartition())
-            return false;
-        var next = plan.FirstNumber + 1;
-        if (next == databases.Count)
-            return Write(s, sections, databases);
-        operation.Plan = plan with { FirstNumber = next };
-        operation.AddressPartition(databases[(int)next].Router, 0);
-        return false;
-    };
 
     private static readonly (string Name, Action<Subject, StringBuilder> Write)[] Sections =
     [
@@ -169,12 +126,8 @@ internal static class InfoCommand
     public static void Info(RespSession session, RespArguments a) => Write(session, Choose(a), null);
 
     /// <summary>INFO with the number of keys. If a group does not answer, the reply omits them.</summary>
-    public static ReplyPlan InfoWithKeys(RespSession session, RespArguments a, CommandSink sink)
-    {
-        ScanCommand.Encode(sink.BeginCommand(), TenantDatabase.PrefixOf(session.TenantId), [], false, [], TenantDatabase.Count,
-            ScanCommand.PageCeiling);
-        return new() { Write = DatabasesRead, ResultCount = 1, IsForCatalogue = true, HandlesFailures = true, State = new Counting(Choose(a), []) };
-    }
+    public static ReplyPlan InfoWithKeys(RespSession session, RespArguments a, CommandSink sink) =>
+        new KeyspaceCount(Choose(a)).BeginWithDatabases(session, sink) with { HandlesFailures = true };
 
     /// <summary>
     /// True if the number of keys is requested and all its groups have a reachable leader. INFO must answer without a
@@ -193,12 +146,6 @@ internal static class InfoCommand
         }
 
         return true;
-    }
-
-    private static bool TryReadResult(RespOperation operation, ref ResultCursor results, out CommandResult result)
-    {
-        result = operation.Status == OperationStatus.Completed ? results.Next() : default;
-        return operation.Status == OperationStatus.Completed && result.Status == ResultStatus.Ok;
     }
 
     private static bool Write(RespSession session, bool[] chosen, IReadOnlyList<Database>? databases)
@@ -243,4 +190,30 @@ internal static class InfoCommand
     }
 
     private static void Line<T>(StringBuilder text, string name, T value) => text.Append(CultureInfo.InvariantCulture, $"{name}:{value}\r\n");
+
+    /// <summary>Counts the keys of the databases, one after the other.</summary>
+    private sealed class KeyspaceCount(bool[] sections) : WalkingCommand
+    {
+        private List<Database> _databases = [];
+        private int _current;
+
+        protected override bool OnCatalogueRead(RespSession session, RespOperation operation, CommandResult result)
+        {
+            _databases = ReadDatabaseList(result).ConvertAll(number => new Database(number, session.KeysOf(number)));
+            return _databases.TrueForAll(d => IsServed(session, d.Router))
+                ? BeginWalk(_databases[0].Router, operation) : Write(session, sections, null);
+        }
+
+        protected override void EncodeVisit(PooledBuffer into, byte[]? after) => CountCommand.Encode(into);
+
+        protected override bool OnVisited(RespSession session, RespOperation operation, CommandResult result)
+        {
+            _databases[_current].Keys += result.Number;
+            if (TryVisitNext(operation))
+                return false;
+            return ++_current < _databases.Count ? BeginWalk(_databases[_current].Router, operation) : Write(session, sections, _databases);
+        }
+
+        protected override void WriteFailure(RespSession session, string error) => Write(session, sections, null);
+    }
 }

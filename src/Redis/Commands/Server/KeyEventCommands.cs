@@ -1,9 +1,10 @@
 using System.Buffers.Text;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Tenants;
+using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
-using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Watches;
+using RaftKv.Engine.State.Encoding;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Watches;
 using RaftKv.Redis.Channels;
@@ -21,62 +22,6 @@ internal static class KeyEventCommands
 {
     /// <summary>Key of the change feed of the catalogue, among those of the databases.</summary>
     private const int Catalogue = -1;
-
-    private static readonly ReplyFormat CatalogueRead =
-        static (RespSession s, RespOperation operation, in ReplyPlan plan, ref ResultCursor results) =>
-    {
-        var result = results.Next();
-        if (Replies.TryWriteError(s, result))
-            return true;
-        var request = (SubscriptionRequest)plan.State!;
-        if (!request.CoversAllDatabases)
-            return ReadNextDatabase(s, operation, request);
-        WatchCommand.ReadResult(result, out var revision);
-        request.Feeds.Add((Catalogue, PositionOf(new FixedRoute(PartitionRoute.Catalogue), [revision])));
-        // Read after the position: a database that is missing in this list is in the change feed.
-        operation.Command.Clear();
-        ScanCommand.Encode(operation.Command, TenantDatabase.PrefixOf(s.TenantId), [], false, [], TenantDatabase.Count, ScanCommand.PageCeiling);
-        operation.Plan = new ReplyPlan { Write = DatabasesListed, ResultCount = 1, IsExclusive = true, State = request };
-        return false;
-    };
-
-    private static readonly ReplyFormat DatabasesListed =
-        static (RespSession s, RespOperation operation, in ReplyPlan plan, ref ResultCursor results) =>
-    {
-        var result = results.Next();
-        if (Replies.TryWriteError(s, result))
-            return true;
-        var request = (SubscriptionRequest)plan.State!;
-        for (var page = result.Scan; page.MoveNext();)
-            request.Databases.Add(TenantDatabase.Read(page.Key, page.Value).Number);
-        return ReadNextDatabase(s, operation, request);
-    };
-
-    private static readonly ReplyFormat PartitionRead =
-        static (RespSession s, RespOperation operation, in ReplyPlan plan, ref ResultCursor results) =>
-    {
-        var result = results.Next();
-        if (Replies.TryWriteError(s, result))
-            return true;
-        var request = (SubscriptionRequest)plan.State!;
-        WatchCommand.ReadResult(result, out var revision);
-        request.Revisions.Add(revision);
-        if (operation.TryNextPartition())
-        {
-            operation.Plan = plan;
-            return false;
-        }
-
-        var database = request.Databases.Min;
-        if (PositionOf(s.KeysOf(database), [.. request.Revisions]) is { } position)
-        {
-            request.Databases.Remove(database);
-            request.Feeds.Add((database, position));
-        }
-
-        // Without a position a partition was split during the requests, and all partitions are read again.
-        return ReadNextDatabase(s, operation, request);
-    };
 
     public static bool HasKeyEventChannel(RespSession session, RespArguments a)
     {
@@ -104,43 +49,13 @@ internal static class KeyEventCommands
 
     public static ReplyPlan Subscribe(RespSession session, RespArguments a, CommandSink sink)
     {
-        var request = new SubscriptionRequest(PubSubCommands.IsPattern(a));
-        if (PubSubCommands.DescribeRefusal(session, a, request.IsPattern) is { } refusal)
+        var isPattern = PubSubCommands.IsPattern(a);
+        if (PubSubCommands.DescribeRefusal(session, a, isPattern) is { } refusal)
             return ReplyPlan.Fail(refusal);
+        var request = new SubscriptionRequest(isPattern);
         for (var i = 1; i < a.Count; i++)
             request.Add(a[i].ToArray(), session.Server.Channels);
-        WatchCommand.Encode(sink.BeginCommand(), 0, 0, isWhole: false, []);
-        // The first request goes to the selected database if it is the only one, else to the catalogue.
-        return !request.CoversAllDatabases && request.Databases.SetEquals([session.Database])
-            ? new ReplyPlan { Write = PartitionRead, ResultCount = 1, IsExclusive = true, State = request }
-            : new ReplyPlan { Write = CatalogueRead, ResultCount = 1, IsExclusive = true, IsForCatalogue = true, State = request };
-    }
-
-    /// <summary>Reads the partitions of the next database, or subscribes if there is none left.</summary>
-    private static bool ReadNextDatabase(RespSession session, RespOperation operation, SubscriptionRequest request)
-    {
-        request.Revisions.Clear();
-        if (request.Databases.Count > 0)
-        {
-            operation.Command.Clear();
-            WatchCommand.Encode(operation.Command, 0, 0, isWhole: false, []);
-            operation.Plan = new ReplyPlan { Write = PartitionRead, ResultCount = 1, IsExclusive = true, State = request };
-            operation.AddressPartition(session.KeysOf(request.Databases.Min), 0);
-            return false;
-        }
-
-        session.Channel.Begin(silent: false);
-        foreach (var name in request.Names)
-            session.Subscribe(name, request.IsPattern);
-        foreach (var (database, position) in request.Feeds)
-        {
-            if (database == Catalogue)
-                FollowCatalogue(session, position);
-            else
-                Follow(session.Server, session.ChannelScope, session.KeysOf(database), database, position);
-        }
-
-        return true;
+        return request.Begin(session, sink);
     }
 
     private static void Follow(ServerContext server, string channels, IKeyRouter keys, int database, string? position, bool isNew = false) =>
@@ -149,7 +64,8 @@ internal static class KeyEventCommands
             var changes = server.WatchKeys?.Invoke(keys) ?? Watch(server, keys, ""u8, hasEvents: server.Channels.InitialSetting is not null);
             return new KeyEvents(server.Channels, channels, changes, position, server.Clock, server.Logger, database)
             {
-                IsNew = isNew, FindBeginning = () => PositionOf(keys, [.. Enumerable.Repeat(1UL, keys.Partitions)]),
+                IsNew = isNew,
+                FindBeginning = () => keys.Layout is { } layout ? BeginningOf(layout) : null,
             };
         });
 
@@ -167,7 +83,7 @@ internal static class KeyEventCommands
             var database = TenantDatabase.Read(change.Key.Span, entry.Value.Span);
             // The feed begins before the first change, because a request created the database.
             var layout = new KeyLayout(database.Partitions[0], [.. database.Partitions.Select(p => new PartitionShare(p, 0))]);
-            var first = WatchPosition.Format(layout, [.. Enumerable.Repeat(1UL, database.Partitions.Count)]);
+            var first = BeginningOf(layout);
             Follow(server, channels, server.RoutesOfDatabase(tenant, id, database.Number), database.Number, first, isNew: true);
         }
     }
@@ -179,40 +95,84 @@ internal static class KeyEventCommands
         return (from, stopped) => tenant.WatchAsync(begin, new WatchOptions { From = from, HasEvents = hasEvents }, stopped);
     }
 
-    /// <summary>Returns the position after the revisions of all partitions; null if the partitions have changed.</summary>
-    private static string? PositionOf(IKeyRouter keys, ReadOnlySpan<ulong> revisions) =>
-        keys.Layout is { } layout && layout.Partitions.Count == revisions.Length ? WatchPosition.Format(layout, revisions) : null;
+    private static string BeginningOf(KeyLayout layout) => WatchPosition.Format(layout, [.. Enumerable.Repeat(1UL, layout.Partitions.Count)]);
 
     /// <summary>The channels that a client subscribes to, and the change feeds that they need.</summary>
-    private sealed record SubscriptionRequest(bool IsPattern)
+    private sealed class SubscriptionRequest(bool isPattern) : WalkingCommand
     {
-        public List<byte[]> Names { get; } = [];
+        private readonly List<byte[]> _names = [];
 
-        /// <summary>Databases whose partitions have not been read.</summary>
-        public SortedSet<int> Databases { get; } = [];
+        // Databases whose partitions have not all been read, and the revisions of the first one's partitions.
+        private readonly SortedSet<int> _databases = [];
+        private readonly List<ulong> _revisions = [];
 
-        /// <summary>True if a pattern covers all databases, including later ones.</summary>
-        public bool CoversAllDatabases { get; private set; }
+        // Start positions of the change feeds.
+        private readonly List<(int Database, string Position)> _feeds = [];
+        private string? _cataloguePosition;
 
-        /// <summary>Revisions of the partitions of the first database in <see cref="Databases"/>.</summary>
-        public List<ulong> Revisions { get; } = [];
-
-        /// <summary>Databases with the start positions of their change feeds.</summary>
-        public List<(int Database, string? Position)> Feeds { get; } = [];
+        // True if a pattern covers all databases, including later ones.
+        private bool _coversAllDatabases;
 
         public void Add(byte[] name, ChannelHub hub)
         {
-            Names.Add(name);
-            if (!hub.GetsEvents(name, IsPattern))
+            _names.Add(name);
+            if (!hub.GetsEvents(name, isPattern))
                 return;
-            if (DatabaseOf(name, IsPattern) is { } database)
+            var database = DatabaseOf(name, isPattern);
+            _databases.Add(database ?? 0);
+            _coversAllDatabases |= isPattern && database is null;
+        }
+
+        public ReplyPlan Begin(RespSession session, CommandSink sink)
+        {
+            if (!_coversAllDatabases)
+                return Begin(session.KeysOf(_databases.Min), sink);
+            EncodeVisit(sink.BeginCommand(), null);
+            return Plan;
+        }
+
+        protected override void EncodeVisit(PooledBuffer into, byte[]? after) => WatchCommand.Encode(into, 0, 0, isWhole: false, []);
+
+        protected override bool OnCatalogueRead(RespSession session, RespOperation operation, CommandResult result)
+        {
+            if (_cataloguePosition is not null)
             {
-                Databases.Add(database);
-                return;
+                _databases.UnionWith(ReadDatabaseList(result));
+                return BeginWalk(session.KeysOf(_databases.Min), operation);
             }
 
-            Databases.Add(0);
-            CoversAllDatabases |= IsPattern;
+            WatchCommand.ReadResult(result, out var revision);
+            _cataloguePosition = WatchPosition.Format(new FixedRoute(PartitionRoute.Catalogue).Layout!, [revision]);
+            // Read after the position: a database that is missing in this list is in the change feed.
+            operation.Command.Clear();
+            EncodeDatabaseList(session, operation.Command);
+            return false;
+        }
+
+        protected override bool OnVisited(RespSession session, RespOperation operation, CommandResult result)
+        {
+            WatchCommand.ReadResult(result, out var revision);
+            _revisions.Add(revision);
+            if (TryVisitNext(operation))
+                return false;
+            // A position has a revision for each partition of one layout. If a visited partition was split, all are read again.
+            if (_revisions.Count == Walk.Layout.Partitions.Count)
+            {
+                _feeds.Add((_databases.Min, WatchPosition.Format(Walk.Layout, [.. _revisions])));
+                _databases.Remove(_databases.Min);
+            }
+
+            _revisions.Clear();
+            if (_databases.Count > 0)
+                return BeginWalk(session.KeysOf(_databases.Min), operation);
+            session.Channel.Begin(silent: false);
+            foreach (var name in _names)
+                session.Subscribe(name, isPattern);
+            if (_cataloguePosition is not null)
+                FollowCatalogue(session, _cataloguePosition);
+            foreach (var (database, position) in _feeds)
+                Follow(session.Server, session.ChannelScope, session.KeysOf(database), database, position);
+            return true;
         }
     }
 }

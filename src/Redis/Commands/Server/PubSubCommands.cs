@@ -59,14 +59,14 @@ internal static class PubSubCommands
         {
             Write = static (RespSession s, RespOperation operation, in ReplyPlan plan, ref ResultCursor _) =>
             {
-                var publication = (Publication)plan.State!;
+                var publication = plan.Publication!;
                 if (operation.WaitsFor(publication.OpenQuestion))
                     return false;
                 s.Writer.Integer(publication.CountSubscribers());
                 return true;
             },
             IsLocal = true,
-            State = session.Publish(a[1], a[2]),
+            Publication = session.Publish(a[1], a[2]),
         };
     }
 
@@ -80,10 +80,10 @@ internal static class PubSubCommands
         {
             Write = static (RespSession s, RespOperation _, in ReplyPlan plan, ref ResultCursor _) =>
             {
-                s.Writer.Integer(((QueuedMessage)plan.State!).PublishOnce(s).CountSubscribers());
+                s.Writer.Integer(plan.Messages![0].PublishOnce(s).CountSubscribers());
                 return true;
             },
-            State = new QueuedMessage(a[1].ToArray(), a[2].ToArray()),
+            Messages = [new QueuedMessage(a[1].ToArray(), a[2].ToArray())],
         };
 
     /// <summary>PUBSUB CHANNELS [pattern]: channels of this node's clients, as in Redis Cluster.</summary>

@@ -15,10 +15,9 @@ internal static class SetCommands
 
     private static readonly ReplyFormat OneIfMember = Replies.OfCollection(static (s, in _, set) => WriteMemberships(s.Writer, set));
 
-    // FirstNumber is the number of members in the command.
-    private static readonly ReplyFormat OnesIfMembers = Replies.OfCollection(static (s, in plan, set) =>
+    private static readonly ReplyFormat OnesIfMembers = Replies.OfCollection(static (s, in _, set) =>
     {
-        s.Writer.Array(plan.FirstNumber);
+        s.Writer.Array(CountMemberships(set));
         WriteMemberships(s.Writer, set);
     });
 
@@ -161,7 +160,7 @@ internal static class SetCommands
         ElementGetCommand.Encode(into, ValueKind.Set, a[1], lengthsOnly: true);
         for (var i = 2; i < a.Count; i++)
             ElementGetCommand.AddElement(into, a[i]);
-        return ReplyPlan.Of(reply) with { FirstNumber = a.Count - 2 };
+        return ReplyPlan.Of(reply);
     }
 
     /// <summary>Creates the format of a command whose result is an <see cref="ElementList"/>.</summary>
@@ -203,4 +202,12 @@ internal static class SetCommands
 
     private static int CountMembers(ReadOnlySpan<byte> list) =>
         ElementList.TryCount(list, out var count) ? count : throw new InvalidDataException("A result has a malformed list of members.");
+
+    private static int CountMemberships(CollectionResult collection)
+    {
+        var count = 0;
+        for (var items = new ByteReader(collection.Items); !items.AtEnd; count++)
+            _ = ElementGetCommand.ReadLength(ref items);
+        return count;
+    }
 }

@@ -45,7 +45,7 @@ internal static class SortedSetCombinations
             SortedSetCombineCommand.Encode(into, operation, options.Aggregate, options.Weights, output == Output.Count ? options.Limit : -1);
         for (var i = first; i < first + keys; i++)
             SortedSetCombineCommand.AddSource(into, a[i]);
-        return options.Error is not null ? ReplyPlan.Of(SortedSetReplies.LaterError) with { State = options.Error }
+        return options.Error is not null ? ReplyPlan.Of(SortedSetReplies.LaterError(options.Error))
             : output == Output.Members ? SortedSetReplies.Listing(SortedSetReplies.Combined, options.WithScores) : ReplyPlan.Of(Replies.Number);
     }
 

@@ -60,7 +60,7 @@ internal static class SortedSetCommands
         if (HashCommands.ReadRandomCount(a, "WITHSCORES"u8, out var count) is { } error)
             return ReplyPlan.Fail(error);
         SortedSetRandomCommand.Encode(sink.BeginCommand(), a[1], count, Random.Shared.NextInt64(long.MaxValue));
-        return SortedSetReplies.Listing(a.Count > 2 ? SortedSetReplies.Drawn : SortedSetReplies.MemberOrNull, withScores: a.Count > 3);
+        return a.Count > 2 ? SortedSetReplies.Listing(SortedSetReplies.Drawn, withScores: a.Count > 3) : ReplyPlan.Of(SortedSetReplies.MemberOrNull);
     }
 
     private static ReplyPlan Add(RespArguments a, CommandSink sink, bool isIncrement)
@@ -89,18 +89,18 @@ internal static class SortedSetCommands
             | (nx || gt ? SortedSetAddOptions.NeverLower : default) | (isIncrement ? SortedSetAddOptions.Increment : default));
         for (var i = 1; i < count; i++)
             MemberList.Write(into, a[first + (2 * i) + 1], scores[i]);
-        return ReplyPlan.Of(isIncrement ? SortedSetReplies.Sum : SortedSetReplies.Added) with { FirstNumber = countsChanges ? 1 : 0 };
+        return ReplyPlan.Of(isIncrement ? SortedSetReplies.Sum : countsChanges ? SortedSetReplies.AddedOrChanged : Replies.Number);
 
         bool Note(RespArguments words, ReadOnlySpan<byte> option, ref bool isGiven) => words.Is(first, option) && (isGiven = true);
     }
 
-    /// <summary>Reads the members behind the key. <see cref="ReplyPlan.FirstNumber"/> is their number.</summary>
+    /// <summary>Reads the members behind the key.</summary>
     public static ReplyPlan Get(RespArguments a, CommandSink sink, ReplyFormat reply, PlaceOrder order = PlaceOrder.None)
     {
         var into = sink.BeginCommand();
         SortedSetGetCommand.Encode(into, a[1], order);
         for (var i = 2; i < a.Count; i++)
             SortedSetGetCommand.AddMember(into, a[i]);
-        return ReplyPlan.Of(reply) with { FirstNumber = a.Count - 2 };
+        return ReplyPlan.Of(reply);
     }
 }

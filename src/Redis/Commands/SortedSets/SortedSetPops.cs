@@ -44,8 +44,7 @@ internal static class SortedSetPops
         return waits ? new WaitingPop(!read.IsFirstWord, read.Count).Begin(session, sink, reply, a, read.Keys, timeout) : reply;
     };
 
-    private static ReplyPlan PlanOf(ReplyFormat format, MemberForm form) =>
-        ReplyPlan.Of(format) with { FirstNumber = (long)form, ReturnsValue = true };
+    private static ReplyPlan PlanOf(MemberFormats formats, MemberForm form) => ReplyPlan.Of(formats.Of(form)) with { ReturnsValue = true };
 
     private static void Encode(PooledBuffer into, ReadOnlySpan<byte> key, bool highest, long count) =>
         SortedSetRemoveRangeCommand.Encode(into, key, MemberRange.All.Limit(0, count) with { Descending = highest }, returnsMembers: true);

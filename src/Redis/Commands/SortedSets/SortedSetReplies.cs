@@ -22,15 +22,22 @@ internal enum MemberForm
     WithScores,
 }
 
-/// <summary>Replies for sorted sets. For those with members, <see cref="ReplyPlan.FirstNumber"/> is a <see cref="MemberForm"/>.</summary>
+/// <summary>A reply in each <see cref="MemberForm"/>. The formats are created once, so that a command allocates none.</summary>
+internal sealed class MemberFormats(Func<MemberForm, ReplyFormat> create)
+{
+    private readonly ReplyFormat[] _formats = [.. Enum.GetValues<MemberForm>().Select(create)];
+
+    public ReplyFormat Of(MemberForm form) => _formats[(int)form];
+}
+
+/// <summary>Replies for sorted sets.</summary>
 internal static class SortedSetReplies
 {
-    /// <summary>FirstNumber is 1 if changed scores count, too.</summary>
-    public static readonly ReplyFormat Added = static (RespSession s, RespOperation _, in ReplyPlan plan, ref ResultCursor results) =>
+    public static readonly ReplyFormat AddedOrChanged = static (RespSession s, RespOperation _, in ReplyPlan _, ref ResultCursor results) =>
     {
         var result = results.Next();
         if (!Replies.TryWriteError(s, result))
-            s.Writer.Integer(result.Number + (plan.FirstNumber * SortedSetAddCommand.ReadResult(result).Changed));
+            s.Writer.Integer(result.Number + SortedSetAddCommand.ReadResult(result).Changed);
         return true;
     };
 
@@ -54,18 +61,18 @@ internal static class SortedSetReplies
         return true;
     };
 
-    public static readonly ReplyFormat Popped = static (RespSession s, RespOperation _, in ReplyPlan plan, ref ResultCursor results) =>
+    public static readonly MemberFormats Popped = new(static form => (s, _, in _, ref results) =>
     {
         var result = results.Next();
         if (result.Status == ResultStatus.NotFound)
             s.Writer.Array(0);
         else if (!Replies.TryWriteError(s, result))
-            WriteMembers(s.Writer, SortedSetRemoveRangeCommand.ReadMembers(result, out var _), (MemberForm)plan.FirstNumber);
+            WriteMembers(s.Writer, SortedSetRemoveRangeCommand.ReadMembers(result, out var _), form);
         return true;
-    };
+    });
 
     /// <summary>In the flat form the key and the only member are in one array.</summary>
-    public static readonly ReplyFormat PoppedWithKey = static (RespSession s, RespOperation _, in ReplyPlan plan, ref ResultCursor results) =>
+    public static readonly MemberFormats PoppedWithKey = new(static form => (s, _, in _, ref results) =>
     {
         var result = results.Next();
         if (result.Status == ResultStatus.NotFound)
@@ -75,7 +82,7 @@ internal static class SortedSetReplies
         else if (!Replies.TryWriteError(s, result))
         {
             var members = SortedSetRemoveRangeCommand.ReadMembers(result, out var key);
-            var isFlat = (MemberForm)plan.FirstNumber == MemberForm.Flat && members.MoveNext();
+            var isFlat = form == MemberForm.Flat && members.MoveNext();
             s.Writer.Array(isFlat ? 3 : 2);
             s.Writer.Bulk(key);
             if (isFlat)
@@ -90,33 +97,25 @@ internal static class SortedSetReplies
         }
 
         return true;
-    };
+    });
 
-    public static readonly ReplyFormat Combined = static (RespSession s, RespOperation _, in ReplyPlan plan, ref ResultCursor results) =>
+    public static readonly MemberFormats Combined = new(static form => (s, _, in _, ref results) =>
     {
         var result = results.Next();
         if (!Replies.TryWriteError(s, result))
-            WriteMembers(s.Writer, SortedSetCombineCommand.ReadMembers(result), (MemberForm)plan.FirstNumber);
+            WriteMembers(s.Writer, SortedSetCombineCommand.ReadMembers(result), form);
         return true;
-    };
-
-    /// <summary>The error in <see cref="ReplyPlan.State"/>, unless the result is one.</summary>
-    public static readonly ReplyFormat LaterError = static (RespSession s, RespOperation _, in ReplyPlan plan, ref ResultCursor results) =>
-    {
-        if (!Replies.TryWriteError(s, results.Next()))
-            s.Writer.Error((string)plan.State!);
-        return true;
-    };
+    });
 
     public static readonly ReplyFormat Count = Replies.OfCollection(static (s, in _, set) => s.Writer.Integer(set.Count));
 
     public static readonly ReplyFormat Matches = Replies.OfCollection(static (s, in _, set) => s.Writer.Integer(new MemberPage(set).Matches));
 
-    public static readonly ReplyFormat Range =
-        Replies.OfCollection(static (s, in plan, set) => WriteMembers(s.Writer, new MemberPage(set).Members, (MemberForm)plan.FirstNumber));
+    public static readonly MemberFormats Range =
+        new(static form => Replies.OfCollection((s, in _, set) => WriteMembers(s.Writer, new MemberPage(set).Members, form)));
 
-    public static readonly ReplyFormat Drawn =
-        Replies.OfCollection(static (s, in plan, set) => WriteMembers(s.Writer, new MemberList(set.Items), (MemberForm)plan.FirstNumber));
+    public static readonly MemberFormats Drawn =
+        new(static form => Replies.OfCollection((s, in _, set) => WriteMembers(s.Writer, new MemberList(set.Items), form)));
 
     public static readonly ReplyFormat MemberOrNull = Replies.OfCollection(static (s, in _, set) =>
     {
@@ -138,16 +137,32 @@ internal static class SortedSetReplies
 
     public static readonly ReplyFormat ScoreOrNull = Replies.OfCollection(static (s, in _, set) => WriteScores(s.Writer, set));
 
-    /// <summary>FirstNumber is the number of members in the command.</summary>
-    public static readonly ReplyFormat ScoresOrNulls = Replies.OfCollection(static (s, in plan, set) =>
+    public static readonly ReplyFormat ScoresOrNulls = Replies.OfCollection(static (s, in _, set) =>
     {
-        s.Writer.Array(plan.FirstNumber);
+        s.Writer.Array(CountPlaces(set));
         WriteScores(s.Writer, set);
     });
 
     /// <summary>Returns the plan of a reply with members.</summary>
-    public static ReplyPlan Listing(ReplyFormat format, bool withScores) =>
-        ReplyPlan.Of(format) with { FirstNumber = (long)(withScores ? MemberForm.WithScores : MemberForm.Names) };
+    public static ReplyPlan Listing(MemberFormats formats, bool withScores) =>
+        ReplyPlan.Of(formats.Of(withScores ? MemberForm.WithScores : MemberForm.Names));
+
+    /// <summary>Replies with an error, unless the result is one.</summary>
+    public static ReplyFormat LaterError(string error) => (RespSession s, RespOperation _, in ReplyPlan _, ref ResultCursor results) =>
+    {
+        if (!Replies.TryWriteError(s, results.Next()))
+            s.Writer.Error(error);
+        return true;
+    };
+
+    /// <summary>Counts the items in the result of a <see cref="SortedSetGetCommand"/>.</summary>
+    public static int CountPlaces(CollectionResult collection)
+    {
+        var count = 0;
+        for (var items = new ByteReader(collection.Items); !items.AtEnd; count++)
+            _ = SortedSetGetCommand.ReadPlace(ref items);
+        return count;
+    }
 
     private static void WriteMembers(RespWriter writer, MemberList members, MemberForm form)
     {

@@ -37,7 +37,7 @@ internal static class StreamArguments
 
     /// <summary>Returns the date by which a read measures idle times: that of the stream's group, if this node knows it.</summary>
     public static long DateOf(RespSession session, ReadOnlySpan<byte> key) =>
-        session.TimeOf(key) is { Now: not 0 } time ? time.ToWall(time.Now) : session.Server.WallTime;
+        new GroupClock(session.Server, session.Keys.RouteOf(session.Keys.HashOf(key)).Group).Date;
 
     public static bool TryReadId(ReadOnlySpan<byte> text, out StreamId id, ulong sequence = 0) =>
         StreamId.TryParse(text.Length > MaxIdLength ? [] : text, sequence, out id);

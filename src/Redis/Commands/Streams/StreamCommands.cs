@@ -28,11 +28,14 @@ internal static class StreamCommands
 
     private static readonly ReplyFormat Length = Replies.OfCollection(static (s, in _, stream) => s.Writer.Integer(stream.Count));
 
-    // FirstNumber is the COUNT.
-    private static readonly ReplyFormat Entries = StreamReplies.Of(StreamReplies.NoKeyOrGroup, static (w, in plan, result) =>
+    private static readonly ReplyFormat Entries =
+        StreamReplies.Of(StreamReplies.NoKeyOrGroup, static (w, in _, result) => w.Entries(new StreamPage(result).Entries));
+
+    /// <summary>The reply for COUNT 0.</summary>
+    private static readonly ReplyFormat NoEntries = StreamReplies.Of(StreamReplies.NoKeyOrGroup, static (w, in _, result) =>
     {
         var page = new StreamPage(result);
-        if (plan.FirstNumber == 0 && page.Collection.Kind == ValueKind.Stream)
+        if (page.Collection.Kind == ValueKind.Stream)
             w.NullArray();
         else
             w.Entries(page.Entries);
@@ -119,6 +122,6 @@ internal static class StreamCommands
         }
 
         StreamRangeCommand.Encode(sink.BeginCommand(), a[1], range, isDescending: isDescending);
-        return ReplyPlan.Of(Entries) with { FirstNumber = range.MaxCount };
+        return ReplyPlan.Of(range.MaxCount == 0 ? NoEntries : Entries);
     }
 }

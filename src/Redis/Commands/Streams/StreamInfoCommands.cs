@@ -68,8 +68,7 @@ internal static class StreamInfoCommands
         }
     });
 
-    // FirstNumber is the date of the command.
-    private static readonly ReplyFormat AllConsumers = StreamReplies.Of(Refusal, static (w, in plan, result) =>
+    private static readonly ReplyFormat AllConsumers = StreamReplies.Of(Refusal, static (w, in clock, result) =>
     {
         var group = new StreamInfo(result).Groups;
         group.MoveNext();
@@ -79,7 +78,7 @@ internal static class StreamInfoCommands
             w.Map(3);
             w.Field("name"u8).Bulk(consumer.Name);
             w.Field("pending"u8).Integer(consumer.PendingCount);
-            w.Field("idle"u8).Integer(Math.Max(plan.FirstNumber - consumer.SeenAt, 0));
+            w.Field("idle"u8).Integer(Math.Max(clock.Date - consumer.SeenAt, 0));
         }
     });
 
@@ -108,7 +107,7 @@ internal static class StreamInfoCommands
     public static ReplyPlan Consumers(RespSession session, RespArguments a, CommandSink sink)
     {
         StreamInfoCommand.Encode(sink.BeginCommand(), a[2], StreamDetail.Consumers, a[3]);
-        return ReplyPlan.Of(AllConsumers) with { FirstNumber = StreamArguments.DateOf(session, a[2]) };
+        return ReplyPlan.Of(AllConsumers);
     }
 
     /// <summary>Writes a name in a map. Its value must follow.</summary>

@@ -39,8 +39,7 @@ internal static class StreamPendingCommands
         }
     });
 
-    // FirstNumber is the date of the command.
-    private static readonly ReplyFormat List = StreamReplies.Of(StreamReplies.NoKeyOrGroup, static (w, in plan, result) =>
+    private static readonly ReplyFormat List = StreamReplies.Of(StreamReplies.NoKeyOrGroup, static (w, in clock, result) =>
     {
         var entries = new StreamEntries(result.Body);
         w.Array(entries.Count());
@@ -50,22 +49,13 @@ internal static class StreamPendingCommands
             w.Array(4);
             w.Id(entries.Id);
             w.Bulk(pending.Consumer);
-            w.Integer(pending.IdleAt(plan.FirstNumber));
+            w.Integer(pending.IdleAt(clock.Date));
             w.Integer(pending.Deliveries);
         }
     });
 
-    // FirstNumber is 1 for JUSTID, in both formats.
-    private static readonly ReplyFormat Claimed = StreamReplies.Of(StreamReplies.NoKeyOrGroup, static (w, in plan, result) =>
-        WriteClaimed(w, StreamClaimCommand.ReadEntries(result), areDeleted: false, idsOnly: plan.FirstNumber == 1));
-
-    private static readonly ReplyFormat Found = StreamReplies.Of(StreamReplies.NoKeyOrGroup, static (w, in plan, result) =>
-    {
-        w.Array(3);
-        w.Id(StreamId.Read(result.Body));
-        WriteClaimed(w, StreamClaimCommand.ReadEntries(result), areDeleted: false, idsOnly: plan.FirstNumber == 1);
-        WriteClaimed(w, StreamClaimCommand.ReadEntries(result), areDeleted: true, idsOnly: true);
-    });
+    private static readonly ReplyFormat ClaimedEntries = Claimed(idsOnly: false), ClaimedIds = Claimed(idsOnly: true);
+    private static readonly ReplyFormat FoundEntries = Found(idsOnly: false), FoundIds = Found(idsOnly: true);
 
     public static ReplyPlan XAck(RespSession session, RespArguments a, CommandSink sink)
     {
@@ -99,7 +89,7 @@ internal static class StreamPendingCommands
         var hasConsumer = at + 3 < a.Count;
         StreamPendingCommand.Encode(
             sink.BeginCommand(), a[1], a[2], range with { MaxCount = Math.Max(count, 0) }, minIdle, now, hasConsumer, hasConsumer ? a[at + 3] : []);
-        return ReplyPlan.Of(List) with { FirstNumber = now };
+        return ReplyPlan.Of(List);
     }
 
     /// <summary>XCLAIM key group consumer min-idle id ... [IDLE ms] [TIME date] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID id]</summary>
@@ -110,7 +100,7 @@ internal static class StreamPendingCommands
             return StreamReplies.FailIfGroupExists(sink, a[1], a[2], error, StreamReplies.NoKeyOrGroup);
         sink.HasDates = true;
         StreamClaimCommand.Encode(sink.BeginCommand(), a[1], a[2], a[3], claim, ids);
-        return ReplyPlan.Of(Claimed) with { FirstNumber = claim.IdsOnly ? 1 : 0, ReturnsValue = true };
+        return ReplyPlan.Of(claim.IdsOnly ? ClaimedIds : ClaimedEntries) with { ReturnsValue = true };
     }
 
     /// <summary>XAUTOCLAIM key group consumer min-idle start [COUNT count] [JUSTID]</summary>
@@ -134,7 +124,7 @@ internal static class StreamPendingCommands
         sink.HasDates = true;
         var claim = new StreamClaim { MinIdle = minIdle, IdsOnly = idsOnly, Search = range with { MaxCount = count } };
         StreamClaimCommand.Encode(sink.BeginCommand(), a[1], a[2], a[3], claim);
-        return ReplyPlan.Of(Found) with { FirstNumber = idsOnly ? 1 : 0, ReturnsValue = true };
+        return ReplyPlan.Of(idsOnly ? FoundIds : FoundEntries) with { ReturnsValue = true };
     }
 
     /// <summary>Reads the options of XCLAIM from a position on. Returns an error, or null.</summary>
@@ -186,4 +176,15 @@ internal static class StreamPendingCommands
                 writer.Entry(entries);
         }
     }
+
+    private static ReplyFormat Claimed(bool idsOnly) => StreamReplies.Of(StreamReplies.NoKeyOrGroup, (w, in _, result) =>
+        WriteClaimed(w, StreamClaimCommand.ReadEntries(result), areDeleted: false, idsOnly));
+
+    private static ReplyFormat Found(bool idsOnly) => StreamReplies.Of(StreamReplies.NoKeyOrGroup, (w, in _, result) =>
+    {
+        w.Array(3);
+        w.Id(StreamId.Read(result.Body));
+        WriteClaimed(w, StreamClaimCommand.ReadEntries(result), areDeleted: false, idsOnly);
+        WriteClaimed(w, StreamClaimCommand.ReadEntries(result), areDeleted: true, idsOnly: true);
+    });
 }

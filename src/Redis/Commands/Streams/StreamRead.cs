@@ -19,12 +19,6 @@ internal sealed class StreamRead
     /// <summary>Bytes of entries after which a reply ends, for all keys together. The client gets the others with its next command.</summary>
     private const uint MaxBytes = 8 << 20;
 
-    private static readonly ReplyFormat Reply = static (RespSession s, RespOperation _, in ReplyPlan plan, ref ResultCursor results) =>
-    {
-        ((StreamRead)plan.State!).WriteReply(s.Writer, ref results);
-        return true;
-    };
-
     // The id is null for $ until the first result has resolved it, and for >.
     private List<(byte[] Key, StreamId? After)> _streams = [];
     private byte[]? _group;
@@ -76,7 +70,7 @@ internal sealed class StreamRead
             read.Encode(sink.BeginCommand(), i, MaxBytes / (uint)read._streams.Count, canSkip: !sink.IsExec);
         // If one stream refuses, the entries of the others must not count as delivered.
         sink.IsAllOrNothing = hasGroup;
-        var reply = ReplyPlan.Of(Reply, read._streams.Count) with { State = read, ReturnsValue = true };
+        var reply = ReplyPlan.Of(read.Reply, read._streams.Count) with { ReturnsValue = true };
         return read is { _timeout: { } timeout, _idError: null }
             ? new WaitingRead(read).Begin(session, sink, reply, a, new(first, first + count - 1, 1), timeout) : reply;
     }
@@ -91,6 +85,12 @@ internal sealed class StreamRead
             StreamDeliverCommand.Encode(into, key, _group, _consumer, count, bytes, after, _needsAcknowledgement, canSkip);
         else
             StreamPendingCommand.Encode(into, key, _group, StreamRange.None);
+    }
+
+    private bool Reply(RespSession s, RespOperation operation, in ReplyPlan plan, ref ResultCursor results)
+    {
+        WriteReply(s.Writer, ref results);
+        return true;
     }
 
     private void WriteReply(RespWriter writer, ref ResultCursor results)

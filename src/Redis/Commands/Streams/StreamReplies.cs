@@ -7,8 +7,15 @@ using RaftKv.Redis.Protocol;
 
 namespace RaftKv.Redis.Commands;
 
+/// <summary>The clock of the group that a result comes from.</summary>
+internal readonly struct GroupClock(ServerContext server, uint group)
+{
+    /// <summary>Milliseconds since the Unix epoch.</summary>
+    public long Date => server.Executor.TimeOf(group) is { Now: not 0 } time ? time.ToWall(time.Now) : server.WallTime;
+}
+
 /// <summary>Writes the reply of a command for streams that has succeeded.</summary>
-internal delegate void StreamFormat(RespWriter writer, in ReplyPlan plan, CommandResult result);
+internal delegate void StreamFormat(RespWriter writer, in GroupClock clock, CommandResult result);
 
 /// <summary>Writes the reply of a command that a stream has refused.</summary>
 internal delegate void RefusalFormat(RespWriter writer, StreamRefusal refusal);
@@ -21,13 +28,13 @@ internal static class StreamReplies
     public static readonly RefusalFormat Zero = static (w, _) => w.Integer(0);
 
     public static ReplyFormat Of(RefusalFormat refuse, StreamFormat write) =>
-        (RespSession s, RespOperation _, in ReplyPlan plan, ref ResultCursor results) =>
+        (RespSession s, RespOperation _, in ReplyPlan _, ref ResultCursor results) =>
         {
             var result = results.Next();
             if (result.Status == ResultStatus.StreamRefused)
                 refuse(s.Writer, new StreamRefusal(result));
             else if (!Replies.TryWriteError(s, result))
-                write(s.Writer, plan, result);
+                write(s.Writer, new GroupClock(s.Server, results.Group), result);
             return true;
         };
 

@@ -8,36 +8,6 @@ namespace RaftKv.Redis.Commands;
 /// <summary>LCS: the longest common subsequence of two values.</summary>
 internal static class LcsCommand
 {
-    private static readonly ReplyFormat Answer = static (RespSession s, RespOperation _, in ReplyPlan plan, ref ResultCursor results) =>
-    {
-        var first = results.Next();
-        var second = results.Next();
-        if (first.Status is not (ResultStatus.Ok or ResultStatus.NotFound) || second.Status is not (ResultStatus.Ok or ResultStatus.NotFound))
-        {
-            s.Writer.Error("ERR The specified keys must contain string values");
-            return true;
-        }
-
-        var a = first.Status == ResultStatus.Ok ? first.Value : default;
-        var b = second.Status == ResultStatus.Ok ? second.Value : default;
-        if (!CommonSubsequence.Fits(a.Length, b.Length))
-        {
-            s.Writer.Error($"ERR values of {a.Length} and {b.Length} bytes are too long for LCS; the limit is 16 million pairs of bytes");
-            return true;
-        }
-
-        var runs = new List<CommonSubsequence.Run>();
-        var text = CommonSubsequence.Find(a, b, runs);
-        var options = (Options)plan.State!;
-        if (options.WantsRuns)
-            WriteRuns(s.Writer, runs, text.Length, options);
-        else if (options.WantsLength)
-            s.Writer.Integer(text.Length);
-        else
-            s.Writer.Bulk(text);
-        return true;
-    };
-
     /// <summary>LCS key key [LEN | IDX [MINMATCHLEN length] [WITHMATCHLEN]]</summary>
     public static ReplyPlan Encode(RespSession session, RespArguments a, CommandSink sink)
     {
@@ -60,8 +30,37 @@ internal static class LcsCommand
             return ReplyPlan.Fail("ERR If you want both the length and indexes, please just use IDX.");
         GetCommand.Encode(sink.BeginCommand(), a[1]);
         GetCommand.Encode(sink.BeginCommand(), a[2]);
-        return new ReplyPlan { Write = Answer, ResultCount = 2, State = options, IsSlow = true };
+        return new ReplyPlan { Write = Answer(options), ResultCount = 2, IsSlow = true };
     }
+
+    private static ReplyFormat Answer(Options options) => (RespSession s, RespOperation _, in ReplyPlan _, ref ResultCursor results) =>
+    {
+        var first = results.Next();
+        var second = results.Next();
+        if (first.Status is not (ResultStatus.Ok or ResultStatus.NotFound) || second.Status is not (ResultStatus.Ok or ResultStatus.NotFound))
+        {
+            s.Writer.Error("ERR The specified keys must contain string values");
+            return true;
+        }
+
+        var a = first.Status == ResultStatus.Ok ? first.Value : default;
+        var b = second.Status == ResultStatus.Ok ? second.Value : default;
+        if (!CommonSubsequence.Fits(a.Length, b.Length))
+        {
+            s.Writer.Error($"ERR values of {a.Length} and {b.Length} bytes are too long for LCS; the limit is 16 million pairs of bytes");
+            return true;
+        }
+
+        var runs = new List<CommonSubsequence.Run>();
+        var text = CommonSubsequence.Find(a, b, runs);
+        if (options.WantsRuns)
+            WriteRuns(s.Writer, runs, text.Length, options);
+        else if (options.WantsLength)
+            s.Writer.Integer(text.Length);
+        else
+            s.Writer.Bulk(text);
+        return true;
+    };
 
     private static void WriteRuns(RespWriter writer, List<CommonSubsequence.Run> runs, int length, Options options)
     {

@@ -41,16 +41,6 @@ internal static class StringCommands
         return true;
     };
 
-    private static readonly ReplyFormat ErrorIfFound = static (RespSession s, RespOperation _, in ReplyPlan plan, ref ResultCursor results) =>
-    {
-        var result = results.Next();
-        if (result.Status == ResultStatus.NotFound)
-            s.Writer.Null();
-        else if (!Replies.TryWriteError(s, result))
-            s.Writer.Error((string)plan.State!);
-        return true;
-    };
-
     private static readonly RecordFormat ValueOrNull = static (RespSession s, in ReplyPlan _, RecordView record) =>
     {
         if (record.Found)
@@ -64,7 +54,7 @@ internal static class StringCommands
     private static readonly RecordFormat Range = static (RespSession s, in ReplyPlan plan, RecordView record) =>
     {
         var length = record.Value.Length;
-        var (start, end) = (plan.FirstNumber, plan.SecondNumber);
+        var (start, end) = plan.Range;
         // As in Redis, two negative positions in the wrong order give an empty text, even if both would be clamped to
         // 0.
         if (length == 0 || (start < 0 && end < 0 && start > end))
@@ -145,7 +135,7 @@ internal static class StringCommands
         {
             // Redis checks the time only if the key exists.
             GetExpireCommand.Encode(sink.BeginCommand(), a[1], Expiry.Keep);
-            return ReplyPlan.Of(ErrorIfFound) with { State = error };
+            return ReplyPlan.Of(ErrorIfFound(error));
         }
 
         GetExpireCommand.Encode(sink.BeginCommand(), a[1], expiry);
@@ -241,7 +231,7 @@ internal static class StringCommands
     {
         if (!RespNumbers.TryParse(a[2], out var start) || !RespNumbers.TryParse(a[3], out var end))
             return ReplyPlan.Fail(Replies.NotAnInteger);
-        return new() { Write = Replies.Record, Record = Range, FirstNumber = start, SecondNumber = end };
+        return new() { Write = Replies.Record, Record = Range, Range = (start, end) };
     }
 
     private static ReplyPlan Add(ReadOnlySpan<byte> key, long delta, CommandSink sink)
@@ -257,4 +247,14 @@ internal static class StringCommands
         PutCommand.Encode(sink.BeginCommand(), a[1], a[3], expiry: expiry);
         return ReplyPlan.Of(Replies.Ok);
     }
+
+    private static ReplyFormat ErrorIfFound(string error) => (RespSession s, RespOperation _, in ReplyPlan _, ref ResultCursor results) =>
+    {
+        var result = results.Next();
+        if (result.Status == ResultStatus.NotFound)
+            s.Writer.Null();
+        else if (!Replies.TryWriteError(s, result))
+            s.Writer.Error(error);
+        return true;
+    };
 }

@@ -183,7 +183,7 @@ public sealed class CommandDefectTests
 
         public int Version => 0;
 
-        public KeyLayout? Layout => null;
+        public KeyLayout? Layout { get; } = new(0, [new PartitionShare(0, 0)]);
 
         public PartitionRoute RouteOf(ulong hash) => RouteOfPartition((int)hash);
 

@@ -244,7 +244,7 @@ public sealed class RespRoutingTests
             return key.IsEmpty ? Empty : key[0];
         }
 
-        public KeyLayout? Layout => null;
+        public KeyLayout? Layout => new(1, [.. Enumerable.Repeat(new PartitionShare(0, 0), Partitions)]);
 
         public PartitionRoute RouteOf(ulong hash) => new((uint)hash, HasPartitions ? (uint)hash : 0u);
 

@@ -62,9 +62,9 @@ public sealed class ScanCursorTests : IDisposable
             Assert.Equal(Unknown, client.Do("SCAN", cursor));
     }
 
-    /// <summary>The keys after the cursor may be in another partition.</summary>
+    /// <summary>Such a cursor has only the number of its partition, which does not tell where the halves are.</summary>
     [Fact]
-    public void A_cursor_of_a_split_partition_is_refused()
+    public void A_cursor_from_version_0_3_is_refused_only_if_its_partition_was_split()
     {
         var client = Fill(30);
         Assert.Equal(Unknown, client.Do("SCAN",
