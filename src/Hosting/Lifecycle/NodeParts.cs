@@ -10,6 +10,7 @@ using RaftKv.Hosting.Commands;
 using RaftKv.Hosting.Locks;
 using RaftKv.Hosting.Metrics;
 using RaftKv.Hosting.Node;
+using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Hosting.Transactions;
 
@@ -35,25 +36,23 @@ internal sealed class NodeParts
         Files = files;
         var limits = new CommandLimits { MaxKeyBytes = Options.MaxKeyBytes, MaxValueBytes = Options.MaxValueBytes };
         Renewer = new LockRenewer(_starting);
-        Commands = new AnnouncedCommands(Options.Commands);
+        Commands = new AnnouncedCommands(Options.Commands, _link.Level);
         Metrics = new NodeMetrics(Options.NodeName);
         _restoring = Options.RestoreFrom is null ? _starting : new StartingExecutor("the cluster was restored", _starting);
-        DefaultTenant = new Tenant(_restoring, DefaultKeys, limits, Options.RequestTimeout, Limiters.Acquire(TenantRecord.Default), Renewer)
+        var context = new ClientContext(new ClientClock(time))
         {
             Metrics = Metrics.Requests,
             Commands = Commands,
-            Level = new ClusterLevel(_link),
-            Time = time,
-            Queues = new NodeQueues(time, stopping),
+            Level = _link.Level,
+            Stopping = stopping,
         };
-        Audit = DefaultTenant.Queues.Audit = new AuditTrail(_starting, Options.NodeName, Options.RequestTimeout, stopping);
-        Tenants = new TenantDirectory(_starting, _link.FindRing, limits, Options.RequestTimeout, Limiters, Renewer, Metrics.Requests)
+        DefaultTenant = new Tenant(_restoring, DefaultKeys, limits, Options.RequestTimeout, Limiters.Acquire(TenantRecord.Default), Renewer, context);
+        Audit = new AuditTrail(_starting, Options.NodeName, Options.RequestTimeout, stopping);
+        NodeQueues.Of(context).Audit = Audit;
+        Tenants = new TenantDirectory(_starting, _link.FindRing, limits, Options.RequestTimeout, Limiters)
         {
             Audit = Audit,
-            Commands = Commands,
-            Level = DefaultTenant.Level,
-            Time = time,
-            Queues = DefaultTenant.Queues,
+            Context = context,
             Stopping = stopping,
             Restored = Options.RestoreFrom is null ? Task.CompletedTask : _restored.Task,
             AfterRestore = _restoring,
@@ -131,7 +130,7 @@ internal sealed class NodeParts
             _restored.SetResult();
         }
 
-        DefaultTenant.SetExecutor(runtime);
+        DefaultTenant.Client.SetExecutor(runtime);
     }
 
     /// <summary>Ends the requests that wait for the start, and refuses later ones.</summary>
@@ -148,6 +147,7 @@ internal sealed class NodeParts
     public void MarkDisposed()
     {
         _starting.MarkDisposed();
-        DefaultTenant.SetExecutor(_starting);
+        DefaultTenant.Client.SetExecutor(_starting);
+        _link.Level.Signal();
     }
 }
