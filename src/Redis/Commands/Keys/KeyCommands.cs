@@ -72,7 +72,8 @@ internal static class KeyCommands
         var isSeparable = false;
         for (var i = 2; i < a.Count && !isSeparable; i++)
             isSeparable = session.CanSeparate(a[1], a[i]);
-        if (isSeparable)
+        // A batch costs a third access for each key, so it cannot delete as many keys.
+        if (isSeparable && (!sink.IsOnePartition || sink.Count + a.Count < CommandLimits.AccessCeiling / 4))
         {
             for (var i = 1; i < a.Count; i++)
                 DeleteCommand.Encode(sink.BeginCommand(), a[i]);
@@ -225,7 +226,8 @@ internal static class KeyCommands
         }
         // Only the state machine removes keys, so an expired record may still be there. Its time to live is 0.
         var now = s.Server.Executor.TimeOf(record.Group);
-        var time = unit is ExpiryUnit.UnixSeconds or ExpiryUnit.UnixMilliseconds ? now.ToWall(record.ExpireAt) : Math.Max(record.ExpireAt - now.Now, 0);
+        var isDate = unit is ExpiryUnit.UnixSeconds or ExpiryUnit.UnixMilliseconds;
+        var time = isDate ? now.ToWall(record.ExpireAt) : Math.Max(record.ExpireAt - now.Now, 0);
         s.Writer.Integer(unit is ExpiryUnit.Milliseconds or ExpiryUnit.UnixMilliseconds ? time : time / 1000 + (time % 1000 >= 500 ? 1 : 0));
     };
 }
