@@ -62,6 +62,8 @@ public sealed class ClusterScanTests : IDisposable
     {
         var cursor = await BeginAsync();
         await DoAsync(1, "SELECT 1");
+        // Another thread creates the database, and the nodes exchange messages only on the thread of the test.
+        await _clients[1].DoAsync("DBSIZE");
         Assert.Equal(Unknown, await DoAsync(1, $"SCAN {cursor}"));
         Assert.Equal("+OK\r\n", await DoAsync(2, $"AUTH orders {await _nodes[2].CreateTenantAsync("orders")}"));
         Assert.Equal(Unknown, await DoAsync(2, $"SCAN {cursor}"));
