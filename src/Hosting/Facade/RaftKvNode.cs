@@ -27,7 +27,7 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
 {
     /// <summary>Creates a node that does not run yet.</summary>
     /// <param name="options">Options of the node.</param>
-    /// <param name="time">The <see cref="Tenant.Time"/> of its tenants; null for the system's clock.</param>
+    /// <param name="time">The <see cref="Requests.ClientClock.Application"/> of its tenants; null for the system's clock.</param>
     /// <param name="files">File system of the node; null for the real one.</param>
     /// <param name="starter">See <see cref="NodeLifecycle.Starter"/>.</param>
     /// <exception cref="ArgumentException">An option is not allowed.</exception>
