@@ -75,6 +75,8 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
             return Refuse(command, refusal);
         if (command is not null && command.AcceptsCount(arguments.Count))
         {
+            if (!session.TryLoadRoutes(command, out var failure))
+                return failure is null ? CommandProgress.AwaitsPause : Refuse(command, failure);
             if (command.TryPrepare?.Invoke(session, arguments) is false)
                 return CommandProgress.AwaitsPause;
             if (!session.MultiExec.IsOpen && command.AsksNodesWhen?.Invoke(session, arguments) is true)
@@ -263,7 +265,9 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
     {
         _isExclusive = plan.IsForCatalogue || plan.IsExclusive || !isOnePartition
             || (kind == OperationKind.Write && keys.Hash is null && keys.Router.Partitions > 1);
-        if (plan.IsForCatalogue)
+        if (plan.Steps is WalkingCommand walk)
+            walk.Address(operation);
+        else if (plan.IsForCatalogue)
             operation.Route = PartitionRoute.Catalogue;
         else if (keysOfParts is not null)
             operation.AddressTransaction(keysOfParts);
@@ -272,8 +276,9 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
         else if (keys.Hash is not null)
             operation.Address(keys);
         else
-            operation.AddressPartition(keys.Router, plan.PartitionIndex);
-        operation.CanBeChained = !_isExclusive && keys.Hash is not null && CommandEnvelope.Kind(operation.Command.Span).CanBeLinked();
+            operation.Address(keys.Router, 0);
+        operation.CanBeChained = !_isExclusive && plan.Steps is null && keys.Hash is not null
+            && CommandEnvelope.Kind(operation.Command.Span).CanBeLinked();
         session.CountOperation(operation.Command.Length);
         // A read in several partitions is a transaction.
         operation.Kind = isOnePartition ? kind : OperationKind.Write;

@@ -73,7 +73,7 @@ internal sealed class ExecReplies
         // An operation that was never submitted has the status of its last use, and no result.
         var hasTakenEffect = operation.Plan.IsLocal || (operation.Status == OperationStatus.Completed && operation.Result.Length > 0
             && new CommandResult(operation.Result.Span).Status == ResultStatus.Ok);
-        return hasTakenEffect ? [.. operation.ExecReplies._answers.Select(static a => a.Plan.State).OfType<QueuedMessage>()] : [];
+        return hasTakenEffect ? [.. operation.ExecReplies._answers.SelectMany(static a => a.Plan.Messages ?? [])] : [];
     }
 
     /// <summary>Adds a command that was encoded as a range of the batch's commands.</summary>
@@ -186,7 +186,7 @@ internal sealed class ExecReplies
         // Nodes answer in order, so the last question usually ends last.
         NodeQuestion? last = null;
         foreach (var answer in _answers)
-            last = (answer.Plan.State as QueuedMessage)?.PublishOnce(session).OpenQuestion ?? last;
+            last = answer.Plan.Messages?[0].PublishOnce(session).OpenQuestion ?? last;
         if (operation.WaitsFor(last))
             return false;
         WriteList(session, operation, ref results);

@@ -28,9 +28,8 @@ internal sealed class MultiExec : IDisposable
         public ulong Revision { get; set; } = BatchCommand.LockFlag - 1;
     }
 
-    private static readonly ReplyFormat WriteWatched = static (RespSession s, RespOperation _, in ReplyPlan plan, ref ResultCursor results) =>
+    private static ReplyFormat WriteWatched(Watched[] watches) => (RespSession s, RespOperation _, in ReplyPlan _, ref ResultCursor results) =>
     {
-        var watches = (Watched[])plan.State!;
         foreach (var watch in watches)
         {
             var result = results.Next();
@@ -185,7 +184,7 @@ internal sealed class MultiExec : IDisposable
         _watched.AddRange(watches);
         // A later read in the same pipeline must not be older than the revisions. If a reply is lost, WATCH reads
         // again, and the key may have changed since that later read (RespConnectionTests).
-        return new ReplyPlan { Write = WriteWatched, ResultCount = watches.Length, IsExclusive = true, State = watches };
+        return new ReplyPlan { Write = WriteWatched(watches), ResultCount = watches.Length, IsExclusive = true };
     }
 
     /// <summary>

@@ -53,7 +53,7 @@ internal static class SimCommand
 
     /// <summary>Returns the arguments that repeat a run.</summary>
     public static string ArgumentsOf(SimulationOptions options) =>
-        $"{(options.IsOrderScenario ? "--order " : options.Workloads == Clients.WorkloadKinds.Pipelines ? "--pipelines " : "")}--seed {options.Seed}";
+        $"{(options.IsOrderScenario ? "--order " : options.Workloads == WorkloadKinds.Pipelines ? "--pipelines " : "")}--seed {options.Seed}";
 
     private static Func<ulong, SimulationOptions> DrawOf(ParseResult parsed) =>
         parsed.GetValue(Order) ? OrderScenario.Draw : parsed.GetValue(Pipelines) ? SimulationOptions.DrawPipelines : SimulationOptions.Draw;
