@@ -356,8 +356,7 @@ internal sealed record SimulationOptions
                 Workloads = WorkloadKinds.Order | random.Pick<WorkloadKinds>([0, WorkloadKinds.Registers, WorkloadKinds.Bank]),
                 Clients = Math.Max(options.Clients, 4),
                 UpgradedAt = 0,
-                // Forwarded writes keep their order only if a connection delivers its frames in order, as ITransport promises.
-                Faults = [.. options.Faults.Select(f => f.Kind == FaultKind.LossyNetwork ? f with { Kind = FaultKind.CorruptingNetwork } : f)],
+                Faults = WithFramesInOrder(options.Faults),
             };
 
     /// <summary>Adds cuts through several groups, whose partitions move.</summary>
@@ -388,8 +387,20 @@ internal sealed record SimulationOptions
     }
 
     /// <summary>Returns the nodes and faults of a seed, with clients that send mixed pipelines. In most runs partitions move and split.</summary>
-    public static SimulationOptions DrawPipelines(ulong seed) =>
-        WithDataTypes(Draw(seed), WorkloadKinds.Pipelines, Randomness.Fork(seed, "pipelines")) with { Workloads = WorkloadKinds.Pipelines };
+    public static SimulationOptions DrawPipelines(ulong seed)
+    {
+        // Long stops have their own plan of faults. On a slow network, pipelines and splits outlast the patience of the simulation.
+        var random = Randomness.Fork(seed, "pipelines");
+        var options = Draw(seed);
+        while (options.HasLongStops || options.MinDelay >= 50 * Millisecond)
+            options = Draw((ulong)random.Below(int.MaxValue)) with { Seed = seed };
+        options = WithDataTypes(options, WorkloadKinds.Pipelines, random);
+        return options with { Workloads = WorkloadKinds.Pipelines, Faults = WithFramesInOrder(options.Faults) };
+    }
+
+    /// <summary>Forwarded writes keep their order only if a connection delivers its frames in order, as ITransport promises.</summary>
+    private static PlannedFault[] WithFramesInOrder(IReadOnlyList<PlannedFault> faults) =>
+        [.. faults.Select(f => f.Kind == FaultKind.LossyNetwork ? f with { Kind = FaultKind.CorruptingNetwork } : f)];
 
     /// <summary>Makes a run with rollbacks, in some beside another tenant of the same groups. Its clients are never idle.</summary>
     private static SimulationOptions WithRollbacks(SimulationOptions options, SeededRandom random)
