@@ -241,8 +241,8 @@ internal sealed class RaftKvCache(Tenant tenant, string keyPrefix, TimeProvider 
     private async Task<bool> RemoveEntriesAsync(byte[] key, CancellationToken token)
     {
         var (prefix, tags) = (Encode(""), Encode(TagPrefix));
-        var sample = await tenant.Client.SamplePartitionAsync(key, [(prefix, tags), ([.. tags, AfterText], [.. prefix, AfterText])], SampleSize, token)
-            .ConfigureAwait(false);
+        var sample = await tenant.Client.SamplePartitionAsync(
+            key, [(prefix, tags), ([.. tags, AfterText], [.. prefix, AfterText])], SampleSize, token).ConfigureAwait(false);
         var removed = sample.OrderBy(e => e.Entry.ExpiresAt ?? DateTimeOffset.MaxValue).ThenBy(e => e.Entry.Revision)
             .Take(Math.Min((sample.Count + 1) / 2, MaxRemoved));
         await Task.WhenAll(removed.Select(e => tenant.DeleteAsync(e.Key, cancellationToken: token).AsTask())).ConfigureAwait(false);

@@ -13,6 +13,8 @@ internal static class ElementPages
 {
     /// <summary>
     /// Reads up to <paramref name="limit"/> elements of any kind of collection, in one query. Fields and members must have the prefix.
+    /// <paramref name="after"/> is the <see cref="ListedElements.Next"/> of the previous page, or null.
+    /// <paramref name="hasRoomFor"/> is used as in <see cref="Keys.KeyReads.TryGetAsync"/>.
     /// </summary>
     /// <returns>False without room. The page is null if the key does not exist.</returns>
     /// <exception cref="WrongValueException">
@@ -33,13 +35,16 @@ internal static class ElementPages
             throw new TooLongException(sentence);
         if (after is not null && (after is [] || after.Length > 1 + CommandLimits.NameCeiling || !((ValueKind)after[0]).HasElements()))
             throw new ArgumentException(ListedElements.UnknownPlace);
-        if (FeatureLevel.Of(CommandKind.ElementBrowse) is var level && client.Executor.FeatureLevel < level && client.Level?.IsBlocked(level) != false)
+        var level = FeatureLevel.Of(CommandKind.ElementBrowse);
+        if (client.Executor.FeatureLevel < level && client.Level?.IsBlocked(level) != false)
             throw new WrongValueException($"Collections need feature level {level}, and the cluster has level {client.Executor.FeatureLevel}.");
         var operation = client.Rent<(bool, ListedElements?)>(key, OperationKind.Read, null);
         operation.HasRoomFor = hasRoomFor;
         ElementBrowseCommand.Encode(operation.Command, (ValueKind?)after?[0], key, prefix, after?[1..], (uint)limit, ListedElements.PageBytes);
         return client.RunAtLevelAsync(
-            operation, done => LacksRoom(done) ? (false, null) : (true, client.ReadListedElements(done, hasPrefix: prefix is not [])), cancellationToken);
+            operation,
+            done => LacksRoom(done) ? (false, null) : (true, client.ReadListedElements(done, hasPrefix: prefix is not [])),
+            cancellationToken);
     }
 
     /// <summary>True if the key holds a collection. Called after a refused read, so the quota does not count another operation.</summary>
@@ -47,8 +52,7 @@ internal static class ElementPages
     {
         if (FeatureLevel.Of(CommandKind.ElementGet) is var level && client.Executor.FeatureLevel < level && client.Level?.IsReached(level) != true)
             return new(false);
-        var operation = client.Rent<bool>(OperationKind.Read, null, continues: true);
-        operation.Address(client.Keys, client.Keys.HashOf(key));
+        var operation = client.Rent<bool>(key, OperationKind.Read, null, continues: true);
         ElementGetCommand.Encode(operation.Command, null, key);
         return client.RunAsync(operation, static done => ReadResult(done) is { Status: ResultStatus.Ok, Revision: not 0 }, cancellationToken);
     }

@@ -52,7 +52,7 @@ public sealed partial class Tenant
     /// <summary>Removes a key if it still has the revision of an earlier read.</summary>
     public ValueTask<CompareAndSetResult> CompareAndDeleteAsync(
         ReadOnlyMemory<byte> key, ulong expectedRevision, RequestOptions options = default, CancellationToken cancellationToken = default) =>
-        Client.CompareAsync(key, null, expectedRevision, null, new WriteOptions { Timeout = options.Timeout, Lock = options.Lock }, cancellationToken);
+        Client.CompareAsync(key, null, expectedRevision, null, new() { Timeout = options.Timeout, Lock = options.Lock }, cancellationToken);
 
     /// <inheritdoc cref="CompareAndDeleteAsync(ReadOnlyMemory{byte}, ulong, RequestOptions, CancellationToken)"/>
     public ValueTask<CompareAndSetResult> CompareAndDeleteAsync(

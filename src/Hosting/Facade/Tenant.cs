@@ -184,7 +184,7 @@ public sealed partial class Tenant
     /// <exception cref="ArgumentException">The position does not belong to this tenant.</exception>
     public IAsyncEnumerable<ChangeBatch> WatchAsync(
         ReadOnlyMemory<byte> prefix, WatchOptions options = default, CancellationToken cancellationToken = default) =>
-        Client.WatchWithMemoryAsync(prefix, options, null, cancellationToken);
+        Client.WatchAsync(prefix, options, null, cancellationToken);
 
     /// <inheritdoc cref="WatchAsync(ReadOnlyMemory{byte}, WatchOptions, CancellationToken)"/>
     public IAsyncEnumerable<ChangeBatch> WatchAsync(

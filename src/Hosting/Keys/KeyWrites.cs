@@ -70,7 +70,8 @@ internal static class KeyWrites
         else
             CompareAndSetCommand.EncodeDelete(operation.Command, key.Span, expected);
         TenantChecks.Command(operation.Command.Length);
-        return client.RunWriteAsync(operation, client.AddConditions(operation, key.Span, options.Lock, options.Lease), ReadCompared, cancellationToken);
+        var locksApart = client.AddConditions(operation, key.Span, options.Lock, options.Lease);
+        return client.RunWriteAsync(operation, locksApart, ReadCompared, cancellationToken);
     }
 
     /// <summary>Writes the key of a singleton's leader, also in a full tenant.</summary>

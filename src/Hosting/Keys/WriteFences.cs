@@ -113,9 +113,8 @@ internal static class WriteFences
         this TenantClient client, LockToken held, long deadline, CancellationToken cancellationToken)
     {
         var name = StrictText.Encode(held.Lock, nameof(held));
-        var operation = client.Rent<BatchOutcome>(OperationKind.Read, null, continues: true);
+        var operation = client.Rent<BatchOutcome>(name, OperationKind.Read, null, continues: true);
         operation.Deadline = deadline;
-        operation.Address(client.Keys, client.Keys.HashOf(name));
         var batch = new BatchBuilder(operation.Command);
         batch.AddCondition(name, held.FencingToken | BatchCommand.LockFlag);
         return client.RunAsync(operation, ReadBatch, cancellationToken);

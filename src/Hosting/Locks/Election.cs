@@ -3,6 +3,7 @@ using System.Text;
 using RaftKv.Consensus.Placement;
 using RaftKv.Hosting.Keys;
 using RaftKv.Hosting.Requests;
+using RaftKv.Hosting.Watches;
 
 namespace RaftKv.Hosting.Locks;
 
@@ -16,8 +17,8 @@ namespace RaftKv.Hosting.Locks;
 /// </remarks>
 public sealed class Election
 {
-    /// <summary>Time between two reads of the leader's key in <see cref="ObserveAsync"/>.</summary>
-    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(200);
+    /// <summary>Minimum time between two reads in <see cref="ObserveAsync"/>, so that frequent changes do not use up a quota.</summary>
+    private static readonly TimeSpan ReadInterval = TimeSpan.FromMilliseconds(200);
 
     private readonly TenantClient _client;
 
@@ -100,13 +101,23 @@ public sealed class Election
 
     private async IAsyncEnumerable<Proclamation?> ObserveEachAsync([EnumeratorCancellation] CancellationToken cancellationToken)
     {
+        var signal = new KeySignal(_client, Encoding.UTF8.GetBytes(LeaderKey), cancellationToken);
+        await using var disposal = signal.ConfigureAwait(false);
         for (var (isFirst, last) = (true, default(Proclamation)); ; isFirst = false)
         {
             var now = await GetLeaderAsync(cancellationToken).ConfigureAwait(false);
             if (isFirst || now != last)
                 yield return now;
             last = now;
-            await Task.Delay(PollInterval, cancellationToken).ConfigureAwait(false);
+            await _client.Clock.DelayAsync(ReadInterval, cancellationToken).ConfigureAwait(false);
+            try
+            {
+                await signal.WaitAsync(now?.Revision ?? 0).ConfigureAwait(false);
+            }
+            catch (UnavailableException)
+            {
+                // A watch ends when a restore replaces its tenant. The next read shows whether the cluster answers.
+            }
         }
     }
 }

@@ -35,7 +35,7 @@ public sealed class HeldLock : IAsyncDisposable
     {
         (_client, _renewer, Name, Owner, FencingToken, _timeToLive) = (client, renewer, name, owner, token, timeToLive);
         (Key, OwnerKey) = (System.Text.Encoding.UTF8.GetBytes(name), System.Text.Encoding.UTF8.GetBytes(owner));
-        _lost = new CancellationSignal(renewer.Logger, TimeProvider.System);
+        _lost = new CancellationSignal(renewer.Logger, client.Clock);
         Lost = _lost.Token;
         RestartTimeToLive(askedAt);
         RenewalDue = askedAt + (RenewalInterval.Ticks * 100);
@@ -166,7 +166,7 @@ public sealed class HeldLock : IAsyncDisposable
     {
         do
         {
-            await Task.Delay(ReleaseAgainAfter).ConfigureAwait(false);
+            await _client.Clock.DelayAsync(ReleaseAgainAfter, CancellationToken.None).ConfigureAwait(false);
         }
         while (_renewer.Now < EndsAt && !_renewer.HasStopped && !await TryReleaseAsync().ConfigureAwait(false));
     }

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine.State.Locks;
 
@@ -16,7 +15,7 @@ namespace RaftKv.Hosting.Locks;
 /// Invariant: a claim that ends without the lock is released: <c>LockAcquisitionTests</c>.
 /// Invariant: one call acquires the lock at most once, also when an answer is lost: <c>LockAcquisitionTests</c>.
 /// </summary>
-internal sealed class LockAcquisition(ILockCommands commands, LockRenewer clock, string name, LockOptions options, TimeSpan timeout)
+internal sealed class LockAcquisition(ILockCommands commands, LockRenewer renewer, string name, LockOptions options, TimeSpan timeout)
 {
     /// <summary>
     /// Minimum time for an answer of the cluster. A caller that waits some milliseconds for the lock can still learn that
@@ -32,7 +31,7 @@ internal sealed class LockAcquisition(ILockCommands commands, LockRenewer clock,
 
     private static readonly LockState Nothing = new(false, false, 0, null, null);
 
-    private readonly long _began = Stopwatch.GetTimestamp();
+    private readonly long _began = renewer.Clock.GetTimestamp();
     private LockState _answer = Nothing;
 
     private enum State
@@ -58,16 +57,17 @@ internal sealed class LockAcquisition(ILockCommands commands, LockRenewer clock,
 
     private bool IsWaiting => options.Wait != TimeSpan.Zero;
 
-    private bool IsTimeOver => Stopwatch.GetElapsedTime(_began) >= options.Wait;
+    private bool IsTimeOver => renewer.Clock.GetElapsedTime(_began) >= options.Wait;
 
     /// <summary>Runs the claim until the owner holds the lock, or <see cref="LockOptions.Wait"/> is over. Call it once.</summary>
     /// <exception cref="UnavailableException">The cluster did not answer in time.</exception>
     public async Task<LockState> RunAsync(CancellationToken cancellationToken)
     {
         var state = await RequestAsync(cancellationToken).ConfigureAwait(false);
-        using var waiting = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
+        using var timer = new CancellationTokenSource(Timeout.InfiniteTimeSpan, renewer.Clock);
+        using var waiting = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, timer.Token);
         if (options.Wait is { } wait)
-            waiting.CancelAfter(Stopwatch.GetElapsedTime(_began) is var passed && passed < wait ? wait - passed : TimeSpan.Zero);
+            timer.CancelAfter(renewer.Clock.GetElapsedTime(_began) is var passed && passed < wait ? wait - passed : TimeSpan.Zero);
         try
         {
             while (state is not (State.Held or State.NotFree))
@@ -94,13 +94,13 @@ internal sealed class LockAcquisition(ILockCommands commands, LockRenewer clock,
         }
 
         if (_answer.IsWaiting)
-            await Task.WhenAny(ReleaseAsync(), Task.Delay(MinimumAnswerTime, cancellationToken)).ConfigureAwait(false);
+            await Task.WhenAny(ReleaseAsync(), renewer.Clock.DelayAsync(MinimumAnswerTime, cancellationToken)).ConfigureAwait(false);
         return _answer with { IsWaiting = false };
     }
 
     private async Task<State> RequestAsync(CancellationToken cancellationToken)
     {
-        SentAt = clock.Now;
+        SentAt = renewer.Now;
         _answer = await SendRequestAsync(cancellationToken).ConfigureAwait(false);
         return _answer.IsHeld ? State.Held : IsWaiting ? State.Queued : State.NotFree;
     }
@@ -111,7 +111,7 @@ internal sealed class LockAcquisition(ILockCommands commands, LockRenewer clock,
             return State.NotFree;
         // The group drops a waiting owner that it does not hear from.
         var renewalInterval = TimeSpan.FromMilliseconds(Math.Min(options.EffectiveTimeToLive.TotalMilliseconds, LockValue.WaitingTimeToLive) / 3);
-        if (clock.Since(SentAt) >= renewalInterval)
+        if (renewer.Since(SentAt) >= renewalInterval)
             return await RenewAsync(cancellationToken).ConfigureAwait(false);
         _answer = await commands.AwaitChangeAsync(cancellationToken).ConfigureAwait(false);
         return _answer.IsHeld ? State.Granted : _answer.IsWaiting ? State.Queued : State.Requested;
@@ -119,7 +119,7 @@ internal sealed class LockAcquisition(ILockCommands commands, LockRenewer clock,
 
     private async Task<State> RenewAsync(CancellationToken cancellationToken)
     {
-        SentAt = clock.Now;
+        SentAt = renewer.Now;
         _answer = await commands.RenewAsync(cancellationToken).ConfigureAwait(false);
         return _answer.IsHeld ? State.Held : _answer.IsWaiting ? State.Queued : State.Requested;
     }
@@ -136,7 +136,7 @@ internal sealed class LockAcquisition(ILockCommands commands, LockRenewer clock,
         var answer = AcquireOnceAsync(time);
         try
         {
-            return await answer.WaitAsync(time + Grace, cancellationToken).ConfigureAwait(false);
+            return await answer.WaitAsync(time + Grace, renewer.Clock, cancellationToken).ConfigureAwait(false);
         }
         catch (TimeoutException)
         {
@@ -180,13 +180,13 @@ internal sealed class LockAcquisition(ILockCommands commands, LockRenewer clock,
     /// </summary>
     private async Task<Outcome> ResolveAsync(RequestId request)
     {
-        for (var began = clock.Now; ; await Task.Delay(OutcomeInterval).ConfigureAwait(false))
+        for (var began = renewer.Now; ; await renewer.Clock.DelayAsync(OutcomeInterval, CancellationToken.None).ConfigureAwait(false))
         {
             try
             {
                 return await commands.GetOutcomeAsync(request).ConfigureAwait(false);
             }
-            catch (RaftKvException) when (clock.Since(began) < options.EffectiveTimeToLive && !clock.HasStopped)
+            catch (RaftKvException) when (renewer.Since(began) < options.EffectiveTimeToLive && !renewer.HasStopped)
             {
                 // The group has no leader, or the tenant's quota of operations is used up.
             }

@@ -22,13 +22,13 @@ internal sealed class LockRenewer : IDisposable
     private readonly IOperationExecutor _executor;
     private readonly Lock _gate = new();
     private readonly HashSet<HeldLock> _held = [];
-    private readonly Timer _timer;
+    private readonly ITimer _timer;
     private long _next = long.MaxValue;
 
     public LockRenewer(IOperationExecutor executor)
     {
         _executor = executor;
-        _timer = new Timer(static renewer => ((LockRenewer)renewer!).OnTimer(), this, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
+        _timer = Clock.CreateTimer(static renewer => ((LockRenewer)renewer!).OnTimer(), this, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
     }
 
     /// <summary>Gets the unexpected exceptions of the timer.</summary>
@@ -36,6 +36,8 @@ internal sealed class LockRenewer : IDisposable
 
     /// <summary>Gets the exceptions of callbacks of <see cref="HeldLock.Lost"/>.</summary>
     public ILogger Logger { get; set; } = NullLogger.Instance;
+
+    public ClientClock Clock => ClientClock.Of(_executor);
 
     /// <summary>See <see cref="IOperationExecutor.Now"/>.</summary>
     public long Now => _executor.Now;

@@ -2,6 +2,7 @@ using System.Runtime.CompilerServices;
 using System.Text;
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Locks;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Locks;
@@ -35,8 +36,7 @@ internal static class LockRequests
 
     public static async Task<LockState> AcquireLockAsync(
         this TenantClient client, string name, string owner, LockOptions options = default, CancellationToken cancellationToken = default) =>
-        await new LockAcquisition(new LockCommands(client, name, options with { Owner = owner }), LockRenewer.Of(client), name, options, client.Timeout)
-            .RunAsync(cancellationToken).ConfigureAwait(false);
+        await client.CreateClaim(name, options with { Owner = owner }).RunAsync(cancellationToken).ConfigureAwait(false);
 
     public static ValueTask<LockState> RenewLockAsync(
         this TenantClient client,
@@ -105,7 +105,8 @@ internal static class LockRequests
         var result = ReadResult(operation);
         return result.Status switch
         {
-            ResultStatus.Ok or ResultStatus.NotYet => LockState.Of(LockClaimResult.Read(result), time => operation.Client.ToTime(operation.Group, time)),
+            ResultStatus.Ok or ResultStatus.NotYet =>
+                LockState.Of(LockClaimResult.Read(result), time => operation.Client.ToTime(operation.Group, time)),
             ResultStatus.ConditionFailed => throw new LockMismatchException(LockRefusal.Read(result).Describe($"Lock {NameOf(operation)}") + "."),
             ResultStatus.WrongKind =>
                 throw new LockMismatchException(
@@ -117,21 +118,26 @@ internal static class LockRequests
     private static async IAsyncEnumerable<LockDescription> ListLocksAsync(
         this TenantClient client, byte[] from, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
-        await foreach (var entry in client.MergeAsync(from, from, [], default, cancellationToken, locks: true).ConfigureAwait(false))
-            yield return LockDescription.Of(entry, client.Executor.TimeOf(client.Keys.RouteOf(client.Keys.HashOf(entry.Key.Span)).Group));
+        var scan = new MergedScan(client, default, (operation, page) =>
+            ScanCommand.Encode(operation.Command, from, page.From.Span, page.IsExclusive, [], page.Count, page.Bytes, locks: false, namesOnly: true));
+        await foreach (var entry in scan.RunAsync(from, cancellationToken).ConfigureAwait(false))
+            yield return LockDescription.Of(entry, client.Executor.TimeOf(client.RouteOf(entry.Key.Span).Group));
     }
 
     private static async Task<(HeldLock? Held, LockState State)> HoldAsync(
         this TenantClient client, string name, LockOptions options, CancellationToken cancellationToken)
     {
         options = options with { Owner = options.Owner ?? Guid.NewGuid().ToString("N") };
-        var claim = new LockAcquisition(new LockCommands(client, name, options), LockRenewer.Of(client), name, options, client.Timeout);
+        var claim = client.CreateClaim(name, options);
         var state = await claim.RunAsync(cancellationToken).ConfigureAwait(false);
         var held = state.IsHeld
             ? new HeldLock(client, LockRenewer.Of(client), name, options.Owner, state.FencingToken, options.EffectiveTimeToLive, claim.SentAt)
             : null;
         return (held, state);
     }
+
+    private static LockAcquisition CreateClaim(this TenantClient client, string name, LockOptions options) =>
+        new(new LockCommands(client, name, options), LockRenewer.Of(client), name, options, client.Timeout);
 
     private static (int Permits, int Of) PermitsOf(LockOptions options)
     {

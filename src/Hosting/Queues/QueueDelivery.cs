@@ -10,7 +10,7 @@ namespace RaftKv.Hosting.Collections;
 internal sealed class QueueDelivery
 {
     /// <summary>Pause after a request that the cluster has not served. Like timeouts, it does not follow the clock of a test.</summary>
-    private static readonly TimeSpan Backoff = TimeSpan.FromMilliseconds(250);
+    private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(250);
 
     private readonly Lock _gate = new();
     private readonly CancellationSignal _lost;
@@ -113,7 +113,7 @@ internal sealed class QueueDelivery
                 // The result of work on a dropped tenant must not end the message of a restored one.
                 if (e.IsOutage() && giveUp is { IsCancellationRequested: false } token)
                 {
-                    await Task.Delay(Backoff, token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                    await Queue.Client.Clock.DelayAsync(RetryPause, token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
                 }
                 else
                 {

@@ -30,7 +30,10 @@ internal static class QueueListing
         {
             if (queue is not null)
                 queues.Add(queue);
-            if (queues.Count == limit || (bytes += key.Length) > KeyScans.PageBytes || (queue is null && ++emptyPages > MaxEmptyPages + client.Keys.Partitions))
+            else
+                emptyPages++;
+            bytes += key.Length;
+            if (queues.Count == limit || bytes > ScanPage.MaxBytes || emptyPages > MaxEmptyPages + client.Keys.Partitions)
                 return (queues, key.ToArray());
         }
 
@@ -59,13 +62,14 @@ internal static class QueueListing
     private static async IAsyncEnumerable<(ReadOnlyMemory<byte> Key, QueueDescription? Queue)> FindQueuesAsync(
         this TenantClient client, byte[]? after, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
-        await client.AwaitLogTimesAsync(cancellationToken).ConfigureAwait(false);
         var first = FirstQueueKey.ToArray();
         (byte[] From, byte[] End)[] ranges = after is not null && after.AsSpan().SequenceCompareTo(first) < 0
             ? [(after, first)] : [(after ?? first, []), ([], first)];
         foreach (var (from, end) in ranges)
         {
-            await foreach (var entry in client.MergeAsync([], from, end, default, cancellationToken, queues: true).ConfigureAwait(false))
+            var scan = new MergedScan(client, default, (operation, page) =>
+                QueueListCommand.Encode(operation.Command, client.Executor.TimeOf(operation.Group).Now, page.From.Span, page.IsExclusive, end));
+            await foreach (var entry in scan.RunAsync(from, cancellationToken).ConfigureAwait(false))
             {
                 if (after is null || !entry.Key.Span.SequenceEqual(after))
                     yield return (entry.Key, DescribeQueue(entry));

@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using RaftKv.Hosting.Watches;
 
 namespace RaftKv.Hosting.Collections;
@@ -6,19 +7,15 @@ namespace RaftKv.Hosting.Collections;
 /// Takes messages of one queue for all callers that wait on this node, the oldest first. It has one watch, one timer and one request under way,
 /// however many wait. The watch and the timer only say when to ask again, and only a message that is due causes a log entry.
 /// </summary>
-/// <remarks>
-/// Invariant: the receiver waits only after a request that began after its watch of the key, so it misses no message (<c>TenantQueueTests</c>).
-/// </remarks>
 /// <param name="queue">The queue.</param>
 /// <param name="gate">Protects the waiters.</param>
 /// <param name="unregister">Called under the gate when the receiver ends.</param>
+[SuppressMessage("Design", "CA1001", Justification = "RunAsync disposes the signal.")]
 internal sealed class QueueReceiver(StoredQueue queue, Lock gate, Action unregister)
 {
     private readonly LinkedList<TaskCompletionSource<QueueDelivery>> _waiters = [];
-    private TaskCompletionSource _woken = new();
+    private readonly KeySignal _signal = new(queue.Client, queue.DueKey, queue.Node.Stopping);
     private TaskCompletionSource? _taken;
-    private IAsyncEnumerator<ChangeBatch>? _changes;
-    private Task<bool>? _nextChange;
     private bool _isDue;
 
     /// <summary>Ends when the messages of the take under way are handed out or returned. Read it under the gate.</summary>
@@ -40,23 +37,23 @@ internal sealed class QueueReceiver(StoredQueue queue, Lock gate, Action unregis
         }
     }
 
-    /// <summary>Makes the receiver ask again. Call it under the gate.</summary>
-    public void Wake() => _woken.TrySetResult();
+    /// <summary>Makes the receiver ask again.</summary>
+    public void Wake() => _signal.Wake();
 
     /// <summary>Runs until no caller waits.</summary>
     public async Task RunAsync()
     {
-        using var stop = CancellationTokenSource.CreateLinkedTokenSource(queue.Node.Stopping);
+        await using var disposal = _signal.ConfigureAwait(false);
         while (BeginRound() is var count and > 0)
         {
             try
             {
                 var (wait, revision) = _isDue
                     ? await TakeAsync(count).ConfigureAwait(false)
-                    : await queue.PeekAsync(stop.Token).ConfigureAwait(false);
+                    : await queue.PeekAsync(queue.Node.Stopping).ConfigureAwait(false);
                 _isDue = wait == 0;
                 if (!_isDue && HasWaiters())
-                    await WaitAsync(TimeSpan.FromMilliseconds(wait), revision, stop.Token).ConfigureAwait(false);
+                    await WaitAsync(TimeSpan.FromMilliseconds(wait), revision).ConfigureAwait(false);
             }
             catch (OutcomeUnknownException e)
             {
@@ -72,9 +69,6 @@ internal sealed class QueueReceiver(StoredQueue queue, Lock gate, Action unregis
                 FailWaiters(e is OperationCanceledException ? NodeQueues.Stopped() : e);
             }
         }
-
-        await stop.CancelAsync().ConfigureAwait(false);
-        await EndWatchAsync().ConfigureAwait(false);
     }
 
     /// <summary>Returns the number of waiters. With 0 the receiver has ended.</summary>
@@ -82,7 +76,6 @@ internal sealed class QueueReceiver(StoredQueue queue, Lock gate, Action unregis
     {
         lock (gate)
         {
-            _woken = new(TaskCreationOptions.RunContinuationsAsynchronously);
             if (_waiters.Count == 0)
                 unregister();
             else if (_isDue)
@@ -142,49 +135,9 @@ internal sealed class QueueReceiver(StoredQueue queue, Lock gate, Action unregis
     }
 
     /// <summary>Returns after a time, or when the queue may have changed since a revision. That is at once if the watch has just begun.</summary>
-    private async Task WaitAsync(TimeSpan time, ulong revision, CancellationToken stop)
+    private async Task WaitAsync(TimeSpan time, ulong revision)
     {
-        using var timer = new CancellationTokenSource();
-        var timeOrWoken = Task.WhenAny(Task.Delay(time, queue.Node.Time, timer.Token), _woken.Task);
-        try
-        {
-            if (_changes is null)
-            {
-                _changes = queue.Client.WatchWithMemoryAsync(queue.DueKey, new WatchOptions { IsKey = true }, null, stop).GetAsyncEnumerator(stop);
-                await _changes.MoveNextAsync().ConfigureAwait(false);
-                return;
-            }
-
-            while (await Task.WhenAny(_nextChange ??= _changes.MoveNextAsync().AsTask(), timeOrWoken).ConfigureAwait(false) != timeOrWoken)
-            {
-                await _nextChange.ConfigureAwait(false);
-                _nextChange = null;
-                if (_changes.Current.Changes.Any(change => change.Entry is not { } entry || entry.Revision > revision))
-                    return;
-            }
-        }
-        catch (HistoryCompactedException)
-        {
-            await EndWatchAsync().ConfigureAwait(false);
-        }
-        catch
-        {
-            await EndWatchAsync().ConfigureAwait(false);
-            throw;
-        }
-        finally
-        {
-            await timer.CancelAsync().ConfigureAwait(false);
-        }
-    }
-
-    private async Task EndWatchAsync()
-    {
-        if (_nextChange is Task pending)
-            await pending.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        var changes = _changes;
-        (_changes, _nextChange) = (null, null);
-        if (changes is not null)
-            await changes.DisposeAsync().ConfigureAwait(false);
+        using var timer = queue.Node.Time.CreateTimer(_ => Wake(), null, time, Timeout.InfiniteTimeSpan);
+        await _signal.WaitAsync(revision).ConfigureAwait(false);
     }
 }

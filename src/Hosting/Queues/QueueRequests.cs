@@ -31,9 +31,8 @@ internal static class QueueRequests
         var kind = CommandEnvelope.Kind(command);
         // The quota of operations has admitted the take. A refused renewal or completion would repeat the work.
         var operation = client.Rent<byte[]>(
-            kind is CommandKind.QueuePeek or CommandKind.QueueBrowse ? OperationKind.Read : OperationKind.Write, timeout,
+            key, kind is CommandKind.QueuePeek or CommandKind.QueueBrowse ? OperationKind.Read : OperationKind.Write, timeout,
             continues: kind is CommandKind.QueueSettle or CommandKind.QueueDeadLetter);
-        operation.Address(client.Keys, client.Keys.HashOf(key));
         operation.Command.Write(command);
         return client.RunAtLevelAsync(operation, CollectionRequests.CopyResult, cancellationToken);
     }

@@ -1,23 +1,41 @@
 using RaftKv.Consensus.Groups;
+using RaftKv.Engine.State.Commands.Strings;
 
 namespace RaftKv.Hosting.Requests;
 
 /// <summary>Waits for the routes of a tenant.</summary>
 internal static class RouteLookup
 {
+    /// <summary>Returns the tenant's partitions. Asks the cluster if the router does not know them yet.</summary>
+    public static async ValueTask<KeyLayout> FindLayoutAsync(this TenantClient client, ReadOptions options, CancellationToken cancellationToken)
+    {
+        KeyLayout? layout;
+        while ((layout = client.Keys.Layout) is null)
+        {
+            // Unlike a mere look-up, a read waits for a tenant that is being created, and fails as any other request would.
+            var operation = client.RentWithoutQuota<bool>(TenantChecks.Kind(options.Consistency), options.Timeout);
+            operation.Address(client.Keys, client.Keys.HashOf([]));
+            GetCommand.Encode(operation.Command, [], headerOnly: true);
+            await client.RunAsync(operation, ReadAnyAnswer, cancellationToken).ConfigureAwait(false);
+            await client.WaitForRoutesAsync(null, cancellationToken).ConfigureAwait(false);
+        }
+
+        return layout;
+    }
+
     /// <summary>
-    /// Waits for the routes that an answered request has loaded. The router publishes them after it has sent or ended the waiting requests, so
-    /// an answer can come first. Returns the failure of a look-up, which the caller's next request would also throw.
+    /// Looks up the routes, unless the router has another layout than <paramref name="outdated"/> already. Returns the failure of the look-up,
+    /// which the caller's next request would also throw.
     /// </summary>
     public static async ValueTask<(string Reason, bool HasNoTenant)?> WaitForRoutesAsync(
-        this TenantClient client, KeyLayout? before, CancellationToken cancellationToken)
+        this TenantClient client, KeyLayout? outdated, CancellationToken cancellationToken)
     {
-        if (client.Keys.Layout != before)
+        if (client.Keys.Layout != outdated)
             return null;
-        var refreshed = new TaskCompletionSource<(string, bool)?>(TaskCreationOptions.RunContinuationsAsynchronously);
-        client.Keys.Refresh(client.Executor.Now + TenantChecks.Nanoseconds(null, client.Timeout), refreshed.SetResult);
+        var refresh = new Refresh(client.Clock);
+        client.Keys.Refresh(client.Executor.Now + TenantChecks.Nanoseconds(null, client.Timeout), refresh.End);
         // The routes may have been published meanwhile. Then this look-up is a second one, which can wait for a leader.
-        return client.Keys.Layout != before ? null : await refreshed.Task.WaitAsync(cancellationToken).ConfigureAwait(false);
+        return client.Keys.Layout != outdated ? null : await refresh.Task.WaitAsync(cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>Waits until a tenant that was just opened knows its groups, and so their log times.</summary>
@@ -25,5 +43,25 @@ internal static class RouteLookup
     {
         if (await client.WaitForRoutesAsync(null, cancellationToken).ConfigureAwait(false) is { HasNoTenant: false } failure)
             throw new UnavailableException(failure.Reason);
+    }
+
+    private static bool ReadAnyAnswer(Operation operation)
+    {
+        TenantChecks.ThrowUnlessCompleted(operation);
+        return true;
+    }
+
+    /// <summary>A look-up ends on a shard's thread, where its caller must not continue.</summary>
+    private sealed class Refresh(ClientClock clock) : TaskCompletionSource<(string, bool)?>, IThreadPoolWorkItem
+    {
+        private (string, bool)? _failure;
+
+        public void End((string, bool)? failure)
+        {
+            _failure = failure;
+            clock.Continue(this);
+        }
+
+        public void Execute() => SetResult(_failure);
     }
 }

@@ -10,5 +10,7 @@ internal static class WallTime
     /// clock.
     /// </summary>
     public static long Of(IOperationExecutor executor) =>
-        executor.TimeOf(NodeConfiguration.MetaGroup) is { Now: not 0 } time ? time.ToWall(time.Now) : DateTimeOffset.UtcNow.ToUnixTimeMilliseconds();
+        executor.TimeOf(NodeConfiguration.MetaGroup) is { Now: not 0 } time
+            ? time.ToWall(time.Now)
+            : ClientClock.Of(executor).GetUtcNow().ToUnixTimeMilliseconds();
 }

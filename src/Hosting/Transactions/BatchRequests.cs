@@ -24,6 +24,7 @@ internal static class BatchRequests
     /// <summary>
     /// Applies one of two batches. A batch without writes runs only if the caller has room for its result, see <see cref="KeyReads.TryGetAsync"/>.
     /// A batch with writes runs in any case, and ends as unknown if the caller has no room for its result.
+    /// <paramref name="roomOf"/> returns the check for each kind of batch.
     /// </summary>
     /// <returns>Null without room. Nothing was changed then.</returns>
     public static async Task<TransactionResult?> TryTransactAsync(

@@ -25,8 +25,7 @@ internal static class TransactionReads
     public static ValueTask<(ValueKind Kind, ulong Revision)> GetKindAsync(
         this TenantClient client, byte[] key, TimeSpan timeout, CancellationToken cancellationToken)
     {
-        var operation = client.Rent<(ValueKind, ulong)>(OperationKind.Read, timeout, continues: true);
-        operation.Address(client.Keys, client.Keys.HashOf(key));
+        var operation = client.Rent<(ValueKind, ulong)>(key, OperationKind.Read, timeout, continues: true);
         operation.Command.Write(HeaderQuery(key));
         return client.RunAsync(operation, static o => ReadKind(ReadResult(o).Status == ResultStatus.NotFound ? ReadResult(o) : ReadOk(o)),
             cancellationToken);
@@ -43,8 +42,8 @@ internal static class TransactionReads
             batch.AddForCollection(read.Key, into => into.Write(query.Span), isWrite: false);
         foreach (var key in transaction.RevisionKeys)
             batch.AddForCollection(key, into => into.Write(HeaderQuery(key)), isWrite: false);
-        return await client.SendAsync<TransactionSnapshot>(batch, OperationKind.Read, retry.Left, o => client.ReadSnapshot(o, transaction), cancellationToken)
-            .ConfigureAwait(false);
+        return await client.SendAsync<TransactionSnapshot>(
+            batch, OperationKind.Read, retry.Left, o => client.ReadSnapshot(o, transaction), cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>Reads the result of a <see cref="HeaderQuery"/>. The revision is 0 unless the key holds a collection.</summary>

@@ -1,4 +1,5 @@
 using RaftKv.Consensus.Groups;
+using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting.Transactions;
 
@@ -14,7 +15,10 @@ internal sealed class TransactionRetry(IOperationExecutor executor, long nanosec
     private static readonly TimeSpan LongestTimer = TimeSpan.FromDays(49);
 
     private readonly long _began = executor.Now;
+    private readonly Backoff _bounds = new(Shortest, Longest);
     private int _attempts;
+
+    public ClientClock Clock => ClientClock.Of(executor);
 
     /// <summary>Remaining time, at least one tick, as options need it.</summary>
     public TimeSpan Left => TimeSpan.FromTicks(Math.Max(1, (_began + nanoseconds - executor.Now) / TimeSpan.NanosecondsPerTick));
@@ -30,10 +34,10 @@ internal sealed class TransactionRetry(IOperationExecutor executor, long nanosec
     /// <exception cref="TransactionConflictException">There is no time for another attempt.</exception>
     public async Task PauseAsync(ReadOnlyMemory<byte> key, CancellationToken cancellation)
     {
-        var most = Math.Min(Longest.Ticks, Shortest.Ticks << Math.Min(_attempts++, 20));
-        var pause = TimeSpan.FromTicks(Random.Shared.NextInt64(most));
+        _attempts++;
+        var pause = Clock.Jitter(_bounds.Next());
         if (Left <= pause)
             throw new TransactionConflictException(key, _attempts, TimeSpan.FromTicks((executor.Now - _began) / TimeSpan.NanosecondsPerTick));
-        await Task.Delay(pause, cancellation).ConfigureAwait(false);
+        await Clock.DelayAsync(pause, cancellation).ConfigureAwait(false);
     }
 }

@@ -51,7 +51,9 @@ internal static class TransactionRunner
             await retry.PauseAsync(key, cancellationToken).ConfigureAwait(false);
             if (commits)
                 // Reads all keys at once, which leaves little time for another change.
-                snapshot = transaction.ReadCount > 1 ? await client.ReadTogetherAsync(transaction, retry, cancellationToken).ConfigureAwait(false) : null;
+                snapshot = transaction.ReadCount > 1
+                    ? await client.ReadTogetherAsync(transaction, retry, cancellationToken).ConfigureAwait(false)
+                    : null;
         }
     }
 
@@ -128,7 +130,7 @@ internal static class TransactionRunner
         try
         {
             var running = action(transaction) ?? throw new InvalidOperationException("The delegate of the transaction returned no task.");
-            await ((Task)running).WaitAsync(retry.LongestRun, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await ((Task)running).WaitAsync(retry.LongestRun, retry.Clock, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             if (!running.IsCompleted)
             {
                 // The delegate may never end. From here on, the transaction refuses its calls.
@@ -183,8 +185,8 @@ internal static class TransactionRunner
 
         try
         {
-            var (outcome, changed) = await client.SendAsync<(BatchOutcome, byte[]?)>(batch, OperationKind.Write, retry.Left, ReadCommit, cancellationToken)
-                .ConfigureAwait(false);
+            var (outcome, changed) = await client.SendAsync<(BatchOutcome, byte[]?)>(
+                batch, OperationKind.Write, retry.Left, ReadCommit, cancellationToken).ConfigureAwait(false);
             if (!outcome.Succeeded)
                 return changed is null ? batch.ConditionAt(outcome.FailedCondition).Key : changed;
             transaction.OnCommitted();

@@ -2,6 +2,7 @@ using System.Net;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Hosting.Audit;
+using RaftKv.Hosting.Requests;
 using RaftKv.Redis.Channels;
 using RaftKv.Redis.Protocol;
 
@@ -19,8 +20,6 @@ namespace RaftKv.Redis.Execution;
 internal sealed class RespSession(ServerContext server, IClients clients, long id, string remoteAddress, string localAddress) : IDisposable
 {
     private const string DefaultChannels = TenantRecord.Default + ":0";
-
-    private static readonly TimeSpan LevelInterval = TimeSpan.FromMilliseconds(20);
 
     private TenantLimiter? _limiter;
     private WriteTurns.Turn? _turn;
@@ -110,7 +109,17 @@ internal sealed class RespSession(ServerContext server, IClients clients, long i
     public bool IsDisconnecting { get; set; }
 
     /// <summary>True while the server stops. The connection is closed when the client has its replies.</summary>
-    public bool IsServerStopping { get; set; }
+    public bool IsServerStopping
+    {
+        get;
+        set
+        {
+            field = value;
+            // Ends a pause for a feature level.
+            if (PauseTask is { IsCompleted: false })
+                server.Level?.Signal();
+        }
+    }
 
     public long Commands { get; private set; }
 
@@ -333,18 +342,19 @@ internal sealed class RespSession(ServerContext server, IClients clients, long i
     }
 
     /// <summary>
-    /// Pauses for a moment, because the next command lacks a feature level. False after the request timeout, and then for as long again, so
+    /// Pauses until a condition about the feature level holds. False after the request timeout, and then for as long again, so
     /// that the commands of a pipeline do not wait one after the other.
     /// </summary>
-    public bool TryPauseForLevel()
+    public bool TryPauseForLevel(LevelGate gate, Func<bool> isDecided)
     {
         var now = server.Executor.Now;
         if (now >= _levelDeadline + server.RequestTimeoutNanoseconds)
             _levelDeadline = now + server.RequestTimeoutNanoseconds;
         if (now >= _levelDeadline || IsServerStopping)
             return false;
-        PauseTask = Task.Delay(LevelInterval, server.Clock);
-        return true;
+        var left = TimeSpan.FromTicks((_levelDeadline - now) / TimeSpan.NanosecondsPerTick);
+        PauseTask = gate.WaitAsync(() => IsServerStopping || isDecided(), left, CancellationToken.None);
+        return !PauseTask.IsCompleted;
     }
 
     /// <summary>

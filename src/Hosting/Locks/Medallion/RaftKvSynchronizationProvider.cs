@@ -19,7 +19,8 @@ public sealed class RaftKvSynchronizationProvider(
 
     /// <inheritdoc/>
     public IDistributedReaderWriterLock CreateReaderWriterLock(string name) =>
-        new DistributedReaderWriterLock(new LockAdapter(tenant.Client, name, _options with { IsShared = true }), new LockAdapter(tenant.Client, name, _options));
+        new DistributedReaderWriterLock(
+            new LockAdapter(tenant.Client, name, _options with { IsShared = true }), new LockAdapter(tenant.Client, name, _options));
 
     /// <inheritdoc/>
     public IDistributedSemaphore CreateSemaphore(string name, int maxCount)

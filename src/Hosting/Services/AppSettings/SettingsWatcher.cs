@@ -4,6 +4,7 @@ using Microsoft.Extensions.Options;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Engine;
 using RaftKv.Engine.State;
+using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Watches;
 
 namespace RaftKv.Hosting.AppSettings;
@@ -22,7 +23,7 @@ internal sealed partial class SettingsWatcher(SettingsSource source, RaftKvNode 
     private static readonly TimeSpan ShortestPause = TimeSpan.FromMilliseconds(200), LongestPause = TimeSpan.FromSeconds(3);
 
     private readonly TaskCompletionSource _firstRead = new(TaskCreationOptions.RunContinuationsAsynchronously);
-    private TimeSpan _pause = ShortestPause;
+    private readonly Backoff _pauses = new(ShortestPause, LongestPause);
     private List<string> _loggedSkips = [];
     private bool _isSaved;
     private bool _isTooLarge;
@@ -44,8 +45,7 @@ internal sealed partial class SettingsWatcher(SettingsSource source, RaftKvNode 
             {
                 await RunRoundAsync(stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
                 _firstRead.TrySetResult();
-                await Task.Delay(_pause, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-                _pause = _pause * 2 < LongestPause ? _pause * 2 : LongestPause;
+                await node.DefaultTenant.Client.Clock.DelayAsync(_pauses.Next(), stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
 
             source.Watching.Release();
@@ -72,10 +72,6 @@ internal sealed partial class SettingsWatcher(SettingsSource source, RaftKvNode 
         {
             await ReadAndAwaitChangeAsync(stop).ConfigureAwait(false);
         }
-        catch (HistoryCompactedException)
-        {
-            // The watch has lost its place. The next round reads all keys anyway.
-        }
         catch (Exception e) when (!stop.IsCancellationRequested)
         {
             var reason = e is OperationCanceledException ? "the cluster has not answered in time" : e.Message;
@@ -96,10 +92,11 @@ internal sealed partial class SettingsWatcher(SettingsSource source, RaftKvNode 
             round.CancelAfter(times.Cluster);
         // The name can belong to a new tenant since the last round. A quota that is smaller than a round would refuse every round.
         var tenant = node.Tenants.OpenWithoutQuota(source.Tenant, times.Cluster);
-        var batches = tenant.WatchAsync(source.Prefix, default, round.Token).GetAsyncEnumerator(round.Token);
-        await using (batches.ConfigureAwait(false))
+        var signal = new KeySignal(tenant.Client, source.Prefix.ToArray(), round.Token) { IsPrefix = true };
+        await using (signal.ConfigureAwait(false))
         {
-            await batches.MoveNextAsync().ConfigureAwait(false);
+            // The first wait only starts the watch.
+            await signal.WaitAsync().ConfigureAwait(false);
             var keys = await SettingsScan.ReadAsync(o => tenant.ScanAsync(source.Prefix, o, round.Token), ReadConsistency.Linearizable)
                 .ConfigureAwait(false);
             round.CancelAfter(Timeout.InfiniteTimeSpan);
@@ -116,12 +113,8 @@ internal sealed partial class SettingsWatcher(SettingsSource source, RaftKvNode 
             _firstRead.TrySetResult();
             if (!_isSaved)
                 return;
-            _pause = ShortestPause;
-            while (await batches.MoveNextAsync().ConfigureAwait(false))
-            {
-                if (batches.Current.Changes.Count > 0)
-                    return;
-            }
+            _pauses.Reset();
+            await signal.WaitAsync().ConfigureAwait(false);
         }
     }
 

@@ -12,7 +12,7 @@ namespace RaftKv.Hosting.Jobs;
 internal sealed partial class Singleton(string name, Tenant tenant, TimeSpan lockTime, IServiceScopeFactory scopes, ILogger logger)
 {
     /// <summary>Pause after a request that has failed. Like timeouts, it does not follow the clock of a test.</summary>
-    private static readonly TimeSpan Backoff = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan RetryPause = TimeSpan.FromSeconds(1);
 
     public string Name => name;
 
@@ -27,9 +27,9 @@ internal sealed partial class Singleton(string name, Tenant tenant, TimeSpan loc
     /// <summary>Waits before the next attempt of a request. Logs the failure, at most once a minute.</summary>
     public async Task BackOffAsync(string action, Exception failure, CancellationToken stop)
     {
-        if (!stop.IsCancellationRequested && tenant.Client.ReportProblem($"singleton {name}", failure.Message, Backoff))
+        if (!stop.IsCancellationRequested && tenant.Client.ReportProblem($"singleton {name}", failure.Message, RetryPause))
             LogCannot(logger, name, action, failure.Message);
-        await Task.Delay(Backoff, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await tenant.Client.Clock.DelayAsync(RetryPause, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
     /// <summary>Shows in the health check that the service has thrown. Only a message of the store is known to have no values.</summary>

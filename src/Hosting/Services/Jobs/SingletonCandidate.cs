@@ -1,5 +1,6 @@
 using Microsoft.Extensions.Hosting;
 using RaftKv.Hosting.Locks;
+using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting.Jobs;
 
@@ -35,7 +36,9 @@ internal sealed class SingletonCandidate(Singleton singleton, string instance, F
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(stoppingToken, _stopping.Token, singleton.Tenant.Client.Context.Stopping);
-        var (time, pause, former) = (singleton.Tenant.Client.Clock.Application, ShortestPause, default(HeldLock));
+        var time = singleton.Tenant.Client.Clock.Application;
+        var pauses = new Backoff(ShortestPause, LongestPause);
+        HeldLock? former = null;
         while (await CampaignAsync(former, stop.Token).ConfigureAwait(false) is { } leadership)
         {
             var (began, term) = (time.GetTimestamp(), new SingletonTerm(singleton, leadership, stop.Token));
@@ -43,13 +46,13 @@ internal sealed class SingletonCandidate(Singleton singleton, string instance, F
                 await term.RunAsync(create, _abort.Token).ConfigureAwait(false);
             former = leadership.Lock;
             if (time.GetElapsedTime(began) > LongestPause)
-                pause = ShortestPause;
+                pauses.Reset();
             if (leadership.Lost.IsCancellationRequested)
                 continue;
+            var pause = pauses.Next();
             if (term.Failure is { } failure)
                 singleton.ReportFailure(failure, pause);
             await Task.Delay(pause, time, stop.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            pause = pause * 2 < LongestPause ? pause * 2 : LongestPause;
         }
     }
 

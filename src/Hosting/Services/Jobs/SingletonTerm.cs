@@ -51,7 +51,7 @@ internal sealed class SingletonTerm(Singleton singleton, Leadership leadership, 
             hasStarted = await WarnIfSlowAsync("start", () => StartAsync(service, starting.Token)).ConfigureAwait(false);
 
         var executing = TryAsync(() => (service as BackgroundService)?.ExecuteTask ?? Task.CompletedTask);
-        var ending = Task.Delay(Timeout.InfiniteTimeSpan, _ending.Token);
+        var ending = Task.Delay(Timeout.InfiniteTimeSpan, singleton.Tenant.Client.Clock, _ending.Token);
         // A service that returns keeps the lock. Otherwise the instances would repeat its work in turn.
         if (hasStarted && await Task.WhenAny(executing, ending).ConfigureAwait(false) == executing && await executing.ConfigureAwait(false))
             await ending.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
@@ -90,7 +90,8 @@ internal sealed class SingletonTerm(Singleton singleton, Leadership leadership, 
     /// <summary>Like <see cref="TryAsync"/>, with a warning after the lock time. The step may block its thread.</summary>
     private async Task<bool> WarnIfSlowAsync(string name, Func<Task> step)
     {
-        using var timer = singleton.Tenant.Client.Clock.Application.CreateTimer(_ => singleton.LogSlow(name), null, singleton.LockTime, Timeout.InfiniteTimeSpan);
+        using var timer = singleton.Tenant.Client.Clock.Application.CreateTimer(
+            _ => singleton.LogSlow(name), null, singleton.LockTime, Timeout.InfiniteTimeSpan);
         return await TryAsync(step).ConfigureAwait(false);
     }
 

@@ -16,7 +16,7 @@ internal static class CollectionLevel
 
     /// <summary><see cref="RespCommand.TryPrepare"/> of a command for collections: waits if the level can come by itself.</summary>
     public static bool TryAwait(RespSession session, RespArguments a) =>
-        IsReached(session, a) || session.Server.Level?.IsBlocked(Number) != false || !session.TryPauseForLevel();
+        IsReached(session, a) || !TryPause(session, IsQuery(session, a));
 
     /// <summary>True if a query may use the level. Queries do not check the level of their group, so the recorded level is enough.</summary>
     public static bool CanQuery(ServerContext server) => server.Executor.FeatureLevel >= Number || server.Level?.IsReached(Number) == true;
@@ -27,6 +27,9 @@ internal static class CollectionLevel
             ? $"CLUSTERDOWN collections need feature level {Number}, which the cluster does not have yet: {level.DescribeObstacle(Number)}"
             : $"ERR collections need feature level {Number}, and the cluster has level {session.Server.Executor.FeatureLevel}: "
                 + "finish the upgrade of all nodes";
+
+    private static bool TryPause(RespSession session, bool isQuery) => session.Server.Level is { } gate && !gate.IsBlocked(Number)
+        && session.TryPauseForLevel(gate, () => gate.Current >= Number || (isQuery && gate.IsReached(Number)) || gate.IsBlocked(Number));
 
     /// <summary>A write above the level of its group would delay the writes of all tenants.</summary>
     private static bool IsReached(RespSession session, RespArguments a) =>

@@ -75,7 +75,7 @@ internal static class WatchApi
     /// <exception cref="UnavailableException">During the enumeration: that memory was not available in time.</exception>
     internal static IAsyncEnumerable<ChangeBatch> WatchAsync(
         Tenant tenant, string prefix, WatchOptions options, BodyMemory.Share memory, CancellationToken cancellation) =>
-        tenant.Client.WatchWithMemoryAsync(StrictText.Encode(prefix, nameof(prefix)), options,
+        tenant.Client.WatchAsync(StrictText.Encode(prefix, nameof(prefix)), options,
             (bytes, stopped) => ResizeAsync(memory, (1L + MaxTextPerByte) * bytes, stopped), cancellation);
 
     /// <summary>Reads the first batch. Errors occur until then, and can still be sent as a status.</summary>

@@ -1,4 +1,5 @@
 using RaftKv.Consensus.Groups;
+using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Commands.Watches;
 using RaftKv.Engine.State.Encoding;
@@ -9,54 +10,43 @@ using RaftKv.Tests.Jepsenish.Simulation.Machines;
 
 namespace RaftKv.Tests.Jepsenish.Simulation.Clients;
 
-/// <summary>Reads changes like <see cref="Tenant"/>, but in simulated time instead of on the thread pool.</summary>
+/// <summary>
+/// Runs the real <see cref="PartitionChanges"/> on a process, for a watcher that outlives the process. Checks each report of forgotten changes.
+/// </summary>
 internal sealed class ChangeReader(Cluster cluster, Process process, IKeyRouter keys, byte[] prefix, ForgottenChanges forgotten) : IChangeSource
 {
+    private readonly PartitionChanges _changes = new(
+        new TenantClient(new SimulatedExecutor(process), keys, CommandLimits.Default, TimeSpan.FromSeconds(2)), prefix, default, null, default);
+
     public long Now => process.Machine.Clock.Now;
 
-    public async ValueTask<KeyLayout> FindLayoutAsync()
-    {
-        while (keys.Layout is null)
-        {
-            TenantChecks.ThrowUnlessCompleted(await AskAsync(operation => operation.Address(keys, 0), into => GetCommand.Encode(into, [])));
-            if (keys.Layout is null)
-                await cluster.Scheduler.SleepAsync(SimulatedTime.Millisecond);
-        }
-
-        return keys.Layout;
-    }
+    public async ValueTask<KeyLayout> FindLayoutAsync() => await RunAsync(() => _changes.FindLayoutAsync().AsTask());
 
     public async Task<ChangePage> ReadAsync(int index, PartitionCursor cursor, int maxBytes)
     {
-        if (keys.RouteOfPartition(index).Partition != cursor.Number)
-        {
-            // Wait for the tenant's partitions.
-            await cluster.Scheduler.SleepAsync(SimulatedTime.Millisecond);
-            return ChangePage.Nothing;
-        }
-
-        // A page must fit a frame, like every result.
-        var most = (uint)Math.Min(maxBytes, cluster.Options.FrameBytes / 4);
         var elections = forgotten.Elections;
-        var operation = await AskAsync(operation => operation.AddressPartition(keys, index),
-            into => WatchCommand.Encode(into, cursor.Revision, most, isWhole: false, prefix));
-        if (operation.IsPartitionDivided)
-        {
-            await cluster.Scheduler.SleepAsync(SimulatedTime.Millisecond);
-            return ChangePage.Nothing;
-        }
-
-        TenantChecks.ThrowUnlessCompleted(operation);
-        var page = ChangePage.Read(new CommandResult(operation.Result.Span), (value, header) => new Entry(value.ToArray(), header.Revision, null));
+        // A page must fit a frame, like every result.
+        var page = await RunAsync(() => _changes.ReadAsync(index, cursor, Math.Min(maxBytes, cluster.Options.FrameBytes / 4)));
         if (page.IsCompacted)
             forgotten.OnForgotten(process, cursor.Number, cursor.Revision);
         // A page with changes may end before the last known revision.
-        else if (page.Entries.Count == 0)
+        else if (page.Entries.Count == 0 && !ReferenceEquals(page, ChangePage.Nothing))
             forgotten.OnKnown(page.Through, elections);
         return page;
     }
 
-    private async Task<Operation> AskAsync(Action<Operation> address, Action<Engine.Buffers.PooledBuffer> encode) =>
-        await SimulatedOperation.RunAsync(cluster, process, address, OperationKind.Read, encode)
-        ?? throw new UnavailableException("the process has ended");
+    private async Task<T> RunAsync<T>(Func<Task<T>> call)
+    {
+        Task<T>? running = null;
+        process.Run(() => running = call());
+        while (running is not { IsCompleted: true })
+        {
+            if (!process.IsAlive)
+                throw new UnavailableException("the process has ended");
+            var pause = cluster.Scheduler.SleepAsync(20 * SimulatedTime.Millisecond);
+            await (running is null ? pause : Task.WhenAny(running, pause));
+        }
+
+        return await running;
+    }
 }

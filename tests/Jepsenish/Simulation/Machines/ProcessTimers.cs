@@ -1,3 +1,4 @@
+using RaftKv.Engine;
 using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Tests.Jepsenish.Simulation.Machines;
@@ -5,6 +6,8 @@ namespace RaftKv.Tests.Jepsenish.Simulation.Machines;
 /// <summary>The clocks of a process's machine. Timers and callers pause and end with the process.</summary>
 internal sealed class ProcessTimers(Process process) : ClientClock
 {
+    private readonly SeededRandom _random = Randomness.Fork(process.Cluster.Options.Seed, "jitter", process.Machine.Number);
+
     public override long TimestampFrequency => process.Machine.Clock.TimestampFrequency;
 
     public override long GetTimestamp() => process.Machine.Clock.GetTimestamp();
@@ -23,6 +26,8 @@ internal sealed class ProcessTimers(Process process) : ClientClock
         await Task.WhenAny(cancelled.Task, base.DelayAsync(time, CancellationToken.None)).ConfigureAwait(false);
         cancellationToken.ThrowIfCancellationRequested();
     }
+
+    public override TimeSpan Jitter(TimeSpan bound) => bound * _random.Below(1_000) / 1_000;
 
     public override void Continue(IThreadPoolWorkItem caller) => process.After(SimulatedTime.Microsecond, caller.Execute);
 }

@@ -28,7 +28,8 @@ internal static class TestHashes
         // A scan waits for the routes of the tenant.
         await tenant.ScanAsync(key).AnyAsync();
         var bytes = Encoding.UTF8.GetBytes(key);
-        var status = await PendingOperation<ResultStatus>.SendAsync(executor, tenant.Client.RouteOf(bytes), OperationKind.Write, TimeSpan.FromMinutes(1),
+        var status = await PendingOperation<ResultStatus>.SendAsync(
+            executor, tenant.Client.RouteOf(bytes), OperationKind.Write, TimeSpan.FromMinutes(1),
             command =>
             {
                 ElementPutCommand.Encode(
