@@ -1,0 +1,91 @@
+using RaftKv.Consensus.Groups;
+using RaftKv.Consensus.Placement;
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Hosting;
+using RaftKv.Hosting.Locks;
+using RaftKv.Hosting.Tenants;
+using RaftKv.Tests.Harness;
+using Xunit;
+
+namespace RaftKv.Tests.Unit.Hosting;
+
+/// <summary>Calls that visit all partitions, with splits before each of their requests in turn.</summary>
+public sealed class PartitionRequestTests
+{
+    private static readonly HashRing Ring = new([new(1), new(2)], virtualNodes: 16);
+    private static readonly string[] Names = [.. Enumerable.Range(10, 30).Select(i => $"{{{i}}}")];
+
+    [Fact]
+    public Task A_scan_lists_each_key_once_and_in_order() => SplitAtEachRequestAsync(
+        CommandKind.Scan,
+        (tenant, name) => tenant.PutAsync(name, "v").AsTask(),
+        async tenant => Assert.Equal(Names, await tenant.ScanAsync("", new ScanOptions { PageSize = 4 }).Select(e => e.Name).ToListAsync()));
+
+    [Fact]
+    public Task Each_lock_is_listed_once() => SplitAtEachRequestAsync(
+        CommandKind.Scan,
+        (tenant, name) => tenant.AcquireLockAsync(name, "me", new LockOptions { TimeToLive = TimeSpan.FromHours(1) }),
+        async tenant => Assert.Equal(Names, await tenant.ListLocksAsync().Select(l => l.Name).ToListAsync()));
+
+    [Fact]
+    public Task Each_queue_is_listed_once() => SplitAtEachRequestAsync(
+        CommandKind.QueueList,
+        async (tenant, name) => await tenant.Queue(name).EnqueueAsync("m"),
+        async tenant => Assert.Equal(Names, await tenant.ListQueuesAsync().Select(q => $"{{{q.Name}}}").ToListAsync()));
+
+    [Fact]
+    public Task Each_guard_is_listed_once() => SplitAtEachRequestAsync(
+        CommandKind.ListGuards,
+        (tenant, name) => tenant.GuardAsync(name, $"lock{name}"),
+        async tenant => Assert.Equal(Names, (await tenant.ListGuardsAsync()).Select(g => g.Prefix)));
+
+    [Fact]
+    public Task A_guard_is_removed_from_both_halves() => SplitAtEachRequestAsync(
+        CommandKind.SetGuard,
+        (tenant, name) => tenant.GuardAsync(name, $"lock{name}"),
+        async tenant =>
+        {
+            Assert.True(await tenant.UnguardAsync(Names[0]));
+            Assert.False(await tenant.UnguardAsync(Names[0]));
+        });
+
+    private static TenantDirectory OnNode(IOperationExecutor groups) => new(groups, static () => Ring, new CommandLimits(), TimeSpan.FromMinutes(1));
+
+    private static async Task SplitAtEachRequestAsync(CommandKind kind, Func<Tenant, string, Task> add, Func<Tenant, Task> check)
+    {
+        for (var splitAt = 1; ; splitAt++)
+        {
+            using var groups = new SeparateGroups(2);
+            for (var group = 0u; group <= 2; group++)
+                groups[group].FeatureLevel = FeatureLevel.Current;
+            var tenants = OnNode(groups);
+            var tenant = await tenants.CreateAsync("orders", new TenantSettings { Partitions = 2 });
+            foreach (var name in Names)
+                await add(tenant, name);
+            var requests = 0;
+            var heldUp = new HeldUpExecutor(groups)
+            {
+                Before = operation => CommandEnvelope.Kind(operation.Command.Span) == kind && ++requests == splitAt ? SplitAsync : null,
+            };
+            await check(OnNode(heldUp).Open("orders")).WaitAsync(TimeSpan.FromMinutes(1));
+            if (requests < splitAt)
+            {
+                Assert.True(requests >= 2, "the call has not asked both partitions");
+                return;
+            }
+
+            Assert.Equal(4, (await tenants.DescribeAsync("orders")).Groups.Count);
+
+            async Task SplitAsync()
+            {
+                await tenants.AlterAsync("orders", s => s with { Partitions = 4 });
+                for (var i = 0; i < 2; i++)
+                {
+                    await tenants.TryBeginDivisionsAsync([], 1, default);
+                    await tenants.EndMovesAsync(groups);
+                }
+            }
+        }
+    }
+}
