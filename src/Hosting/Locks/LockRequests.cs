@@ -119,7 +119,7 @@ internal static class LockRequests
         this TenantClient client, byte[] from, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
         var scan = new MergedScan(client, default, (operation, page) =>
-            ScanCommand.Encode(operation.Command, from, page.From.Span, page.IsExclusive, [], page.Count, page.Bytes, locks: false, namesOnly: true));
+            ScanCommand.Encode(operation.Command, from, page.From.Span, page.IsExclusive, [], page.Count, page.Bytes, keysOnly: false, locks: true));
         await foreach (var entry in scan.RunAsync(from, cancellationToken).ConfigureAwait(false))
             yield return LockDescription.Of(entry, client.Executor.TimeOf(client.RouteOf(entry.Key.Span).Group));
     }
