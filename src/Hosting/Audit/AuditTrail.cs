@@ -1,7 +1,5 @@
 using System.Globalization;
 using System.Text;
-using RaftKv.Consensus.Groups;
-using RaftKv.Engine.State;
 using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting.Audit;
@@ -21,11 +19,10 @@ namespace RaftKv.Hosting.Audit;
 /// their own. So have actions on dead letters, which any tenant can repeat.</para>
 /// <para>Invariant: refused attempts never remove records of actions (AuditTrailTests).</para>
 /// </remarks>
-/// <param name="executor">Executes requests to the catalogue.</param>
+/// <param name="catalogue">The cluster's catalogue.</param>
 /// <param name="node">Name of this node.</param>
-/// <param name="timeout">Timeout of a request.</param>
 /// <param name="stopping">Fires when the node stops. Failed attempts are then not repeated.</param>
-internal sealed class AuditTrail(IOperationExecutor executor, string node, TimeSpan timeout, CancellationToken stopping = default)
+internal sealed class AuditTrail(Catalogue catalogue, string node, CancellationToken stopping = default)
 {
     /// <summary>Maximum number of actions. Each node can exceed it by <see cref="TrimInterval"/>.</summary>
     public const int MaxActions = 5_000;
@@ -58,7 +55,6 @@ internal sealed class AuditTrail(IOperationExecutor executor, string node, TimeS
     // True while an action is being recorded. The methods that it calls are not recorded again.
     private static readonly AsyncLocal<bool> IsRecorded = new();
 
-    private readonly Tenant _catalogue = new(executor, new FixedRoute(PartitionRoute.Catalogue), CommandLimits.Default, timeout);
     private readonly string _suffix = Guid.NewGuid().ToString("N")[..8];
     private int _count;
     private int _waiting;
@@ -122,9 +118,10 @@ internal sealed class AuditTrail(IOperationExecutor executor, string node, TimeS
         var records = new List<AuditRecord>();
         foreach (var prefix in new[] { Actions, Refusals, QueueActions })
         {
-            await foreach (var entry in _catalogue.ScanAsync(prefix, cancellationToken: cancellationToken).ConfigureAwait(false))
+            await foreach (
+                var entry in catalogue.ScanAsync(Encoding.UTF8.GetBytes(prefix), AuditRecord.Read, cancellationToken).ConfigureAwait(false))
             {
-                var record = entry.Entry.Read(AuditRecord.Read);
+                var record = entry.Record;
                 if ((since is not { } first || record.At >= first.ToUnixTimeMilliseconds())
                     && (action is null || record.Action.Equals(action, StringComparison.OrdinalIgnoreCase)))
                     records.Add(record);
@@ -140,19 +137,18 @@ internal sealed class AuditTrail(IOperationExecutor executor, string node, TimeS
         foreach (var (prefix, limit) in new[] { (Actions, MaxActions), (Refusals, MaxRefusals), (QueueActions, MaxQueueActions) })
         {
             var keys = new Queue<ReadOnlyMemory<byte>>();
-            await foreach (
-                var entry in _catalogue.ScanAsync(prefix, new ScanOptions { KeysOnly = true }, cancellationToken).ConfigureAwait(false))
+            await foreach (var key in catalogue.ScanKeysAsync(Encoding.UTF8.GetBytes(prefix), cancellationToken).ConfigureAwait(false))
             {
-                keys.Enqueue(entry.Key);
+                keys.Enqueue(key);
                 if (keys.Count > limit)
-                    await _catalogue.DeleteAsync(keys.Dequeue(), cancellationToken: cancellationToken).ConfigureAwait(false);
+                    await catalogue.DeleteAsync(keys.Dequeue(), cancellationToken).ConfigureAwait(false);
             }
         }
     }
 
     private AuditAction Begin(string prefix, string who, string address, string action, string detail, string? outcome)
     {
-        var now = WallTime.Of(executor);
+        var now = WallTime.Of(catalogue.Executor);
         var number = Interlocked.Increment(ref _count);
         var key = string.Create(CultureInfo.InvariantCulture, $"{prefix}{now:x12}-{_suffix}-{number:x8}");
         var record = new AuditRecord(now, who, address, node, action, Shorten(detail)) { Outcome = outcome is null ? null : Shorten(outcome) };
@@ -165,11 +161,11 @@ internal sealed class AuditTrail(IOperationExecutor executor, string node, TimeS
     internal async Task WriteAsync(byte[] key, AuditRecord record)
     {
         // A late attempt without an outcome must not replace the outcome.
-        var options = new WriteOptions { Condition = record.Outcome is null ? WriteCondition.IfAbsent : WriteCondition.None };
+        var condition = record.Outcome is null ? WriteCondition.IfAbsent : WriteCondition.None;
         var isWaiting = Interlocked.Increment(ref _waiting) <= MaxWaiting;
-        while (!await TryAsync(() => _catalogue.PutAsync(key, record.Write(), options).AsTask()).ConfigureAwait(false)
+        while (!await TryAsync(() => catalogue.PutAsync(key, record.Write(), condition, CancellationToken.None)).ConfigureAwait(false)
             && isWaiting && !stopping.IsCancellationRequested)
-            await Task.Delay(RetryInterval, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await catalogue.Clock.DelayAsync(RetryInterval, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         Interlocked.Decrement(ref _waiting);
     }
 

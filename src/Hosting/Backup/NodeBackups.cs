@@ -10,7 +10,7 @@ namespace RaftKv.Hosting.Backup;
 
 /// <summary>Runs the backups and restores that callers ask a node for, and records them in the audit trail. Thread-safe.</summary>
 internal sealed class NodeBackups(
-    NodeLink link, Func<IOperationExecutor> executor, TenantDirectory tenants, AuditTrail audit, RaftKvOptions node, IFileSystem files,
+    NodeLink link, Func<IOperationExecutor> executor, TenantParts tenants, AuditTrail audit, RaftKvOptions node, IFileSystem files,
     CancellationToken stopping)
 {
     // Null before the start, and if the node's data is not encrypted.
@@ -18,7 +18,8 @@ internal sealed class NodeBackups(
 
     /// <summary>Makes consistent cuts through all groups.</summary>
     /// <exception cref="UnavailableException">The node has not started.</exception>
-    public IClusterCuts Cuts => new ClusterCuts(new CutNode(link.Node.Runtime, link.Node.Directory.Identity.Number));
+    public IClusterCuts Cuts =>
+        new ClusterCuts(link.Node.Runtime, link.Node.Directory.Identity.Number, () => link.Node.Runtime.Groups, link.Level);
 
     /// <summary>Reads the key that encrypts backups. Call it when the node starts.</summary>
     public void ReadMasterKey() => _master = node.ReadMasterKey();
@@ -30,8 +31,8 @@ internal sealed class NodeBackups(
         ThrowIfDisposed();
         if (stopping.IsCancellationRequested || link.FindNode() is null)
             throw new UnavailableException(stopping.IsCancellationRequested ? "This node has stopped." : "This node has not started yet.");
-        var cluster = await tenants.FindBackupClusterAsync(cancellationToken).ConfigureAwait(false);
-        return new ClusterBackup(Cuts, cluster, _master, TimeProvider.System);
+        var cluster = await tenants.Catalogue.FindBackupClusterAsync(cancellationToken).ConfigureAwait(false);
+        return new ClusterBackup(Cuts, cluster, _master, tenants.Catalogue.Clock);
     }
 
     /// <inheritdoc cref="RaftKvNode.RestoreAsync(Stream, RestoreOptions, CancellationToken)"/>

@@ -1,6 +1,10 @@
-namespace RaftKv.Hosting.Requests;
+using System.Globalization;
+using System.Text;
+using RaftKv.Consensus.Tenants;
 
-/// <summary>Keys of the meta group's catalogue that describe the cluster.</summary>
+namespace RaftKv.Hosting;
+
+/// <summary>Keys of the meta group's catalogue. Some types of records have their own.</summary>
 internal static class CatalogueKeys
 {
     /// <summary>Key of the map of data groups, a <see cref="Consensus.Groups.GroupMap"/>.</summary>
@@ -13,4 +17,26 @@ internal static class CatalogueKeys
 
     /// <summary>Key that exists once the cluster has committed the restore with which it starts, or has skipped it.</summary>
     public static readonly byte[] InitialRestore = "initial-restore"u8.ToArray();
+
+    /// <summary>Key of the highest number that a partition has got.</summary>
+    public static readonly byte[] LastPartition = "last-partition"u8.ToArray();
+
+    /// <summary>Number of the restore that has begun last. Each one changes the record, so that no tenant is created without a look at it.</summary>
+    public static readonly byte[] LastRestore = "last-restore"u8.ToArray();
+
+    /// <summary>Key of the greatest revision of all dropped tenants.</summary>
+    public static readonly byte[] LastRevision = "last-revision"u8.ToArray();
+
+    public static readonly byte[] TenantPrefix = TenantRecord.KeyOf("");
+    public static readonly byte[] TokenPrefix = Encoding.UTF8.GetBytes(TokenRecord.Prefix);
+    public static readonly byte[] WeightPrefix = "weight/"u8.ToArray();
+    public static readonly byte[] GrowingPrefix = "growing/"u8.ToArray();
+
+    /// <summary>Returns the key of a tenant's weight and partitions.</summary>
+    public static byte[] WeightOf(uint tenant) => KeyOf(WeightPrefix, tenant);
+
+    /// <summary>Returns the key that exists while a tenant is getting more partitions.</summary>
+    public static byte[] GrowingOf(uint tenant) => KeyOf(GrowingPrefix, tenant);
+
+    private static byte[] KeyOf(byte[] prefix, uint number) => [.. prefix, .. Encoding.UTF8.GetBytes(number.ToString(CultureInfo.InvariantCulture))];
 }

@@ -3,7 +3,6 @@ using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Transport;
 using RaftKv.Engine.State;
 using RaftKv.Hosting.Node;
-using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting.Cluster;
 
@@ -26,7 +25,7 @@ namespace RaftKv.Hosting.Cluster;
 /// <c>ClusterUpgradeTests</c>.
 /// </para>
 /// </remarks>
-internal sealed class ClusterUpgrade(MemberDirectory members, Tenant catalogue, NodeLink link)
+internal sealed class ClusterUpgrade(MemberRecords members, Catalogue catalogue, NodeLink link)
 {
     private static readonly byte[] Key = Encoding.UTF8.GetBytes("feature-level");
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(100);
@@ -34,7 +33,7 @@ internal sealed class ClusterUpgrade(MemberDirectory members, Tenant catalogue, 
 
     /// <summary>Returns the level from this node's replica of the catalogue, which can be slightly behind.</summary>
     public async Task<LevelRecord> ReadLocalAsync(CancellationToken cancellationToken) =>
-        (await ReadAsync(new ReadOptions { Consistency = ReadConsistency.Stale }, cancellationToken).ConfigureAwait(false)).Record;
+        (await ReadAsync(ReadConsistency.Stale, cancellationToken).ConfigureAwait(false)).Record;
 
     /// <summary>
     /// Starts to raise the cluster to the highest level that all members know. Changes nothing if the cluster has this
@@ -45,20 +44,21 @@ internal sealed class ClusterUpgrade(MemberDirectory members, Tenant catalogue, 
     /// level. The message names them.</exception>
     public async Task<LevelRecord> BeginAsync(CancellationToken cancellationToken)
     {
-        while (true)
+        return (await catalogue.UpdateAsync(PrepareAsync, cancellationToken).ConfigureAwait(false)).Value;
+
+        async Task<LevelRecord> PrepareAsync(CatalogueUpdate update)
         {
-            var (record, revision) = await ReadAsync(new ReadOptions(), cancellationToken).ConfigureAwait(false);
+            var (record, revision) = await ReadAsync(ReadConsistency.Linearizable, cancellationToken).ConfigureAwait(false);
             if (record.Level >= FeatureLevel.Current)
                 return record;
-            var current = await members.ListNumbersAsync(cancellationToken).ConfigureAwait(false);
+            var current = (await members.ReadAsync(cancellationToken).ConfigureAwait(false)).Members.Select(m => m.ToMember()).ToList();
             var obstacles = current.Select(m => ObstacleOf(m, record.Level)).OfType<string>().ToList();
             if (obstacles.Count > 0)
                 throw new MembershipException(
                     $"The cluster keeps feature level {record.Level}: {string.Join("; ", obstacles)}. Nothing was changed.");
             var raised = record with { Level = current.Min(m => LevelOf(m.Number)), Awaits = [.. current.Select(m => m.Number)] };
-            using var batch = catalogue.CreateBatch().Require(Key, revision).Put(Key, raised.Write());
-            if ((await catalogue.BatchAsync(batch, cancellationToken: cancellationToken).ConfigureAwait(false)).Succeeded)
-                return raised;
+            update.Require(Key, revision).Put(Key, raised.Write());
+            return raised;
         }
     }
 
@@ -67,10 +67,10 @@ internal sealed class ClusterUpgrade(MemberDirectory members, Tenant catalogue, 
     {
         while (true)
         {
-            var (record, _) = await ReadAsync(new ReadOptions(), cancellationToken).ConfigureAwait(false);
+            var (record, _) = await ReadAsync(ReadConsistency.Linearizable, cancellationToken).ConfigureAwait(false);
             if (IsRecordedByAll(record))
                 return record.Level;
-            await Task.Delay(PollInterval, cancellationToken).ConfigureAwait(false);
+            await catalogue.Clock.DelayAsync(PollInterval, cancellationToken).ConfigureAwait(false);
         }
     }
 
@@ -85,24 +85,24 @@ internal sealed class ClusterUpgrade(MemberDirectory members, Tenant catalogue, 
         && open.Runtime.Members.Members.All(m => VersionOf(m.Number) is not { IsUpgradeManual: true } && ObstacleOf(m, open.Directory.Level) is null);
 
     /// <summary>Tells the other nodes, through the catalogue, that this node has recorded the level in its data directory.</summary>
-    public async Task ConfirmAsync(CancellationToken cancellationToken)
+    public Task ConfirmAsync(CancellationToken cancellationToken)
     {
         var self = link.Node.Directory.Identity.Number;
-        while (true)
+        return catalogue.UpdateAsync(PrepareAsync, cancellationToken);
+
+        async Task PrepareAsync(CatalogueUpdate update)
         {
-            var (record, revision) = await ReadAsync(new ReadOptions(), cancellationToken).ConfigureAwait(false);
+            var (record, revision) = await ReadAsync(ReadConsistency.Linearizable, cancellationToken).ConfigureAwait(false);
             if (!record.Awaits.Contains(self) || record.Level > link.Node.Directory.Level)
                 return;
-            using var batch = catalogue.CreateBatch().Require(Key, revision)
+            update.Require(Key, revision)
                 .Put(Key, (record with { Awaits = [.. record.Awaits.Where(n => n != self)] }).Write());
-            if ((await catalogue.BatchAsync(batch, cancellationToken: cancellationToken).ConfigureAwait(false)).Succeeded)
-                return;
         }
     }
 
-    private async Task<(LevelRecord Record, ulong Revision)> ReadAsync(ReadOptions options, CancellationToken cancellationToken) =>
-        await catalogue.GetAsync(Key, options, cancellationToken).ConfigureAwait(false) is { } entry
-            ? (entry.Read(LevelRecord.Read), entry.Revision)
+    private async Task<(LevelRecord Record, ulong Revision)> ReadAsync(ReadConsistency consistency, CancellationToken cancellationToken) =>
+        await catalogue.ReadAsync(Key, LevelRecord.Read, consistency, cancellationToken).ConfigureAwait(false) is { } entry
+            ? (entry.Record, entry.Revision)
             : (First, 0);
 
     private string? ObstacleOf(Member member, int level)

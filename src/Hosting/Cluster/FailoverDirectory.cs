@@ -1,24 +1,17 @@
 using RaftKv.Consensus.Groups;
-using RaftKv.Engine.State;
 using RaftKv.Hosting.Node;
-using RaftKv.Hosting.Requests;
-using RaftKv.Hosting.Tenants;
 
 namespace RaftKv.Hosting.Cluster;
 
 /// <summary>Reads and writes the changes of the groups' leaders in the catalogue. Works on any node. Thread-safe.</summary>
-/// <param name="executor">Executes requests to the catalogue.</param>
-/// <param name="tenants">The cluster's tenants.</param>
+/// <param name="catalogue">The cluster's catalogue.</param>
 /// <param name="nameOf">Returns the name of a node.</param>
-/// <param name="timeout">Timeout of a request.</param>
-internal sealed class FailoverDirectory(IOperationExecutor executor, TenantDirectory tenants, Func<ulong, string> nameOf, TimeSpan timeout)
+internal sealed class FailoverDirectory(Catalogue catalogue, Func<ulong, string> nameOf)
 {
     /// <summary>Maximum number of changes in a list.</summary>
     public const int MaxListed = FailoverLedger.MaxRecent;
 
     private static readonly byte[] Key = "failovers"u8.ToArray();
-
-    private readonly Tenant _catalogue = new(executor, new FixedRoute(PartitionRoute.Catalogue), CommandLimits.Default, timeout);
 
     /// <summary>Returns the newest changes, the latest one first.</summary>
     /// <exception cref="UnavailableException">The meta group has no leader.</exception>
@@ -37,9 +30,9 @@ internal sealed class FailoverDirectory(IOperationExecutor executor, TenantDirec
     public async Task<AvailabilityReport> ReportAsync(double target, CancellationToken cancellationToken = default)
     {
         var (ledger, _) = await ReadAsync(cancellationToken).ConfigureAwait(false);
-        var time = executor.TimeOf(NodeConfiguration.MetaGroup);
+        var time = catalogue.Executor.TimeOf(NodeConfiguration.MetaGroup);
         return AvailabilityReport.Of(
-            ledger, await tenants.ListGroupsAsync(cancellationToken).ConfigureAwait(false), target,
+            ledger, await catalogue.ListGroupsAsync(cancellationToken).ConfigureAwait(false), target,
             DateTimeOffset.FromUnixTimeMilliseconds(time.ToWall(time.Now)));
     }
 
@@ -47,22 +40,21 @@ internal sealed class FailoverDirectory(IOperationExecutor executor, TenantDirec
     /// <param name="changes">Changes of any groups.</param>
     /// <param name="isRemoved">See <see cref="FailoverLedger.With"/>.</param>
     /// <param name="cancellationToken">Ends the attempts.</param>
-    public async Task AddAsync(IReadOnlyList<FailoverRecord> changes, Func<uint, bool> isRemoved, CancellationToken cancellationToken)
+    public Task AddAsync(IReadOnlyList<FailoverRecord> changes, Func<uint, bool> isRemoved, CancellationToken cancellationToken)
     {
-        while (true)
+        return catalogue.UpdateAsync(PrepareAsync, cancellationToken);
+
+        async Task PrepareAsync(CatalogueUpdate update)
         {
             var (ledger, revision) = await ReadAsync(cancellationToken).ConfigureAwait(false);
             var next = ledger.With(changes, isRemoved);
-            if (ReferenceEquals(next, ledger))
-                return;
-            using var batch = _catalogue.CreateBatch().Require(Key, revision).Put(Key, next.Write());
-            if ((await _catalogue.BatchAsync(batch, cancellationToken: cancellationToken).ConfigureAwait(false)).Succeeded)
-                return;
+            if (!ReferenceEquals(next, ledger))
+                update.Require(Key, revision).Put(Key, next.Write());
         }
     }
 
     private async Task<(FailoverLedger Ledger, ulong Revision)> ReadAsync(CancellationToken cancellationToken) =>
-        await _catalogue.GetAsync(Key, cancellationToken: cancellationToken).ConfigureAwait(false) is { } entry
-            ? (entry.Read(FailoverLedger.Read), entry.Revision)
+        await catalogue.ReadAsync(Key, FailoverLedger.Read, cancellationToken).ConfigureAwait(false) is { } entry
+            ? (entry.Record, entry.Revision)
             : (FailoverLedger.Empty, 0);
 }

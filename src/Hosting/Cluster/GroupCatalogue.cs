@@ -2,6 +2,7 @@ using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Placement;
 using RaftKv.Engine.State;
 using RaftKv.Hosting.Audit;
+using RaftKv.Hosting.Keys;
 using RaftKv.Hosting.Node;
 using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Tenants;
@@ -21,27 +22,22 @@ public sealed class GroupCatalogue
     /// <summary>Time after which every connected node knows a change of the ring, and uses the new ring for new tenants.</summary>
     private static readonly TimeSpan RingPropagationTime = TimeSpan.FromMilliseconds(500);
 
-    private readonly IOperationExecutor _executor;
     private readonly NodeLink _link;
     private readonly MemberDirectory _members;
-    private readonly TenantDirectory _tenants;
+    private readonly PartitionMoves _moves;
     private readonly int _replicationFactor;
-    private readonly TimeSpan _timeout;
     private readonly AuditTrail _audit;
-    private readonly Tenant _catalogue;
+    private readonly Catalogue _catalogue;
 
     internal GroupCatalogue(
-        IOperationExecutor executor,
-        NodeLink link,
-        MemberDirectory members,
-        TenantDirectory tenants,
-        int replicationFactor,
-        TimeSpan timeout,
-        AuditTrail audit)
+        Catalogue catalogue, NodeLink link, MemberDirectory members, PartitionMoves moves, int replicationFactor, AuditTrail audit)
     {
+        _catalogue = catalogue;
+        _link = link;
+        _members = members;
+        _moves = moves;
+        _replicationFactor = replicationFactor;
         _audit = audit;
-        (_executor, _link, _members, _tenants, _replicationFactor, _timeout) = (executor, link, members, tenants, replicationFactor, timeout);
-        _catalogue = new Tenant(executor, new FixedRoute(PartitionRoute.Catalogue), CommandLimits.Default, timeout);
     }
 
     private OpenNode Node => _link.Node;
@@ -55,7 +51,7 @@ public sealed class GroupCatalogue
     public async Task<GroupSummary> DescribeAsync(uint group, CancellationToken cancellationToken = default)
     {
         var found = Find((await ReadAsync(cancellationToken).ConfigureAwait(false)).Map, group);
-        var (partitions, transactions) = await _tenants.CountHeldAsync(group, cancellationToken).ConfigureAwait(false);
+        var (partitions, transactions) = await _moves.CountHeldAsync(group, cancellationToken).ConfigureAwait(false);
         return Describe(found) with { Partitions = partitions, Transactions = transactions };
     }
 
@@ -108,7 +104,7 @@ public sealed class GroupCatalogue
         await CheckRingAsync(Weighted, cancellationToken).ConfigureAwait(false);
         await ChangeAsync(Weighted, cancellationToken).ConfigureAwait(false);
         // The wait is needed without a change too: an earlier call can have ended right after the same change.
-        await Task.Delay(RingPropagationTime, cancellationToken).ConfigureAwait(false);
+        await _catalogue.Clock.DelayAsync(RingPropagationTime, cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>Lists the partitions that would move if a group had another weight. Changes nothing.</summary>
@@ -152,8 +148,8 @@ public sealed class GroupCatalogue
     {
         CheckRemovable(group);
         await SetWeightAsync(group, 0, cancellationToken).ConfigureAwait(false);
-        while (await _tenants.CountHeldAsync(group, cancellationToken).ConfigureAwait(false) is not (0, 0))
-            await Task.Delay(PollInterval, cancellationToken).ConfigureAwait(false);
+        while (await _moves.CountHeldAsync(group, cancellationToken).ConfigureAwait(false) is not (0, 0))
+            await _catalogue.Clock.DelayAsync(PollInterval, cancellationToken).ConfigureAwait(false);
         await ChangeAsync(
             map => map.Find(group) switch
             {
@@ -217,10 +213,7 @@ public sealed class GroupCatalogue
     /// groups are the initial ones.
     /// </summary>
     internal async Task<GroupMap?> ReadLocalAsync(CancellationToken cancellationToken) =>
-        await _catalogue.GetAsync(
-            CatalogueKeys.Groups, new ReadOptions { Consistency = ReadConsistency.Stale }, cancellationToken).ConfigureAwait(false) is { } entry
-            ? entry.Read(GroupMap.Read)
-            : null;
+        (await _catalogue.ReadAsync(CatalogueKeys.Groups, GroupMap.Read, ReadConsistency.Stale, cancellationToken).ConfigureAwait(false))?.Record;
 
     private static void CheckWeight(int weight)
     {
@@ -270,7 +263,7 @@ public sealed class GroupCatalogue
     private async Task<IReadOnlyList<PartitionMoveDescription>> PlanAsync(GroupMap changed, CancellationToken cancellationToken)
     {
         var moves = new List<PartitionMoveDescription>();
-        await foreach (var move in _tenants.PlanMovesAsync(ConvertErrors(() => GroupRing.Of(changed)), cancellationToken).ConfigureAwait(false))
+        await foreach (var move in _moves.PlanMovesAsync(ConvertErrors(() => GroupRing.Of(changed)), cancellationToken).ConfigureAwait(false))
             moves.Add(move);
         return moves;
     }
@@ -285,30 +278,30 @@ public sealed class GroupCatalogue
     /// <summary>Waits until a new group has a leader that serves requests. Partitions can move to it then.</summary>
     private async Task AwaitLeaderAsync(uint group, CancellationToken cancellationToken)
     {
-        var tenant = new Tenant(_executor, new FixedRoute(new PartitionRoute(group, 0)), CommandLimits.Default, _timeout);
-        var until = _executor.Now + (2 * _timeout.Ticks * TimeSpan.NanosecondsPerTick);
+        var client = new TenantClient(_catalogue.Executor, new FixedRoute(new PartitionRoute(group, 0)), CommandLimits.Default, _catalogue.Timeout);
+        var until = _catalogue.Executor.Now + (2 * _catalogue.Timeout.Ticks * TimeSpan.NanosecondsPerTick);
         while (true)
         {
             try
             {
-                await tenant.GetAsync(CatalogueKeys.Groups, cancellationToken: cancellationToken).ConfigureAwait(false);
+                await client.GetAsync(CatalogueKeys.Groups, cancellationToken: cancellationToken).ConfigureAwait(false);
                 return;
             }
             catch (UnavailableException e)
             {
                 // Usually this node does not know the group yet.
-                if (_executor.Now >= until)
+                if (_catalogue.Executor.Now >= until)
                     throw new UnavailableException(
                         $"Group {group} was added, but has no leader yet ({e.Message.TrimEnd('.')}). Its weight stays 0 until you set it.");
             }
 
-            await Task.Delay(PollInterval, cancellationToken).ConfigureAwait(false);
+            await _catalogue.Clock.DelayAsync(PollInterval, cancellationToken).ConfigureAwait(false);
         }
     }
 
     private async Task<(GroupMap Map, ulong Revision)> ReadAsync(CancellationToken cancellationToken) =>
-        await _catalogue.GetAsync(CatalogueKeys.Groups, cancellationToken: cancellationToken).ConfigureAwait(false) is { } entry
-            ? (entry.Read(GroupMap.Read), entry.Revision)
+        await _catalogue.ReadAsync(CatalogueKeys.Groups, GroupMap.Read, cancellationToken).ConfigureAwait(false) is { } entry
+            ? (entry.Record, entry.Revision)
             : (GroupMap.CreateFirst(Node.Directory.Identity.Groups, Node.Directory.Identity.FounderCount), 0);
 
     /// <summary>
@@ -317,15 +310,15 @@ public sealed class GroupCatalogue
     /// </summary>
     internal async Task<GroupMap> ChangeAsync(Func<GroupMap, GroupMap> change, CancellationToken cancellationToken)
     {
-        while (true)
+        return (await _catalogue.UpdateAsync(PrepareAsync, cancellationToken).ConfigureAwait(false)).Value;
+
+        async Task<GroupMap> PrepareAsync(CatalogueUpdate update)
         {
             var (map, revision) = await ReadAsync(cancellationToken).ConfigureAwait(false);
             var changed = ConvertErrors(() => change(map));
-            if (ReferenceEquals(changed, map))
-                return map;
-            using var batch = _catalogue.CreateBatch().Require(CatalogueKeys.Groups, revision).Put(CatalogueKeys.Groups, changed.Write());
-            if ((await _catalogue.BatchAsync(batch, cancellationToken: cancellationToken).ConfigureAwait(false)).Succeeded)
-                return changed;
+            if (!ReferenceEquals(changed, map))
+                update.Require(CatalogueKeys.Groups, revision).Put(CatalogueKeys.Groups, changed.Write());
+            return changed;
         }
     }
 }

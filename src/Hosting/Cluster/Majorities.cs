@@ -46,7 +46,7 @@ internal sealed class Majorities(NodeRuntime runtime, RaftKvOptions options)
     /// <summary>True if a group answers a linearizable read after the end of each leader lease that the member has granted.</summary>
     private async Task<bool> AnswersAsync(uint group, CancellationToken cancellationToken)
     {
-        await (_leasesEnded ??= Task.Delay(options.ElectionTimeout, cancellationToken)).ConfigureAwait(false);
+        await (_leasesEnded ??= ClientClock.Of(runtime).DelayAsync(options.ElectionTimeout, cancellationToken)).ConfigureAwait(false);
         // Enough for an election, and less than a joining node waits.
         var timeout = TimeSpan.FromSeconds(2) + (4 * options.ElectionTimeout);
         return await PendingOperation<bool>.SendAsync(

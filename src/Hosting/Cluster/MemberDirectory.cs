@@ -1,6 +1,4 @@
-using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Placement;
-using RaftKv.Engine.State;
 using RaftKv.Hosting.Audit;
 using RaftKv.Hosting.Node;
 
@@ -24,13 +22,14 @@ public sealed class MemberDirectory
     private readonly AuditTrail _audit;
     private readonly MemberRemoval _removal;
 
-    internal MemberDirectory(IOperationExecutor executor, NodeLink link, RaftKvOptions options, AuditTrail audit)
+    internal MemberDirectory(Catalogue catalogue, NodeLink link, RaftKvOptions options, AuditTrail audit)
     {
-        var catalogue = new Tenant(executor, new FixedRoute(PartitionRoute.Catalogue), CommandLimits.Default, options.RequestTimeout);
-        (_link, _audit, Records) = (link, audit, new MemberRecords(catalogue, link));
-        _removal = new MemberRemoval(Records, link, options);
+        _link = link;
+        _audit = audit;
+        Records = new MemberRecords(catalogue, link);
+        _removal = new MemberRemoval(Records, link, options, catalogue.Clock);
         Admission = new MemberAdmission(Records, _removal, link, options);
-        Upgrade = new ClusterUpgrade(this, catalogue, link);
+        Upgrade = new ClusterUpgrade(Records, catalogue, link);
     }
 
     /// <summary>Raises the feature level of the cluster.</summary>
@@ -154,12 +153,6 @@ public sealed class MemberDirectory
         var others = left switch { 0 => "no other node", 1 => "only 1 other node", _ => $"only {left} other nodes" };
         return $"{where} needs {voters} {(voters == 1 ? "voter" : "voters")}, and without {name} {others} can vote: "
             + "let another node join first. Nothing was changed.";
-    }
-
-    internal async Task<IReadOnlyList<Member>> ListNumbersAsync(CancellationToken cancellationToken)
-    {
-        var record = await Records.ReadAsync(cancellationToken).ConfigureAwait(false);
-        return [.. record.Members.Select(m => m.ToMember())];
     }
 
     /// <summary>Returns the members as the planner of replicas needs them.</summary>

@@ -1,6 +1,5 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Hosting.Node;
-using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting.Cluster;
 
@@ -10,26 +9,24 @@ namespace RaftKv.Hosting.Cluster;
 /// <c>ReplacementTests</c>.
 /// Invariant: the entry that gives up a group takes its weight, so that it gets no more partitions: <c>ReplacementTests</c>.
 /// </remarks>
-internal sealed class MemberRecords(Tenant catalogue, NodeLink link)
+internal sealed class MemberRecords(Catalogue catalogue, NodeLink link)
 {
     /// <summary>Maximum number of former members in the record, which keeps it short.</summary>
     private const int MaxLeft = 100;
 
     public async Task<MembersRecord> ReadAsync(CancellationToken cancellationToken) =>
-        ToMembers(await catalogue.GetAsync(CatalogueKeys.Members, cancellationToken: cancellationToken).ConfigureAwait(false));
+        ToMembers(await catalogue.ReadAsync(CatalogueKeys.Members, MembersRecord.Read, cancellationToken).ConfigureAwait(false));
 
     public async Task<GroupMap> ReadGroupsAsync(CancellationToken cancellationToken) =>
-        ToGroups(await catalogue.GetAsync(CatalogueKeys.Groups, cancellationToken: cancellationToken).ConfigureAwait(false));
+        ToGroups(await catalogue.ReadAsync(CatalogueKeys.Groups, GroupMap.Read, cancellationToken).ConfigureAwait(false));
 
     /// <summary>
     /// Returns the members from this node's replica of the catalogue, which can be slightly behind. Null while they are
     /// the founders.
     /// </summary>
     public async Task<MembersRecord?> ReadLocalAsync(CancellationToken cancellationToken) =>
-        await catalogue.GetAsync(
-            CatalogueKeys.Members, new ReadOptions { Consistency = ReadConsistency.Stale }, cancellationToken).ConfigureAwait(false) is { } entry
-            ? entry.Read(MembersRecord.Read)
-            : null;
+        (await catalogue.ReadAsync(CatalogueKeys.Members, MembersRecord.Read, ReadConsistency.Stale, cancellationToken).ConfigureAwait(false))
+            ?.Record;
 
     public Task<MembersRecord> SetAddressAsync(ulong member, string address, CancellationToken cancellationToken) => ChangeAsync(
         now => now with { Members = [.. now.Members.Select(m => m.Number == member ? m with { Address = address } : m)] }, cancellationToken);
@@ -41,29 +38,30 @@ internal sealed class MemberRecords(Tenant catalogue, NodeLink link)
     /// <summary>Like the other overload. A change that takes a member out is also repeated if the groups were changed concurrently.</summary>
     public async Task<MembersRecord> ChangeAsync(Func<MembersRecord, GroupMap, Task<MembersRecord>> change, CancellationToken cancellationToken)
     {
-        while (true)
+        return (await catalogue.UpdateAsync(PrepareAsync, cancellationToken).ConfigureAwait(false)).Value;
+
+        async Task<MembersRecord> PrepareAsync(CatalogueUpdate update)
         {
-            var members = await catalogue.GetAsync(CatalogueKeys.Members, cancellationToken: cancellationToken).ConfigureAwait(false);
-            var groups = await catalogue.GetAsync(CatalogueKeys.Groups, cancellationToken: cancellationToken).ConfigureAwait(false);
+            var members = await catalogue.ReadAsync(CatalogueKeys.Members, MembersRecord.Read, cancellationToken).ConfigureAwait(false);
+            var groups = await catalogue.ReadAsync(CatalogueKeys.Groups, GroupMap.Read, cancellationToken).ConfigureAwait(false);
             var (record, map) = (ToMembers(members), ToGroups(groups));
             var changed = await change(record, map).ConfigureAwait(false);
             if (ReferenceEquals(changed, record))
                 return record;
             var next = Validate(changed);
-            using var batch = catalogue.CreateBatch().Require(CatalogueKeys.Members, members?.Revision ?? 0);
+            update.Require(CatalogueKeys.Members, members?.Revision ?? 0);
             if (changed.Left.Count > record.Left.Count)
             {
-                batch.Require(CatalogueKeys.Groups, groups?.Revision ?? 0);
+                update.Require(CatalogueKeys.Groups, groups?.Revision ?? 0);
                 if (map.WithoutLostWeights(next) is var weighted && weighted != map)
-                    batch.Put(CatalogueKeys.Groups, weighted.Write());
+                    update.Put(CatalogueKeys.Groups, weighted.Write());
             }
 
             // A replacement looks for its predecessor among the latest former members. The highest number stays, so that it is not used again.
             var left = changed.Left.OrderBy(m => m.Number == next.HighestNumber).TakeLast(MaxLeft);
             changed = changed with { Version = record.Version + 1, Left = [.. left] };
-            batch.Put(CatalogueKeys.Members, changed.Write());
-            if ((await catalogue.BatchAsync(batch, cancellationToken: cancellationToken).ConfigureAwait(false)).Succeeded)
-                return changed;
+            update.Put(CatalogueKeys.Members, changed.Write());
+            return changed;
         }
     }
 
@@ -79,7 +77,7 @@ internal sealed class MemberRecords(Tenant catalogue, NodeLink link)
         }
     }
 
-    private MembersRecord ToMembers(Entry? entry) => entry?.Read(MembersRecord.Read) ?? MembersRecord.Of(link.Node.Runtime.Members);
+    private MembersRecord ToMembers(Stored<MembersRecord>? entry) => entry?.Record ?? MembersRecord.Of(link.Node.Runtime.Members);
 
-    private GroupMap ToGroups(Entry? entry) => entry?.Read(GroupMap.Read) ?? link.Node.Runtime.Groups;
+    private GroupMap ToGroups(Stored<GroupMap>? entry) => entry?.Record ?? link.Node.Runtime.Groups;
 }

@@ -1,8 +1,8 @@
-using System.Diagnostics;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Node;
 using RaftKv.Consensus.Placement;
 using RaftKv.Hosting.Node;
+using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting.Cluster;
 
@@ -12,7 +12,7 @@ namespace RaftKv.Hosting.Cluster;
 /// 2. It is told of its removal, and is unready for its drain time. Load balancers send its clients elsewhere while it can still serve them.
 /// 3. One entry checks that it holds no group, and removes it.
 /// </remarks>
-internal sealed class MemberRemoval(MemberRecords records, NodeLink link, RaftKvOptions options)
+internal sealed class MemberRemoval(MemberRecords records, NodeLink link, RaftKvOptions options, ClientClock clock)
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(100), AnnouncementInterval = TimeSpan.FromSeconds(1);
 
@@ -27,9 +27,10 @@ internal sealed class MemberRemoval(MemberRecords records, NodeLink link, RaftKv
     public async Task RemoveAsync(string name, CancellationToken cancellationToken)
     {
         var number = (await records.ReadAsync(cancellationToken).ConfigureAwait(false)).Find(name)?.Number ?? throw new UnknownMemberException(name);
-        var (blocked, pause) = (Stopwatch.StartNew(), PollInterval);
+        var blockedSince = clock.GetTimestamp();
+        var pause = PollInterval;
         while ((await records.ChangeAsync(TryRemoveAsync, cancellationToken).ConfigureAwait(false)).Members.Any(m => m.Number == number))
-            await Task.Delay(pause, cancellationToken).ConfigureAwait(false);
+            await clock.DelayAsync(pause, cancellationToken).ConfigureAwait(false);
 
         async Task<MembersRecord> TryRemoveAsync(MembersRecord record, GroupMap map)
         {
@@ -38,8 +39,8 @@ internal sealed class MemberRemoval(MemberRecords records, NodeLink link, RaftKv
             if (!member.Drains)
                 throw new MembershipException($"Node {name} was not removed: another request lets it vote again.");
             if (FindObstacle(member, record, map) is not { } obstacle)
-                blocked.Restart();
-            else if (blocked.Elapsed / 2 > options.RequestTimeout)
+                blockedSince = clock.GetTimestamp();
+            else if (clock.GetElapsedTime(blockedSince) / 2 > options.RequestTimeout)
                 throw new UnavailableException($"Node {name} was not removed, and keeps draining: {obstacle}.");
             if (HasVotes(number, record, map) || !IsMetaCurrent())
                 return record;

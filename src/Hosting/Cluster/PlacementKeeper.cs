@@ -5,6 +5,7 @@ using RaftKv.Consensus.Groups.Status;
 using RaftKv.Consensus.Placement;
 using RaftKv.Consensus.Raft;
 using RaftKv.Hosting.Node;
+using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting.Cluster;
 
@@ -49,7 +50,7 @@ internal sealed class PlacementKeeper(
             foreach (var group in FindCompletedMoves().ToList())
                 await catalogue.ChangeAsync(map => WithCompletedMove(map, group), cancellationToken).ConfigureAwait(false);
             if (hasChanged)
-                await Task.Delay(StepTime, cancellationToken).ConfigureAwait(false);
+                await ClientClock.Of(node.Runtime).DelayAsync(StepTime, cancellationToken).ConfigureAwait(false);
         }
     }
 

@@ -1,6 +1,5 @@
 using System.Buffers.Binary;
 using System.Security.Cryptography;
-using System.Text;
 using Microsoft.Extensions.Logging.Abstractions;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Clock;
@@ -11,7 +10,6 @@ using RaftKv.Consensus.Tenants;
 using RaftKv.Consensus.Transport;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Io;
-using RaftKv.Engine.State;
 using RaftKv.Engine.State.Machine;
 using RaftKv.Engine.Store;
 using RaftKv.Engine.Store.Faster;
@@ -201,10 +199,9 @@ internal sealed class SurvivorRecovery
     {
         var (runtime, self) = (node.Runtime, _identity.Number);
         await AwaitAppliedAsync(runtime, cancellationToken).ConfigureAwait(false);
-        var catalogue = new Tenant(runtime, new FixedRoute(PartitionRoute.Catalogue), CommandLimits.Default, timeout);
-        var record = await catalogue.GetAsync(CatalogueKeys.Members, cancellationToken: cancellationToken).ConfigureAwait(false) is { } found
-            ? found.Read(MembersRecord.Read)
-            : MembersRecord.Of(runtime.Members);
+        var catalogue = new Catalogue(runtime, timeout);
+        var record = (await catalogue.ReadAsync(CatalogueKeys.Members, MembersRecord.Read, cancellationToken).ConfigureAwait(false))?.Record
+            ?? MembersRecord.Of(runtime.Members);
         record = record.Version >= runtime.Members.Version ? record : MembersRecord.Of(runtime.Members);
         var alone = record with
         {
@@ -212,9 +209,7 @@ internal sealed class SurvivorRecovery
             Members = [.. record.Members.Where(m => m.Number == self).Select(m => m with { Drains = false })],
             Left = [.. record.Left, .. record.Members.Where(m => m.Number != self)],
         };
-        var map = await catalogue.GetAsync(CatalogueKeys.Groups, cancellationToken: cancellationToken).ConfigureAwait(false) is { } known
-            ? known.Read(GroupMap.Read)
-            : runtime.Groups;
+        var map = (await catalogue.ReadAsync(CatalogueKeys.Groups, GroupMap.Read, cancellationToken).ConfigureAwait(false))?.Record ?? runtime.Groups;
         map = map.Version >= runtime.Groups.Version ? map : runtime.Groups;
         map = map.With(
         [
@@ -225,17 +220,15 @@ internal sealed class SurvivorRecovery
         // A group can lack partitions that the catalogue assigns to it: a lost group has none, and a replica can have
         // been behind. Notes in the catalogue create them when the node runs again.
         var partitions = new List<(string Tenant, PartitionRoute Route)> { (TenantRecord.Default, PartitionRoute.Default) };
-        var prefix = TenantRecord.KeyOf("");
-        await foreach (var entry in catalogue.ScanAsync(prefix, cancellationToken: cancellationToken).ConfigureAwait(false))
+        await foreach (var entry in catalogue.ListTenantsAsync(cancellationToken).ConfigureAwait(false))
         {
-            var (name, tenant) = (Encoding.UTF8.GetString(entry.Key.Span[prefix.Length..]), entry.Entry.Read(TenantRecord.Read));
-            var note = TenantChange.Of(name, tenant);
-            await catalogue.PutAsync(note.Key, note.Write(), cancellationToken: cancellationToken).ConfigureAwait(false);
-            partitions.AddRange(tenant.Partitions.Select(p => (name, p.Route)));
+            var note = TenantChange.Of(entry.Name, entry.Record);
+            await catalogue.PutAsync(note.Key, note.Write(), WriteCondition.None, cancellationToken).ConfigureAwait(false);
+            partitions.AddRange(entry.Record.Partitions.Select(p => (entry.Name, p.Route)));
         }
 
-        using (var batch = catalogue.CreateBatch().Put(CatalogueKeys.Members, alone.Write()).Put(CatalogueKeys.Groups, map.Write()))
-            await catalogue.BatchAsync(batch, cancellationToken: cancellationToken).ConfigureAwait(false);
+        var update = new CatalogueUpdate().Put(CatalogueKeys.Members, alone.Write()).Put(CatalogueKeys.Groups, map.Write());
+        await catalogue.TryWriteAsync(update, cancellationToken).ConfigureAwait(false);
         await runtime.SetGroupsAsync(map).ConfigureAwait(false);
         await AwaitAppliedAsync(runtime, cancellationToken).ConfigureAwait(false);
         return new CatalogueChange(alone.ToMembership(), partitions);
@@ -251,7 +244,7 @@ internal sealed class SurvivorRecovery
                 throw new RaftKvStartException(await runtime.Failure.ConfigureAwait(false));
             if (runtime.Views.FirstOrDefault(v => v.HaltedAt != 0) is { } halted)
                 throw new RaftKvStartException($"group {halted.Group} halted at entry {halted.HaltedAt}: {halted.HaltReason}");
-            await Task.Delay(PollInterval, cancellationToken).ConfigureAwait(false);
+            await ClientClock.Of(runtime).DelayAsync(PollInterval, cancellationToken).ConfigureAwait(false);
         }
     }
 

@@ -41,6 +41,7 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
     {
         Lifecycle = lifecycle;
         Parts = lifecycle.Parts;
+        Tenants = new TenantDirectory(Parts.Tenants);
     }
 
     /// <summary>
@@ -70,7 +71,7 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
     public Tenant DefaultTenant => Parts.DefaultTenant;
 
     /// <summary>Creates, changes, lists and drops the cluster's other tenants.</summary>
-    public TenantDirectory Tenants => Parts.Tenants;
+    public TenantDirectory Tenants { get; }
 
     /// <summary>Lists, drains and removes the cluster's members.</summary>
     public MemberDirectory Members => Parts.Members;

@@ -47,18 +47,18 @@ internal sealed class NodeParts
             Stopping = stopping,
         };
         DefaultTenant = new Tenant(_restoring, DefaultKeys, limits, Options.RequestTimeout, Limiters.Acquire(TenantRecord.Default), Renewer, context);
-        Audit = new AuditTrail(_starting, Options.NodeName, Options.RequestTimeout, stopping);
+        Catalogue = new Catalogue(_starting, Options.RequestTimeout);
+        Audit = new AuditTrail(Catalogue, Options.NodeName, stopping);
         NodeQueues.Of(context).Audit = Audit;
-        Tenants = new TenantDirectory(_starting, _link.FindRing, limits, Options.RequestTimeout, Limiters)
+        var clients = new TenantClients(Catalogue, limits, Limiters)
         {
-            Audit = Audit,
             Context = context,
-            Stopping = stopping,
             Restored = Options.RestoreFrom is null ? Task.CompletedTask : _restored.Task,
             AfterRestore = _restoring,
         };
-        Members = new MemberDirectory(_starting, _link, Options, Audit);
-        Groups = new GroupCatalogue(_starting, _link, Members, Tenants, Options.ReplicationFactor, Options.RequestTimeout, Audit);
+        Tenants = new TenantParts(Catalogue, clients, _link.FindRing, Audit);
+        Members = new MemberDirectory(Catalogue, _link, Options, Audit);
+        Groups = new GroupCatalogue(Catalogue, _link, Members, Tenants.Moves, Options.ReplicationFactor, Audit);
         Transactions = new TransactionDirectory(_starting, Groups, Options.RequestTimeout);
         Backups = new NodeBackups(_link, () => Executor, Tenants, Audit, Options, files, stopping);
         Skipper = new EntrySkipper(_link, () => Executor, Audit, Options);
@@ -76,7 +76,9 @@ internal sealed class NodeParts
 
     public Tenant DefaultTenant { get; }
 
-    public TenantDirectory Tenants { get; }
+    public Catalogue Catalogue { get; }
+
+    public TenantParts Tenants { get; }
 
     public MemberDirectory Members { get; }
 

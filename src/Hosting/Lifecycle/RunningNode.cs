@@ -61,7 +61,7 @@ internal sealed class RunningNode : IAsyncDisposable
         _firstReady = firstReady.Task;
         _stopping = stopping;
         node.Backups.ReadMasterKey();
-        Failovers = new FailoverDirectory(Runtime, node.Tenants, number => Runtime.Members.PastNameOf(number), node.Options.RequestTimeout);
+        Failovers = new FailoverDirectory(node.Catalogue, number => Runtime.Members.PastNameOf(number));
         _scrubber = new Scrubber(open, isInMemory ? 0 : node.Options.ScrubRate, _logger);
         _timer = new RoundTimer(RunKeepers);
         _membership = new MembershipKeeper(node.Members, open, node.Options, _logger);
@@ -211,7 +211,7 @@ internal sealed class RunningNode : IAsyncDisposable
         var absences = new AbsenceKeeper(Runtime);
         return
         [
-            new LimitsKeeper(_node.Tenants, _node.Limiters, Runtime),
+            new LimitsKeeper(_node.Catalogue, _node.Tenants.Databases, _node.Limiters, Runtime),
             new GroupKeeper(_node.Groups, Open, _logger),
             _membership,
             new ReplacementKeeper(_node.Members.Records, Open),
@@ -220,7 +220,7 @@ internal sealed class RunningNode : IAsyncDisposable
             new LoadKeeper(_node.Groups, Runtime, Number),
             new UpgradeKeeper(_node.Members.Upgrade, Open, _logger),
             new FailoverKeeper(Failovers, Runtime),
-            new CommandsKeeper(options.Commands, _node.Commands, Open, options.RequestTimeout),
+            new CommandsKeeper(options.Commands, _node.Commands, Open, _node.Catalogue),
             new DamagedStores(Open, _node.Files, _logger),
             new DirectoryKeeper(Open),
             new ReadinessKeeper(Open, () => DescribeReadiness().Explain(Describe()), _timer, firstReady, _logger),
@@ -230,10 +230,10 @@ internal sealed class RunningNode : IAsyncDisposable
     /// <summary>Creates the keepers for one leadership of the meta group.</summary>
     private IKeeper[] CreateLeaderKeepers() =>
     [
-        new CatalogueKeeper(_node.Tenants),
-        new PartitionKeeper(_node.Tenants, Runtime, Runtime.LongestCommand, _stopping),
-        new DatabaseQuotas(_node.Tenants),
-        new RestoreKeeper(_node.Tenants),
+        new CatalogueKeeper(_node.Tenants.Administration),
+        new PartitionKeeper(_node.Tenants.Moves, _node.Tenants.Splits, Runtime, Runtime.LongestCommand, _stopping),
+        new DatabaseQuotas(_node.Tenants.Databases),
+        new RestoreKeeper(_node.Catalogue, new RestoreParts(_node.Tenants).Records),
     ];
 
     private void RunKeepers()
@@ -247,7 +247,7 @@ internal sealed class RunningNode : IAsyncDisposable
     private void ObserveMetrics()
     {
         var metrics = _node.Metrics;
-        var usage = new UsageReader(_node.Tenants, _node.Transactions, metrics.Requests.Tenants, Runtime, Number, _stopping);
+        var usage = new UsageReader(_node.Tenants.Descriptions, _node.Transactions, metrics.Requests.Tenants, Runtime, Number, _stopping);
         metrics.Certificates["peers"] = () => Open.Security?.CertificateExpires;
         metrics.Observe(Runtime, Number, usage, _node.Files, _node.Options.DataDirectory);
         metrics.ObserveArchive(() => _archive is { } archive ? ((long)archive.Age.TotalSeconds, archive.State.Bytes, archive.State.Failures) : null);
@@ -257,7 +257,7 @@ internal sealed class RunningNode : IAsyncDisposable
     private async Task RunArchiveAsync(ArchiveOptions options)
     {
         // A new cluster has no catalogue before, and is empty until its initial restore.
-        await Task.WhenAll(_firstReady, _node.Tenants.Restored).WaitAsync(_stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await Task.WhenAll(_firstReady, _node.Tenants.Clients.Restored).WaitAsync(_stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         while (_archive is null && !_stopping.IsCancellationRequested)
         {
             try

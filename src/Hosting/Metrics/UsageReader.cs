@@ -13,7 +13,7 @@ namespace RaftKv.Hosting.Metrics;
 /// old. Thread-safe.
 /// </summary>
 internal sealed class UsageReader(
-    TenantDirectory tenants, TransactionDirectory transactions, BusyTenants busy, NodeRuntime runtime, ulong self, CancellationToken stopping)
+    TenantDescriptions tenants, TransactionDirectory transactions, BusyTenants busy, NodeRuntime runtime, ulong self, CancellationToken stopping)
 {
     /// <summary>Age in nanoseconds at which values are old.</summary>
     private const long Lifetime = 1_000_000_000;

@@ -81,7 +81,7 @@ public static class RaftKvServiceCollectionExtensions
     public static IServiceCollection AddTenant(this IServiceCollection services, string name, TenantSettings? settings = null)
     {
         ArgumentNullException.ThrowIfNull(services);
-        TenantDirectory.CheckNotDefault(name);
+        TenantRules.CheckNotDefault(name);
         return services.AddKeyedSingleton(name, (provider, _) => provider.GetRequiredService<RaftKvNode>().Tenants.OpenOrCreate(name, settings));
     }
 }

@@ -3,7 +3,7 @@ using RaftKv.Hosting.Node;
 namespace RaftKv.Hosting.Tenants;
 
 /// <summary>Completes changes of tenants that a stopped node has left unfinished. Runs on the leader of the meta group.</summary>
-internal sealed class CatalogueKeeper(TenantDirectory tenants) : IKeeper
+internal sealed class CatalogueKeeper(TenantAdministration tenants) : IKeeper
 {
     private long _next = long.MinValue;
 

@@ -10,7 +10,7 @@ namespace RaftKv.Hosting.Tenants;
 /// meta group reads the usage of all databases every second, and gives each the quota that the others leave free. A
 /// tenant can exceed its quota by the writes to several databases within this time, and by 1 %.
 /// </remarks>
-internal sealed class DatabaseQuotas(TenantDirectory tenants) : IKeeper
+internal sealed class DatabaseQuotas(TenantDatabases databases) : IKeeper
 {
     // Latest quotas of the partitions. A change of the catalogue can replace them.
     private readonly Dictionary<uint, PartitionQuota> _sentQuotas = [];
@@ -26,7 +26,7 @@ internal sealed class DatabaseQuotas(TenantDirectory tenants) : IKeeper
         var areShared = false;
         try
         {
-            await foreach (var tenant in tenants.ListSharedQuotasAsync(cancellationToken).ConfigureAwait(false))
+            await foreach (var tenant in databases.ListSharedQuotasAsync(cancellationToken).ConfigureAwait(false))
             {
                 areShared = true;
                 await ShareAsync(tenant, cancellationToken).ConfigureAwait(false);
@@ -48,8 +48,8 @@ internal sealed class DatabaseQuotas(TenantDirectory tenants) : IKeeper
         {
             var record = database.Record with
             {
-                MaxKeys = RemainderOf(tenant.MaxKeys, keys - database.Keys),
-                MaxBytes = RemainderOf(tenant.MaxBytes, bytes - database.Bytes),
+                MaxKeys = TenantRules.RemainderOf(tenant.MaxKeys, keys - database.Keys),
+                MaxBytes = TenantRules.RemainderOf(tenant.MaxBytes, bytes - database.Bytes),
             };
             foreach (var partition in record.Partitions)
             {
@@ -60,14 +60,11 @@ internal sealed class DatabaseQuotas(TenantDirectory tenants) : IKeeper
                     continue;
                 cancellationToken.ThrowIfCancellationRequested();
                 // Once the quota is sent, the check for a dropped tenant must follow, also after the leadership has ended.
-                await tenants.SetQuotaAsync(database, partition.Route, quota, CancellationToken.None).ConfigureAwait(false);
+                await databases.SetQuotaAsync(database, partition.Route, quota, CancellationToken.None).ConfigureAwait(false);
                 _sentQuotas[partition.Number] = quota;
             }
         }
     }
-
-    /// <summary>Returns the part of a quota that the other databases leave: at least 1, because 0 stands for no limit.</summary>
-    public static long RemainderOf(long quota, long others) => quota == 0 ? 0 : Math.Max(1, quota - others);
 
     private static bool Differs(long sent, long now) => Math.Abs(sent - now) > sent / 100;
 }

@@ -5,7 +5,7 @@ using RaftKv.Hosting.Node;
 namespace RaftKv.Hosting.Tenants;
 
 /// <summary>Updates the tenants' limits on this node when its replica of the catalogue changes, or another tenant is used here.</summary>
-internal sealed class LimitsKeeper(TenantDirectory tenants, TenantLimiters limiters, NodeRuntime runtime) : IKeeper
+internal sealed class LimitsKeeper(Catalogue catalogue, TenantDatabases databases, TenantLimiters limiters, NodeRuntime runtime) : IKeeper
 {
     private long? _updatedVersion;
 
@@ -17,8 +17,8 @@ internal sealed class LimitsKeeper(TenantDirectory tenants, TenantLimiters limit
         var version = limiters.Version;
         limiters.Trim();
         foreach (var limiter in limiters.All)
-            limiter.ApplyLimits(await tenants.ReadLocalRecordAsync(limiter.Name, cancellationToken).ConfigureAwait(false));
-        runtime.Weights = await tenants.ReadLocalWeightsAsync(cancellationToken).ConfigureAwait(false);
+            limiter.ApplyLimits(await catalogue.ReadLocalRecordAsync(limiter.Name, cancellationToken).ConfigureAwait(false));
+        runtime.Weights = await databases.ReadLocalWeightsAsync(cancellationToken).ConfigureAwait(false);
         _updatedVersion = version;
     }
 }

@@ -2,24 +2,27 @@ using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Placement;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Hosting.Node;
+using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting.Tenants;
 
 /// <summary>
-/// Moves and divides partitions: on request, after a change of the ring, and for tenants that get more partitions. Runs
+/// Moves and splits partitions: on request, after a change of the ring, and for tenants that get more partitions. Runs
 /// on the leader of the meta group, with a few moves at a time, because each costs its groups time and bandwidth.
 /// </summary>
 /// <remarks>
 /// Invariant: a group that does not answer delays only its own moves. One of them keeps asking the group. The others
 /// start after its answer: <c>PartitionKeeperTests</c>.
 /// </remarks>
-/// <param name="tenants">The cluster's tenants.</param>
+/// <param name="moves">Records the moves and runs their steps.</param>
+/// <param name="splits">Records the splits.</param>
 /// <param name="executor">Executes the steps of the moves.</param>
 /// <param name="longestCommand">Longest command that nodes can send each other, in bytes.</param>
 /// <param name="stopping">
 /// Cancels the requests of a move. The end of the leadership does not: a released partition is not served until its move is complete.
 /// </param>
-internal sealed class PartitionKeeper(TenantDirectory tenants, IOperationExecutor executor, int longestCommand, CancellationToken stopping) : IKeeper
+internal sealed class PartitionKeeper(
+    PartitionMoves moves, PartitionSplits splits, IOperationExecutor executor, int longestCommand, CancellationToken stopping) : IKeeper
 {
     /// <summary>Maximum number of concurrent moves whose groups answer, without the long ones.</summary>
     private const int MaxMoves = 2;
@@ -33,11 +36,13 @@ internal sealed class PartitionKeeper(TenantDirectory tenants, IOperationExecuto
     private static readonly TimeSpan ReportInterval = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan RetryInterval = TimeSpan.FromMilliseconds(100);
 
+    private readonly ClientClock _clock = ClientClock.Of(executor);
+
     // Ring for which no partition has to move, except for partitions that wait for unresponsive groups.
     private HashRing? _balancedRing;
     private HashSet<uint> _unresponsiveGroups = [];
 
-    public bool IsDue(KeeperRound round) => round.HasCatalogueChanged || tenants.Ring != _balancedRing;
+    public bool IsDue(KeeperRound round) => round.HasCatalogueChanged || moves.Ring != _balancedRing;
 
     /// <summary>Completes when no partition has to move. If the leadership ends before, the next leader continues the moves.</summary>
     public async Task ReconcileAsync(KeeperRound round, CancellationToken cancellationToken)
@@ -54,7 +59,7 @@ internal sealed class PartitionKeeper(TenantDirectory tenants, IOperationExecuto
             catch (RaftKvException)
             {
                 // The meta group had no leader. The moves under way go on.
-                await Task.Delay(ReportInterval, cancellationToken).ConfigureAwait(false);
+                await _clock.DelayAsync(ReportInterval, cancellationToken).ConfigureAwait(false);
             }
         }
     }
@@ -68,10 +73,10 @@ internal sealed class PartitionKeeper(TenantDirectory tenants, IOperationExecuto
         var unresponsive = underWay.Select(m => m.UnresponsiveGroup).Where(g => g != 0).ToHashSet();
         if (!unresponsive.SetEquals(_unresponsiveGroups))
             (_unresponsiveGroups, _balancedRing) = (unresponsive, null);
-        var moves = await tenants.ReadMovesLocallyAsync(leadership).ConfigureAwait(false);
+        var recorded = await moves.ReadMovesLocallyAsync(leadership).ConfigureAwait(false);
         foreach (var moving in underWay)
         {
-            if (moves.Find(m => m.Partition == moving.Record.Partition) is not { } now)
+            if (recorded.Find(m => m.Partition == moving.Record.Partition) is not { } now)
                 continue;
             // The partition is in its new group, but old data remains elsewhere.
             if (now.IsDone && !moving.Record.IsDone)
@@ -79,17 +84,17 @@ internal sealed class PartitionKeeper(TenantDirectory tenants, IOperationExecuto
             moving.UpdateRecord(now);
         }
 
-        foreach (var move in moves)
+        foreach (var move in recorded)
         {
             // A completed move whose old data remains takes memory in its group until it is removed.
             if ((move.IsDone || HasRoom(underWay)) && !WaitsForGroup(move) && !underWay.Exists(m => m.Record.Partition == move.Partition))
                 underWay.Add(new ActiveMove(move, moving => MoveAsync(moving, leadership)));
         }
 
-        if (HasRoom(underWay) && await BeginMovesAsync(moves, leadership).ConfigureAwait(false))
+        if (HasRoom(underWay) && await BeginMovesAsync(recorded, leadership).ConfigureAwait(false))
             return false;
         if (underWay.Count > 0)
-            await Task.WhenAny([.. underWay.Select(m => m.Task), Task.Delay(ReportInterval, leadership)]).ConfigureAwait(false);
+            await Task.WhenAny([.. underWay.Select(m => m.Task), _clock.DelayAsync(ReportInterval, leadership)]).ConfigureAwait(false);
         return underWay.Count == 0;
     }
 
@@ -106,19 +111,19 @@ internal sealed class PartitionKeeper(TenantDirectory tenants, IOperationExecuto
     /// <summary>Records some moves that the tenants or the ring require. Returns false if there is none.</summary>
     private async Task<bool> BeginMovesAsync(List<PartitionMoveRecord> underWay, CancellationToken leadership)
     {
-        if (await tenants.TryBeginDivisionsAsync(underWay, MaxMoves, leadership).ConfigureAwait(false))
+        if (await splits.TryBeginSplitsAsync(underWay, MaxMoves, leadership).ConfigureAwait(false))
             return true;
-        var current = tenants.Ring;
+        var current = moves.Ring;
         if (current == _balancedRing)
             return false;
         var (found, begun) = (false, 0);
-        await foreach (var move in tenants.FindDisplacedAsync(current, leadership).ConfigureAwait(false))
+        await foreach (var move in moves.FindDisplacedAsync(current, leadership).ConfigureAwait(false))
         {
             // These partitions are checked again after their moves, or when their groups answer.
             if (WaitsForGroup(move) || underWay.Exists(m => !m.IsDone && m.Partition == move.Partition))
                 continue;
             found = true;
-            if (await tenants.TryBeginMoveAsync(move, leadership).ConfigureAwait(false) && ++begun == MaxMoves)
+            if (await moves.TryBeginMoveAsync(move, leadership).ConfigureAwait(false) && ++begun == MaxMoves)
                 return true;
         }
 
@@ -126,7 +131,7 @@ internal sealed class PartitionKeeper(TenantDirectory tenants, IOperationExecuto
             _balancedRing = current;
         // The tenant was changed concurrently. Its partition still has to move.
         else if (begun == 0)
-            await Task.Delay(RetryInterval, leadership).ConfigureAwait(false);
+            await _clock.DelayAsync(RetryInterval, leadership).ConfigureAwait(false);
         return found;
     }
 
@@ -140,7 +145,7 @@ internal sealed class PartitionKeeper(TenantDirectory tenants, IOperationExecuto
         {
             try
             {
-                var isOver = await tenants.ContinueMoveAsync(
+                var isOver = await moves.ContinueMoveAsync(
                     moving.Record, (move, order) => SendAsync(moving, move, order, leadership), stopping, group => requestedGroup = group)
                     .ConfigureAwait(false);
                 if (isOver)
@@ -151,7 +156,7 @@ internal sealed class PartitionKeeper(TenantDirectory tenants, IOperationExecuto
             {
                 // If it was the meta group that did not answer, this node will soon lose its leadership.
                 moving.UnresponsiveGroup = requestedGroup;
-                await Task.Delay(ReportInterval, leadership).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                await _clock.DelayAsync(ReportInterval, leadership).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
             catch (OperationCanceledException)
             {
@@ -170,7 +175,7 @@ internal sealed class PartitionKeeper(TenantDirectory tenants, IOperationExecuto
         try
         {
             var (revision, reported) = (order, 0L);
-            while (await Task.WhenAny(ended.Task, Task.Delay(ReportInterval, leadership)).ConfigureAwait(false) != ended.Task)
+            while (await Task.WhenAny(ended.Task, _clock.DelayAsync(ReportInterval, leadership)).ConfigureAwait(false) != ended.Task)
             {
                 moving.UnresponsiveGroup = mover.UnresponsiveGroup;
                 moving.IsLong |= mover.IsLong;
@@ -179,13 +184,13 @@ internal sealed class PartitionKeeper(TenantDirectory tenants, IOperationExecuto
                 // Another node has changed the record: it drives the move, or has sent the partition elsewhere. Read the record again.
                 if (mover.SentBytes == reported)
                 {
-                    if (await tenants.IsChangedAsync(move, revision, stopping).ConfigureAwait(false))
+                    if (await moves.IsChangedAsync(move, revision, stopping).ConfigureAwait(false))
                         break;
                     continue;
                 }
 
                 reported = mover.SentBytes;
-                if ((revision = await tenants.ReportAsync(move with { SentBytes = reported }, revision, stopping).ConfigureAwait(false)) == 0)
+                if ((revision = await moves.ReportAsync(move with { SentBytes = reported }, revision, stopping).ConfigureAwait(false)) == 0)
                     break;
             }
         }
@@ -197,7 +202,7 @@ internal sealed class PartitionKeeper(TenantDirectory tenants, IOperationExecuto
         if (await ended.Task.ConfigureAwait(false) == MoveOutcome.Moved)
             return move with { To = mover.To, ReleasedTransfer = mover.TransferNumber, SentBytes = mover.SentBytes };
         // The partition was sent elsewhere, or all its keys were removed at once, or its group does not know it yet.
-        await Task.Delay(RetryInterval, stopping).ConfigureAwait(false);
+        await _clock.DelayAsync(RetryInterval, stopping).ConfigureAwait(false);
         return null;
     }
 

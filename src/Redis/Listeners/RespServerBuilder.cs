@@ -41,7 +41,7 @@ internal sealed class RespServerBuilder(RaftKvNode node, ILogger logger, Adminis
             Level = node.DefaultTenant.Client.Level,
             RoutesOf = node.RoutesOf,
             RoutesOfDatabase = node.Tenants.RoutesOfDatabase,
-            HasDatabases = node.Tenants.HasDatabases,
+            HasDatabases = node.Tenants.Parts.Databases.HasDatabases,
             Channels = channels,
             Limiters = node.Limiters,
             Administration = administration,
@@ -50,7 +50,7 @@ internal sealed class RespServerBuilder(RaftKvNode node, ILogger logger, Adminis
             FindAdministrator = token => administrators?.FindKnown(token),
             TokenUses = new TokenUses(
                 (grant, cancellation) => grant is { Key: null, Tenant: null }
-                    ? Task.FromResult(administrators?.IsValid(grant) is true) : node.Tenants.IsStillValidAsync(grant, cancellation),
+                    ? Task.FromResult(administrators?.IsValid(grant) is true) : node.Tenants.Parts.Tokens.IsStillValidAsync(grant, cancellation),
                 () => administrators?.Refresh(), () => runtime.Meta.AppliedIndex, logger),
             RequestTimeout = options.RequestTimeout,
             Limits = new RespLimits

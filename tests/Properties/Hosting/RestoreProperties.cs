@@ -54,7 +54,7 @@ public sealed class RestoreProperties
 
         var ring = new HashRing([.. Enumerable.Range(1, groupCount).Select(g => new WeightedGroup((uint)g))], virtualNodes: 16);
         var tenants = new TenantDirectory(groups, () => ring, new CommandLimits(), TimeSpan.FromSeconds(5));
-        var restore = new ClusterRestore(groups, tenants, TimeSpan.FromSeconds(5));
+        var restore = new ClusterRestore(groups, tenants.Parts, TimeSpan.FromSeconds(5));
         var bytes = await backup.WriteAsync(random.Between(1, 50));
         var source = Names[random.Below(Names.Length)];
         var target = random.Below(3) switch { 0 => null, 1 => "default", _ => "other" };
@@ -67,7 +67,7 @@ public sealed class RestoreProperties
             Assert.Equal(expected[from].Count + hashes[from].Count, report.Tenants.Single(t => t.Name == to).Keys);
         }
 
-        Assert.Empty(await tenants.ListRestoresAsync(ReadConsistency.Linearizable, default));
+        Assert.Empty(await tenants.Parts.Catalogue.ListRestoresAsync(ReadConsistency.Linearizable, default));
     }
 
     /// <summary>Adds large hashes, garbage, and outdated copies as a division leaves them. All tenants use the same ids.</summary>

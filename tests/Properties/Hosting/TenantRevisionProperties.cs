@@ -66,10 +66,10 @@ public sealed class TenantRevisionProperties
                 // Sometimes a partition is still moving when its tenant is dropped.
                 if (random.Chance(300))
                     continue;
-                foreach (var (restore, _) in await tenants.ListRestoresAsync(ReadConsistency.Linearizable, default))
-                    await tenants.EndRestoreAsync(restore.Key, default);
+                foreach (var (restore, _) in await tenants.Parts.Catalogue.ListRestoresAsync(ReadConsistency.Linearizable, default))
+                    await tenants.Restores().Records.EndRestoreAsync(restore.Key, default);
                 await MoveAsync(tenants);
-                await tenants.FinishPendingAsync(default);
+                await tenants.Parts.Administration.FinishPendingAsync(default);
                 await LockAsync(tenants, name);
             }
 
@@ -81,16 +81,16 @@ public sealed class TenantRevisionProperties
         /// </summary>
         private async Task CheckNothingIsLeftAsync(TenantDirectory tenants)
         {
-            for (var round = 0; (await tenants.ReadMovesLocallyAsync(default)).Count > 0; round++)
+            for (var round = 0; (await tenants.Parts.Moves.ReadMovesLocallyAsync(default)).Count > 0; round++)
             {
                 if (round == 100)
                     throw new InvalidOperationException("a move does not end");
                 await MoveAsync(tenants);
             }
 
-            foreach (var (restore, _) in await tenants.ListRestoresAsync(ReadConsistency.Linearizable, default))
-                await tenants.EndRestoreAsync(restore.Key, default);
-            await tenants.FinishPendingAsync(default);
+            foreach (var (restore, _) in await tenants.Parts.Catalogue.ListRestoresAsync(ReadConsistency.Linearizable, default))
+                await tenants.Restores().Records.EndRestoreAsync(restore.Key, default);
+            await tenants.Parts.Administration.FinishPendingAsync(default);
             var held = new HashSet<PartitionRoute>();
             foreach (var name in Names)
                 held.UnionWith((await tenants.ReadLocalRecordAsync(name, default))?.Partitions.Select(p => p.Route) ?? []);
@@ -128,7 +128,7 @@ public sealed class TenantRevisionProperties
                     // Changes of a tenant reach the groups only after its partitions have moved.
                     await MoveAsync(tenants);
                     await tenants.AlterAsync(name, s => s with { Partitions = Math.Min(4, s.Partitions + 1) });
-                    await tenants.TryBeginDivisionsAsync([], 1, default);
+                    await tenants.Parts.Splits.TryBeginSplitsAsync([], 1, default);
                     // A move of the first partition to its own group cancels its division.
                     if (random.Chance(300))
                         await tenants.BeginMoveAsync(name, 0, (await tenants.ReadLocalRecordAsync(name, default))?.Partitions[0].Group);
@@ -147,15 +147,15 @@ public sealed class TenantRevisionProperties
                 backup.Put(tenant, "k" + i, "v");
             // Revisions begin at the date at least. Today's date would hide a wrong margin.
             var clock = new SteppedTime(DateTimeOffset.UnixEpoch);
-            await new ClusterRestore(groups, tenants, TimeSpan.FromSeconds(5)) { Patience = TimeSpan.Zero, Clock = clock }
+            await new ClusterRestore(groups, tenants.Parts, TimeSpan.FromSeconds(5)) { Patience = TimeSpan.Zero, Clock = clock }
                 .RunAsync(new MemoryStream(await backup.WriteAsync()), new RestoreOptions(), default);
         }
 
         private async Task MoveAsync(TenantDirectory tenants)
         {
-            foreach (var move in await tenants.ReadMovesLocallyAsync(default))
+            foreach (var move in await tenants.Parts.Moves.ReadMovesLocallyAsync(default))
             {
-                for (var attempt = 0; attempt < 5 && !await tenants.ContinueMoveAsync(move, groups.SendAsync, default); attempt++)
+                for (var attempt = 0; attempt < 5 && !await tenants.Parts.Moves.ContinueMoveAsync(move, groups.SendAsync, default); attempt++)
                 {
                 }
             }

@@ -17,7 +17,7 @@ public sealed class FailoverTests
     {
         await using var cluster = await MemoryCluster.StartAsync();
         var (node, held) = (cluster.Nodes[0].Node, new HeldUpExecutor(cluster.Nodes[0].Node.Runtime));
-        var directory = new FailoverDirectory(held, node.Tenants, n => $"n{n}", TimeSpan.FromSeconds(20));
+        var directory = new FailoverDirectory(new(held, TimeSpan.FromSeconds(20)), n => $"n{n}");
         var keeper = new FailoverKeeper(directory, node.Runtime);
         node.Runtime.LeaderChanges.Clear();
         node.Runtime.LeaderChanges.Enqueue(new LeaderChange(1, 101, 2, 3, "test", 1, 2, 3, 4));

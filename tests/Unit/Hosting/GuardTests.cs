@@ -172,7 +172,7 @@ public sealed class GuardTests
 
     private static async Task DivideAsync(SeparateGroups groups, TenantDirectory tenants)
     {
-        await tenants.TryBeginDivisionsAsync([], 1, default);
+        await tenants.Parts.Splits.TryBeginSplitsAsync([], 1, default);
         await tenants.EndMovesAsync(groups);
     }
 }

@@ -209,7 +209,7 @@ public sealed class MemberDirectoryTests
         Assert.Equal(["n3"], (await members.ListAsync()).Where(m => m.Draining).Select(m => m.Name));
         // The founding, the new node, and three changes.
         var catalogue = new Tenant(cluster[0].Runtime, new FixedRoute(PartitionRoute.Catalogue), CommandLimits.Default, Patience);
-        Assert.Equal(5UL, (await catalogue.GetAsync(CatalogueKeys.Members))!.Value.Read(MembersRecord.Read).Version);
+        Assert.Equal(5UL, MembersRecord.Read((await catalogue.GetAsync(CatalogueKeys.Members))!.Value.Value.Span).Version);
     }
 
     [Theory]

@@ -107,7 +107,7 @@ public sealed class PartitionKeeperTests : IDisposable
         await RunKeeperAsync();
         await _tenants.BeginMoveAsync("a", 0, 3);
         await _tenants.BeginMoveAsync("b", 0, 3);
-        var moves = await _tenants.ReadMovesLocallyAsync(default);
+        var moves = await _tenants.Parts.Moves.ReadMovesLocallyAsync(default);
         // Group 3 accepts the first records of each partition and then does not answer.
         var received = new ConcurrentDictionary<uint, bool>();
         _groups[3].Fault = operation => CommandEnvelope.Kind(operation.Command.Span) switch
@@ -127,7 +127,7 @@ public sealed class PartitionKeeperTests : IDisposable
         Assert.Equal((2u, 1u), ((await _tenants.DescribeAsync("a")).Groups[0], (await _tenants.DescribeAsync("b")).Groups[0]));
         (_groups[3].Fault, _heldUp.Before) = (null, null);
         await keeperRun;
-        Assert.Empty(await _tenants.ReadMovesLocallyAsync(default));
+        Assert.Empty(await _tenants.Parts.Moves.ReadMovesLocallyAsync(default));
         Assert.All(moves, m => Assert.Equal(0, _groups[3].Count(new Space(m.Partition, Keyspace.User))));
         Assert.Equal([1, 1], moves.Select(m => _groups[m == moves[0] ? 2u : 1u].Count(new Space(m.Partition, Keyspace.User))));
     }
@@ -153,7 +153,7 @@ public sealed class PartitionKeeperTests : IDisposable
         var keeperRun = RunKeeperAsync();
         while (Volatile.Read(ref imports) < 2 && !keeperRun.IsCompleted)
             await Task.Yield();
-        var halves = Assert.Single(await _tenants.ReadMovesLocallyAsync(default)).Halves;
+        var halves = Assert.Single(await _tenants.Parts.Moves.ReadMovesLocallyAsync(default)).Halves;
         await _tenants.MoveAsync("orders", 0, partition.Group).WaitAsync(TimeSpan.FromSeconds(30));
         await keeperRun;
         for (uint group = 1; group <= 3; group++)
@@ -164,7 +164,7 @@ public sealed class PartitionKeeperTests : IDisposable
 
         var description = await _tenants.DescribeAsync("orders");
         Assert.Equal((1, 1, 20), (description.Groups.Count, description.Settings.Partitions, description.Keys));
-        await _tenants.FinishPendingAsync(default);
+        await _tenants.Parts.Administration.FinishPendingAsync(default);
         await tenant.GuardAsync("a/", "lock");
         await tenant.UnguardAsync("a/");
         await _tenants.AlterAsync("orders", s => s with { Partitions = 2 });
@@ -207,7 +207,7 @@ public sealed class PartitionKeeperTests : IDisposable
         await _tenants.MoveAsync("a", 0, 2).WaitAsync(TimeSpan.FromSeconds(30));
         (_groups[3].Fault, _heldUp.Before) = (null, null);
         await keeperRun;
-        Assert.Empty(await _tenants.ReadMovesLocallyAsync(default));
+        Assert.Empty(await _tenants.Parts.Moves.ReadMovesLocallyAsync(default));
     }
 
     /// <summary>Both partitions were moving to group 3 when it lost its leader. One was redirected, and the other one stayed.</summary>
@@ -241,7 +241,7 @@ public sealed class PartitionKeeperTests : IDisposable
         Assert.False((await _tenants.ReadLocalRecordAsync("b", default))!.Partitions[0].IsPinned);
         (_groups[3].Fault, _heldUp.Before) = (null, null);
         await keeperRun;
-        Assert.Empty(await _tenants.ReadMovesLocallyAsync(default));
+        Assert.Empty(await _tenants.Parts.Moves.ReadMovesLocallyAsync(default));
     }
 
     /// <summary>A leader of an earlier version does not slow the clients of a partition that changes faster than it is sent.</summary>
@@ -306,14 +306,17 @@ public sealed class PartitionKeeperTests : IDisposable
         Assert.Equal(3u, (await _tenants.DescribeAsync("a")).Groups[0]);
     }
 
-    private PartitionKeeper CreateKeeper(int longestCommand) =>
-        new(new TenantDirectory(_heldUp, () => _ring, new CommandLimits(), TimeSpan.FromSeconds(5)), _heldUp, longestCommand, _stopping.Token);
+    private PartitionKeeper CreateKeeper(int longestCommand)
+    {
+        var parts = new TenantDirectory(_heldUp, () => _ring, new CommandLimits(), TimeSpan.FromSeconds(5)).Parts;
+        return new(parts.Moves, parts.Splits, _heldUp, longestCommand, _stopping.Token);
+    }
 
     private Task RunKeeperAsync() => Task.Run(() => _keeper.ReconcileAsync(default, _stopping.Token)).WaitAsync(TimeSpan.FromSeconds(60));
 
     private async Task AssertLeavesAsync(uint group)
     {
         await RunKeeperAsync();
-        Assert.Equal(0, (await _tenants.CountHeldAsync(group, default)).Partitions);
+        Assert.Equal(0, (await _tenants.Parts.Moves.CountHeldAsync(group, default)).Partitions);
     }
 }

@@ -72,7 +72,7 @@ public sealed class ReplaceTests
 
             async Task ChangeAsync()
             {
-                isRecorded = (await cluster.Tenants.ListRestoresAsync(ReadConsistency.Linearizable, default)).Count > 0;
+                isRecorded = (await cluster.Tenants.Parts.Catalogue.ListRestoresAsync(ReadConsistency.Linearizable, default)).Count > 0;
                 wasLoading = isLoading;
                 hasChanged = await cluster.TryChangeAsync(change);
             }
@@ -91,7 +91,7 @@ public sealed class ReplaceTests
             Before = operation => operation.Command.Span[0] == (byte)CommandKind.Pause ? cancellation.CancelAsync : null,
         };
         await RestoreAsync(slow, cancellationToken: cancellation.Token);
-        Assert.Empty(await cluster.Tenants.ListRestoresAsync(ReadConsistency.Linearizable, default));
+        Assert.Empty(await cluster.Tenants.Parts.Catalogue.ListRestoresAsync(ReadConsistency.Linearizable, default));
         Assert.True(await cluster.EndAsync());
     }
 
@@ -108,7 +108,7 @@ public sealed class ReplaceTests
                 ? () => cluster.Tenants.CreateAsync("orders", new() { Partitions = 2 }) : null,
         };
         await RestoreAsync(slow);
-        Assert.Equal(2, (await cluster.Tenants.ListPartitionsAsync("orders", default)).Count);
+        Assert.Equal(2, (await cluster.Tenants.Parts.Descriptions.ListPartitionsAsync("orders", default)).Count);
         Assert.True(await cluster.EndAsync());
     }
 
@@ -120,7 +120,8 @@ public sealed class ReplaceTests
         {
             Id = 1, InitialPartitionCount = 64, Partitions = [.. Enumerable.Range(1, 64).Select(p => new TenantPartition((uint)p, 1))],
         };
-        await cluster.Tenants.BeginRestoreAsync([.. Enumerable.Range(0, 50).Select(i => new RestoredTenant($"t{i}", 0, record))], default);
+        await cluster.Tenants.Restores().Records.BeginRestoreAsync(
+            [.. Enumerable.Range(0, 50).Select(i => new RestoredTenant($"t{i}", 0, record))], default);
         cluster.Groups[0].Fault = operation => operation.Kind == OperationKind.Write && !DiskHealth.NeedsNoSpace(0, operation.Command.Span)
             ? (OperationStatus.Unavailable, "the disk is full") : null;
         Assert.False(await cluster.EndAsync());
@@ -166,7 +167,7 @@ public sealed class ReplaceTests
         using var cluster = await Cluster.CreateAsync(FeatureLevel.First);
         cluster.Groups[1].Fault = operation => operation.Kind == OperationKind.Write ? (OperationStatus.Unavailable, "the level is too low") : null;
         await Assert.ThrowsAsync<RestoreException>(
-            () => cluster.Tenants.BeginRestoreAsync([new RestoredTenant("default", 0, TenantRecord.CreateDefault())], default));
+            () => cluster.Tenants.Restores().Records.BeginRestoreAsync([new RestoredTenant("default", 0, TenantRecord.CreateDefault())], default));
     }
 
     private static TenantDirectory DirectoryOf(IOperationExecutor groups) => new(
@@ -179,7 +180,7 @@ public sealed class ReplaceTests
             [backup.Add("default", null), backup.Add("orders", RecordOf(40), guards: guards), backup.Add("default:0:2", RecordOf(41))];
         foreach (var (tenant, i) in tenants.SelectMany(tenant => Enumerable.Range(0, Keys).Select(i => (tenant, i))))
             backup.Put(tenant, $"k{i}", "restored");
-        await new ClusterRestore(groups, DirectoryOf(groups), TimeSpan.FromSeconds(5)) { Patience = TimeSpan.Zero }
+        await new ClusterRestore(groups, DirectoryOf(groups).Parts, TimeSpan.FromSeconds(5)) { Patience = TimeSpan.Zero }
             .RunAsync(new MemoryStream(await backup.WriteAsync()), new() { Replace = true }, cancellationToken);
 
         static TenantRecord RecordOf(uint id) => new() { Id = id, InitialPartitionCount = 1, Partitions = [new TenantPartition(id, 9)] };
@@ -208,8 +209,8 @@ public sealed class ReplaceTests
         /// <summary>Ends the restore as the leader of the meta group would. Returns true if all data is restored, false if all is old.</summary>
         public async Task<bool> EndAsync()
         {
-            foreach (var (note, _) in await Tenants.ListRestoresAsync(ReadConsistency.Linearizable, default))
-                await Tenants.EndRestoreAsync(note.Key, default);
+            foreach (var (note, _) in await Tenants.Parts.Catalogue.ListRestoresAsync(ReadConsistency.Linearizable, default))
+                await Tenants.Restores().Records.EndRestoreAsync(note.Key, default);
             var isRestored = await Open(0).GetAsync("k0") is not null;
             foreach (var tenant in new[] { Tenants.Open("orders"), Open(0), Open(isRestored ? 2 : 1) })
             {
@@ -225,7 +226,7 @@ public sealed class ReplaceTests
 
         public async Task<bool> TryChangeAsync(string change)
         {
-            var first = (await Tenants.ListPartitionsAsync("orders", default))[0];
+            var first = (await Tenants.Parts.Descriptions.ListPartitionsAsync("orders", default))[0];
             var other = (first.Group % 3) + 1;
             try
             {
@@ -234,8 +235,8 @@ public sealed class ReplaceTests
                 return change switch
                 {
                     "move" => (await Tenants.BeginMoveAsync("orders", 0, other)).Number != 0,
-                    "ring" => await Tenants.TryBeginMoveAsync(new("orders", first.Number, first.Number, 0, first.Group, other), default),
-                    "split" => await Tenants.TryBeginDivisionsAsync([], 1, default),
+                    "ring" => await Tenants.Parts.Moves.TryBeginMoveAsync(new("orders", first.Number, first.Number, 0, first.Group, other), default),
+                    "split" => await Tenants.Parts.Splits.TryBeginSplitsAsync([], 1, default),
                     "drop" => await Tenants.DropAsync("orders"),
                     _ => (await Open(5).PutAsync("k", "v")).Revision > 0,
                 };

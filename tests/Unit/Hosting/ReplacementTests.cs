@@ -73,7 +73,7 @@ public sealed class ReplacementTests
         await cluster[0].AwaitMembersAsync(members => members is [_, { Alive: true }, { Alive: false }]);
         await cluster[0].Members.GiveUpAsync("n3");
         await cluster[1].Tenants.CreateAsync("new", new TenantSettings { Partitions = 16 });
-        Assert.DoesNotContain(await cluster[1].Tenants.ListPartitionsAsync("new", default), p => p.Group == lost);
+        Assert.DoesNotContain(await cluster[1].Tenants.Parts.Descriptions.ListPartitionsAsync("new", default), p => p.Group == lost);
         await Assert.ThrowsAsync<GroupChangeException>(() => cluster[1].Groups.SetWeightAsync(lost, 1));
     }
 

@@ -68,7 +68,7 @@ public sealed class RestoreTests : IDisposable
         Assert.Equal(20, await CountAsync(_tenants.Open("default")));
         Assert.Equal("v7", (await _tenants.Open("default").GetAsync("k7"))?.Text);
         Assert.Contains("quota", Assert.Single(report.Notices), StringComparison.Ordinal);
-        Assert.NotNull(await _tenants.FindTokenAsync("secret", "default", isLocal: false, default));
+        Assert.NotNull(await _tenants.Parts.Tokens.FindTokenAsync("secret", "default", isLocal: false, default));
     }
 
     [Fact]
@@ -192,7 +192,7 @@ public sealed class RestoreTests : IDisposable
                 return null;
             },
         };
-        var restore = new ClusterRestore(executor, _tenants, TimeSpan.FromMinutes(2)) { Patience = TimeSpan.Zero };
+        var restore = new ClusterRestore(executor, _tenants.Parts, TimeSpan.FromMinutes(2)) { Patience = TimeSpan.Zero };
         var refusal = await Assert.ThrowsAsync<RestoreException>(async () =>
             await restore.RunAsync(new MemoryStream(await CreateBackup().WriteAsync()), new RestoreOptions(), default));
         Assert.Contains("differ from", refusal.Message, StringComparison.Ordinal);
@@ -289,7 +289,7 @@ public sealed class RestoreTests : IDisposable
             for (var group = 0u; group <= Groups && report.Obstacle is not null; group++)
                 groups[group].FeatureLevel = FeatureLevel.Current;
         });
-        await new ClusterRestore(groups, tenants, TimeSpan.FromMinutes(2))
+        await new ClusterRestore(groups, tenants.Parts, TimeSpan.FromMinutes(2))
             .RunAsync(new MemoryStream(await backup.WriteAsync()), new RestoreOptions { Progress = progress }, default);
         Assert.Null(await RestoredHashes.CompareAsync(groups, tenants, "carts", new() { ["h"] = ["a=1"] }, elements: 1));
     }
@@ -323,7 +323,7 @@ public sealed class RestoreTests : IDisposable
             _groups.StopsAfter = null;
         });
         _groups.StopsAfter = requests;
-        await new ClusterRestore(_groups, _tenants, TimeSpan.FromMinutes(2))
+        await new ClusterRestore(_groups, _tenants.Parts, TimeSpan.FromMinutes(2))
             .RunAsync(new MemoryStream(await CreateBackup().WriteAsync()), new RestoreOptions { Progress = progress }, default);
         Assert.NotEmpty(reasons);
         Assert.All(reasons, reason => Assert.Contains("the node stops", reason, StringComparison.Ordinal));
@@ -348,8 +348,8 @@ public sealed class RestoreTests : IDisposable
             groups.StopsAfter = null;
             var isVisible = (await tenants.ListAsync().ToListAsync()).Count > 1;
             Assert.True(isVisible || !isReported);
-            foreach (var (note, _) in await tenants.ListRestoresAsync(ReadConsistency.Linearizable, default))
-                await tenants.EndRestoreAsync(note.Key, default);
+            foreach (var (note, _) in await tenants.Parts.Catalogue.ListRestoresAsync(ReadConsistency.Linearizable, default))
+                await tenants.Restores().Records.EndRestoreAsync(note.Key, default);
             if (isVisible)
             {
                 await AssertRestoredAsync(tenants);
@@ -369,19 +369,19 @@ public sealed class RestoreTests : IDisposable
     [Fact]
     public async Task The_keeper_ends_a_restore_that_is_no_longer_renewed()
     {
-        var restore = await _tenants.BeginRestoreAsync([new RestoredTenant("orders", 0, RecordOf(2))], default);
-        var keeper = new RestoreKeeper(_tenants);
+        var restore = await _tenants.Restores().Records.BeginRestoreAsync([new RestoredTenant("orders", 0, RecordOf(2))], default);
+        var keeper = new RestoreKeeper(_tenants.Parts.Catalogue, _tenants.Restores().Records);
         var revision = restore.Order;
         for (var now = 0L; now <= 3 * RestoreKeeper.Patience; now += RestoreKeeper.Patience / 2)
         {
             await keeper.ReconcileAsync(new(now, IsLeader: true, HasCatalogueChanged: true), default);
-            revision = await _tenants.RenewRestoreAsync(restore.Note, revision, default);
+            revision = await _tenants.Restores().Records.RenewRestoreAsync(restore.Note, revision, default);
             Assert.NotEqual(0UL, revision);
         }
 
         await keeper.ReconcileAsync(new(4 * RestoreKeeper.Patience, IsLeader: true, HasCatalogueChanged: true), default);
         await keeper.ReconcileAsync(new(5 * RestoreKeeper.Patience, IsLeader: true, HasCatalogueChanged: true), default);
-        Assert.Equal(0UL, await _tenants.RenewRestoreAsync(restore.Note, revision, default));
+        Assert.Equal(0UL, await _tenants.Restores().Records.RenewRestoreAsync(restore.Note, revision, default));
         await AssertNothingLeftAsync();
     }
 
@@ -392,7 +392,7 @@ public sealed class RestoreTests : IDisposable
         await Task.WhenAll(backups.Select((b, i) => RestoreAsync(b, new RestoreOptions { Tenants = ["orders"], As = "copy" + i })));
         for (var i = 0; i < 8; i++)
             Assert.Equal(20, await CountAsync(_tenants.Open("copy" + i)));
-        await _tenants.BeginRestoreAsync([new RestoredTenant("orders", 0, RecordOf(2))], default);
+        await _tenants.Restores().Records.BeginRestoreAsync([new RestoredTenant("orders", 0, RecordOf(2))], default);
         var refusal = await Assert.ThrowsAsync<RestoreException>(() => RestoreAsync(CreateBackup()));
         Assert.StartsWith("Another restore is creating tenant orders.", refusal.Message, StringComparison.Ordinal);
     }
@@ -417,7 +417,7 @@ public sealed class RestoreTests : IDisposable
                 return () => goOn.Task;
             },
         };
-        var begun = DirectoryOf(first).BeginRestoreAsync(tenants, default);
+        var begun = DirectoryOf(first).Restores().Records.BeginRestoreAsync(tenants, default);
         await hasNumbers.Task;
         var second = new HeldUpExecutor(_groups)
         {
@@ -427,9 +427,10 @@ public sealed class RestoreTests : IDisposable
                 return begun;
             },
         };
-        var refusal = await Assert.ThrowsAsync<RestoreException>(() => DirectoryOf(second).BeginRestoreAsync(tenants, default));
+        var refusal = await Assert.ThrowsAsync<RestoreException>(() => DirectoryOf(second).Restores().Records.BeginRestoreAsync(tenants, default));
         Assert.StartsWith("Another restore is creating tenant default.", refusal.Message, StringComparison.Ordinal);
-        Assert.Equal((await begun).Note.Id, Assert.Single(await _tenants.ListRestoresAsync(ReadConsistency.Linearizable, default)).Note.Id);
+        Assert.Equal(
+            (await begun).Note.Id, Assert.Single(await _tenants.Parts.Catalogue.ListRestoresAsync(ReadConsistency.Linearizable, default)).Note.Id);
 
         static bool Writes(Operation operation, ReadOnlySpan<byte> text) =>
             operation.Kind == OperationKind.Write && operation.Command.Span.IndexOf(text) >= 0;
@@ -438,10 +439,10 @@ public sealed class RestoreTests : IDisposable
     [Fact]
     public async Task A_restore_that_the_cluster_has_ended_cannot_be_committed()
     {
-        var restore = await _tenants.BeginRestoreAsync([new RestoredTenant("orders", 0, RecordOf(2))], default);
-        Assert.False(await _tenants.EndRestoreAsync(restore.Note.Key, default));
+        var restore = await _tenants.Restores().Records.BeginRestoreAsync([new RestoredTenant("orders", 0, RecordOf(2))], default);
+        Assert.False(await _tenants.Restores().Records.EndRestoreAsync(restore.Note.Key, default));
         var refusal = await Assert.ThrowsAsync<RestoreException>(
-            () => _tenants.CommitRestoreAsync(restore, 1UL << 41, null, default));
+            () => _tenants.Restores().Commit.CommitRestoreAsync(restore, 1UL << 41, null, default));
         Assert.StartsWith("The cluster has ended the restore", refusal.Message, StringComparison.Ordinal);
         await AssertNothingLeftAsync();
     }
@@ -497,7 +498,7 @@ public sealed class RestoreTests : IDisposable
         await RestoreAsync(await backup.WriteAsync(), options, groups, tenants);
 
     private static async Task<RestoreReport> RestoreAsync(byte[] backup, RestoreOptions? options, SeparateGroups groups, TenantDirectory tenants) =>
-        await new ClusterRestore(groups, tenants, TimeSpan.FromMinutes(2)) { Patience = TimeSpan.Zero }
+        await new ClusterRestore(groups, tenants.Parts, TimeSpan.FromMinutes(2)) { Patience = TimeSpan.Zero }
             .RunAsync(new MemoryStream(backup), options ?? new(), default);
 
     private Task AssertRestoredAsync() => AssertRestoredAsync(_tenants);
@@ -509,9 +510,9 @@ public sealed class RestoreTests : IDisposable
         Assert.Equal(20, await CountAsync(tenants.Open("orders")));
         Assert.Equal("v7", (await tenants.Open("orders").GetAsync("k7"))?.Text);
         Assert.Equal((500, 3), (await tenants.DescribeAsync("orders")).Settings is var s ? (s.MaxKeys, s.Partitions) : default);
-        Assert.NotNull(await tenants.FindTokenAsync("secret", "orders", isLocal: false, default));
+        Assert.NotNull(await tenants.Parts.Tokens.FindTokenAsync("secret", "orders", isLocal: false, default));
         Assert.Equal((21, 40), ((await tenants.DescribeAsync("default")).Keys, (await tenants.DescribeAsync("orders")).Keys));
-        Assert.Empty(await tenants.ListRestoresAsync(ReadConsistency.Linearizable, default));
+        Assert.Empty(await tenants.Parts.Catalogue.ListRestoresAsync(ReadConsistency.Linearizable, default));
     }
 
     private Task AssertNothingLeftAsync() => AssertNothingLeftAsync(_groups, _tenants);
@@ -519,7 +520,7 @@ public sealed class RestoreTests : IDisposable
     private static async Task AssertNothingLeftAsync(SeparateGroups groups, TenantDirectory tenants)
     {
         Assert.Equal("default", Assert.Single(await tenants.ListAsync().ToListAsync()).Name);
-        Assert.Empty(await tenants.ListRestoresAsync(ReadConsistency.Linearizable, default));
+        Assert.Empty(await tenants.Parts.Catalogue.ListRestoresAsync(ReadConsistency.Linearizable, default));
         for (var group = 1u; group <= Groups; group++)
             Assert.Equal(0, Enumerable.Range(0, 2_000).Sum(partition => groups[group].Count(new Space((uint)partition, Keyspace.User))));
         await tenants.Open("default").PutAsync("writable", "v");

@@ -49,7 +49,7 @@ public sealed class RestoreWithClientsTests : IDisposable
                 break;
             Assert.Equal(hasKey, restore is null);
             if (restore is not null)
-                await clients.EndRestoreAsync(restore.Note.Key, default);
+                await clients.Restores().Records.EndRestoreAsync(restore.Note.Key, default);
             Assert.Equal(hasKey, await DatabaseOf(groups, clients, 2).GetAsync("probe") is not null);
             // The databases are in service again.
             await DatabaseOf(groups, clients, 1).PutAsync("k", "v");
@@ -72,7 +72,7 @@ public sealed class RestoreWithClientsTests : IDisposable
         {
             using var groups = CreateGroups();
             var clients = DirectoryOf(groups);
-            var earlier = await clients.BeginRestoreAsync([DefaultTenant], default);
+            var earlier = await clients.Restores().Records.BeginRestoreAsync([DefaultTenant], default);
             var catalogue = new Tenant(groups, new FixedRoute(PartitionRoute.Catalogue), CommandLimits.Default, TimeSpan.FromSeconds(5));
             await catalogue.PutAsync(earlier.Note.Key, (earlier.Note with { IsCancelled = true }).Write());
             await CreateEmptyAsync(groups, clients, 2);
@@ -96,7 +96,7 @@ public sealed class RestoreWithClientsTests : IDisposable
                     return wasTaken ? WriteAsync : requests++ == at ? EndAsync : null;
                 },
             };
-            await SucceedsAsync(() => DirectoryOf(next).BeginRestoreAsync([DefaultTenant], default));
+            await SucceedsAsync(() => DirectoryOf(next).Restores().Records.BeginRestoreAsync([DefaultTenant], default));
             arrives.TrySetResult();
             if (ending is null)
                 break;
@@ -104,7 +104,7 @@ public sealed class RestoreWithClientsTests : IDisposable
             if (isWritten)
                 Assert.NotEmpty(await catalogue.ScanAsync(TenantDatabase.PrefixOf(0)).ToListAsync());
 
-            Task EndAsync() => Task.WhenAny(sent.Task, ending = DirectoryOf(slow).EndRestoreAsync(earlier.Note.Key, default));
+            Task EndAsync() => Task.WhenAny(sent.Task, ending = DirectoryOf(slow).Restores().Records.EndRestoreAsync(earlier.Note.Key, default));
 
             async Task WriteAsync()
             {
@@ -132,15 +132,17 @@ public sealed class RestoreWithClientsTests : IDisposable
         await database.DeleteAsync("k");
         var isHeldUp = false;
         var slow = new HeldUpExecutor(groups) { Before = operation => !isHeldUp && Is(operation, CommandKind.SetPartition) ? OvertakeAsync : null };
-        Assert.False(await SucceedsAsync(() => DirectoryOf(slow).BeginRestoreAsync([DefaultTenant], default)));
+        Assert.False(await SucceedsAsync(() => DirectoryOf(slow).Restores().Records.BeginRestoreAsync([DefaultTenant], default)));
         await database.PutAsync("k", "v");
         Assert.Equal("v", (await DatabaseOf(groups, clients, 2).GetAsync("k"))?.Text);
 
         async Task OvertakeAsync()
         {
             isHeldUp = true;
-            await clients.EndRestoreAsync((await clients.ListRestoresAsync(ReadConsistency.Linearizable, default))[0].Note.Key, default);
-            await clients.EndRestoreAsync((await clients.BeginRestoreAsync([DefaultTenant], default)).Note.Key, default);
+            await clients.Restores().Records.EndRestoreAsync(
+                (await clients.Parts.Catalogue.ListRestoresAsync(ReadConsistency.Linearizable, default))[0].Note.Key, default);
+            await clients.Restores().Records.EndRestoreAsync(
+                (await clients.Restores().Records.BeginRestoreAsync([DefaultTenant], default)).Note.Key, default);
         }
     }
 
@@ -181,7 +183,7 @@ public sealed class RestoreWithClientsTests : IDisposable
                 await SucceedsAsync(() => DatabaseOf(groups, clients, 3)
                     .GetAsync("k", new ReadOptions { Timeout = TimeSpan.FromMilliseconds(20) }).AsTask());
             });
-            await clients.CommitRestoreAsync(restore!, LastRevision, null, default);
+            await clients.Restores().Commit.CommitRestoreAsync(restore!, LastRevision, null, default);
         }
     }
 
@@ -229,7 +231,8 @@ public sealed class RestoreWithClientsTests : IDisposable
             using var groups = CreateGroups();
             var (tenants, begins) = (DirectoryOf(groups), default(bool?));
             var creation = DirectoryOf(HoldUp(groups, at, async () =>
-                begins = await SucceedsAsync(() => tenants.BeginRestoreAsync([new RestoredTenant("orders", 0, RecordOf(2))], default))));
+                begins = await SucceedsAsync(
+                    () => tenants.Restores().Records.BeginRestoreAsync([new RestoredTenant("orders", 0, RecordOf(2))], default))));
             var isCreated = await SucceedsAsync(() => creation.CreateAsync("orders"));
             if (begins is null)
                 break;
@@ -248,14 +251,14 @@ public sealed class RestoreWithClientsTests : IDisposable
         {
             using var groups = CreateGroups();
             var tenants = DirectoryOf(groups);
-            var restore = await tenants.BeginRestoreAsync([new RestoredTenant("orders", 0, RecordOf(2))], default);
+            var restore = await tenants.Restores().Records.BeginRestoreAsync([new RestoredTenant("orders", 0, RecordOf(2))], default);
             isEnded = false;
             var commits = DirectoryOf(HoldUp(groups, at, async () =>
             {
-                Assert.False(await tenants.EndRestoreAsync(restore.Note.Key, default));
+                Assert.False(await tenants.Restores().Records.EndRestoreAsync(restore.Note.Key, default));
                 isEnded = true;
             }));
-            var isCommitted = await SucceedsAsync(() => commits.CommitRestoreAsync(restore, LastRevision, null, default));
+            var isCommitted = await SucceedsAsync(() => commits.Restores().Commit.CommitRestoreAsync(restore, LastRevision, null, default));
             Assert.NotEqual(isEnded, isCommitted);
             Assert.Equal(isEnded, await tenants.ReadLocalRecordAsync("orders", default) is null);
         }
@@ -265,10 +268,10 @@ public sealed class RestoreWithClientsTests : IDisposable
     [Fact]
     public async Task A_renewal_without_an_answer_does_not_prevent_the_commit()
     {
-        var restore = await _tenants.BeginRestoreAsync([new RestoredTenant("orders", 0, RecordOf(2))], default);
-        Assert.NotEqual(restore.Order, await _tenants.RenewRestoreAsync(restore.Note, restore.Order, default));
-        await _tenants.CommitRestoreAsync(restore, LastRevision, null, default);
-        Assert.True(await _tenants.EndRestoreAsync(restore.Note.Key, default));
+        var restore = await _tenants.Restores().Records.BeginRestoreAsync([new RestoredTenant("orders", 0, RecordOf(2))], default);
+        Assert.NotEqual(restore.Order, await _tenants.Restores().Records.RenewRestoreAsync(restore.Note, restore.Order, default));
+        await _tenants.Restores().Commit.CommitRestoreAsync(restore, LastRevision, null, default);
+        Assert.True(await _tenants.Restores().Records.EndRestoreAsync(restore.Note.Key, default));
         Assert.NotNull(await _tenants.ReadLocalRecordAsync("orders", default));
     }
 
@@ -280,7 +283,7 @@ public sealed class RestoreWithClientsTests : IDisposable
         for (var i = 0; i < 50; i++)
             backup.Put(tenant, "k" + i, "v");
         await RestoreAsync(backup);
-        while (await _tenants.TryBeginDivisionsAsync(await _tenants.ReadMovesLocallyAsync(default), 2, default))
+        while (await _tenants.Parts.Splits.TryBeginSplitsAsync(await _tenants.Parts.Moves.ReadMovesLocallyAsync(default), 2, default))
             await _tenants.EndMovesAsync(_groups);
         var description = await _tenants.DescribeAsync("orders");
         Assert.Equal((4, 50), (description.Groups.Count, description.Keys));
@@ -344,7 +347,7 @@ public sealed class RestoreWithClientsTests : IDisposable
         {
             using var groups = CreateGroups();
             var tenants = DirectoryOf(groups);
-            await new ClusterRestore(groups, tenants, TimeSpan.FromSeconds(5)) { Clock = clock }
+            await new ClusterRestore(groups, tenants.Parts, TimeSpan.FromSeconds(5)) { Clock = clock }
                 .RunAsync(new MemoryStream(await CreateBackup().WriteAsync()), new(), default);
             var tenant = tenants.Open("default");
             Assert.True((await tenant.PutAsync("first", "v")).Revision > last);
@@ -432,7 +435,7 @@ public sealed class RestoreWithClientsTests : IDisposable
 
     private static async Task<RestoreReport> RestoreAsync(
         MemoryBackup backup, RestoreOptions? options, SeparateGroups groups, TenantDirectory tenants) =>
-        await new ClusterRestore(groups, tenants, TimeSpan.FromSeconds(5)) { Patience = TimeSpan.Zero }
+        await new ClusterRestore(groups, tenants.Parts, TimeSpan.FromSeconds(5)) { Patience = TimeSpan.Zero }
             .RunAsync(new MemoryStream(await backup.WriteAsync()), options ?? new(), default);
 
     private sealed class SynchronousProgress(Action<RestoreProgress> report) : IProgress<RestoreProgress>

@@ -96,7 +96,7 @@ public sealed class SurvivorRecoveryTests
             var tenant = await cluster[0].Tenants.CreateAsync($"t{i}", new TenantSettings { Partitions = 1 });
             await tenant.PutAsync("k", "1");
             last = Math.Max(last, (await tenant.GetAsync("k"))!.Value.Revision);
-            groups[$"t{i}"] = (await cluster[0].Tenants.ListPartitionsAsync($"t{i}", default))[0].Group;
+            groups[$"t{i}"] = (await cluster[0].Tenants.Parts.Descriptions.ListPartitionsAsync($"t{i}", default))[0].Group;
         }
 
         for (var i = 2; i >= 0; i--)
@@ -132,7 +132,7 @@ public sealed class SurvivorRecoveryTests
         await orders.PutAsync("o", "2");
         // The catalogue names the target group of a move before that group has the partition.
         var catalogue = new Tenant(cluster[0].Runtime, new FixedRoute(PartitionRoute.Catalogue), CommandLimits.Default, Patience);
-        var record = (await catalogue.GetAsync(TenantRecord.KeyOf("orders")))!.Value.Read(TenantRecord.Read);
+        var record = TenantRecord.Read((await catalogue.GetAsync(TenantRecord.KeyOf("orders")))!.Value.Value.Span);
         var held = record.Partitions[0];
         await catalogue.PutAsync(TenantRecord.KeyOf("orders"), record.With(0, held with { Group = 3 - held.Group, IsPinned = true }).Write());
         for (var i = 2; i >= 0; i--)

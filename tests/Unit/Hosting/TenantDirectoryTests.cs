@@ -73,7 +73,7 @@ public sealed class TenantDirectoryTests : IDisposable
             isHeldUp = true;
             return () => _tenants.DropAsync("orders");
         };
-        await new DatabaseQuotas(new TenantDirectory(late, () => Ring, new CommandLimits(), TimeSpan.FromMinutes(2)))
+        await new DatabaseQuotas(new TenantDirectory(late, () => Ring, new CommandLimits(), TimeSpan.FromMinutes(2)).Parts.Databases)
             .ReconcileAsync(default, default);
         Assert.True(isHeldUp);
         await Assert.ThrowsAsync<UnknownTenantException>(() => tenant.PutAsync("x", "2").AsTask());
@@ -129,12 +129,12 @@ public sealed class TenantDirectoryTests : IDisposable
         await _tenants.CreateAsync("usual");
         await _tenants.AlterAsync("usual", s => s with { Weight = 300 });
         await _tenants.AlterAsync("default", s => s with { Weight = 10 });
-        var weights = await _tenants.ReadLocalWeightsAsync(default);
+        var weights = await _tenants.Parts.Databases.ReadLocalWeightsAsync(default);
         Assert.Equal([1u, 1u, 1u, 4u], Enumerable.Range(1, 4).Select(p => weights.Of((uint)p).Tenant));
         Assert.Equal([10, 50, 50, 50, 300, 100], Enumerable.Range(0, 6).Select(p => weights.Of((uint)p).Weight));
         await _tenants.AlterAsync("usual", s => s with { Weight = 100 });
         await _tenants.DropAsync("light");
-        weights = await _tenants.ReadLocalWeightsAsync(default);
+        weights = await _tenants.Parts.Databases.ReadLocalWeightsAsync(default);
         Assert.Equal([10, 100, 100, 100, 100], Enumerable.Range(0, 5).Select(p => weights.Of((uint)p).Weight));
     }
 
@@ -144,7 +144,7 @@ public sealed class TenantDirectoryTests : IDisposable
         await _tenants.CreateAsync("light", new TenantSettings { Weight = 50 });
         var id = (await _tenants.ReadLocalRecordAsync("light", default))!.Id;
         await new Tenant(_executor, _tenants.RoutesOfDatabase("light", id, 1), new(), TimeSpan.FromMinutes(2)).PutAsync("k", "v");
-        var weights = await _tenants.ReadLocalWeightsAsync(default);
+        var weights = await _tenants.Parts.Databases.ReadLocalWeightsAsync(default);
         Assert.Equal([(id, 50), (id, 50)], new[] { id, id + 1 }.Select(p => (weights.Of(p).Tenant, weights.Of(p).Weight)));
     }
 
@@ -244,9 +244,9 @@ public sealed class TenantDirectoryTests : IDisposable
             (await Assert.ThrowsAsync<UnavailableException>(async () =>
                 await tenant.PutAsync("k", "v", new WriteOptions { Timeout = TimeSpan.FromMilliseconds(100) }))).Message,
             StringComparison.Ordinal);
-        await _tenants.FinishPendingAsync(CancellationToken.None);
+        await _tenants.Parts.Administration.FinishPendingAsync(CancellationToken.None);
         await tenant.PutAsync("k", "v");
-        await _tenants.FinishPendingAsync(CancellationToken.None);
+        await _tenants.Parts.Administration.FinishPendingAsync(CancellationToken.None);
         Assert.Equal("v", (await tenant.GetAsync("k"))!.Value.Text);
     }
 
@@ -272,13 +272,13 @@ public sealed class TenantDirectoryTests : IDisposable
     public async Task The_names_of_its_tokens_are_free_although_a_group_of_the_dropped_tenant_has_no_leader()
     {
         await _tenants.CreateAsync("orders");
-        await _tenants.CreateTokenAsync("report", TokenRole.ReadOnly, "orders", null, default);
+        await _tenants.Parts.Tokens.CreateTokenAsync("report", TokenRole.ReadOnly, "orders", null, default);
         _executor.Fault = operation => operation.Route.Partition == 0 ? null : (OperationStatus.Unavailable, "no leader");
         await Assert.ThrowsAsync<UnavailableException>(() => _tenants.DropAsync("orders"));
-        await _tenants.CreateTokenAsync("report", TokenRole.ReadOnly, "default", null, default);
+        await _tenants.Parts.Tokens.CreateTokenAsync("report", TokenRole.ReadOnly, "default", null, default);
         _executor.Fault = null;
-        await _tenants.FinishPendingAsync(default);
-        Assert.Equal("default", Assert.Single(await _tenants.ListTokensAsync(default)).Tenant);
+        await _tenants.Parts.Administration.FinishPendingAsync(default);
+        Assert.Equal("default", Assert.Single(await _tenants.Parts.Tokens.ListTokensAsync(default)).Tenant);
     }
 
     /// <summary>Two nodes find the expired token. One removes it and creates another, before the other one removes it.</summary>
@@ -296,12 +296,12 @@ public sealed class TenantDirectoryTests : IDisposable
                 if (isCreated || CommandEnvelope.Kind(operation.Command.Span) != CommandKind.Batch)
                     return null;
                 isCreated = true;
-                return () => _tenants.CreateTokenAsync("report", TokenRole.ReadOnly, "default", null, default);
+                return () => _tenants.Parts.Tokens.CreateTokenAsync("report", TokenRole.ReadOnly, "default", null, default);
             },
         };
         await new TenantDirectory(late, () => Ring, new CommandLimits(), TimeSpan.FromMinutes(2))
-            .CreateTokenAsync("other", TokenRole.ReadOnly, "default", null, default);
-        Assert.Equal(["other", "report"], (await _tenants.ListTokensAsync(default)).Select(t => t.Name));
+            .Parts.Tokens.CreateTokenAsync("other", TokenRole.ReadOnly, "default", null, default);
+        Assert.Equal(["other", "report"], (await _tenants.Parts.Tokens.ListTokensAsync(default)).Select(t => t.Name));
     }
 
     /// <summary>The last revision of the dropped tenant is not known yet. The creation of the next one asks the groups for it.</summary>
@@ -313,7 +313,7 @@ public sealed class TenantDirectoryTests : IDisposable
         // The catalogue is changed, and no group is informed yet.
         await RunUntilStopAsync(groups, 3, node => node.DropAsync("orders"));
         // The group still counts as a holder, so it cannot be removed before it is asked.
-        Assert.Equal(1, (await OnNode(groups).CountHeldAsync(1, default)).Partitions);
+        Assert.Equal(1, (await OnNode(groups).Parts.Moves.CountHeldAsync(1, default)).Partitions);
         groups[1].Fault = _ => (OperationStatus.Unavailable, "no leader");
         await Assert.ThrowsAsync<UnavailableException>(() => OnNode(groups).CreateAsync("orders"));
         Assert.Null(await OnNode(groups).ReadLocalRecordAsync("orders", default));
@@ -321,7 +321,7 @@ public sealed class TenantDirectoryTests : IDisposable
         var next = await OnNode(groups).CreateAsync("orders");
         Assert.True(await LockAsync(next) > earlier);
         await OnNode(groups).DropAsync("orders");
-        Assert.Equal(0, (await OnNode(groups).CountHeldAsync(1, default)).Partitions);
+        Assert.Equal(0, (await OnNode(groups).Parts.Moves.CountHeldAsync(1, default)).Partitions);
     }
 
     /// <summary>The group may have deleted the partition already when the creation of the next tenant asks for its last revision.</summary>
@@ -336,7 +336,7 @@ public sealed class TenantDirectoryTests : IDisposable
             await MoveAsync(groups, 2);
             var earlier = await LockAsync(tenant);
             await RunUntilStopAsync(groups, steps, node => node.DropAsync("orders"));
-            await OnNode(groups).FinishPendingAsync(default);
+            await OnNode(groups).Parts.Administration.FinishPendingAsync(default);
             await OnNode(groups).DropAsync("orders");
             for (var i = 0; i < 3; i++)
             {
@@ -360,7 +360,7 @@ public sealed class TenantDirectoryTests : IDisposable
         await tenant.GetAsync("k");
         await MoveAsync(groups, 1);
         await OnNode(groups).BeginMoveAsync("orders", 0, 2);
-        Assert.NotNull(await groups.SendAsync((await OnNode(groups).ReadMovesLocallyAsync(default)).Single(), order: 1_000_000));
+        Assert.NotNull(await groups.SendAsync((await OnNode(groups).Parts.Moves.ReadMovesLocallyAsync(default)).Single(), order: 1_000_000));
         groups.Lengthen(2, 1_000);
         var earlier = await LockAsync(tenant);
         await OnNode(groups).DropAsync("orders");
@@ -384,7 +384,8 @@ public sealed class TenantDirectoryTests : IDisposable
         var (heldUp, scans) = (new HeldUpExecutor(groups), 0);
         heldUp.Before = operation =>
             CommandEnvelope.Kind(operation.Command.Span) == CommandKind.Scan && ++scans == 2 ? () => MoveAsync(groups, 1) : null;
-        var counted = await new TenantDirectory(heldUp, () => Ring, new CommandLimits(), TimeSpan.FromMinutes(2)).CountHeldAsync(1, default);
+        var counted = await new TenantDirectory(heldUp, () => Ring, new CommandLimits(), TimeSpan.FromMinutes(2))
+            .Parts.Moves.CountHeldAsync(1, default);
         Assert.InRange(counted.Partitions, 1, 2);
     }
 
@@ -400,17 +401,17 @@ public sealed class TenantDirectoryTests : IDisposable
         var from = record.Partitions[0].Group;
         var move = new PartitionMoveRecord("orders", record.Id, record.Partitions[0].Number, 0, from, (from % 3) + 1);
         ring = new HashRing(Ring.Groups.Where(g => g.Group != move.To));
-        Assert.False(await node.TryBeginMoveAsync(move, default));
+        Assert.False(await node.Parts.Moves.TryBeginMoveAsync(move, default));
         // The group may also be removed between the check of the groups and the record of the move.
         ring = Ring;
         var catalogue = new Tenant(groups, new FixedRoute(PartitionRoute.Catalogue), CommandLimits.Default, TimeSpan.FromMinutes(2));
         heldUp.Before = operation =>
             CommandEnvelope.Kind(operation.Command.Span) == CommandKind.Batch ? () =>
                 catalogue.PutAsync(CatalogueKeys.Groups, CatalogueKeys.Groups).AsTask() : null;
-        Assert.False(await node.TryBeginMoveAsync(move, default));
+        Assert.False(await node.Parts.Moves.TryBeginMoveAsync(move, default));
         heldUp.Before = null;
         await catalogue.DeleteAsync(CatalogueKeys.Groups);
-        Assert.True(await node.TryBeginMoveAsync(move, default));
+        Assert.True(await node.Parts.Moves.TryBeginMoveAsync(move, default));
     }
 
     [Fact]
@@ -423,7 +424,7 @@ public sealed class TenantDirectoryTests : IDisposable
         foreach (var name in names)
             await Assert.ThrowsAsync<UnavailableException>(() => OnNode(groups).CreateAsync(name));
         groups[2].Fault = groups[3].Fault = null;
-        await Assert.ThrowsAsync<UnavailableException>(() => OnNode(groups).FinishPendingAsync(default));
+        await Assert.ThrowsAsync<UnavailableException>(() => OnNode(groups).Parts.Administration.FinishPendingAsync(default));
         foreach (var name in names)
         {
             if ((await OnNode(groups).ReadLocalRecordAsync(name, default))!.Partitions[0].Group != 1)
@@ -488,11 +489,11 @@ public sealed class TenantDirectoryTests : IDisposable
         var from = (await node.DescribeAsync("orders")).Groups[0];
         var to = (from % 3) + 1;
         await node.BeginMoveAsync("orders", 0, to);
-        var move = Assert.Single(await node.ReadMovesLocallyAsync(default));
+        var move = Assert.Single(await node.Parts.Moves.ReadMovesLocallyAsync(default));
         var known = 0UL;
-        Assert.False(await node.ContinueMoveAsync(move, (sent, order) => groups.SendAsync(sent, known = order), default));
-        Assert.Equal(0UL, await node.ReportAsync(move with { SentBytes = 1 }, known, default));
-        Assert.True(await node.ContinueMoveAsync(move, groups.SendAsync, default));
+        Assert.False(await node.Parts.Moves.ContinueMoveAsync(move, (sent, order) => groups.SendAsync(sent, known = order), default));
+        Assert.Equal(0UL, await node.Parts.Moves.ReportAsync(move with { SentBytes = 1 }, known, default));
+        Assert.True(await node.Parts.Moves.ContinueMoveAsync(move, groups.SendAsync, default));
         Assert.Equal([0, 1], new[] { from, to }.Select(g => groups[g].Count(new Space(move.Partition, Keyspace.User))));
     }
 
@@ -513,10 +514,10 @@ public sealed class TenantDirectoryTests : IDisposable
         await tenant.PutAsync("key", "value");
         await MoveAsync(groups, 1);
         await node.BeginMoveAsync("orders", 0, 2);
-        var move = Assert.Single(await node.ReadMovesLocallyAsync(default));
+        var move = Assert.Single(await node.Parts.Moves.ReadMovesLocallyAsync(default));
         // The node that runs the move stops before it can update the catalogue.
         if (wasReleased)
-            await node.ContinueMoveAsync(move, async (sent, order) => await groups.SendAsync(sent, order) is null ? sent : null, default);
+            await node.Parts.Moves.ContinueMoveAsync(move, async (sent, order) => await groups.SendAsync(sent, order) is null ? sent : null, default);
         groups[1].Fault = _ => (OperationStatus.Unavailable, "no leader");
         var moved = Task.CompletedTask;
         if (to == 1)
@@ -565,11 +566,11 @@ public sealed class TenantDirectoryTests : IDisposable
         var record = (await node.ReadLocalRecordAsync("orders", default))!;
         var (number, from) = (record.Partitions[0].Number, record.Partitions[0].Group);
         var to = (from % 3) + 1;
-        Assert.True(await node.TryBeginMoveAsync(new PartitionMoveRecord("orders", record.Id, number, 0, from, to), default));
+        Assert.True(await node.Parts.Moves.TryBeginMoveAsync(new PartitionMoveRecord("orders", record.Id, number, 0, from, to), default));
         await MoveAsync(groups, to);
         Assert.Equal(new TenantPartition(number, to, IsPinned: true), (await node.ReadLocalRecordAsync("orders", default))!.Partitions[0]);
         // A move that was planned before the partition was pinned is refused.
-        Assert.False(await node.TryBeginMoveAsync(new PartitionMoveRecord("orders", record.Id, number, 0, to, from), default));
+        Assert.False(await node.Parts.Moves.TryBeginMoveAsync(new PartitionMoveRecord("orders", record.Id, number, 0, to, from), default));
     }
 
     /// <summary>The source group answers only after the second request for more partitions.</summary>
@@ -580,8 +581,8 @@ public sealed class TenantDirectoryTests : IDisposable
         var node = OnNode(groups);
         await node.CreateAsync("orders", new TenantSettings { Partitions = 2 });
         await node.AlterAsync("orders", s => s with { Partitions = 3 });
-        Assert.True(await node.TryBeginDivisionsAsync([], 1, default));
-        var move = Assert.Single(await node.ReadMovesLocallyAsync(default));
+        Assert.True(await node.Parts.Splits.TryBeginSplitsAsync([], 1, default));
+        var move = Assert.Single(await node.Parts.Moves.ReadMovesLocallyAsync(default));
         groups[move.From].Fault = _ => (OperationStatus.Unavailable, "no leader");
         Assert.True((await node.BeginMoveAsync("orders", move.Index, move.From)).IsTakenBack);
         await Assert.ThrowsAsync<UnavailableException>(() => node.AlterAsync("orders", s => s with { Partitions = 4 }));
@@ -608,10 +609,10 @@ public sealed class TenantDirectoryTests : IDisposable
         var record = (await node.ReadLocalRecordAsync("orders", default))!;
         var (number, from) = (record.Partitions[0].Number, record.Partitions[0].Group);
         var move = new PartitionMoveRecord("orders", record.Id, number, 0, from, (from % 3) + 1);
-        Assert.True(await node.TryBeginMoveAsync(move, default));
+        Assert.True(await node.Parts.Moves.TryBeginMoveAsync(move, default));
         Assert.True((await node.BeginMoveAsync("orders", 0, from)).IsTakenBack);
-        await Assert.ThrowsAsync<UnavailableException>(() => node.ContinueMoveAsync(move, groups.SendAsync, default));
-        await node.FinishPendingAsync(default);
+        await Assert.ThrowsAsync<UnavailableException>(() => node.Parts.Moves.ContinueMoveAsync(move, groups.SendAsync, default));
+        await node.Parts.Administration.FinishPendingAsync(default);
         await node.EndMovesAsync(groups);
         Assert.Equal(from, Assert.Single((await node.DescribeAsync("orders")).Groups));
     }
@@ -628,7 +629,7 @@ public sealed class TenantDirectoryTests : IDisposable
     private static async Task<Task> StartMoveAsync(TenantDirectory node, uint to)
     {
         var moved = node.MoveAsync("orders", 0, to);
-        while ((await node.ReadMovesLocallyAsync(default)).All(m => m.To != to))
+        while ((await node.Parts.Moves.ReadMovesLocallyAsync(default)).All(m => m.To != to))
             await Task.Yield();
         return moved;
     }

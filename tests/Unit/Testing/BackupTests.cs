@@ -60,9 +60,9 @@ public sealed class BackupTests : IDisposable
         await using var cluster = await TestCluster.StartAsync(1);
         var tenants = cluster.Nodes[0].Node.Tenants;
         await tenants.CreateAsync("orders");
-        var reader = await tenants.CreateTokenAsync("report", TokenRole.ReadOnly, "orders", TimeSpan.FromDays(1), default);
-        var main = await tenants.CreateTokenAsync("main", TokenRole.ReadWrite, "default", null, default);
-        await tenants.CreateTokenAsync("grafana", TokenRole.Metrics, null, null, default);
+        var reader = await tenants.Parts.Tokens.CreateTokenAsync("report", TokenRole.ReadOnly, "orders", TimeSpan.FromDays(1), default);
+        var main = await tenants.Parts.Tokens.CreateTokenAsync("main", TokenRole.ReadWrite, "default", null, default);
+        await tenants.Parts.Tokens.CreateTokenAsync("grafana", TokenRole.Metrics, null, null, default);
         using var stream = new MemoryStream();
         await cluster.Nodes[0].Node.BackupAsync(stream);
 
@@ -70,10 +70,10 @@ public sealed class BackupTests : IDisposable
         var node = other.Nodes[0].Node;
         stream.Position = 0;
         Assert.Empty((await node.RestoreAsync(stream)).Notices);
-        var grant = await node.Tenants.FindTokenAsync(reader, "orders", isLocal: false, default);
-        var known = await node.Tenants.ListTokensAsync(default);
+        var grant = await node.Tenants.Parts.Tokens.FindTokenAsync(reader, "orders", isLocal: false, default);
+        var known = await node.Tenants.Parts.Tokens.ListTokensAsync(default);
         Assert.Equal(("report", TokenRole.ReadOnly, "orders"), (grant!.Name, grant.Role, grant.Tenant));
-        Assert.NotNull(await node.Tenants.FindTokenAsync(main, "default", isLocal: false, default));
+        Assert.NotNull(await node.Tenants.Parts.Tokens.FindTokenAsync(main, "default", isLocal: false, default));
         Assert.Equal(["main", "report"], known.Select(t => t.Name));
         Assert.All(known, t => Assert.Equal(t.Name == "report", t.ExpiresAt is not null));
 
@@ -81,9 +81,9 @@ public sealed class BackupTests : IDisposable
         stream.Position = 0;
         var report = await node.RestoreAsync(stream, new RestoreOptions { Tenants = ["orders"], As = "copy" });
         Assert.Equal("Tokens whose names or texts are in use were left out: report.", Assert.Single(report.Notices));
-        Assert.Equal("orders", (await node.Tenants.FindTokenAsync(reader, "copy", isLocal: false, default))?.Tenant);
+        Assert.Equal("orders", (await node.Tenants.Parts.Tokens.FindTokenAsync(reader, "copy", isLocal: false, default))?.Tenant);
         await node.Tenants.DropAsync("orders");
-        Assert.Null(await node.Tenants.FindTokenAsync(reader, "orders", isLocal: false, default));
+        Assert.Null(await node.Tenants.Parts.Tokens.FindTokenAsync(reader, "orders", isLocal: false, default));
     }
 
     /// <summary>A restore and the retention of the archive must tell them apart.</summary>

@@ -161,7 +161,7 @@ public sealed class InitialRestoreTests : IAsyncLifetime
         var routes = node.Tenants.RoutesOfDatabase("orders", (await node.Tenants.ReadLocalRecordAsync("orders", default))!.Id, 3);
         var database = new Tenant(node.Executor, routes, CommandLimits.Default, node.Options.RequestTimeout);
         await database.PutAsync("k", "written while the backup was chosen");
-        await node.Tenants.DropBeforeInitialRestoreAsync("orders", default);
+        await node.Tenants.Restores().Initial.DropBeforeInitialRestoreAsync("orders", default);
         Assert.Null(await ReadAsync(node));
         Assert.True(await database.DeleteAsync("k"));
         await RunAsync(node);

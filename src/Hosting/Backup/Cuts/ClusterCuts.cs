@@ -4,7 +4,7 @@ using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Cuts;
-using RaftKv.Engine.State.Encoding;
+using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting.Backup;
 
@@ -16,7 +16,11 @@ namespace RaftKv.Hosting.Backup;
 /// repeated. No clock, lease or term matters.
 /// Invariant: a cut equals the state of all groups at one moment (simulation: CutWorkload).
 /// </remarks>
-internal sealed class ClusterCuts(ICutNode node) : IClusterCuts
+/// <param name="executor">Executes the commands.</param>
+/// <param name="node">Number of this node.</param>
+/// <param name="findGroups">Returns the data groups, as this node knows them.</param>
+/// <param name="gate">Waits for the feature level of cuts; null to fail at once without it.</param>
+internal sealed class ClusterCuts(IOperationExecutor executor, ulong node, Func<GroupMap> findGroups, LevelGate? gate = null) : IClusterCuts
 {
     /// <summary>Number of attempts after which a cut fails.</summary>
     private const int MaxAttempts = 8;
@@ -33,7 +37,7 @@ internal sealed class ClusterCuts(ICutNode node) : IClusterCuts
     /// <summary>A longer write counts as one of this length, because the leaders hold back commands for a limited time.</summary>
     private static readonly TimeSpan MaxWrite = TimeSpan.FromTicks(CutPause.MaxHold / TimeSpan.NanosecondsPerTick / WritesPerHold);
 
-    private static readonly TimeSpan LevelTimeout = TimeSpan.FromSeconds(5), LevelInterval = TimeSpan.FromMilliseconds(50);
+    private static readonly TimeSpan LevelTimeout = TimeSpan.FromSeconds(5);
 
     /// <summary>Time in which each group must have a leader. Longer than a failover.</summary>
     private static readonly TimeSpan LeaderTimeout = TimeSpan.FromSeconds(3);
@@ -41,22 +45,22 @@ internal sealed class ClusterCuts(ICutNode node) : IClusterCuts
     /// <summary>Time for requests after the groups have continued.</summary>
     private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(10);
 
+    private readonly ClientClock _clock = ClientClock.Of(executor);
+
     /// <inheritdoc/>
     public async Task<IClusterCut> OpenAsync(CancellationToken cancellationToken)
     {
         var level = FeatureLevel.Of(CommandKind.Cut);
         // A new cluster reaches its feature level within seconds.
-        for (var waited = TimeSpan.Zero; node.FeatureLevel < level; waited += LevelInterval)
-        {
-            if (waited >= LevelTimeout)
-                throw new CutException(
-                    $"A backup needs feature level {level}, and the cluster has level {node.FeatureLevel}; {node.DescribeUpgrade(level)}.");
-            await node.DelayAsync(LevelInterval, cancellationToken).ConfigureAwait(false);
-        }
+        if (gate is not null)
+            await gate.WaitAsync(() => executor.FeatureLevel >= level, LevelTimeout, cancellationToken).ConfigureAwait(false);
+        if (executor.FeatureLevel < level)
+            throw new CutException($"A backup needs feature level {level}, and the cluster has level {executor.FeatureLevel}; "
+                + $"{gate?.DescribeObstacle(level) ?? "the cluster is being upgraded"}.");
 
         for (var attempt = 1; ; attempt++)
         {
-            uint[] groups = [NodeConfiguration.MetaGroup, .. node.Groups.Groups.Select(g => g.Number)];
+            uint[] groups = [NodeConfiguration.MetaGroup, .. findGroups().Groups.Select(g => g.Number)];
             await CheckLeadersAsync(groups, cancellationToken).ConfigureAwait(false);
             var write = attempt == 1 ? TimeSpan.Zero : await MeasureWriteAsync(groups, cancellationToken).ConfigureAwait(false);
             var hold = FirstHold * Math.Clamp(attempt - 3, 1, 5);
@@ -68,7 +72,7 @@ internal sealed class ClusterCuts(ICutNode node) : IClusterCuts
             if (attempt == MaxAttempts)
                 throw new CutException($"No consistent backup was possible in {attempt} attempts. The last one failed because {failure}."
                     + (write < MaxWrite ? "" : $" A write takes {MaxWrite.TotalSeconds:F0} s or more: the disk of a node is too slow."));
-            await node.DelayAsync(TimeSpan.FromMilliseconds(Math.Min(20 << attempt, 2_000)), cancellationToken).ConfigureAwait(false);
+            await _clock.DelayAsync(TimeSpan.FromMilliseconds(Math.Min(20 << attempt, 2_000)), cancellationToken).ConfigureAwait(false);
         }
     }
 
@@ -78,18 +82,18 @@ internal sealed class ClusterCuts(ICutNode node) : IClusterCuts
         // No group has a cut at index 0, so the command only shows that there is a leader.
         var answers = await AskAllAsync(groups, OperationKind.Read, static _ => into => DescribeCutCommand.Encode(into, 0, 0), LeaderTimeout,
             cancellationToken).ConfigureAwait(false);
-        if (answers.Find(a => a.Status != OperationStatus.Completed && !IsRemoved(a.Group)) is { } silent)
+        if (answers.Find(a => !a.IsCompleted && !IsRemoved(a.Group)) is { } silent)
             throw new CutException($"Group {silent.Group} does not answer, so no consistent backup is possible: {silent.Reason}.");
     }
 
     /// <summary>Returns the time that a write takes in the slowest group, at most <see cref="MaxWrite"/>.</summary>
     private async Task<TimeSpan> MeasureWriteAsync(uint[] groups, CancellationToken cancellationToken)
     {
-        var began = node.Time;
+        var began = _clock.GetUtcNow();
         // No group has a cut at index 0, so the command changes nothing.
         await AskAllAsync(groups, OperationKind.Write, static _ => new UpdateCutCommand(0, StaysOpen: true, 0, 0).Encode, MaxWrite, cancellationToken)
             .ConfigureAwait(false);
-        var took = node.Time - began;
+        var took = _clock.GetUtcNow() - began;
         // The wall clock can be set meanwhile.
         return took < TimeSpan.Zero ? TimeSpan.Zero : took < MaxWrite ? took : MaxWrite;
     }
@@ -97,20 +101,20 @@ internal sealed class ClusterCuts(ICutNode node) : IClusterCuts
     private async Task<(IClusterCut? Cut, string? Failure)> TryOpenAsync(uint[] groups, TimeSpan hold, CancellationToken cancellationToken)
     {
         cancellationToken.ThrowIfCancellationRequested();
-        var began = node.Time;
+        var began = _clock.GetUtcNow();
         // Not cancelled from here on, so that the groups continue and no cut is left open.
-        var cuts = await AskAllAsync(groups, OperationKind.Write, _ => into => CutCommand.Encode(into, node.Number, (uint)hold.TotalMilliseconds),
+        var cuts = await AskAllAsync(groups, OperationKind.Write, _ => into => CutCommand.Encode(into, node, (uint)hold.TotalMilliseconds),
             hold, CancellationToken.None).ConfigureAwait(false);
-        var time = node.Time;
-        var indexes = cuts.Where(c => c.Status == OperationStatus.Completed && c.Result.Status == ResultStatus.Ok)
-            .ToDictionary(c => c.Group, c => c.Result.Revision);
+        var time = _clock.GetUtcNow();
+        var indexes = cuts.Where(c => c.IsCompleted && c.Status == ResultStatus.Ok)
+            .ToDictionary(c => c.Group, c => c.Revision);
         var resumed = await AskAllAsync([.. indexes.Keys], OperationKind.Write, g => into => ResumeCutCommand.Encode(into, indexes[g]),
             RequestTimeout, CancellationToken.None).ConfigureAwait(false);
         var failure = cuts.Find(c => !indexes.ContainsKey(c.Group)) is { } missing ? $"group {missing.Group} did not answer in time: {missing.Reason}"
-            : resumed.Find(r => r.Status != OperationStatus.Completed) is { } silent ? $"group {silent.Group} did not answer: {silent.Reason}"
-            : resumed.Find(r => r.Result.Status != ResultStatus.Ok) is { } moved ? $"group {moved.Group} had continued too early"
+            : resumed.Find(r => !r.IsCompleted) is { } silent ? $"group {silent.Group} did not answer: {silent.Reason}"
+            : resumed.Find(r => r.Status != ResultStatus.Ok) is { } moved ? $"group {moved.Group} had continued too early"
             : null;
-        var state = new CutState(node, indexes, time) { Pause = time - began };
+        var state = new CutState(executor, indexes, time) { Pause = time - began };
         try
         {
             if (failure is null)
@@ -135,10 +139,11 @@ internal sealed class ClusterCuts(ICutNode node) : IClusterCuts
     }
 
     /// <summary>A group that was removed during an attempt fails only that attempt. The next one leaves it out.</summary>
-    private bool IsRemoved(uint group) => group != NodeConfiguration.MetaGroup && node.Groups.Find(group) is null;
+    private bool IsRemoved(uint group) => group != NodeConfiguration.MetaGroup && findGroups().Find(group) is null;
 
-    private async Task<List<CutAnswer>> AskAllAsync(
+    private async Task<List<GroupAnswer>> AskAllAsync(
         uint[] groups, OperationKind kind, Func<uint, Action<PooledBuffer>> encode, TimeSpan timeout, CancellationToken cancellationToken) =>
-        [.. await Task.WhenAll(groups.Select(group => CutAnswer.AskAsync(node, group, kind, encode(group), timeout, cancellationToken)))
+        [.. await Task.WhenAll(
+            groups.Select(group => new GroupRequests(executor, timeout).TrySendAsync(group, kind, encode(group), cancellationToken)))
             .ConfigureAwait(false)];
 }

@@ -6,6 +6,7 @@ using RaftKv.Engine.State.Commands.Cuts;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
 using RaftKv.Engine.Store;
+using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting.Backup;
 
@@ -13,16 +14,16 @@ namespace RaftKv.Hosting.Backup;
 /// Reads the frozen states of all groups at a cut, keeps them open, and ends them. <paramref name="indexes"/> has the log index of the cut in
 /// each group. Thread-safe.
 /// </summary>
-internal sealed class CutState(ICutNode node, IReadOnlyDictionary<uint, ulong> indexes, DateTimeOffset time)
+internal sealed class CutState(IOperationExecutor executor, IReadOnlyDictionary<uint, ulong> indexes, DateTimeOffset time)
 {
     /// <summary>Time between two signs that the cut is still read. The groups end a cut after two minutes without one.</summary>
     private static readonly TimeSpan RenewAfter = TimeSpan.FromSeconds(30);
 
-    private static readonly TimeSpan ReadTimeout = TimeSpan.FromSeconds(30), EndTimeout = TimeSpan.FromSeconds(5);
-
+    private readonly GroupRequests _reads = new(executor, TimeSpan.FromSeconds(30));
+    private readonly GroupRequests _updates = new(executor, TimeSpan.FromSeconds(5));
     private long _renewedAt = time.UtcTicks;
 
-    public ICutNode Node => node;
+    public IOperationExecutor Executor => executor;
 
     /// <summary>Wall clock at the cut.</summary>
     public DateTimeOffset Time => time;
@@ -123,21 +124,21 @@ internal sealed class CutState(ICutNode node, IReadOnlyDictionary<uint, ulong> i
 
     private async Task RenewAsync(CancellationToken cancellationToken)
     {
-        var (now, renewedAt) = (node.Time.UtcTicks, Interlocked.Read(ref _renewedAt));
+        var now = ClientClock.Of(executor).GetUtcNow().UtcTicks;
+        var renewedAt = Interlocked.Read(ref _renewedAt);
         // A clock that was set back also counts as a reason.
         if (Math.Abs(now - renewedAt) >= RenewAfter.Ticks && Interlocked.CompareExchange(ref _renewedAt, now, renewedAt) == renewedAt)
             await UpdateAsync(static index => new UpdateCutCommand(index, StaysOpen: true, 0, 0), cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>Sends a command to all groups. Groups that do not answer end the cut by themselves.</summary>
-    private Task<CutAnswer[]> UpdateAsync(Func<ulong, UpdateCutCommand> create, CancellationToken cancellationToken) =>
-        Task.WhenAll(indexes.Select(cut =>
-            CutAnswer.AskAsync(node, cut.Key, OperationKind.Write, create(cut.Value).Encode, EndTimeout, cancellationToken)));
+    private Task<GroupAnswer[]> UpdateAsync(Func<ulong, UpdateCutCommand> create, CancellationToken cancellationToken) =>
+        Task.WhenAll(indexes.Select(cut => _updates.TrySendAsync(cut.Key, OperationKind.Write, create(cut.Value).Encode, cancellationToken)));
 
-    private async Task<CutAnswer> AskAsync(uint group, OperationKind kind, Action<PooledBuffer> encode, CancellationToken cancellationToken)
+    private async Task<GroupAnswer> AskAsync(uint group, OperationKind kind, Action<PooledBuffer> encode, CancellationToken cancellationToken)
     {
-        var answer = await CutAnswer.AskAsync(node, group, kind, encode, ReadTimeout, cancellationToken).ConfigureAwait(false);
-        if (answer.Status != OperationStatus.Completed)
+        var answer = await _reads.TrySendAsync(group, kind, encode, cancellationToken).ConfigureAwait(false);
+        if (!answer.IsCompleted)
             throw new UnavailableException($"Group {group} could not be read: {answer.Reason}.");
         return answer.Result.Status switch
         {
@@ -157,7 +158,7 @@ internal sealed class CutState(ICutNode node, IReadOnlyDictionary<uint, ulong> i
 internal sealed record GroupAtCut(uint Number, int Level, long LogTime, bool HasTransactions, IReadOnlyList<PartitionAtCut> Partitions);
 
 /// <summary>A page of records of a cut. It is empty if the changes since the earlier cut are not known.</summary>
-internal sealed record CutRecords(CutAnswer Answer, bool HasMore, bool AreChangesUnknown)
+internal sealed record CutRecords(GroupAnswer Answer, bool HasMore, bool AreChangesUnknown)
 {
     /// <summary>Last key that was read, also if its record is not in the page.</summary>
     public ReadOnlySpan<byte> LastKey

@@ -5,6 +5,7 @@ using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
 using RaftKv.Engine.State.Transactions;
 using RaftKv.Engine.Store;
+using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting.Backup;
 
@@ -38,7 +39,7 @@ internal sealed class CutTransactions
         var votes = transactions.Select(t => t.Vote).Concat(committed).ToHashSet();
         foreach (var transaction in transactions.Where(t => t.IsHome && t.Others.All(votes.Contains)))
         {
-            if (await IsCommittedAsync(cut.Node, transaction.Vote, cancellationToken).ConfigureAwait(false))
+            if (await IsCommittedAsync(cut.Executor, transaction.Vote, cancellationToken).ConfigureAwait(false))
                 committed.Add(transaction.Vote);
         }
 
@@ -116,19 +117,18 @@ internal sealed class CutTransactions
             .Select(r => TransactionRecord.Read(group, r.Key, r.Header, r.Value))];
 
     /// <summary>Returns the final outcome in the log of the home group.</summary>
-    private static async Task<bool> IsCommittedAsync(ICutNode node, VoteId vote, CancellationToken cancellationToken)
+    private static async Task<bool> IsCommittedAsync(IOperationExecutor executor, VoteId vote, CancellationToken cancellationToken)
     {
         for (var waited = TimeSpan.Zero; waited < SettleTimeout; waited += SettleInterval)
         {
-            var answer = await CutAnswer.AskAsync(node, vote.Group, OperationKind.Write,
-                into => SettleTransactionCommand.Encode(into, vote, aborts: false), SettleTimeout, cancellationToken).ConfigureAwait(false);
-            var outcome = answer.Status == OperationStatus.Completed
-                ? SettleTransactionCommand.ReadResult(answer.Result) : TransactionOutcome.NotSettled;
+            var answer = await new GroupRequests(executor, SettleTimeout).TrySendAsync(vote.Group, OperationKind.Write,
+                into => SettleTransactionCommand.Encode(into, vote, aborts: false), cancellationToken).ConfigureAwait(false);
+            var outcome = answer.IsCompleted ? SettleTransactionCommand.ReadResult(answer.Result) : TransactionOutcome.NotSettled;
             if (outcome is TransactionOutcome.Committed or TransactionOutcome.Aborted)
                 return outcome == TransactionOutcome.Committed;
             if (outcome == TransactionOutcome.Forgotten)
                 break;
-            await node.DelayAsync(SettleInterval, cancellationToken).ConfigureAwait(false);
+            await ClientClock.Of(executor).DelayAsync(SettleInterval, cancellationToken).ConfigureAwait(false);
         }
 
         throw new CutException($"The outcome of transaction {vote} is not known");

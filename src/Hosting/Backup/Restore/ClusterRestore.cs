@@ -22,7 +22,7 @@ namespace RaftKv.Hosting.Backup;
 /// (<see cref="RestoreKeeper"/>).
 /// </summary>
 /// <remarks>It does not write like a client: that would change revisions and expiry times, meet quotas, and show half of a tenant.</remarks>
-internal sealed class ClusterRestore(IOperationExecutor executor, TenantDirectory tenants, TimeSpan timeout)
+internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts tenants, TimeSpan timeout)
 {
     /// <summary>Distance between the last revision of this cluster and the first one of the new tenants. Other tenants grow meanwhile.</summary>
     private const ulong RevisionMargin = 1 << 20;
@@ -44,6 +44,7 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantDirector
     /// <summary>Time for which this node tries to remove a failed restore before it leaves that to the leader of the meta group.</summary>
     private static readonly TimeSpan EndTime = TimeSpan.FromSeconds(10);
 
+    private readonly RestoreParts _parts = new(tenants);
     private readonly ClientClock _clock = ClientClock.Of(executor);
 
     /// <summary>Key of encrypted backups; null if there is none.</summary>
@@ -80,7 +81,7 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantDirector
         var restore = await RepeatAsync(
             () => BeginAsync([.. plan.Select(p => p.Target)], backup.Header, options, reporter, cancellationToken), reporter, cancellationToken)
             .ConfigureAwait(false);
-        var renewal = new RestoreRenewal(tenants, restore, _clock, cancellationToken);
+        var renewal = new RestoreRenewal(_parts.Records, restore, _clock, cancellationToken);
         await using var renewing = renewal.ConfigureAwait(false);
         var requests = new ImportRequests(executor, timeout, Patience, reporter);
         var (loads, isCommitting, leftOut) = (new List<TenantLoad>(), false, (IReadOnlyList<string>)[]);
@@ -89,7 +90,7 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantDirector
         {
             // With its revision from the backup, a replaced key would pass for unchanged, although a client has read a later value.
             var revision = restore.Note.Replaced is null ? 0
-                : await RepeatAsync(() => tenants.FindLastRevisionAsync(renewal.Token), reporter, renewal.Token).ConfigureAwait(false) + LoadMargin;
+                : await FindLastRevisionAsync(reporter, renewal.Token).ConfigureAwait(false) + LoadMargin;
             loads.AddRange(restore.Tenants.Select(target => new TenantLoad(
                 plan.FirstOrDefault(p => (p.Target.Tenant, p.Target.Database) == (target.Tenant, target.Database)).Source
                     ?? new BackupTenant { Name = target.Name, Partitions = [] },
@@ -104,7 +105,7 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantDirector
             await renewal.StopAsync().ConfigureAwait(false);
             isCommitting = true;
             leftOut = await RepeatAsync(
-                () => tenants.CommitRestoreAsync(restore, last, EncodeDefault(loads, restore, last), cancellationToken),
+                () => _parts.Commit.CommitRestoreAsync(restore, last, EncodeDefault(loads, restore, last), cancellationToken),
                 reporter,
                 cancellationToken).ConfigureAwait(false);
         }
@@ -159,14 +160,14 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantDirector
         {
             await RequireLevelAsync(FeatureLevel.Of(CommandKind.Replace), "A restore that replaces tenants needs", reporter, cancellationToken)
                 .ConfigureAwait(false);
-            targets = await tenants.MatchPresentAsync(targets, cancellationToken).ConfigureAwait(false);
-            if (backup.Cluster == $"{await tenants.FindBackupClusterAsync(cancellationToken).ConfigureAwait(false):x16}")
+            targets = await _parts.Replacements.MatchPresentAsync(targets, cancellationToken).ConfigureAwait(false);
+            if (backup.Cluster == $"{await tenants.Catalogue.FindBackupClusterAsync(cancellationToken).ConfigureAwait(false):x16}")
                 targets = [.. targets.Select(RestorePlan.WithoutOwnTokens)];
         }
 
         try
         {
-            return await tenants.BeginRestoreAsync(targets, cancellationToken).ConfigureAwait(false) with { IsInitial = options.IsInitial };
+            return await _parts.Records.BeginRestoreAsync(targets, cancellationToken).ConfigureAwait(false) with { IsInitial = options.IsInitial };
         }
         catch (TenantExistsException) when (options.Replace)
         {
@@ -180,7 +181,8 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantDirector
     {
         try
         {
-            await RepeatAsync(() => tenants.EndRestoreAsync(restore.Note.Key, cancellationToken), reporter, cancellationToken).ConfigureAwait(false);
+            await RepeatAsync(() => _parts.Records.EndRestoreAsync(restore.Note.Key, cancellationToken), reporter, cancellationToken)
+                .ConfigureAwait(false);
         }
         catch (Exception e) when (e is RaftKvException or OperationCanceledException or ObjectDisposedException)
         {
@@ -249,7 +251,7 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantDirector
     /// <summary>Activates all partitions but the default one. Returns the revision above which the new tenants begin.</summary>
     private async Task<ulong> ActivateAsync(List<TenantLoad> loads, RestoreReporter reporter, CancellationToken cancellationToken)
     {
-        var last = await RepeatAsync(() => tenants.FindLastRevisionAsync(cancellationToken), reporter, cancellationToken).ConfigureAwait(false);
+        var last = await FindLastRevisionAsync(reporter, cancellationToken).ConfigureAwait(false);
         last = Math.Max(last + RevisionMargin, loads.SelectMany(load => load.Source.Partitions).Max(p => p.Revision) + MarginAfterBackup);
         // The lost cluster can itself have been restored or recovered since the backup, which has added the same margin. The date in
         // microseconds grows faster than the revisions of any cluster.
@@ -261,6 +263,9 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantDirector
             .ConfigureAwait(false);
         return last;
     }
+
+    private Task<ulong> FindLastRevisionAsync(RestoreReporter reporter, CancellationToken cancellationToken) =>
+        RepeatAsync(() => tenants.Partitions.FindLastRevisionAsync(cancellationToken), reporter, cancellationToken);
 
     /// <summary>Returns the command that activates the default tenant; null if it is not restored.</summary>
     private static byte[]? EncodeDefault(List<TenantLoad> loads, BegunRestore restore, ulong lastRevision)
@@ -324,7 +329,7 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantDirector
         using var late = new CancellationTokenSource(EndTime, _clock);
         try
         {
-            return await tenants.EndRestoreAsync(restore.Note.Key, late.Token).ConfigureAwait(false);
+            return await _parts.Records.EndRestoreAsync(restore.Note.Key, late.Token).ConfigureAwait(false);
         }
         catch (Exception e) when (e is RaftKvException or OperationCanceledException or ObjectDisposedException)
         {

@@ -1,7 +1,6 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
-using RaftKv.Engine.State.Encoding;
 using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting.Backup;
@@ -24,6 +23,7 @@ internal sealed class ImportRequests(IOperationExecutor executor, TimeSpan timeo
 
     private static readonly TimeSpan RetryInterval = TimeSpan.FromMilliseconds(100);
 
+    private readonly GroupRequests _requests = new(executor, timeout);
     private readonly List<Task> _parts = [];
 
     /// <summary>
@@ -38,16 +38,16 @@ internal sealed class ImportRequests(IOperationExecutor executor, TimeSpan timeo
         return part;
     }
 
-    /// <summary>Sends a command and returns its result, which <paramref name="read"/> converts. Thread-safe.</summary>
+    /// <summary>Sends a command and returns its successful answer. Thread-safe.</summary>
     /// <exception cref="RestoreException">The group did not answer, or has ended the import.</exception>
-    public async Task<T> SendAsync<T>(
-        PartitionRoute route, OperationKind kind, Action<PooledBuffer> encode, ReadResult<T> read, CancellationToken cancellationToken)
+    public async Task<GroupAnswer> SendAsync(
+        PartitionRoute route, OperationKind kind, Action<PooledBuffer> encode, CancellationToken cancellationToken)
     {
         for (var until = executor.Now + (patience.Ticks * TimeSpan.NanosecondsPerTick); ;)
         {
             try
             {
-                return await PendingOperation<T>.SendAsync(executor, route, kind, timeout, encode, Read, cancellationToken).ConfigureAwait(false);
+                return Check(await _requests.SendAsync(route, kind, encode, cancellationToken).ConfigureAwait(false));
             }
             catch (Exception e) when (e is UnavailableException or OutcomeUnknownException)
             {
@@ -58,21 +58,16 @@ internal sealed class ImportRequests(IOperationExecutor executor, TimeSpan timeo
             }
         }
 
-        T Read(PendingOperation<T> operation)
+        GroupAnswer Check(GroupAnswer result)
         {
-            TenantChecks.ThrowUnlessCompleted(operation);
-            var result = new CommandResult(operation.Result.Span);
             if (result.Status == ResultStatus.Malformed)
                 throw new UnavailableException($"It has an earlier feature level. {HowLevelRises}");
             return result.Status == ResultStatus.Ok
-                ? read(result)
+                ? result
                 : throw new RestoreException(
                     route.Partition == 0 && result.Status == ResultStatus.ConditionFailed
                         ? "The default tenant got keys meanwhile, or another restore has begun. Remove the keys and repeat the restore."
                         : $"Group {route.Group} has ended the restore of partition {route.Partition} ({result.Status}).");
         }
     }
-
-    /// <summary>Converts a result.</summary>
-    public delegate T ReadResult<T>(in CommandResult result);
 }

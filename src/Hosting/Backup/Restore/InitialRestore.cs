@@ -1,7 +1,7 @@
-using System.Diagnostics;
 using Microsoft.Extensions.Logging;
 using RaftKv.Engine.Io;
 using RaftKv.Hosting.Backup;
+using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Settings;
 using RaftKv.Hosting.Tenants;
 
@@ -13,7 +13,7 @@ namespace RaftKv.Hosting;
 /// Invariant: a cluster is restored at most once, and never after it was seen with data (<c>InitialRestoreTests</c>).
 /// </summary>
 internal sealed partial class InitialRestore(
-    TenantDirectory tenants, NodeBackups backups, RaftKvOptions node, IFileSystem files, string path, ILogger logger) : IProgress<RestoreProgress>
+    TenantParts tenants, NodeBackups backups, RaftKvOptions node, IFileSystem files, string path, ILogger logger) : IProgress<RestoreProgress>
 {
     /// <summary>Maximum number of attempts that the cluster refuses or ends, for example because another node was first.</summary>
     private const int MaxAttempts = 5;
@@ -24,7 +24,9 @@ internal sealed partial class InitialRestore(
     /// <summary>Time for which a node stays after it has found the files unusable. The others need its vote to restore, or to fail too.</summary>
     private static readonly TimeSpan FailureDelay = TimeSpan.FromSeconds(2);
 
-    private long _logged = Stopwatch.GetTimestamp();
+    private readonly InitialRestoreRecords _records = new RestoreParts(tenants).Initial;
+    private readonly ClientClock _clock = tenants.Catalogue.Clock;
+    private long _logged = tenants.Catalogue.Clock.GetTimestamp();
     private int _attempts;
 
     // Ends the start, unless another node restores the cluster.
@@ -49,7 +51,7 @@ internal sealed partial class InitialRestore(
                 throw new RaftKvStartException($"the new cluster cannot be restored from {path}: {_failure.Message.TrimEnd('.')}", _failure);
             else if (state == InitialRestoreState.Due)
                 await AttemptAsync(cancellationToken).ConfigureAwait(false);
-            await Task.Delay(PollInterval, cancellationToken).ConfigureAwait(false);
+            await _clock.DelayAsync(PollInterval, cancellationToken).ConfigureAwait(false);
         }
     }
 
@@ -62,9 +64,9 @@ internal sealed partial class InitialRestore(
         try
         {
             // Both outcomes are final, so a later start needs no other node to learn them.
-            var known = await tenants.ReadInitialRestoreAsync(ReadConsistency.Stale, cancellationToken).ConfigureAwait(false);
+            var known = await _records.ReadInitialRestoreAsync(ReadConsistency.Stale, cancellationToken).ConfigureAwait(false);
             return known is InitialRestoreState.Done or InitialRestoreState.Skipped
-                ? known : await tenants.DecideInitialRestoreAsync(cancellationToken).ConfigureAwait(false);
+                ? known : await _records.DecideInitialRestoreAsync(cancellationToken).ConfigureAwait(false);
         }
         catch (RaftKvException e)
         {
@@ -79,7 +81,7 @@ internal sealed partial class InitialRestore(
         {
             using var backup = await ChooseAsync(cancellationToken).ConfigureAwait(false);
             foreach (var tenant in backup.Tenants)
-                await tenants.DropBeforeInitialRestoreAsync(tenant, cancellationToken).ConfigureAwait(false);
+                await _records.DropBeforeInitialRestoreAsync(tenant, cancellationToken).ConfigureAwait(false);
             var options = new RestoreOptions { IsInitial = true, Progress = this };
             var report = await backup.RestoreAsync([], stream => backups.RestoreAsync(stream, options, cancellationToken)).ConfigureAwait(false);
             var (time, notices) = (TimeText.Of(report.Time), string.Concat(report.Notices.Select(notice => $" {notice}")));
@@ -88,7 +90,7 @@ internal sealed partial class InitialRestore(
         catch (Exception e) when (ChosenBackup.IsUnreadable(e))
         {
             _failure = e;
-            await Task.Delay(FailureDelay, cancellationToken).ConfigureAwait(false);
+            await _clock.DelayAsync(FailureDelay, cancellationToken).ConfigureAwait(false);
         }
         catch (RaftKvException e)
         {
@@ -113,9 +115,9 @@ internal sealed partial class InitialRestore(
 
     private void LogSometimes(string state)
     {
-        if (Stopwatch.GetElapsedTime(_logged) < LogInterval)
+        if (_clock.GetElapsedTime(_logged) < LogInterval)
             return;
-        _logged = Stopwatch.GetTimestamp();
+        _logged = _clock.GetTimestamp();
         LogWaiting(logger, path, state);
     }
 

@@ -5,6 +5,7 @@ using RaftKv.Engine.State.Commands.Transfers;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Locks;
 using RaftKv.Engine.State.Partitions;
+using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting.Backup;
 
@@ -62,7 +63,6 @@ internal sealed class PartitionImport(ImportRequests requests, PartitionRoute ro
         route,
         OperationKind.Write,
         into => BeginImportCommand.Encode(into, BeginImportCommand.Backup, number, number, clock),
-        static (in CommandResult _) => true,
         cancellationToken);
 
     /// <summary>Adds a record. <paramref name="logTime"/> is the log time of its partition in the backup.</summary>
@@ -138,7 +138,6 @@ internal sealed class PartitionImport(ImportRequests requests, PartitionRoute ro
             route,
             OperationKind.Write,
             into => ActivateCommand.Encode(into, number, lastRevision, quota, guards),
-            static (in CommandResult _) => true,
             cancellationToken);
 
     public void Dispose()
@@ -151,11 +150,10 @@ internal sealed class PartitionImport(ImportRequests requests, PartitionRoute ro
             static failed => failed.Exception, CancellationToken.None, TaskContinuationOptions.ExecuteSynchronously, TaskScheduler.Default);
     }
 
-    private Task<bool> SendPartAsync(ulong part, PooledBuffer records, CancellationToken cancellationToken) => requests.SendAsync(
+    private Task<GroupAnswer> SendPartAsync(ulong part, PooledBuffer records, CancellationToken cancellationToken) => requests.SendAsync(
         route,
         OperationKind.Write,
         into => ImportCommand.Encode(into, BeginImportCommand.Backup, number, part, records.Span),
-        static (in CommandResult _) => true,
         cancellationToken);
 
     private async Task<(ContentDigest Digest, long Count)> ReadDigestAsync(long shortLife, CancellationToken cancellationToken)
@@ -164,14 +162,13 @@ internal sealed class PartitionImport(ImportRequests requests, PartitionRoute ro
         for (var hasMore = true; hasMore;)
         {
             var behind = lastKey;
-            (var digest, var count, hasMore, lastKey) = await requests.SendAsync(
+            var answer = await requests.SendAsync(
                 route,
                 OperationKind.Read,
                 into => DigestCommand.Encode(into, clock, shortLife, ExportCommand.PageCeiling, behind),
-                static (in CommandResult result) =>
-                    (DigestCommand.ReadResult(result, out var count, out var more, out var last), count, more, last),
                 cancellationToken).ConfigureAwait(false);
-            sum.Add(digest);
+            sum.Add(DigestCommand.ReadResult(answer.Result, out var count, out hasMore, out var last));
+            lastKey = last;
             total += count;
         }
 

@@ -1,12 +1,12 @@
 using RaftKv.Hosting.Node;
 
-namespace RaftKv.Hosting.Tenants;
+namespace RaftKv.Hosting.Backup;
 
 /// <summary>
 /// Ends restores whose node has stopped or lost its connection, and removes what they have written. Runs on the leader of the meta group.
 /// </summary>
 /// <remarks>It first marks the restore's record, so a slow restore cannot commit.</remarks>
-internal sealed class RestoreKeeper(TenantDirectory tenants) : IKeeper
+internal sealed class RestoreKeeper(Catalogue catalogue, RestoreRecords records) : IKeeper
 {
     /// <summary>Time in nanoseconds after which a restore that does not renew its record has ended.</summary>
     internal const long Patience = 15_000_000_000;
@@ -22,7 +22,7 @@ internal sealed class RestoreKeeper(TenantDirectory tenants) : IKeeper
     /// <summary>Ends the restores whose records have not changed for <see cref="Patience"/>.</summary>
     public async Task ReconcileAsync(KeeperRound round, CancellationToken cancellationToken)
     {
-        var restores = await tenants.ListRestoresAsync(ReadConsistency.Stale, cancellationToken).ConfigureAwait(false);
+        var restores = await catalogue.ListRestoresAsync(ReadConsistency.Stale, cancellationToken).ConfigureAwait(false);
         foreach (var id in _seen.Keys.Except(restores.Select(r => r.Note.Id)).ToList())
             _seen.Remove(id);
         foreach (var (note, revision) in restores)
@@ -37,7 +37,7 @@ internal sealed class RestoreKeeper(TenantDirectory tenants) : IKeeper
                 continue;
             try
             {
-                await tenants.EndRestoreAsync(note.Key, cancellationToken).ConfigureAwait(false);
+                await records.EndRestoreAsync(note.Key, cancellationToken).ConfigureAwait(false);
             }
             catch (RaftKvException)
             {

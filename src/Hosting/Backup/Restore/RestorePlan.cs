@@ -27,7 +27,7 @@ internal static class RestorePlan
 
         if (options.As is not null && options.Tenants.Count != 1)
             throw new RestoreException("Another name needs exactly one tenant that gets it.");
-        if (options.As is { } other && !TenantDirectory.IsName(other))
+        if (options.As is { } other && !RaftKvOptions.IsName(other))
             throw new RestoreException($"A tenant's name has {RaftKvOptions.NameRule}.");
         return
         [

@@ -1,4 +1,4 @@
-using RaftKv.Hosting.Tenants;
+using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting.Backup;
 
@@ -13,11 +13,11 @@ internal sealed class RestoreRenewal : IAsyncDisposable
     private readonly TaskCompletionSource _stopping = new();
     private readonly Task _renewing;
 
-    public RestoreRenewal(TenantDirectory tenants, BegunRestore restore, TimeProvider clock, CancellationToken cancellationToken)
+    public RestoreRenewal(RestoreRecords records, BegunRestore restore, ClientClock clock, CancellationToken cancellationToken)
     {
         _ended = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         Token = _ended.Token;
-        _renewing = RenewAsync(tenants, restore, clock);
+        _renewing = RenewAsync(records, restore, clock);
     }
 
     /// <summary>Fires if the caller cancels the restore, or if the cluster has ended it.</summary>
@@ -45,14 +45,14 @@ internal sealed class RestoreRenewal : IAsyncDisposable
         _ended.Cancel();
     }
 
-    private async Task RenewAsync(TenantDirectory tenants, BegunRestore restore, TimeProvider clock)
+    private async Task RenewAsync(RestoreRecords records, BegunRestore restore, ClientClock clock)
     {
         var revision = restore.Order;
-        while (await Task.WhenAny(_stopping.Task, Task.Delay(Interval, clock, CancellationToken.None)).ConfigureAwait(false) != _stopping.Task)
+        while (await Task.WhenAny(_stopping.Task, clock.DelayAsync(Interval, CancellationToken.None)).ConfigureAwait(false) != _stopping.Task)
         {
             try
             {
-                revision = await tenants.RenewRestoreAsync(restore.Note, revision, CancellationToken.None).ConfigureAwait(false);
+                revision = await records.RenewRestoreAsync(restore.Note, revision, CancellationToken.None).ConfigureAwait(false);
             }
             catch (RaftKvException)
             {

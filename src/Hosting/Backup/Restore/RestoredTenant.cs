@@ -1,6 +1,7 @@
 using RaftKv.Consensus.Tenants;
+using RaftKv.Hosting.Tenants;
 
-namespace RaftKv.Hosting.Tenants;
+namespace RaftKv.Hosting.Backup;
 
 /// <summary>A tenant, or one of its databases, that a restore creates or replaces.</summary>
 /// <param name="Tenant">Name of the tenant.</param>
@@ -32,6 +33,6 @@ internal sealed record RestoredTenant(string Tenant, int Database, TenantRecord 
 /// <param name="GroupCount">Number of groups that accept partitions.</param>
 internal sealed record BegunRestore(RestoreRecord Note, ulong Order, IReadOnlyList<RestoredTenant> Tenants, int GroupCount)
 {
-    /// <inheritdoc cref="Backup.RestoreOptions.IsInitial"/>
+    /// <inheritdoc cref="RestoreOptions.IsInitial"/>
     public bool IsInitial { get; init; }
 }

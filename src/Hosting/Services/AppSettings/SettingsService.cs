@@ -61,7 +61,7 @@ internal sealed class SettingsService : IHostedService, IDisposable
         var opening = node.Lifecycle.OpenAsync(loggers, stopping);
         await Task.WhenAny(opening, node.Lifecycle.Searching).ConfigureAwait(false);
         await opening.WaitAsync(times.Search, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        _stop = CancellationTokenSource.CreateLinkedTokenSource(node.Tenants.Stopping);
+        _stop = CancellationTokenSource.CreateLinkedTokenSource(node.Parts.Tenants.Clients.Stopping);
         var stop = _stop.Token;
         using var forgiving = new ForgivingLoggerFactory(loggers);
         var watchers = sources.ConvertAll(source => new SettingsWatcher(source, node, times, forgiving.CreateLogger<RaftKvNode>()));

@@ -104,9 +104,9 @@ internal static class TokenCommand
     {
         var text = result.Tokens is [var token] ? token.Value : "";
         if (Quantity.TryReadTime(text, TimeSpan.Zero, out var time)
-            && time >= TenantDirectory.ShortestTokenLife && time <= TenantDirectory.LongestTokenLife)
+            && time >= TenantTokens.ShortestTokenLife && time <= TenantTokens.LongestTokenLife)
             return time;
-        result.AddError($"--expires is '{Terminal.Printable(text)}'; allowed: {TenantDirectory.TokenLives}, with the unit, such as 12h or 90d");
+        result.AddError($"--expires is '{Terminal.Printable(text)}'; allowed: {TenantTokens.TokenLives}, with the unit, such as 12h or 90d");
         return null;
     }
 }

@@ -84,8 +84,8 @@ internal sealed class AccessGuard(
             return null;
         // Metrics and the state of the cluster matter most while there is no leader to ask.
         var isState = tenant is null && HttpMethods.IsGet(context.Request.Method);
-        return (isState ? await tenants.FindTokenAsync(token, tenant, isLocal: true, context.RequestAborted) : null)
-            ?? await tenants.FindTokenAsync(token, tenant, isLocal: false, context.RequestAborted);
+        return (isState ? await tenants.Parts.Tokens.FindTokenAsync(token, tenant, isLocal: true, context.RequestAborted) : null)
+            ?? await tenants.Parts.Tokens.FindTokenAsync(token, tenant, isLocal: false, context.RequestAborted);
     }
 
     /// <summary>Returns the rights that an expired token in the request had; null if there is none, or if the catalogue does not answer.</summary>
@@ -95,7 +95,7 @@ internal sealed class AccessGuard(
             return null;
         try
         {
-            return await tenants.FindExpiredTokenAsync(token, context.RequestAborted);
+            return await tenants.Parts.Tokens.FindExpiredTokenAsync(token, context.RequestAborted);
         }
         catch (RaftKvException)
         {

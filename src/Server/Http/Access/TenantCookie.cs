@@ -16,7 +16,7 @@ internal static class TenantCookie
         routes.MapPost("/v1/tenants/{name}/cookie", (HttpContext context, string name) => ApiResponse.WriteAsync(context, async () =>
         {
             if (AdministratorToken.TryRead(context.Request.Headers.Authorization) is not { } token
-                || (await tenants.FindTokenAsync(token, name, isLocal: false, context.RequestAborted))?.Tenant != name)
+                || (await tenants.Parts.Tokens.FindTokenAsync(token, name, isLocal: false, context.RequestAborted))?.Tenant != name)
                 throw new ArgumentException($"The header 'Authorization: Bearer TOKEN' must contain a token of tenant {name}.");
             context.Response.Cookies.Append(Name, token, Options(context, name));
             return ApiResponse.NoContent;

@@ -18,7 +18,7 @@ internal static class MoveApi
             ApiResponse.Ok(await tenants.ListMovesAsync(context.RequestAborted).ToListAsync(context.RequestAborted))))
             .WithMetadata(new RouteDescription("listMoves", "Returns partitions that are moving.", typeof(List<PartitionMoveDescription>)));
         app.MapGet("/v1/tenants/{name}/partitions", (HttpContext context, string name) => ApiResponse.WriteAsync(context, async () =>
-            ApiResponse.Ok((await tenants.ListPartitionsAsync(name, context.RequestAborted)).ToList())))
+            ApiResponse.Ok((await tenants.Parts.Descriptions.ListPartitionsAsync(name, context.RequestAborted)).ToList())))
             .WithMetadata(new RouteDescription("listPartitions", "Returns the partitions of a tenant.", typeof(List<TenantPartition>)));
         app.MapPost("/v1/tenants/{name}/partitions/{partition:int}/move",
             (HttpContext context, string name) => ApiResponse.WriteAsync(context, async () =>

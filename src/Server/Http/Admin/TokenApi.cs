@@ -17,7 +17,7 @@ internal static class TokenApi
             .WithMetadata(new RouteRights(RouteAccess.AnyToken),
                 new RouteDescription("getAccess", "Returns the rights of the token in the request.", typeof(AccessDescription)));
         app.MapGet("/v1/tokens", (HttpContext context) => ApiResponse.WriteAsync(context, async () =>
-            ApiResponse.Ok((await tenants.ListTokensAsync(context.RequestAborted)).ToList())))
+            ApiResponse.Ok((await tenants.Parts.Tokens.ListTokensAsync(context.RequestAborted)).ToList())))
             .WithMetadata(new RouteDescription("listTokens", "Returns all tokens, without their texts.", typeof(List<TokenDescription>)));
         app.MapPost("/v1/tokens", (HttpContext context) => ApiResponse.WriteAsync(context, async () =>
         {
@@ -25,7 +25,7 @@ internal static class TokenApi
                 ?? throw new ArgumentException("The body must be JSON with 'name' and 'role'.");
             var role = TokenRoles.Find(request.Role)
                 ?? throw new ArgumentException($"The field 'role' is '{request.Role}'; allowed: {TokenRoles.All}.");
-            return ApiResponse.Created(new TenantToken(await tenants.CreateTokenAsync(
+            return ApiResponse.Created(new TenantToken(await tenants.Parts.Tokens.CreateTokenAsync(
                 request.Name, role, request.Tenant, request.TtlMs is { } time ? TimeOf(time) : null, context.RequestAborted)));
         })).WithMetadata(new RouteDescription("createNamedToken", "Creates a token with a name and a role, which is shown only now.")
         {
@@ -37,7 +37,7 @@ internal static class TokenApi
             // In route values, a slash and an escaped slash look the same.
             var path = context.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget.Split('?')[0];
             var name = Uri.UnescapeDataString(path[(path.LastIndexOf('/') + 1)..]);
-            return await tenants.RemoveTokenAsync(name, context.RequestAborted) ? ApiResponse.NoContent
+            return await tenants.Parts.Tokens.RemoveTokenAsync(name, context.RequestAborted) ? ApiResponse.NoContent
                 : throw new ProblemException(new(ProblemCode.UnknownToken, $"There is no token '{name}'."));
         })).WithMetadata(new RouteDescription("removeToken", "Removes a token. Its clients are disconnected."));
     }

@@ -59,7 +59,7 @@ internal sealed class CutWorkload(Cluster cluster) : IWorkload
         var (start, outcome) = (cluster.Scheduler.Now, EventType.Fail);
         try
         {
-            await using var cut = await new ClusterCuts(new SimulatedCutNode(cluster, process, client.Random)).OpenAsync(CancellationToken.None);
+            await using var cut = await new SimulatedCutNode(cluster, process, client.Random).OpenAsync();
             var end = cluster.Scheduler.Now;
             // Clients, faults and moves go on before the cut is read.
             if (client.Random.Chance(300))
@@ -67,7 +67,7 @@ internal sealed class CutWorkload(Cluster cluster) : IWorkload
             _history.Add(start, end, await ReadAsync(cut));
             outcome = EventType.Ok;
         }
-        catch (Exception e) when (e is RaftKvException or SimulatedCutNode.ProcessEndedException)
+        catch (RaftKvException e)
         {
             cluster.Story.Tell(process.Machine, $"the cut fails: {e.Message}");
         }

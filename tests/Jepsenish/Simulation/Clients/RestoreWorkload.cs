@@ -125,13 +125,16 @@ internal sealed class RestoreWorkload(Cluster cluster, CutContent? source) : IWo
         await UntilAsync(async () =>
         {
             var left = 1;
-            await RunAsync(random, async node => left = (await node.Tenants.ListRestoresAsync(ReadConsistency.Linearizable, default)).Count);
+            await RunAsync(
+                random, async node => left = (await node.Tenants.Parts.Catalogue.ListRestoresAsync(ReadConsistency.Linearizable, default)).Count);
             return left == 0;
         }, "an abandoned restore is not ended");
         await UntilAsync(async () => _isSourceRestored || await RestoreIntoEmptyAsync(random), "the backup cannot be restored");
         await UntilAsync(() => CutAsync(random), "no cut is possible");
         await UntilAsync(() => RestoreCopyAsync(random), "no tenant can be restored");
-        await UntilAsync(() => RunAsync(random, node => node.Tenants.FinishPendingAsync(default)), "a change of a tenant cannot be completed");
+        await UntilAsync(
+            () => RunAsync(random, node => node.Tenants.Parts.Administration.FinishPendingAsync(default)),
+            "a change of a tenant cannot be completed");
         await UntilAsync(() => CutAsync(random), "no cut is possible");
     }
 
@@ -155,7 +158,7 @@ internal sealed class RestoreWorkload(Cluster cluster, CutContent? source) : IWo
         var (start, outcome) = (cluster.Scheduler.Now, EventType.Fail);
         try
         {
-            await using var cut = await new ClusterCuts(new SimulatedCutNode(cluster, process, random)).OpenAsync(CancellationToken.None);
+            await using var cut = await new SimulatedCutNode(cluster, process, random).OpenAsync();
             var end = cluster.Scheduler.Now;
             var content = await CutContent.ReadAsync(cut);
             _history.Check(content, start, end);
@@ -164,7 +167,7 @@ internal sealed class RestoreWorkload(Cluster cluster, CutContent? source) : IWo
                 cluster.History.Count("increment", EventType.Ok);
             (Latest, outcome) = (content, EventType.Ok);
         }
-        catch (Exception e) when (e is RaftKvException or SimulatedCutNode.ProcessEndedException)
+        catch (RaftKvException e)
         {
             cluster.Story.Tell(process.Machine, $"the backup fails: {e.Message}");
         }

@@ -92,7 +92,8 @@ internal sealed class RollbackWorkload(Cluster cluster, FaultDriver faults) : IW
         await UntilAsync("an abandoned restore is not ended", async node =>
         {
             var left = 1;
-            await RunAsync(node, "list", async () => left = (await node.Tenants.ListRestoresAsync(ReadConsistency.Linearizable, default)).Count);
+            await RunAsync(
+                node, "list", async () => left = (await node.Tenants.Parts.Catalogue.ListRestoresAsync(ReadConsistency.Linearizable, default)).Count);
             return left == 0;
         });
         // The next restore would end a pause that was left, and hide lost writes.
@@ -201,7 +202,7 @@ internal sealed class RollbackWorkload(Cluster cluster, FaultDriver faults) : IW
         var (process, known, start, outcome) = (cluster.Running.First(), _ledger.Begin(), cluster.Scheduler.Now, EventType.Fail);
         try
         {
-            await using var cut = await new ClusterCuts(new SimulatedCutNode(cluster, process, random)).OpenAsync(CancellationToken.None);
+            await using var cut = await new SimulatedCutNode(cluster, process, random).OpenAsync();
             var end = cluster.Scheduler.Now;
             var content = await CutContent.ReadAsync(cut);
             var records = content.Tenants.GetValueOrDefault(Name)?.Records;
@@ -210,7 +211,7 @@ internal sealed class RollbackWorkload(Cluster cluster, FaultDriver faults) : IW
             await _archive.AddAsync(cut, content, start, end);
             outcome = EventType.Ok;
         }
-        catch (Exception e) when (e is RaftKvException or SimulatedCutNode.ProcessEndedException)
+        catch (RaftKvException e)
         {
             cluster.Story.Tell(process.Machine, $"the backup fails: {e.Message}");
         }

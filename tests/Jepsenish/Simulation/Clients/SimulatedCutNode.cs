@@ -1,9 +1,10 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine;
-using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Hosting.Backup;
+using RaftKv.Hosting.Requests;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.Io;
 using RaftKv.Tests.Jepsenish.Simulation.Machines;
 
@@ -13,40 +14,47 @@ namespace RaftKv.Tests.Jepsenish.Simulation.Clients;
 /// Makes and reads cuts on a simulated node. Some of its Cut commands leave late. The leaders of other groups then let clients go on before all
 /// groups stand still, and only the groups' answers can show that.
 /// </summary>
-internal sealed class SimulatedCutNode(Cluster cluster, Process process, SeededRandom random) : ICutNode
+internal sealed class SimulatedCutNode(Cluster cluster, Process process, SeededRandom random) : RelayExecutor(process.Node.Runtime)
 {
-    public ulong Number => process.Machine.Number;
+    private readonly SchedulerClock _clock = new(cluster);
 
-    public GroupMap Groups => process.Node.Runtime.Groups;
+    public override TimeProvider CallerClock => _clock;
 
-    public int FeatureLevel => ((IOperationExecutor)process.Node.Runtime).FeatureLevel;
-
-    public DateTimeOffset Time => DateTimeOffset.UnixEpoch.AddTicks(cluster.Scheduler.Now / 100);
-
-    /// <exception cref="ProcessEndedException">The node's process has ended.</exception>
-    public async Task<Operation> SendAsync(
-        uint group, OperationKind kind, Action<PooledBuffer> encode, TimeSpan timeout, CancellationToken cancellationToken)
+    /// <summary>Makes a cut. If the process ends, its groups no longer answer, and the cut fails.</summary>
+    public async Task<IClusterCut> OpenAsync()
     {
-        using var command = new PooledBuffer();
-        encode(command);
-        if (CommandEnvelope.Kind(command.Span) == CommandKind.Cut && random.Chance(150))
+        var runtime = process.Node.Runtime;
+        // A real node waits at its level gate, which would continue on the thread pool.
+        for (var i = 0; i < 100 && FeatureLevel < RaftKv.Engine.State.FeatureLevel.Of(CommandKind.Cut); i++)
+            await _clock.DelayAsync(TimeSpan.FromMilliseconds(50), CancellationToken.None);
+        return await new ClusterCuts(this, process.Machine.Number, () => runtime.Groups).OpenAsync(CancellationToken.None);
+    }
+
+    protected override async Task<Operation> RelayAsync(Operation operation, long timeout)
+    {
+        if (CommandEnvelope.Kind(operation.Command.Span) == CommandKind.Cut && random.Chance(150))
         {
-            timeout += TimeSpan.FromMilliseconds(500);
-            await DelayAsync(TimeSpan.FromMilliseconds(random.Between(1, 400)), cancellationToken);
+            timeout += 500 * SimulatedTime.Millisecond;
+            await _clock.DelayAsync(TimeSpan.FromMilliseconds(random.Between(1, 400)), CancellationToken.None);
         }
 
         return await SimulatedOperation.RunAsync(
-            cluster, process, operation => operation.Route = new PartitionRoute(group, 0), kind, encode, (long)timeout.TotalNanoseconds)
-            ?? throw new ProcessEndedException();
+            cluster, process, copy => copy.Route = operation.Route, operation.Kind, into => into.Write(operation.Command.Span), timeout)
+            ?? Failed("the process has ended");
     }
 
-    public Task DelayAsync(TimeSpan time, CancellationToken cancellationToken)
+    /// <summary>Goes on after the process has ended, because a client of the simulation awaits the cut.</summary>
+    private sealed class SchedulerClock(Cluster cluster) : ClientClock
     {
-        var done = new TaskCompletionSource();
-        cluster.Scheduler.After((long)time.TotalNanoseconds, done.SetResult);
-        return done.Task;
-    }
+        public override DateTimeOffset GetUtcNow() => DateTimeOffset.UnixEpoch.AddTicks(cluster.Scheduler.Now / 100);
 
-    /// <summary>The process of a coordinator has ended, and its cuts with it.</summary>
-    public sealed class ProcessEndedException : Exception;
+        public override void Continue(IThreadPoolWorkItem caller) => caller.Execute();
+
+        public override Task DelayAsync(TimeSpan time, CancellationToken cancellationToken)
+        {
+            var done = new TaskCompletionSource();
+            cluster.Scheduler.After((long)time.TotalNanoseconds, done.SetResult);
+            return done.Task;
+        }
+    }
 }

@@ -6,6 +6,7 @@ using RaftKv.Hosting;
 using RaftKv.Hosting.Backup;
 using RaftKv.Hosting.Node;
 using RaftKv.Hosting.Tenants;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Jepsenish.Simulation.Machines;
 using static RaftKv.Tests.Jepsenish.Simulation.SimulatedTime;
 
@@ -30,7 +31,11 @@ internal sealed class TenantNode
         Catalogue = new Tenant(_executor, new FixedRoute(PartitionRoute.Catalogue), CommandLimits.Default, Timeout);
         _keepers = new KeeperLoop(
             [],
-            () => [new RestoreKeeper(Tenants), new CatalogueKeeper(Tenants) { Interval = Second }],
+            () =>
+            [
+                new RestoreKeeper(Tenants.Parts.Catalogue, Tenants.Restores().Records),
+                new CatalogueKeeper(Tenants.Parts.Administration) { Interval = Second },
+            ],
             start: run => run(),
             onDefect: defect => process.Cluster.Problem ??= defect,
             CancellationToken.None);
@@ -60,7 +65,7 @@ internal sealed class TenantNode
 
     /// <summary>Restores a backup. Returns false if the process has ended before.</summary>
     public Task<bool> RestoreAsync(byte[] backup, RestoreOptions options) => RunAsync(() =>
-        new ClusterRestore(_executor, Tenants, Timeout) { Patience = TimeSpan.FromSeconds(4) }
+        new ClusterRestore(_executor, Tenants.Parts, Timeout) { Patience = TimeSpan.FromSeconds(4) }
             .RunAsync(new MemoryStream(backup), options, CancellationToken.None));
 
     private void RunKeepers()

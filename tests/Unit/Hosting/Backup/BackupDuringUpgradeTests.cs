@@ -76,7 +76,7 @@ public sealed class BackupDuringUpgradeTests
     }
 
     private static ClusterCuts CutsOf(MemoryCluster cluster, Action<PooledBuffer, PooledBuffer> afterAnswer) =>
-        new(new InterposedCutNode(cluster.Nodes[0].Node, () => Task.CompletedTask) { KnownLevel = 2, AfterAnswer = afterAnswer });
+        new InterposedCutNode(cluster.Nodes[0].Node, () => Task.CompletedTask) { KnownLevel = 2, AfterAnswer = afterAnswer }.CreateCuts();
 
     private static bool IsRead(PooledBuffer command, Keyspace keyspace) =>
         CommandEnvelope.Kind(command.Span) == CommandKind.ReadCut && command.Span[KeyspaceAt] == (byte)keyspace;

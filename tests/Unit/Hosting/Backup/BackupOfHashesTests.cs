@@ -105,7 +105,7 @@ public sealed class BackupOfHashesTests
         using var groups = new SeparateGroups(1);
         groups[0].FeatureLevel = groups[1].FeatureLevel = FeatureLevel.Current;
         var tenants = new TenantDirectory(groups, () => new HashRing([new(1)], virtualNodes: 16), new CommandLimits(), Patience);
-        await new ClusterRestore(groups, tenants, Patience).RunAsync(merged, new RestoreOptions(), default);
+        await new ClusterRestore(groups, tenants.Parts, Patience).RunAsync(merged, new RestoreOptions(), default);
         var restored = (await tenants.ReadLocalRecordAsync("shop", default))!.Partitions[0].Route;
         Assert.Equal(await ReadAsync(node.Runtime, route), await ReadAsync(groups, restored));
         // The entries and the stream's head.
@@ -152,7 +152,7 @@ public sealed class BackupOfHashesTests
         for (var group = 0u; group <= 2; group++)
             groups[group].FeatureLevel = FeatureLevel.Current;
         var tenants = new TenantDirectory(groups, () => new HashRing([new(1), new(2)], virtualNodes: 16), new CommandLimits(), Patience);
-        var report = (await new ClusterRestore(groups, tenants, Patience).RunAsync(backup, new RestoreOptions(), default)).Tenants[0];
+        var report = (await new ClusterRestore(groups, tenants.Parts, Patience).RunAsync(backup, new RestoreOptions(), default)).Tenants[0];
         Assert.Equal(hashes.Count, report.Keys);
         Assert.Equal(hashes.Count, (await tenants.DescribeAsync("shop")).Keys);
         Assert.InRange(report.Bytes, 1_150_000, 1_250_000);
@@ -179,10 +179,10 @@ public sealed class BackupOfHashesTests
         await hasVoted.Task.WaitAsync(Patience);
         // The outcome is sent at the first read of the cut.
         var isResumed = false;
-        await AddMomentAsync(new ClusterCuts(new InterposedCutNode(node, () => Task.FromResult(isResumed = true))
+        await AddMomentAsync(new InterposedCutNode(node, () => Task.FromResult(isResumed = true))
         {
             BeforeRead = _ => Task.FromResult(isResumed && isCut.TrySetResult()),
-        }));
+        }.CreateCuts());
         Assert.Equal(ResultStatus.Ok, await ended);
     }
 

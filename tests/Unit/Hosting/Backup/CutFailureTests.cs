@@ -19,7 +19,7 @@ public sealed class CutFailureTests
     {
         await using var cluster = await MemoryCluster.StartAsync(1, o => o.Groups = 2);
         var node = new InterposedCutNode(cluster.Nodes[0].Node, () => cluster.Tenant.PutAsync("late", "1").AsTask());
-        await using var cut = await new ClusterCuts(node).OpenAsync(CancellationToken.None);
+        await using var cut = await node.CreateCuts().OpenAsync(CancellationToken.None);
         Assert.Equal(["late"], (await cut.ReadAsync("default")).Keys);
         // On a busy machine, further attempts can be too slow.
         Assert.NotEqual(0, node.FailedAttempts);
@@ -34,10 +34,10 @@ public sealed class CutFailureTests
         await cluster.Tenant.PutAsync("color", "blue");
         // The first cut waits until the new cluster has its feature level.
         await (await node.Cuts.OpenAsync(CancellationToken.None)).DisposeAsync();
-        await using var cut = await new ClusterCuts(new SlowCutNode(node, TimeSpan.FromSeconds(0.6))).OpenAsync(CancellationToken.None);
+        await using var cut = await new SlowCutNode(node, TimeSpan.FromSeconds(0.6)).CreateCuts().OpenAsync(CancellationToken.None);
         Assert.Equal([new("color", "blue")], await cut.ReadAsync("default"));
         var refusal = await Assert.ThrowsAsync<CutException>(() =>
-            new ClusterCuts(new SlowCutNode(node, TimeSpan.FromSeconds(4))).OpenAsync(CancellationToken.None));
+            new SlowCutNode(node, TimeSpan.FromSeconds(4)).CreateCuts().OpenAsync(CancellationToken.None));
         Assert.EndsWith("the disk of a node is too slow.", refusal.Message, StringComparison.Ordinal);
     }
 
@@ -55,7 +55,7 @@ public sealed class CutFailureTests
         {
             BeforeRead = group => group == added && earlierReads-- == 0 ? RemoveAsync() : Task.CompletedTask,
         };
-        await using var cut = await new ClusterCuts(interposed).OpenAsync(CancellationToken.None);
+        await using var cut = await interposed.CreateCuts().OpenAsync(CancellationToken.None);
         Assert.Equal([new("color", "blue")], await cut.ReadAsync("default"));
         Assert.Null(interposed.Groups.Find(added));
 
@@ -75,7 +75,7 @@ public sealed class CutFailureTests
         var leader = cluster.Leader;
         var other = cluster.Nodes.First(n => n != leader);
         var node = new InterposedCutNode(other.Node, leader.KillAsync);
-        await using var cut = await new ClusterCuts(node).OpenAsync(CancellationToken.None);
+        await using var cut = await node.CreateCuts().OpenAsync(CancellationToken.None);
         await other.Tenant.PutAsync("color", "red");
         Assert.Equal([new("color", "blue")], await cut.ReadAsync("default"));
     }

@@ -5,15 +5,15 @@ using RaftKv.Engine.State;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Backup;
+using RaftKv.Tests.Harness;
 
 namespace RaftKv.Tests.Unit.Hosting.Backup;
 
 /// <summary>A node whose coordinator of cuts is interrupted between a Cut and its resumption.</summary>
 /// <param name="node">The node.</param>
 /// <param name="beforeResume">Runs once, before any group gets a ResumeCut.</param>
-internal sealed class InterposedCutNode(RaftKvNode node, Func<Task> beforeResume) : ICutNode
+internal sealed class InterposedCutNode(RaftKvNode node, Func<Task> beforeResume) : RelayExecutor(node.Runtime)
 {
-    private readonly CutNode _inner = new(node.Runtime, node.Running.Number);
     private readonly Lazy<Task> _beforeResume = new(beforeResume);
     private readonly ConcurrentBag<int> _failedAttempts = [];
 
@@ -32,32 +32,24 @@ internal sealed class InterposedCutNode(RaftKvNode node, Func<Task> beforeResume
     /// <summary>Feature level that the node believes the cluster to have; null for the true one.</summary>
     public int? KnownLevel { get; init; }
 
-    public ulong Number => _inner.Number;
+    public override int FeatureLevel => KnownLevel ?? base.FeatureLevel;
 
-    public GroupMap Groups => _inner.Groups;
+    public ClusterCuts CreateCuts() => new(this, node.Running.Number, () => node.Runtime.Groups, node.DefaultTenant.Client.Level);
 
-    public int FeatureLevel => KnownLevel ?? _inner.FeatureLevel;
-
-    public DateTimeOffset Time => _inner.Time;
-
-    public async Task<Operation> SendAsync(
-        uint group, OperationKind kind, Action<PooledBuffer> encode, TimeSpan timeout, CancellationToken cancellationToken)
+    protected override async Task<Operation> RelayAsync(Operation operation, long timeout)
     {
-        using var command = new PooledBuffer();
-        encode(command);
+        var command = operation.Command;
         if (CommandEnvelope.Kind(command.Span) == CommandKind.Cut)
             Cuts++;
         if (CommandEnvelope.Kind(command.Span) == CommandKind.ResumeCut)
             await _beforeResume.Value;
-        if (kind == OperationKind.Read)
-            await BeforeRead(group);
-        var operation = await _inner.SendAsync(group, kind, encode, timeout, cancellationToken);
+        if (operation.Kind == OperationKind.Read)
+            await BeforeRead(operation.Group);
+        var ended = await SendCopyAsync(operation, timeout);
         if (CommandEnvelope.Kind(command.Span) is CommandKind.Cut or CommandKind.ResumeCut
-            && (operation.Status != OperationStatus.Completed || new CommandResult(operation.Result.Span).Status != ResultStatus.Ok))
-            _failedAttempts.Add((Cuts - 1) / (Groups.Groups.Count + 1));
-        AfterAnswer?.Invoke(command, operation.Result);
-        return operation;
+            && (ended.Status != OperationStatus.Completed || new CommandResult(ended.Result.Span).Status != ResultStatus.Ok))
+            _failedAttempts.Add((Cuts - 1) / (node.Runtime.Groups.Groups.Count + 1));
+        AfterAnswer?.Invoke(command, ended.Result);
+        return ended;
     }
-
-    public Task DelayAsync(TimeSpan time, CancellationToken cancellationToken) => _inner.DelayAsync(time, cancellationToken);
 }

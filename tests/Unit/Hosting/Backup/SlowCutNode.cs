@@ -1,45 +1,42 @@
 using RaftKv.Consensus.Groups;
-using RaftKv.Engine.Buffers;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Backup;
+using RaftKv.Hosting.Requests;
+using RaftKv.Tests.Harness;
 
 namespace RaftKv.Tests.Unit.Hosting.Backup;
 
 /// <summary>A node whose writes wait for a slow disk, in simulated time. The disk syncs the writes of all groups together.</summary>
 /// <param name="node">The node.</param>
 /// <param name="sync">Time that a write takes. A write with a shorter timeout fails.</param>
-internal sealed class SlowCutNode(RaftKvNode node, TimeSpan sync) : ICutNode
+internal sealed class SlowCutNode(RaftKvNode node, TimeSpan sync) : RelayExecutor(node.Runtime)
 {
-    private readonly CutNode _inner = new(node.Runtime, node.Running.Number);
+    private readonly SkippingClock _clock = new();
 
-    public ulong Number => _inner.Number;
+    public override TimeProvider CallerClock => _clock;
 
-    public GroupMap Groups => _inner.Groups;
+    public ClusterCuts CreateCuts() => new(this, node.Running.Number, () => node.Runtime.Groups, node.DefaultTenant.Client.Level);
 
-    public int FeatureLevel => _inner.FeatureLevel;
-
-    public DateTimeOffset Time { get; private set; } = DateTimeOffset.UnixEpoch;
-
-    public Task<Operation> SendAsync(
-        uint group, OperationKind kind, Action<PooledBuffer> encode, TimeSpan timeout, CancellationToken cancellationToken)
+    protected override Task<Operation> RelayAsync(Operation operation, long timeout)
     {
-        if (kind == OperationKind.Write && group == NodeConfiguration.MetaGroup)
-            Time += timeout < sync ? timeout : sync;
-        return kind == OperationKind.Write && timeout < sync
-            ? Task.FromResult<Operation>(new LateOperation { Status = OperationStatus.Unavailable, Reason = "the write took too long" })
-            : _inner.SendAsync(group, kind, encode, timeout, cancellationToken);
+        var allowed = TimeSpan.FromTicks(timeout / TimeSpan.NanosecondsPerTick);
+        if (operation is { Kind: OperationKind.Write, Group: NodeConfiguration.MetaGroup })
+            _clock.Time += allowed < sync ? allowed : sync;
+        return operation.Kind == OperationKind.Write && allowed < sync
+            ? Task.FromResult(Failed("the write took too long"))
+            : SendCopyAsync(operation, timeout);
     }
 
-    public Task DelayAsync(TimeSpan time, CancellationToken cancellationToken)
+    private sealed class SkippingClock : ClientClock
     {
-        Time += time;
-        return Task.CompletedTask;
-    }
+        public DateTimeOffset Time { get; set; } = DateTimeOffset.UnixEpoch;
 
-    private sealed class LateOperation : Operation
-    {
-        protected internal override void OnCompleted()
+        public override DateTimeOffset GetUtcNow() => Time;
+
+        public override Task DelayAsync(TimeSpan time, CancellationToken cancellationToken)
         {
+            Time += time;
+            return Task.CompletedTask;
         }
     }
 }

@@ -118,11 +118,11 @@ public sealed class RoleTests
             ["wrong"] = "wrong",
             ["file"] = File.ReadAllText(Path.Combine(directory, AdministratorToken.FileName)).Trim(),
             ["unnamed"] = await node.Tenants.CreateTokenAsync("orders"),
-            ["other"] = await node.Tenants.CreateTokenAsync("o", TokenRole.ReadWrite, "users", null, default),
+            ["other"] = await node.Tenants.Parts.Tokens.CreateTokenAsync("o", TokenRole.ReadWrite, "users", null, default),
         };
         foreach (var role in Enum.GetValues<TokenRole>())
             tokens[TokenRoles.NameOf(role)] =
-                await node.Tenants.CreateTokenAsync($"{role}", role, TokenRoles.NeedsTenant(role) ? "orders" : null, null, default);
+                await node.Tenants.Parts.Tokens.CreateTokenAsync($"{role}", role, TokenRoles.NeedsTenant(role) ? "orders" : null, null, default);
 
         using var log = new AdministrationLog(NullLogger.Instance, TimeProvider.System) { Trail = node.Audit };
         var server = new RespServer(new ServerContext(node.Executor, node.DefaultKeys, node.Describe, NullLogger.Instance) { Administration = log });
@@ -244,5 +244,5 @@ public sealed class RoleTests
     }
 
     private static Task<string> CreateAsync(RespFixture fixture, TokenRole role) =>
-        fixture.Tenants.CreateTokenAsync($"{role}", role, "orders", null, default);
+        fixture.Tenants.Parts.Tokens.CreateTokenAsync($"{role}", role, "orders", null, default);
 }

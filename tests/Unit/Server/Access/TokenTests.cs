@@ -45,13 +45,13 @@ public sealed class TokenTests : IDisposable
             tokens.Add(await CreateAsync(name, TokenRole.ReadWrite));
         Assert.All(tokens, token => Assert.Equal("+OK\r\n", _fixture.Connect().Do("AUTH", "orders", token)));
         // A token without a name gets one in the list.
-        var unnamed = (await _fixture.Tenants.ListTokensAsync(default)).Single(t => t.CreatedAt is null);
+        var unnamed = (await _fixture.Tenants.Parts.Tokens.ListTokensAsync(default)).Single(t => t.CreatedAt is null);
         Assert.Matches("^orders#[0-9a-f]{8}$", unnamed.Name);
         Assert.Equal(3, (await _fixture.Tenants.DescribeAsync("orders")).Tokens);
         foreach (var (name, token) in new[] { (unnamed.Name, old), ("first", tokens[1]) })
         {
-            Assert.True(await _fixture.Tenants.RemoveTokenAsync(name, default));
-            Assert.False(await _fixture.Tenants.RemoveTokenAsync(name, default));
+            Assert.True(await _fixture.Tenants.Parts.Tokens.RemoveTokenAsync(name, default));
+            Assert.False(await _fixture.Tenants.Parts.Tokens.RemoveTokenAsync(name, default));
             Assert.StartsWith("-WRONGPASS", _fixture.Connect().Do("AUTH", "orders", token), StringComparison.Ordinal);
             Assert.Equal("+OK\r\n", _fixture.Connect().Do("AUTH", "orders", tokens[2]));
         }
@@ -66,10 +66,10 @@ public sealed class TokenTests : IDisposable
         await Assert.ThrowsAsync<ArgumentException>(() => CreateMetricsAsync("another"));
         _fixture.Executor.Time = 1_001_001;
         await CreateMetricsAsync("0");
-        Assert.Equal("0", Assert.Single(await _fixture.Tenants.ListTokensAsync(default)).Name);
+        Assert.Equal("0", Assert.Single(await _fixture.Tenants.Parts.Tokens.ListTokensAsync(default)).Name);
 
         Task<string> CreateMetricsAsync(string name) =>
-            _fixture.Tenants.CreateTokenAsync(name, TokenRole.Metrics, null, TimeSpan.FromSeconds(1), default);
+            _fixture.Tenants.Parts.Tokens.CreateTokenAsync(name, TokenRole.Metrics, null, TimeSpan.FromSeconds(1), default);
     }
 
     /// <summary>It reads only these hashes, and gives each of them all rights to its tenant.</summary>
@@ -79,7 +79,7 @@ public sealed class TokenTests : IDisposable
         await _fixture.Tenants.CreateAsync("orders");
         var before = await _fixture.Tenants.ReadLocalRecordAsync("orders", default);
         foreach (var role in Enum.GetValues<TokenRole>())
-            await _fixture.Tenants.CreateTokenAsync($"{role}", role, TokenRoles.NeedsTenant(role) ? "orders" : null, null, default);
+            await _fixture.Tenants.Parts.Tokens.CreateTokenAsync($"{role}", role, TokenRoles.NeedsTenant(role) ? "orders" : null, null, default);
         var after = await _fixture.Tenants.ReadLocalRecordAsync("orders", default);
         Assert.Equal(Encoding.UTF8.GetString(before!.Write()), Encoding.UTF8.GetString(after!.Write()));
         Assert.Null(await _fixture.Tenants.ReadLocalRecordAsync("default", default));
@@ -91,7 +91,8 @@ public sealed class TokenTests : IDisposable
         _fixture.Executor.Time = 1_000_000;
         await _fixture.CreateTenantAsync("orders");
         var (kept, removed) = (await CreateAsync("kept", TokenRole.ReadWrite), await CreateAsync("removed", TokenRole.ReadOnly));
-        var expiring = await _fixture.Tenants.CreateTokenAsync("expiring", TokenRole.ReadWrite, "orders", TimeSpan.FromSeconds(10), default);
+        var expiring = await _fixture.Tenants.Parts.Tokens.CreateTokenAsync(
+            "expiring", TokenRole.ReadWrite, "orders", TimeSpan.FromSeconds(10), default);
         var clients = new[] { kept, removed, expiring, removed }.Select(token =>
         {
             var client = _fixture.Connect();
@@ -103,7 +104,7 @@ public sealed class TokenTests : IDisposable
         Assert.Equal("+OK\r\n", Resubscribe(clients[3], kept));
         await CheckAsync();
         Assert.All(clients, client => Assert.False(client.IsClosed));
-        await _fixture.Tenants.RemoveTokenAsync("removed", default);
+        await _fixture.Tenants.Parts.Tokens.RemoveTokenAsync("removed", default);
         await CheckAsync();
         Assert.Equal([false, true, false, false], clients.Select(c => c.IsClosed));
         _fixture.Executor.Time = 1_009_999;
@@ -175,7 +176,7 @@ public sealed class TokenTests : IDisposable
         Assert.Equal("+OK\r\n", _fixture.Connect().Do("AUTH", all));
         // A later tenant with the same name is another one.
         await _fixture.Tenants.DropAsync("orders");
-        Assert.DoesNotContain(await _fixture.Tenants.ListTokensAsync(default), t => t.Tenant == "orders");
+        Assert.DoesNotContain(await _fixture.Tenants.Parts.Tokens.ListTokensAsync(default), t => t.Tenant == "orders");
         await _fixture.Tenants.CreateAsync("orders");
         Assert.StartsWith("-WRONGPASS", _fixture.Connect().Do("AUTH", "orders", token), StringComparison.Ordinal);
     }
@@ -192,17 +193,17 @@ public sealed class TokenTests : IDisposable
         foreach (var days in new[] { 0, 36_501, 1_000_000 })
         {
             Assert.Equal("A token expires after 1 second to 36500 days.", (await Assert.ThrowsAsync<ArgumentException>(
-                () => _fixture.Tenants.CreateTokenAsync("a", TokenRole.Metrics, null, TimeSpan.FromDays(days), default))).Message);
+                () => _fixture.Tenants.Parts.Tokens.CreateTokenAsync("a", TokenRole.Metrics, null, TimeSpan.FromDays(days), default))).Message);
         }
 
         foreach (var (role, tenant) in new[] { (TokenRole.Metrics, "orders"), (TokenRole.ReadOnly, null) })
-            await Assert.ThrowsAsync<ArgumentException>(() => _fixture.Tenants.CreateTokenAsync("a", role, tenant, null, default));
+            await Assert.ThrowsAsync<ArgumentException>(() => _fixture.Tenants.Parts.Tokens.CreateTokenAsync("a", role, tenant, null, default));
         for (var i = 1; i < 100; i++)
             await CreateAsync($"{i}", TokenRole.ReadOnly);
         Assert.Contains("Tenant orders has 100 tokens of this kind",
             (await Assert.ThrowsAsync<ArgumentException>(() => CreateAsync("100", TokenRole.ReadOnly))).Message, StringComparison.Ordinal);
         await CreateAsync("another kind", TokenRole.Metrics);
-        Assert.Equal(101, (await _fixture.Tenants.ListTokensAsync(default)).Count);
+        Assert.Equal(101, (await _fixture.Tenants.Parts.Tokens.ListTokensAsync(default)).Count);
     }
 
     [Fact]
@@ -215,8 +216,8 @@ public sealed class TokenTests : IDisposable
         Directory.Delete(directory, recursive: true);
         // 2100-01-01: the log time of the node never goes back.
         node.Executor.Time = 4_102_444_800_000;
-        var report = await node.Tenants.CreateTokenAsync("report", TokenRole.ReadOnly, "orders", TimeSpan.FromSeconds(1), default);
-        var ops = await node.Tenants.CreateTokenAsync("ops", TokenRole.Administrator, null, TimeSpan.FromSeconds(1), default);
+        var report = await node.Tenants.Parts.Tokens.CreateTokenAsync("report", TokenRole.ReadOnly, "orders", TimeSpan.FromSeconds(1), default);
+        var ops = await node.Tenants.Parts.Tokens.CreateTokenAsync("ops", TokenRole.Administrator, null, TimeSpan.FromSeconds(1), default);
         Assert.Equal(HttpStatusCode.OK, await node.StatusAsync("GET", "/v1/tenants/orders/keys", Bearer(report)));
         Assert.Equal(HttpStatusCode.OK, await node.StatusAsync("GET", "/v1/tokens", Bearer(ops)));
         node.Executor.Time += 1_000;
@@ -240,7 +241,7 @@ public sealed class TokenTests : IDisposable
         await using var node = await HttpNode.StartAsync(
             view => view with { Administrators = new AdministratorToken(directory, NullLogger.Instance) });
         var file = File.ReadAllText(Path.Combine(directory, AdministratorToken.FileName)).Trim();
-        var ops = await node.Tenants.CreateTokenAsync("ops", TokenRole.Administrator, null, null, default);
+        var ops = await node.Tenants.Parts.Tokens.CreateTokenAsync("ops", TokenRole.Administrator, null, null, default);
         Directory.Delete(directory, recursive: true);
         Assert.Equal(HttpStatusCode.Unauthorized, await node.StatusAsync("GET", "/v1/tokens", Bearer(file)));
 
@@ -310,5 +311,5 @@ public sealed class TokenTests : IDisposable
     private Task CheckAsync() => _fixture.Server.Context.TokenUses.CheckAsync(default);
 
     private Task<string> CreateAsync(string name, TokenRole role) =>
-        _fixture.Tenants.CreateTokenAsync(name, role, TokenRoles.NeedsTenant(role) ? "orders" : null, null, default);
+        _fixture.Tenants.Parts.Tokens.CreateTokenAsync(name, role, TokenRoles.NeedsTenant(role) ? "orders" : null, null, default);
 }

@@ -22,7 +22,7 @@ public sealed class AuditTrailTests
     public async Task The_newest_actions_stay_and_refused_attempts_never_remove_one()
     {
         using var executor = new MemoryExecutor { Time = 1_000_000 };
-        var trail = new AuditTrail(executor, "n1", TimeSpan.FromSeconds(5));
+        var trail = new AuditTrail(new(executor, TimeSpan.FromSeconds(5)), "n1");
         for (var i = 0; i < AuditTrail.MaxActions + 3; i++)
         {
             executor.Time++;
@@ -48,7 +48,7 @@ public sealed class AuditTrailTests
     public void The_record_is_submitted_before_the_action_and_does_not_delay_it()
     {
         using var executor = new MemoryExecutor(MemoryExecutorMode.Manual);
-        var trail = new AuditTrail(executor, "n1", TimeSpan.FromSeconds(5));
+        var trail = new AuditTrail(new(executor, TimeSpan.FromSeconds(5)), "n1");
         var action = trail.Begin("ops", "a:1", "dropTenant", "orders");
         // The second operation can be the removal of old records.
         Assert.InRange(executor.Waiting, 1, 2);
@@ -71,7 +71,7 @@ public sealed class AuditTrailTests
     public async Task Requests_are_recorded_with_their_caller_and_without_secrets()
     {
         using var executor = new MemoryExecutor();
-        var trail = new AuditTrail(executor, "n1", TimeSpan.FromSeconds(5));
+        var trail = new AuditTrail(new(executor, TimeSpan.FromSeconds(5)), "n1");
         using var log = new AdministrationLog(new LineLogger(), TimeProvider.System) { Trail = trail };
         await using var node = await HttpNode.StartAsync(administration: log);
         await node.StatusAsync("PUT", "/v1/tenants/users");
@@ -95,7 +95,7 @@ public sealed class AuditTrailTests
     public async Task Retries_and_discards_of_dead_letters_are_recorded_unless_they_are_refused()
     {
         using var executor = new MemoryExecutor();
-        var trail = new AuditTrail(executor, "n1", TimeSpan.FromSeconds(5));
+        var trail = new AuditTrail(new(executor, TimeSpan.FromSeconds(5)), "n1");
         using var log = new AdministrationLog(new LineLogger(), TimeProvider.System) { Trail = trail };
         await using var node = await HttpNode.StartAsync(administration: log);
         node.Executor.FeatureLevel = Engine.State.FeatureLevel.Current;
@@ -114,11 +114,11 @@ public sealed class AuditTrailTests
     public async Task Redis_commands_of_administrators_are_recorded()
     {
         using var executor = new MemoryExecutor();
-        var trail = new AuditTrail(executor, "n1", TimeSpan.FromSeconds(5));
+        var trail = new AuditTrail(new(executor, TimeSpan.FromSeconds(5)), "n1");
         using var log = new AdministrationLog(new LineLogger(), TimeProvider.System) { Trail = trail };
         using var fixture = new RespFixture(administration: log, requiresToken: true, schedule: static item => item.Execute());
         var token = await fixture.CreateTenantAsync("orders");
-        var ops = await fixture.Tenants.CreateTokenAsync("ops", TokenRole.Administrator, null, null, default);
+        var ops = await fixture.Tenants.Parts.Tokens.CreateTokenAsync("ops", TokenRole.Administrator, null, null, default);
         foreach (var shown in new[] { token, ops })
         {
             var client = fixture.Connect();
@@ -174,7 +174,7 @@ public sealed class AuditTrailTests
             refused.Add(true);
             return (OperationStatus.Unavailable, "there is no leader");
         };
-        var trail = new AuditTrail(executor, "n1", TimeSpan.FromMilliseconds(1));
+        var trail = new AuditTrail(new(executor, TimeSpan.FromMilliseconds(1)), "n1");
         trail.Begin("ops", "a:1", "dropTenant", "orders").End("204");
         Assert.NotEmpty(refused);
         executor.Fault = null;

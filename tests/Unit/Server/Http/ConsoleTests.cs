@@ -246,14 +246,14 @@ public sealed class ConsoleTests(Browser browser) : IClassFixture<Browser>, IDis
     public async Task The_page_offers_what_the_role_of_the_token_allows()
     {
         using var executor = new MemoryExecutor();
-        var trail = new AuditTrail(executor, "n1", TimeSpan.FromSeconds(5));
+        var trail = new AuditTrail(new(executor, TimeSpan.FromSeconds(5)), "n1");
         using var log = new AdministrationLog(NullLogger.Instance, TimeProvider.System) { Trail = trail };
         await using var node = await HttpNode.StartAsync(RequireToken, log);
         await node.Tenants.Open("orders").PutAsync("k", "v");
         var (tokens, key) = (node.Tenants, new PageGetByRoleOptions { Name = "k", Exact = true });
         foreach (var role in new[] { TokenRole.ReadOnly, TokenRole.ReadWrite })
         {
-            var page = await EnterAsync(node, await tokens.CreateTokenAsync($"{Harmful} {role}", role, "orders", null, default));
+            var page = await EnterAsync(node, await tokens.Parts.Tokens.CreateTokenAsync($"{Harmful} {role}", role, "orders", null, default));
             await Expect(page.GetByText($"{Harmful} {role} · ")).ToBeVisibleAsync();
             await page.GetByRole(AriaRole.Button, key).ClickAsync();
             await Expect(page.GetByLabel("Value", new() { Exact = true })).ToHaveValueAsync("v");
@@ -263,11 +263,11 @@ public sealed class ConsoleTests(Browser browser) : IClassFixture<Browser>, IDis
         }
 
         trail.Begin("ops", "a:1", "dropTenant", Harmful).End("204");
-        var administrator = await EnterAsync(node, await tokens.CreateTokenAsync("ops", TokenRole.Administrator, null, null, default));
+        var administrator = await EnterAsync(node, await tokens.Parts.Tokens.CreateTokenAsync("ops", TokenRole.Administrator, null, null, default));
         await Expect(administrator.Locator("#tokens tbody tr")).ToHaveCountAsync(3);
         await Expect(administrator.Locator("#audit td:not(:first-child)")).ToHaveTextAsync(["ops", "dropTenant", Harmful, "204"]);
         // The page asks again when the token is removed.
-        await tokens.RemoveTokenAsync("ops", default);
+        await tokens.Parts.Tokens.RemoveTokenAsync("ops", default);
         await node.TokenUses.CheckAsync(default);
         await Expect(administrator.GetByText("The node does not accept this token.")).ToBeHiddenAsync();
         await Expect(administrator.GetByLabel("Token", new() { Exact = true })).ToBeVisibleAsync();

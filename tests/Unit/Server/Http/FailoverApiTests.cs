@@ -15,9 +15,9 @@ public sealed class FailoverApiTests
         using var executor = new MemoryExecutor();
         await using var node = await HttpNode.StartAsync(view => view with
         {
-            Failovers = new FailoverDirectory(executor, view.Tenants!, number => $"n{number}", TimeSpan.FromSeconds(5)),
+            Failovers = new FailoverDirectory(new(executor, TimeSpan.FromSeconds(5)), number => $"n{number}"),
         });
-        var failovers = new FailoverDirectory(executor, node.Tenants, number => $"n{number}", TimeSpan.FromSeconds(5));
+        var failovers = new FailoverDirectory(new(executor, TimeSpan.FromSeconds(5)), number => $"n{number}");
         await failovers.AddAsync([new(1, 2, 0, 1, "stop", 1000, 2500, 0, 1), new(2, 7, 1, 3, "transfer", 2000, 1, 2, 3)], _ => false, default);
         using var http = new HttpClient { BaseAddress = node.Address };
         Assert.Equal(

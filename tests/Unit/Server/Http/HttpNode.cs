@@ -39,7 +39,7 @@ internal sealed class HttpNode : IAsyncDisposable
         {
             Administration = administration ?? new AdministrationLog(NullLogger.Instance, TimeProvider.System),
             Clock = clock ?? TimeProvider.System,
-            TokenUses = TokenUses = new TokenUses(Tenants.IsStillValidAsync),
+            TokenUses = TokenUses = new TokenUses(Tenants.Parts.Tokens.IsStillValidAsync),
         });
         var view = new NodeView(() => cluster, () => new ReadinessDescription("n1", true, null, []), (_, _, _) => Task.FromResult(false), Tenants);
         var ports = new ClientEndpoints(null, new(IPAddress.Loopback, port), HttpTls: certificate is null ? null : new(IPAddress.Loopback, 0));

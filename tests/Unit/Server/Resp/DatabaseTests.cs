@@ -113,7 +113,7 @@ public sealed class DatabaseTests : IDisposable
         var client = await ConnectAsync("narrow", 1);
         Assert.Equal("+OK +OK +QUEUED *1|+OK :0", await RunAsync(client, "SET k v / MULTI / FLUSHALL / EXEC / DBSIZE"));
         await RunAsync(client, "SELECT 2 / SET k v / SELECT 0");
-        await _fixture.Tenants.ReadLocalWeightsAsync(default);
+        await _fixture.Tenants.Parts.Databases.ReadLocalWeightsAsync(default);
         Assert.Contains("-EXECABORT", await RunAsync(client, "MULTI / FLUSHALL / EXEC"), StringComparison.Ordinal);
     }
 
@@ -171,7 +171,7 @@ public sealed class DatabaseTests : IDisposable
     {
         var client = await ConnectAsync("small", 1);
         await _fixture.Tenants.AlterAsync("small", s => s with { MaxKeys = 5 });
-        var quotas = new DatabaseQuotas(_fixture.Tenants);
+        var quotas = new DatabaseQuotas(_fixture.Tenants.Parts.Databases);
         await RunAsync(client, "SET a v / SET b v / SET c v / SELECT 1 / SET a v");
         await quotas.ReconcileAsync(default, default);
         Assert.Equal("+OK", await RunAsync(client, "SET b v"));

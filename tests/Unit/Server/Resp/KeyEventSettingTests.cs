@@ -40,7 +40,7 @@ public sealed class KeyEventSettingTests : IDisposable
         var (subscriber, writer, reader) = (node.Connect(), node.Connect(), node.Connect());
         await RunAsync(subscriber, $"AUTH shop {token}", "PSUBSCRIBE * __keyevent@0__:*");
         await RunAsync(writer, $"AUTH shop {token}", $"CONFIG SET {Name} {flags}");
-        await RunAsync(reader, $"AUTH shop {await node.Tenants.CreateTokenAsync("reader", TokenRole.ReadOnly, "shop", null, default)}");
+        await RunAsync(reader, $"AUTH shop {await node.Tenants.Parts.Tokens.CreateTokenAsync("reader", TokenRole.ReadOnly, "shop", null, default)}");
         await RunAsync(reader, $"CONFIG SET {Name} {flags}");
         Assert.EndsWith("are KEAg$lshzxetd\r\n", reader.Do("CONFIG", "SET", Name, "En"), StringComparison.Ordinal);
         Assert.EndsWith("\r\nAKE\r\n", writer.Do("CONFIG", "GET", Name), StringComparison.Ordinal);
@@ -120,7 +120,8 @@ public sealed class KeyEventSettingTests : IDisposable
         await RunAsync(writer, $"AUTH shop {token}", $"CONFIG SET {Name} E$");
         Assert.EndsWith("\r\nAKE\r\n", other.Do("CONFIG", "GET", Name), StringComparison.Ordinal);
         await RunAsync(other, $"CONFIG SET {Name} K");
-        await RunAsync(subscriber, $"AUTH shop {await _node.Tenants.CreateTokenAsync("reader", TokenRole.ReadOnly, "shop", null, default)}");
+        await RunAsync(
+            subscriber, $"AUTH shop {await _node.Tenants.Parts.Tokens.CreateTokenAsync("reader", TokenRole.ReadOnly, "shop", null, default)}");
         await RunAsync(subscriber, $"CONFIG SET {Name} E");
         Assert.StartsWith("-NOPERM", subscriber.Do("CONFIG", "SET", Name, "KA"), StringComparison.Ordinal);
         Assert.StartsWith("-ERR", writer.Do("CONFIG", "SET", Name, "K", "maxmemory", "1"), StringComparison.Ordinal);

@@ -53,8 +53,8 @@ internal sealed class RespFixture : IDisposable
             Clock = clock ?? new UnhurriedClock(),
             RoutesOf = (name, record) => new TenantRoutes(Executor, name, record),
             RoutesOfDatabase = (tenant, id, database) => Tenants.RoutesOfDatabase(tenant, id, database),
-            HasDatabases = id => Tenants.HasDatabases(id),
-            TokenUses = new TokenUses(Tenants.IsStillValidAsync),
+            HasDatabases = id => Tenants.Parts.Databases.HasDatabases(id),
+            TokenUses = new TokenUses(Tenants.Parts.Tokens.IsStillValidAsync),
         };
         Server = new RespServer(context, schedule, maxMemory);
     }

@@ -4,30 +4,32 @@ using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Transfers;
 using RaftKv.Hosting.Requests;
+using RaftKv.Hosting.Tenants;
 
-namespace RaftKv.Hosting.Tenants;
+namespace RaftKv.Hosting.Backup;
 
-/// <content>
+/// <summary>
 /// Tenants whose data a restore replaces. Each of their partitions gets a twin in its group, which receives the records. After the commit
 /// point, the partition takes the twin's records. So the tenant keeps its id and its routes, and its clients stay connected.
-/// </content>
+/// </summary>
 /// <remarks>
 /// Invariant: from the record of the restore to its end, the tenant is not dropped, gets no database, and none of its partitions moves or is
-/// divided: <c>ReplaceTests</c>.
+/// split: <c>ReplaceTests</c>.
 /// Invariant: once a client has seen restored data, no client sees old data of any partition of the restore: <c>ReplaceTests</c>, simulation.
 /// </remarks>
-public sealed partial class TenantDirectory
+internal sealed class TenantReplacements(
+    Catalogue catalogue, GroupRequests requests, PendingChanges pending, TenantDatabases databases, RestoreTargets targets)
 {
     /// <summary>
     /// Returns the tenants of a restore, with <see cref="RestoredTenant.Replaced"/> for those that exist. Their databases that the backup lacks
     /// are added, to be emptied. Those that the cluster lacks are created, so that all databases change at the same moment.
     /// </summary>
     /// <exception cref="UnavailableException">A partition moves, or a group has no leader.</exception>
-    internal async Task<IReadOnlyList<RestoredTenant>> MatchPresentAsync(IReadOnlyList<RestoredTenant> tenants, CancellationToken cancellationToken)
+    public async Task<IReadOnlyList<RestoredTenant>> MatchPresentAsync(IReadOnlyList<RestoredTenant> tenants, CancellationToken cancellationToken)
     {
-        await CheckNoOtherRestoreAsync([.. tenants.Select(t => t.Tenant)], 0, cancellationToken).ConfigureAwait(false);
+        await targets.CheckNoOtherRestoreAsync([.. tenants.Select(t => t.Tenant)], 0, cancellationToken).ConfigureAwait(false);
         var matched = new List<RestoredTenant>();
-        foreach (var some in tenants.GroupBy(t => t.Tenant).Chunk(DescriptionsAtATime))
+        foreach (var some in tenants.GroupBy(t => t.Tenant).Chunk(GroupRequests.AtATime))
             matched.AddRange((await Task.WhenAll(some.Select(MatchAsync)).ConfigureAwait(false)).SelectMany(t => t));
         await CheckAtRestAsync(matched, cancellationToken).ConfigureAwait(false);
         return matched;
@@ -39,8 +41,8 @@ public sealed partial class TenantDirectory
                 if (tenant.FirstOrDefault(t => !present.ContainsKey(t.Database)) is { Database: var missing })
                 {
                     var name = TenantDatabase.NameOf(tenant.Key, present[0].Id, missing);
-                    if (await TryCreateDatabaseAsync(name, missing).ConfigureAwait(false) is var (reason, _))
-                        throw Refusal(reason);
+                    if (await databases.TryCreateAsync(name, missing).ConfigureAwait(false) is var (reason, _))
+                        throw RestoreReads.Refusal(reason);
                     continue;
                 }
 
@@ -55,42 +57,25 @@ public sealed partial class TenantDirectory
         }
     }
 
-    /// <summary>Returns the records of a tenant's databases by their numbers; none if the tenant does not exist.</summary>
-    private async Task<SortedDictionary<int, TenantRecord>> ReadDatabasesAsync(string tenant, CancellationToken cancellationToken)
-    {
-        var owner = await FindRecordAsync(tenant, cancellationToken).ConfigureAwait(false)
-            ?? (tenant == TenantRecord.Default ? TenantRecord.CreateDefault() : null);
-        if (owner is null)
-            return [];
-        var records = new SortedDictionary<int, TenantRecord> { [0] = owner };
-        await foreach (var database in ListDatabasesAsync(owner.Id, ReadConsistency.Linearizable, cancellationToken).ConfigureAwait(false))
-        {
-            if (await FindRecordAsync(database.Name, cancellationToken).ConfigureAwait(false) is { } record)
-                records[database.Number] = record;
-        }
-
-        return records;
-    }
-
     /// <summary>
     /// Checks that the replaced tenants have the matched partitions, and that their groups serve them. That stays true while the catalogue has
     /// the record of the restore.
     /// </summary>
     /// <exception cref="UnavailableException">A partition moves, or a tenant has changed.</exception>
-    private async Task CheckAtRestAsync(IReadOnlyList<RestoredTenant> tenants, CancellationToken cancellationToken)
+    public async Task CheckAtRestAsync(IReadOnlyList<RestoredTenant> tenants, CancellationToken cancellationToken)
     {
         var replaced = tenants.Where(t => t.Replaced is not null).ToLookup(t => t.Tenant);
         if (replaced.Count == 0)
             return;
         // The moves come first: the records show a move that ends between the two reads.
-        await foreach (var entry in _catalogue.ScanAsync(PartitionMoveRecord.Prefix, cancellationToken: cancellationToken).ConfigureAwait(false))
+        await foreach (var entry in catalogue.ListMovesAsync(cancellationToken).ConfigureAwait(false))
         {
-            if (entry.Entry.Read(PartitionMoveRecord.Read) is { IsDone: false } move && TenantDatabase.TenantOf(move.Tenant) is var name
+            if (entry.Record is { IsDone: false } move && TenantDatabase.TenantOf(move.Tenant) is var name
                 && replaced.Contains(name))
                 throw new UnavailableException($"Tenant {name} cannot be replaced while one of its partitions moves or is divided.");
         }
 
-        foreach (var some in replaced.Chunk(DescriptionsAtATime))
+        foreach (var some in replaced.Chunk(GroupRequests.AtATime))
             await Task.WhenAll(some.Select(CheckAsync)).ConfigureAwait(false);
 
         async Task CheckAsync(IGrouping<string, RestoredTenant> tenant)
@@ -100,27 +85,45 @@ public sealed partial class TenantDirectory
                 throw new UnavailableException($"The partitions of tenant {tenant.Key} have changed while its restore began.");
             // The node that created the tenant can have stopped before it informed the groups.
             foreach (var database in tenant)
-                await FinishAsync(TenantChange.Of(database.Name, database.Replaced!), cancellationToken).ConfigureAwait(false);
+                await pending.FinishAsync(TenantChange.Of(database.Name, database.Replaced!), cancellationToken).ConfigureAwait(false);
         }
     }
 
     /// <summary>Gives the partitions of a committed restore their restored records. Any node can call it, also again.</summary>
-    private async Task ReplaceAsync(IReadOnlyList<ReplacedPartition> partitions, ulong order, CancellationToken cancellationToken)
+    public async Task ReplaceAsync(IReadOnlyList<ReplacedPartition> replaced, ulong order, CancellationToken cancellationToken)
     {
         await SendToAllAsync(partition => command => PauseCommand.Encode(command, partition.Restored, order)).ConfigureAwait(false);
         await SendToAllAsync(_ => command => ReplaceCommand.Encode(command, order)).ConfigureAwait(false);
 
         // A group without a leader does not delay the others.
-        Task SendToAllAsync(Func<ReplacedPartition, Action<PooledBuffer>> encode) => Task.WhenAll(partitions.GroupBy(p => p.Group).Select(
+        Task SendToAllAsync(Func<ReplacedPartition, Action<PooledBuffer>> encode) => Task.WhenAll(replaced.GroupBy(p => p.Group).Select(
             async group =>
             {
-                foreach (var some in group.Chunk(DescriptionsAtATime))
+                foreach (var some in group.Chunk(GroupRequests.AtATime))
                 {
                     var answers = await Task.WhenAll(some.Select(p =>
-                        SendAsync(new PartitionRoute(p.Group, p.Number), OperationKind.Write, encode(p), cancellationToken))).ConfigureAwait(false);
-                    if (Array.Find(answers, a => a.Status != ResultStatus.Ok).Status is var status and not ResultStatus.Ok)
+                        requests.SendAsync(new PartitionRoute(p.Group, p.Number), OperationKind.Write, encode(p), cancellationToken)))
+                            .ConfigureAwait(false);
+                    if (Array.Find(answers, a => a.Status != ResultStatus.Ok) is { Status: var status })
                         throw new UnavailableException($"Group {group.Key} has not switched to the restored data yet ({status}).");
                 }
             }));
+    }
+
+    /// <summary>Returns the records of a tenant's databases by their numbers; none if the tenant does not exist.</summary>
+    private async Task<SortedDictionary<int, TenantRecord>> ReadDatabasesAsync(string tenant, CancellationToken cancellationToken)
+    {
+        var owner = await catalogue.FindTenantAsync(tenant, cancellationToken).ConfigureAwait(false)
+            ?? (tenant == TenantRecord.Default ? TenantRecord.CreateDefault() : null);
+        if (owner is null)
+            return [];
+        var records = new SortedDictionary<int, TenantRecord> { [0] = owner };
+        await foreach (var database in catalogue.ListDatabasesAsync(owner.Id, ReadConsistency.Linearizable, cancellationToken).ConfigureAwait(false))
+        {
+            if (await catalogue.FindTenantAsync(database.Name, cancellationToken).ConfigureAwait(false) is { } record)
+                records[database.Number] = record;
+        }
+
+        return records;
     }
 }

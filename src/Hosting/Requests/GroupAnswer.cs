@@ -1,0 +1,30 @@
+using RaftKv.Consensus.Groups;
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Encoding;
+
+namespace RaftKv.Hosting.Requests;
+
+/// <summary>A copy of the result of an operation, which stays valid after the operation has returned to its pool.</summary>
+internal sealed class GroupAnswer(Operation operation)
+{
+    private readonly byte[] _result = operation.Result.Span.ToArray();
+
+    public uint Group { get; } = operation.Group;
+
+    /// <summary>False if the group did not answer. There is a <see cref="Reason"/> then, and no result.</summary>
+    public bool IsCompleted { get; } = operation.Status == OperationStatus.Completed;
+
+    public string? Reason { get; } = operation.Reason;
+
+    public CommandResult Result => new(_result);
+
+    public ResultStatus Status => Result.Status;
+
+    public ulong Revision => Result.Revision;
+
+    /// <summary>Number of keys in the answer to a command that counts them; 0 if it has failed.</summary>
+    public long Keys => Result is { Status: ResultStatus.Ok, Body.Length: >= 8 } result ? result.Number : 0;
+
+    /// <summary>Number of bytes in the answer to a read of the usage; 0 if it has failed.</summary>
+    public long Bytes => Result is { Status: ResultStatus.Ok, Body.Length: 16 } result ? result.UsedBytes : 0;
+}

@@ -1,0 +1,160 @@
+using System.Runtime.ExceptionServices;
+using RaftKv.Consensus.Tenants;
+using RaftKv.Hosting.Audit;
+using RaftKv.Hosting.Locks;
+using RaftKv.Hosting.Node;
+using RaftKv.Hosting.Requests;
+
+namespace RaftKv.Hosting.Tenants;
+
+/// <summary>Creates, alters and drops tenants together with their databases. Thread-safe.</summary>
+internal sealed class TenantAdministration(
+    Catalogue catalogue, TenantClients clients, PendingChanges pending, TenantRecords records, TenantDatabases databases, AuditTrail? audit)
+{
+    private static readonly TimeSpan RetryInterval = TimeSpan.FromMilliseconds(250);
+
+    /// <inheritdoc cref="TenantDirectory.CreateAsync"/>
+    public Task CreateAsync(string name, TenantSettings? settings, CancellationToken cancellationToken) =>
+        AuditTrail.RecordAsync(audit, "createTenant", name, () => CreateUnrecordedAsync(name, settings, cancellationToken));
+
+    /// <inheritdoc cref="TenantDirectory.AlterAsync"/>
+    public Task AlterAsync(string name, Func<TenantSettings, TenantSettings> change, CancellationToken cancellationToken) =>
+        AuditTrail.RecordAsync(audit, "changeTenant", name, () => AlterUnrecordedAsync(name, change, cancellationToken));
+
+    /// <inheritdoc cref="TenantDirectory.DropAsync"/>
+    public Task<bool> DropAsync(string name, CancellationToken cancellationToken) =>
+        AuditTrail.RecordAsync(audit, "dropTenant", name, () => DropUnrecordedAsync(name, cancellationToken));
+
+    /// <summary>Returns a tenant and creates it if it does not exist. Operations wait until it exists.</summary>
+    /// <exception cref="ArgumentException">The name is not allowed, or is that of the default tenant.</exception>
+    public TenantClient OpenOrCreate(string name, TenantSettings? settings)
+    {
+        var waiting = new StartingExecutor($"tenant {TenantRules.CheckNotDefault(name)} existed", catalogue.Executor);
+        _ = Task.Run(async () =>
+        {
+            await clients.Restored.WaitAsync(clients.Stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            if (!clients.Restored.IsCompleted)
+            {
+                waiting.Fail("this node has stopped");
+                return;
+            }
+
+            while (true)
+            {
+                try
+                {
+                    // The log has the creation, not each later start, and not each look during a restore.
+                    var isNew = await catalogue.FindTenantAsync(name, default).ConfigureAwait(false) is null;
+                    if (isNew)
+                        await catalogue.CheckNotRestoredAsync(name, default).ConfigureAwait(false);
+                    await (isNew ? CreateAsync(name, settings, default) : CreateUnrecordedAsync(name, settings, default)).ConfigureAwait(false);
+                }
+                catch (Exception e) when (e is UnavailableException or OutcomeUnknownException or ObjectDisposedException)
+                {
+                    // The groups have no leader yet, or this node has stopped.
+                    if (clients.Stopping.IsCancellationRequested)
+                    {
+                        waiting.Fail("this node has stopped");
+                        return;
+                    }
+
+                    await catalogue.Clock.DelayAsync(RetryInterval, CancellationToken.None).ConfigureAwait(false);
+                    continue;
+                }
+                catch (TenantExistsException)
+                {
+                    // Another instance was first, or an earlier start.
+                }
+                catch (Exception e) when (e is RaftKvException or ArgumentException)
+                {
+                    waiting.Fail($"tenant {name} could not be created: {e.Message.Split(" (Parameter ")[0].TrimEnd('.')}");
+                    return;
+                }
+
+                waiting.ForwardTo(catalogue.Executor);
+                return;
+            }
+        });
+        return clients.OpenThrough(waiting, name);
+    }
+
+    /// <summary>Sends changes to groups that a stopped node has not informed. Several nodes can do this at the same time.</summary>
+    public async Task FinishPendingAsync(CancellationToken cancellationToken)
+    {
+        ExceptionDispatchInfo? failure = null;
+        await foreach (var entry in catalogue.ScanAsync(TenantChange.Prefix, TenantChange.Read, cancellationToken).ConfigureAwait(false))
+        {
+            try
+            {
+                await pending.FinishAsync(entry.Record, cancellationToken).ConfigureAwait(false);
+            }
+            catch (RaftKvException e)
+            {
+                // A group without a leader delays its own tenants only.
+                failure = ExceptionDispatchInfo.Capture(e);
+            }
+        }
+
+        await databases.FollowTenantAsync(null, cancellationToken).ConfigureAwait(false);
+        failure?.Throw();
+    }
+
+    private async Task CreateUnrecordedAsync(string name, TenantSettings? settings, CancellationToken cancellationToken)
+    {
+        settings ??= new TenantSettings();
+        TenantRules.CheckNotDefault(name);
+        var record = TenantRules.Apply(new TenantRecord { Id = 1, InitialPartitionCount = settings.Partitions, Partitions = [] }, settings);
+        var present = await catalogue.ReadTenantAsync(name, cancellationToken).ConfigureAwait(false);
+        if (present is null && await records.TryAddAsync(name, record, cancellationToken).ConfigureAwait(false))
+            return;
+        // The node that created the tenant can have stopped before it informed the groups.
+        present ??= await catalogue.ReadTenantAsync(name, cancellationToken).ConfigureAwait(false);
+        if (present is not null)
+            await pending.FinishAsync(TenantChange.Of(name, present.Record), cancellationToken).ConfigureAwait(false);
+        throw new TenantExistsException(name);
+    }
+
+    private async Task AlterUnrecordedAsync(string name, Func<TenantSettings, TenantSettings> change, CancellationToken cancellationToken)
+    {
+        ArgumentNullException.ThrowIfNull(change);
+        var (present, _) = await catalogue.GetTenantAsync(TenantRules.CheckName(name), cancellationToken).ConfigureAwait(false);
+        if (present is { Id: not 0, Partitions.Count: 1 }
+            && Next(present).Partitions > 1
+            && await clients.Open(name).FindSeparableGuardAsync(cancellationToken).ConfigureAwait(false) is { } guard)
+            throw new ArgumentException(
+                $"More partitions could separate the keys '{guard.Prefix}...' of tenant {name} from the lock '{guard.Lock}' that guards them. "
+                + "Remove the guard, or give keys and lock the same {tag}.",
+                nameof(change));
+        await records.ChangeAsync(name, Changed, cancellationToken).ConfigureAwait(false);
+        await databases.FollowTenantAsync(present.Id, cancellationToken).ConfigureAwait(false);
+
+        TenantSettings Next(TenantRecord record) =>
+            change(TenantRules.SettingsOf(record)) ?? throw new ArgumentException("The delegate returned no settings.", nameof(change));
+
+        TenantRecord Changed(TenantRecord record)
+        {
+            var settings = Next(record);
+            var now = TenantRules.SettingsOf(record).Partitions;
+            if (settings.Partitions < now)
+                throw new ArgumentException(
+                    $"Tenant {name} has {now} partitions, and the number cannot be reduced to {settings.Partitions}.", nameof(change));
+            if (settings.Partitions > now && record.Id == 0)
+                throw new ArgumentException(
+                    "The default tenant has one partition: create a tenant for keys that are to be spread over several groups.", nameof(change));
+            var target = settings.Partitions > record.Partitions.Count ? settings.Partitions : 0;
+            return TenantRules.Apply(record, settings) with { TargetPartitionCount = target };
+        }
+    }
+
+    private async Task<bool> DropUnrecordedAsync(string name, CancellationToken cancellationToken)
+    {
+        if (await records.RemoveAsync(TenantRules.CheckNotDefault(name), cancellationToken).ConfigureAwait(false) is not { } record)
+        {
+            await catalogue.CheckNotRestoredAsync(name, cancellationToken).ConfigureAwait(false);
+            return false;
+        }
+
+        await databases.FollowTenantAsync(record.Id, cancellationToken).ConfigureAwait(false);
+        return true;
+    }
+}

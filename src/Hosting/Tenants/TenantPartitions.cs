@@ -1,0 +1,147 @@
+using System.Globalization;
+using RaftKv.Consensus.Groups;
+using RaftKv.Consensus.Placement;
+using RaftKv.Consensus.Tenants;
+using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Control;
+using RaftKv.Engine.State.Partitions;
+using RaftKv.Hosting.Node;
+using RaftKv.Hosting.Requests;
+
+namespace RaftKv.Hosting.Tenants;
+
+/// <summary>Numbers and places partitions, and creates and removes them in their groups. Thread-safe.</summary>
+internal sealed class TenantPartitions(Catalogue catalogue, GroupRequests requests, Func<HashRing?> findRing)
+{
+    /// <summary>Assigns partitions to groups, as this node knows them.</summary>
+    public HashRing Ring => findRing() ?? throw new UnavailableException("The node has not started yet.");
+
+    /// <summary>Waits until this node's ring matches the groups in the catalogue. Returns the ring and the revision of the groups.</summary>
+    public async Task<(HashRing Ring, ulong Revision)> CurrentRingAsync(CancellationToken cancellationToken)
+    {
+        while (true)
+        {
+            var entry = await catalogue.ReadAsync(CatalogueKeys.Groups, GroupMap.Read, cancellationToken).ConfigureAwait(false);
+            var ring = Ring;
+            if (entry is not { } found || GroupRing.WeightsOf(found.Record).SequenceEqual(ring.Groups))
+                return (ring, entry?.Revision ?? 0);
+            await catalogue.Clock.DelayAsync(Catalogue.PollInterval, cancellationToken).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Reserves unique numbers for partitions, and returns the first.</summary>
+    public async Task<uint> ReserveNumbersAsync(int count, CancellationToken cancellationToken)
+    {
+        var last = await catalogue.IncrementAsync(CatalogueKeys.LastPartition, count, cancellationToken).ConfigureAwait(false);
+        return last <= uint.MaxValue ? (uint)(last - count + 1) : throw new RaftKvException($"All {uint.MaxValue} partition numbers have been used.");
+    }
+
+    /// <summary>Creates or updates a tenant's partitions in their groups. Returns false if one of them has moved to another group.</summary>
+    public async Task<bool> SetAsync(TenantRecord record, ulong revision, CancellationToken cancellationToken)
+    {
+        // Read this after the record, so that it includes the tenants that were dropped before this one was created.
+        var lastRevision = (await ReadLastRevisionAsync(cancellationToken).ConfigureAwait(false)).Value;
+        var answers = await Task.WhenAll(record.Partitions.Select(partition =>
+            SendChangeAsync(
+                partition.Route,
+                command => SetPartitionCommand.Encode(command, record.QuotaOf(partition) with { Revision = revision }, lastRevision),
+                cancellationToken))).ConfigureAwait(false);
+        return answers.All(a => a.Status == ResultStatus.Ok);
+    }
+
+    /// <summary>Removes the partitions of a tenant that was dropped.</summary>
+    public async Task RemoveAsync(TenantChange change, CancellationToken cancellationToken)
+    {
+        var moves = new List<PartitionMoveRecord>();
+        await foreach (var entry in catalogue.ListMovesAsync(cancellationToken).ConfigureAwait(false))
+        {
+            if (entry.Record is var move && move.Owner == change.Id)
+                moves.Add(move);
+        }
+
+        await RemoveAsync(
+            change.Partitions.Select(p => p.Route), moves.SelectMany(m => m.Targets.Concat(m.Leftovers)), cancellationToken).ConfigureAwait(false);
+    }
+
+    /// <summary>
+    /// Removes the partitions of a dropped tenant, and records their greatest revision. Later tenants start above it, so
+    /// that no fencing token, revision or watch position repeats.
+    /// </summary>
+    /// <param name="held">Groups and numbers of the partitions.</param>
+    /// <param name="targets">Targets of unfinished moves. They can have the partition already. No more can arrive once
+    /// the others are removed.</param>
+    /// <param name="cancellationToken">Ends the wait.</param>
+    public async Task RemoveAsync(IEnumerable<PartitionRoute> held, IEnumerable<PartitionRoute> targets, CancellationToken cancellationToken)
+    {
+        var answers = new List<GroupAnswer>();
+        foreach (var routes in new[] { held, targets })
+        {
+            var dropped = routes.Select(route => SendChangeAsync(route, DropPartitionCommand.Encode, cancellationToken));
+            answers.AddRange(await Task.WhenAll(dropped).ConfigureAwait(false));
+        }
+
+        var last = answers.Max(a => a.Revision);
+        await catalogue.UpdateAsync(PrepareAsync, cancellationToken).ConfigureAwait(false);
+
+        async Task PrepareAsync(CatalogueUpdate update)
+        {
+            var known = await ReadLastRevisionAsync(cancellationToken).ConfigureAwait(false);
+            if (known.Value < last)
+                update.Require(CatalogueKeys.LastRevision, known.Revision).Put(CatalogueKeys.LastRevision, last);
+        }
+    }
+
+    /// <summary>Returns the greatest revision of all dropped tenants, and the revision of the catalogue's record of it.</summary>
+    public async Task<(ulong Value, ulong Revision)> ReadLastRevisionAsync(CancellationToken cancellationToken) =>
+        await catalogue.ReadAsync(CatalogueKeys.LastRevision, Catalogue.Text, cancellationToken).ConfigureAwait(false) is { } entry
+            ? (ulong.Parse(entry.Record, CultureInfo.InvariantCulture), entry.Revision)
+            : default;
+
+    /// <summary>
+    /// Returns the greatest revision that the cluster has given to any tenant, dropped ones included. A group without a leader answers with
+    /// the state of this node's replica.
+    /// </summary>
+    public async Task<ulong> FindLastRevisionAsync(CancellationToken cancellationToken)
+    {
+        var routes = new List<PartitionRoute> { PartitionRoute.Default };
+        await foreach (var entry in catalogue.ListTenantsAsync(cancellationToken).ConfigureAwait(false))
+            routes.AddRange(entry.Record.Partitions.Select(p => p.Route));
+        var last = 0UL;
+        foreach (var some in routes.Chunk(GroupRequests.AtATime))
+            last = Math.Max(last, (await Task.WhenAll(some.Select(RevisionOfAsync)).ConfigureAwait(false)).Max());
+        // Read this last, so that it includes tenants that were dropped meanwhile.
+        return Math.Max(last, (await ReadLastRevisionAsync(cancellationToken).ConfigureAwait(false)).Value);
+
+        async Task<ulong> RevisionOfAsync(PartitionRoute route)
+        {
+            try
+            {
+                return (await requests.ReadUsageAsync(route, OperationKind.Read, cancellationToken).ConfigureAwait(false)).Revision;
+            }
+            catch (UnavailableException)
+            {
+                return (await requests.ReadUsageAsync(route, OperationKind.StaleRead, cancellationToken).ConfigureAwait(false)).Revision;
+            }
+        }
+    }
+
+    public async Task<(long Keys, long Bytes)> UsageOfAsync(TenantRecord record, CancellationToken cancellationToken)
+    {
+        var reads = record.Partitions.Select(p => requests.ReadUsageAsync(p.Route, OperationKind.Read, cancellationToken));
+        var answers = await Task.WhenAll(reads).ConfigureAwait(false);
+        return (answers.Sum(a => a.Keys), answers.Sum(a => a.Bytes));
+    }
+
+    public async Task<long> BytesOfAsync(PartitionRoute route, CancellationToken cancellationToken) =>
+        (await requests.ReadUsageAsync(route, OperationKind.Read, cancellationToken).ConfigureAwait(false)).Bytes;
+
+    /// <summary>Sends a change of a whole partition to its group. The answer is Ok, or Moved if the group no longer holds the partition.</summary>
+    public async Task<GroupAnswer> SendChangeAsync(PartitionRoute route, Action<PooledBuffer> encode, CancellationToken cancellationToken)
+    {
+        var answer = await requests.SendAsync(route, OperationKind.Write, encode, cancellationToken).ConfigureAwait(false);
+        return answer.Status is ResultStatus.Ok or ResultStatus.Moved
+            ? answer
+            : throw new RaftKvException($"Partition {route.Partition} could not be changed: its group answered {answer.Status}.");
+    }
+}
