@@ -1,6 +1,7 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Hosting;
 using RaftKv.Tests.Harness;
+using Xunit;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
