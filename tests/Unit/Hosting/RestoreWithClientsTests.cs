@@ -384,7 +384,7 @@ public sealed class RestoreWithClientsTests : IDisposable
     {
         try
         {
-            return await DirectoryOf(HoldUp(groups, request, action)).BeginRestoreAsync(
+            return await DirectoryOf(HoldUp(groups, request, action)).Restores().Records.BeginRestoreAsync(
                 [DefaultTenant, new RestoredTenant("default", 3, RecordOf(1))], default);
         }
         catch (RestoreException)

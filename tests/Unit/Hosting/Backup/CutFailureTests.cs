@@ -57,7 +57,7 @@ public sealed class CutFailureTests
         };
         await using var cut = await interposed.CreateCuts().OpenAsync(CancellationToken.None);
         Assert.Equal([new("color", "blue")], await cut.ReadAsync("default"));
-        Assert.Null(interposed.Groups.Find(added));
+        Assert.Null(node.Runtime.Groups.Find(added));
 
         async Task RemoveAsync()
         {
