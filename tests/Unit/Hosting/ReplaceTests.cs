@@ -104,7 +104,8 @@ public sealed class ReplaceTests
         var slow = new HeldUpExecutor(cluster.Groups)
         {
             // The number of the cluster is drawn after the tenants were matched.
-            Before = operation => operation.Command.Span[0] == (byte)CommandKind.Put && creations++ == 0
+            Before = operation => operation.Kind == OperationKind.Write && operation.Command.Span.IndexOf("backup-cluster"u8) >= 0
+                && creations++ == 0
                 ? () => cluster.Tenants.CreateAsync("orders", new() { Partitions = 2 }) : null,
         };
         await RestoreAsync(slow);
