@@ -35,7 +35,7 @@ internal sealed class StartingExecutor(string awaited = "the node had started", 
     /// <inheritdoc/>
     public int FeatureLevel => Volatile.Read(ref _node)?.FeatureLevel ?? Engine.State.FeatureLevel.First;
 
-    public bool SupportsChains => Volatile.Read(ref _node)?.SupportsChains ?? false;
+    public bool SupportsChains => _node?.SupportsChains ?? false;
 
     /// <inheritdoc/>
     public bool IsDisposed => owner?.IsDisposed ?? _isDisposed;
