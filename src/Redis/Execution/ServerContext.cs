@@ -5,7 +5,6 @@ using RaftKv.Consensus.Tenants;
 using RaftKv.Consensus.Transport;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Cluster;
-using RaftKv.Hosting.Node;
 using RaftKv.Hosting.Requests;
 using RaftKv.Redis.Access;
 using RaftKv.Redis.Audit;

@@ -1,8 +1,5 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine.State;
-using RaftKv.Engine.State.Commands.Strings;
-using RaftKv.Engine.State.Commands.Watches;
-using RaftKv.Engine.State.Encoding;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Watches;
