@@ -91,6 +91,9 @@ public enum CommandKind : byte
     [SinceLevel(3)]
     Preview = 54,
 
+    [SinceLevel(4)]
+    ReadTenure = 63,
+
     // Commands of nodes and operators
     OpenSession = 64,
     ResolveOutcome = 65,

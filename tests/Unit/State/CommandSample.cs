@@ -190,6 +190,7 @@ internal sealed record CommandSample(Action<PooledBuffer> Encode)
         {
             Before = group => group.Apply(into => PauseCommand.Encode(into, OtherPartition, 0)),
         },
+        [CommandKind.ReadTenure] = new(ReadTenureCommand.Encode),
         [CommandKind.FindApplicationKey] = new(FindApplicationKeyCommand.Encode),
         [CommandKind.Cut] = new(into => CutCommand.Encode(into, node: 1, holdMilliseconds: 100)) { Address = 0 },
         [CommandKind.ResumeCut] = new(into => ResumeCutCommand.Encode(into, CutIndex)) { Address = 0, Before = Cut },

@@ -49,6 +49,8 @@ internal sealed class PartitionWriter(CommandContext context, StagedState state,
 
     public void Write(Partition partition)
     {
+        if (partition.IsServed && !context.Partition.IsServed && context.Level >= CommandEnvelope.TenureLevel)
+            partition = partition.WithNextTenure();
         context.SelectPartition(partition);
         WriteRecord(partition, Partition.KeyOf(partition.Number));
     }

@@ -102,6 +102,7 @@ public static class CommandTable
         KeyAtCommand.Definition,
         SampleKeysCommand.Definition,
         UsageCommand.Definition,
+        ReadTenureCommand.Definition,
         ExpireDueCommand.Definition,
         WatchCommand.Definition,
         BatchCommand.Definition,

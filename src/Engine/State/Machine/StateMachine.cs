@@ -400,14 +400,16 @@ public sealed partial class StateMachine : IDisposable
         _context.Reply.Buffer.WritableSpan[CommandResult.HeadSize] = (byte)known;
     }
 
-    /// <summary>Selects the command's partition. Returns false and writes a result if the group does not serve it.</summary>
+    /// <summary>Selects the command's partition. Returns false and writes a result if the group does not serve it in that tenure.</summary>
     private bool TrySelectPartition(ReadOnlySpan<byte> command)
     {
         var number = CommandEnvelope.Partition(command);
         var partition = _partitions.FindAny(number);
         // The group's own commands, such as ExpireDue, name partition 0. They run while the default tenant is restored.
         var exempt = number == 0 ? CommandTraits.ForAnyPartition | CommandTraits.IgnoresTransactions : CommandTraits.ForAnyPartition;
-        if (partition is not { IsServed: true } && !CommandEnvelope.Kind(command).Has(exempt))
+        var tenure = CommandEnvelope.Tenure(command);
+        var isServed = partition is { IsServed: true } && (tenure == 0 || tenure == partition.Tenure);
+        if (!isServed && !CommandEnvelope.Kind(command).Has(exempt))
         {
             _context.Reply.Write(ResultStatus.Moved);
             return false;
