@@ -20,6 +20,8 @@ public sealed class HeldUpExecutor(IOperationExecutor inner) : IOperationExecuto
 
     public void Submit(Operation operation)
     {
+        if (operation.TryPassToRouter())
+            return;
         if (operation.IsTransaction)
         {
             Transactions.Run(operation);

@@ -109,6 +109,8 @@ public sealed class MemoryExecutor : IOperationExecutor, IDisposable
 
     public void Submit(Operation operation)
     {
+        if (operation.TryPassToRouter())
+            return;
         if (operation.IsTransaction)
         {
             Transactions.Run(operation);

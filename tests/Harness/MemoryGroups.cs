@@ -49,6 +49,8 @@ public sealed class MemoryGroups : IOperationExecutor
 
     public void Submit(Operation operation)
     {
+        if (operation.TryPassToRouter())
+            return;
         if (operation.IsTransaction)
         {
             Transactions.Run(operation);

@@ -34,6 +34,8 @@ public sealed class SeparateGroups(int groups) : IOperationExecutor, IDisposable
 
     public void Submit(Operation operation)
     {
+        if (operation.TryPassToRouter())
+            return;
         if (operation.IsTransaction)
         {
             Transactions.Run(operation);

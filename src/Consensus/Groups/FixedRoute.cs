@@ -3,9 +3,10 @@ namespace RaftKv.Consensus.Groups;
 /// <summary>A router for a single partition that never moves.</summary>
 public sealed class FixedRoute(PartitionRoute route) : IKeyRouter
 {
-    public int Partitions => 1;
+    /// <summary>A group refuses requests for its own partition only for this reason.</summary>
+    internal const string Restoring = "the default tenant is being restored from a backup; try again when that has ended";
 
-    public int Version => 0;
+    public int Partitions => 1;
 
     public KeyLayout? Layout { get; } = new(0, [new PartitionShare(route.Partition, 0)]);
 
@@ -20,8 +21,7 @@ public sealed class FixedRoute(PartitionRoute route) : IKeyRouter
     public bool TryReroute(Operation operation)
     {
         ArgumentNullException.ThrowIfNull(operation);
-        // A group refuses requests for its own partition only while the default tenant is restored.
-        operation.CompleteUnrouted("the default tenant is being restored from a backup; try again when that has ended");
+        operation.CompleteUnrouted(Restoring);
         return true;
     }
 }

@@ -103,9 +103,6 @@ public sealed class GroupMap
 
     public byte[] Write() => JsonSerializer.SerializeToUtf8Bytes(this, GroupJson.Default.GroupMap);
 
-    /// <summary>True if a data group had this number, and exists no longer.</summary>
-    public bool IsRemoved(uint number) => number != NodeConfiguration.MetaGroup && number <= HighestNumber && Find(number) is null;
-
     public DataGroup? Find(uint number)
     {
         var (low, high) = (0, Groups.Count - 1);

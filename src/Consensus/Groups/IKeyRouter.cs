@@ -15,7 +15,7 @@ public interface IKeyRouter
     /// Changes before and after each change of the routes. Unfinished requests with another version may be rerouted and
     /// then run after later ones, so a caller that needs an order waits for them first.
     /// </summary>
-    int Version { get; }
+    int Version => 0;
 
     /// <summary>
     /// Division of the keys among the partitions. Scans use it to notice that a partition was divided. Null until the
@@ -38,17 +38,16 @@ public interface IKeyRouter
     PartitionRoute RouteOfPartition(int index);
 
     /// <summary>
+    /// Takes over a new operation, and submits it behind the earlier ones for its partition. False if the executor can run it as addressed.
+    /// </summary>
+    bool TrySubmit(Operation operation) => false;
+
+    /// <summary>
     /// Takes over an operation whose group does not hold its partition. Finds the partition and submits the operation
     /// again, or ends it with the reason. False if the partition cannot be anywhere else: the caller then gets the
     /// result as it is. Called on a shard's thread.
     /// </summary>
     bool TryReroute(Operation operation);
-
-    /// <summary>
-    /// Returns a test that is true for an operation whose partition is elsewhere. It judges all operations by the same routes: the latest,
-    /// which may not be published yet. Otherwise only some writes of a key could be rerouted.
-    /// </summary>
-    Predicate<Operation> CreateStaleTest() => static _ => false;
 
     /// <summary>
     /// Looks up the routes again, then calls <paramref name="refreshed"/> once, on any thread: with null after a

@@ -70,6 +70,9 @@ public abstract class Operation
     private IReadOnlyList<IKeyRouter>? _routersOfParts;
     private uint[]? _groupsOfResults;
 
+    // True from the moment at which the router sends the operation until the group completes it.
+    private bool _isDispatched;
+
     // Milliseconds that the dates in the command are behind the wall clocks.
     private long _dateShift;
 
@@ -129,7 +132,7 @@ public abstract class Operation
     public int? PartitionIndex { get; private set; }
 
     /// <summary>Hash of the key that the route depends on.</summary>
-    public ulong KeyHash { get; private set; }
+    public ulong KeyHash { get; internal set; }
 
     /// <summary>True if all keys of the operation have this hash. They stay together when partitions are divided.</summary>
     public bool HasSingleHash { get; private set; }
@@ -158,6 +161,12 @@ public abstract class Operation
 
     /// <summary>True if the operation is Unavailable because its tenant does not exist.</summary>
     public bool IsTenantMissing { get; internal set; }
+
+    /// <summary>Place of the operation among all that were submitted to its router.</summary>
+    internal long Ticket { get; set; }
+
+    /// <summary>The flight that counts the operation until it ends or returns to its router; null if there is none.</summary>
+    internal Flight? Flight { get; set; }
 
     // The shard that owns the operation uses the following properties.
 
@@ -261,15 +270,16 @@ public abstract class Operation
         ArgumentNullException.ThrowIfNull(keys);
         ArgumentNullException.ThrowIfNull(layout);
         var number = layout.Partitions[index].Number;
-        AddressPartition(keys, Math.Max(keys.Layout?.IndexOf(number) ?? 0, 0));
-        Route = Route with { Partition = number };
-        _router = keys;
+        AddressPartition(keys, index);
+        if (Route.Partition != number)
+            SetRoute(PartitionRoute.Unknown with { Partition = number });
     }
 
     /// <summary>Addresses a batch whose keys may be in several partitions. The node runs it as a transaction.</summary>
     public void AddressTransaction(IKeyRouter keys)
     {
         (RouteVersion, Route) = (keys.Version, PartitionRoute.Unknown);
+        (KeyHash, HasSingleHash, PartitionIndex) = (0, false, null);
         (_router, IsTransaction) = (keys, true);
     }
 
@@ -336,8 +346,13 @@ public abstract class Operation
         Flow?.End(Cost);
         Flow = null;
         ReleaseFetched();
-        if (status != OperationStatus.Completed || !HasMoved || _router?.TryReroute(this) is not true)
-            OnCompleted();
+        _isDispatched = false;
+        if (status == OperationStatus.Completed && HasMoved && _router?.TryReroute(this) is true)
+            return;
+        var flight = Flight;
+        Flight = null;
+        OnCompleted();
+        flight?.Leave(isUnanswered: status is OperationStatus.Unavailable or OperationStatus.OutcomeUnknown);
     }
 
     /// <summary>Ends the operation after an exception, so that a defect costs its caller the request, and no shard.</summary>
@@ -373,20 +388,55 @@ public abstract class Operation
             CompleteAsMoved();
     }
 
-    /// <summary>For <see cref="IKeyRouter.TryReroute"/>: submits the operation to the new place of its partition.</summary>
-    internal void SubmitAgain(IOperationExecutor executor, PartitionRoute route)
+    /// <summary>
+    /// First step of <see cref="IOperationExecutor.Submit"/>. True if the operation's router has taken it over, and submits it in its turn.
+    /// </summary>
+    internal bool TryPassToRouter() => !_isDispatched && _routersOfParts is null && _router?.TrySubmit(this) is true;
+
+    /// <summary>For a router: submits the operation to the group of its partition.</summary>
+    internal void Dispatch(IOperationExecutor executor, PartitionRoute route, ushort tenure, Flight? flight)
+    {
+        SetRoute(route);
+        Dispatch(executor, Kind == OperationKind.Write ? tenure : default, flight);
+    }
+
+    /// <summary>For a router: submits a batch whose keys are in several partitions.</summary>
+    internal void DispatchTransaction(IOperationExecutor executor, Flight? flight)
+    {
+        AddressTransaction(_router!);
+        Dispatch(executor, 0, flight);
+    }
+
+    /// <summary>For a router: ends the operation, which had no effect, with the reason.</summary>
+    internal void CompleteUnrouted(string reason, bool metSplit = false, bool hasNoTenant = false)
+    {
+        (Status, Reason, IsPartitionDivided, IsTenantMissing) = (OperationStatus.Unavailable, reason, metSplit, hasNoTenant);
+        OnCompleted();
+    }
+
+    /// <summary>Changes the route, and keeps the router.</summary>
+    private void SetRoute(PartitionRoute route)
     {
         var keys = _router;
         Route = route;
         _router = keys;
-        executor.Submit(this);
     }
 
-    /// <summary>For <see cref="IKeyRouter.TryReroute"/>: ends the operation, which had no effect, with the reason.</summary>
-    internal void CompleteUnrouted(string reason, bool metDivision = false, bool hasNoTenant = false)
+    private void Dispatch(IOperationExecutor executor, ushort tenure, Flight? flight)
     {
-        (Status, Reason, IsPartitionDivided, IsTenantMissing) = (OperationStatus.Unavailable, reason, metDivision, hasNoTenant);
-        OnCompleted();
+        CommandEnvelope.SetTenure(Command.WritableSpan, tenure);
+        Flight = flight;
+        _isDispatched = true;
+        try
+        {
+            executor.Submit(this);
+        }
+        catch (OutOfMemoryException defect) when (_isDispatched)
+        {
+            // Later operations may wait for the flight, and this thread may not be the caller's.
+            Begin();
+            CompleteAfterDefect(defect);
+        }
     }
 
     private void Address(IKeyRouter keys)

@@ -41,6 +41,9 @@ public sealed record TenantDatabase(string Name, uint Owner, int Number, IReadOn
     /// <summary>Returns the <see cref="TenantRecord.Id"/> of the tenant of a database, from the database's name.</summary>
     public static uint OwnerOf(string name) => uint.Parse(name.Split(':')[1], CultureInfo.InvariantCulture);
 
+    /// <summary>Returns the number in the name of a database.</summary>
+    public static int NumberOf(string name) => int.Parse(name.Split(':')[2], CultureInfo.InvariantCulture);
+
     /// <summary>
     /// False for a database whose tenant was dropped, or replaced by another one of the same name. True for all other catalogue names.
     /// </summary>

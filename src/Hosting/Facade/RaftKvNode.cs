@@ -106,7 +106,7 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
 
     internal IOperationExecutor Executor => Parts.Executor;
 
-    internal IKeyRouter RoutesOf(string name, TenantRecord record) => Parts.RoutesOf(name, record);
+    internal IKeyRouter RoutesOf(string name, TenantRecord record, ulong revision) => Parts.Routers.Admit(name, record, revision);
 
     /// <inheritdoc cref="NodeLifecycle.Running"/>
     internal RunningNode Running => Lifecycle.Running;

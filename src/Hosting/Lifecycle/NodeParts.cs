@@ -23,9 +23,6 @@ namespace RaftKv.Hosting;
 internal sealed class NodeParts
 {
     private readonly StartingExecutor _starting = new();
-
-    // Holds the requests of the tenants until the start has ended, with its initial restore.
-    private readonly StartingExecutor _restoring;
     private readonly TaskCompletionSource _restored = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly NodeLink _link = new();
 
@@ -38,7 +35,8 @@ internal sealed class NodeParts
         Renewer = new LockRenewer(_starting);
         Commands = new AnnouncedCommands(Options.Commands, _link.Level);
         Metrics = new NodeMetrics(Options.NodeName);
-        _restoring = Options.RestoreFrom is null ? _starting : new StartingExecutor("the cluster was restored", _starting);
+        // A write before the initial restore would prevent it.
+        Routers = new TenantRouters(_starting, ClientClock.Default, Options.RestoreFrom is null ? null : "the cluster was restored");
         var context = new ClientContext(new ClientClock(time))
         {
             Metrics = Metrics.Requests,
@@ -46,7 +44,7 @@ internal sealed class NodeParts
             Level = _link.Level,
             Stopping = stopping,
         };
-        DefaultTenant = new Tenant(_restoring, DefaultKeys, limits, Options.RequestTimeout, Limiters.Acquire(TenantRecord.Default), Renewer, context);
+        DefaultTenant = new Tenant(_starting, DefaultKeys, limits, Options.RequestTimeout, Limiters.Acquire(TenantRecord.Default), Renewer, context);
         Catalogue = new Catalogue(_starting, Options.RequestTimeout);
         Audit = new AuditTrail(Catalogue, Options.NodeName, stopping);
         NodeQueues.Of(context).Audit = Audit;
@@ -54,7 +52,7 @@ internal sealed class NodeParts
         {
             Context = context,
             Restored = Options.RestoreFrom is null ? Task.CompletedTask : _restored.Task,
-            AfterRestore = _restoring,
+            Routers = Routers,
         };
         Tenants = new TenantParts(Catalogue, clients, _link.FindRing, Audit);
         Members = new MemberDirectory(Catalogue, _link, Options, Audit);
@@ -87,10 +85,12 @@ internal sealed class NodeParts
     public TransactionDirectory Transactions { get; }
 
     /// <summary>Group that holds the keys of the default tenant.</summary>
-    public uint DefaultGroup => DefaultKeys.RouteOfPartition(0).Group;
+    public uint DefaultGroup { get; } = PartitionRoute.Default.Group;
 
     /// <summary>Routes to the keys of the default tenant.</summary>
-    public IKeyRouter DefaultKeys { get; } = new FixedRoute(PartitionRoute.Default);
+    public IKeyRouter DefaultKeys => Routers.Default;
+
+    public TenantRouters Routers { get; }
 
     /// <summary>Quotas of the tenants' operations and connections on this node.</summary>
     public TenantLimiters Limiters { get; } = new(MonotonicClock.Instance);
@@ -113,9 +113,6 @@ internal sealed class NodeParts
     /// <summary>Executes encoded commands. Before the start, it keeps them until the node has started.</summary>
     public IOperationExecutor Executor => _link.FindNode() is { } open && !_starting.IsDisposed ? open.Runtime : _starting;
 
-    /// <summary>Returns the routes to the keys of a tenant.</summary>
-    public IKeyRouter RoutesOf(string name, TenantRecord record) => new TenantRoutes(Executor, name, record);
-
     /// <summary>Gives the parts access to the open node. Requests that wait go on waiting.</summary>
     public void Connect(OpenNode open) => _link.Connect(open);
 
@@ -128,7 +125,7 @@ internal sealed class NodeParts
         var runtime = _link.Node.Runtime;
         if (Options.RestoreFrom is not null)
         {
-            _restoring.ForwardTo(runtime);
+            Routers.Release();
             _restored.SetResult();
         }
 
@@ -142,7 +139,7 @@ internal sealed class NodeParts
     public void MarkStopped()
     {
         _starting.Fail("this node has stopped");
-        _restoring.Fail("this node has stopped");
+        Routers.Fail("this node has stopped");
     }
 
     /// <summary>Call it after the stop: requests during the stop get an answer that allows to repeat them at another node.</summary>

@@ -98,6 +98,7 @@ internal sealed class RunningNode : IAsyncDisposable
         Runtime.Admission = _node.Members.Admission.AnswerAsync;
         Runtime.Readiness.HealthChanged = _timer.RunSoon;
         Runtime.CatalogueChanged = _timer.RunSoon;
+        Runtime.CatalogueChanged += _node.Routers.OnCatalogueChanged;
         Runtime.StoreDamaged = _scrubber.OnDamagedRead;
         ObserveMetrics();
         _scrubber.Start();

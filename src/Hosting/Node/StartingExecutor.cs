@@ -1,31 +1,26 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Clock;
-using RaftKv.Consensus.Groups.Transactions;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Store;
 
 namespace RaftKv.Hosting.Node;
 
 /// <summary>
-/// Holds operations until their node or tenant is ready, so that callers can use it before. Each operation is then
-/// forwarded, or fails with the start or at its deadline. Thread-safe.
+/// Stands for a node that may not have started yet. Requests of tenants wait in their routers. Those that name a group directly, such as reads
+/// of the catalogue and the routers' own, wait here in no order. Thread-safe.
 /// </summary>
-/// <remarks>
-/// Invariant: each operation is forwarded or ended exactly once, and the operations of one thread are forwarded in their
-/// order: <c>EmbeddingTests</c>.
-/// </remarks>
-/// <param name="awaited">The event that operations wait for, for messages.</param>
-/// <param name="owner">Executor of the node, if the operations wait for a tenant.</param>
-internal sealed class StartingExecutor(string awaited = "the node had started", IOperationExecutor? owner = null) : IOperationExecutor
+/// <remarks>Invariant: each operation is forwarded or ended exactly once: <c>EmbeddingTests</c>.</remarks>
+internal sealed class StartingExecutor : IOperationExecutor
 {
+    private const string Late = "the deadline of the request passed before the node had started";
+
     private static readonly TimeSpan SweepInterval = TimeSpan.FromMilliseconds(20);
 
     private readonly Lock _gate = new();
     private readonly MonotonicClock _clock = MonotonicClock.Instance;
     private List<Operation> _waiting = [];
     private Timer? _sweep;
-    private IOperationExecutor? _node;
-    private volatile bool _isForwarding;
+    private volatile IOperationExecutor? _node;
     private volatile bool _isDisposed;
     private string? _refusal;
 
@@ -33,50 +28,28 @@ internal sealed class StartingExecutor(string awaited = "the node had started", 
     public long Now => _clock.Now;
 
     /// <inheritdoc/>
-    public int FeatureLevel => Volatile.Read(ref _node)?.FeatureLevel ?? Engine.State.FeatureLevel.First;
+    public int FeatureLevel => _node?.FeatureLevel ?? Engine.State.FeatureLevel.First;
 
     /// <inheritdoc/>
-    public bool IsDisposed => owner?.IsDisposed ?? _isDisposed;
-
-    private NodeTransactions Transactions => field ??= new NodeTransactions(this);
+    public bool IsDisposed => _isDisposed;
 
     /// <inheritdoc/>
-    public bool IsLeaderReachable(uint group) => Volatile.Read(ref _node)?.IsLeaderReachable(group) ?? false;
+    public bool IsLeaderReachable(uint group) => _node?.IsLeaderReachable(group) ?? false;
 
     /// <inheritdoc/>
-    public GroupTime TimeOf(uint group) => Volatile.Read(ref _node)?.TimeOf(group) ?? default;
+    public GroupTime TimeOf(uint group) => _node?.TimeOf(group) ?? default;
 
     /// <inheritdoc/>
     public void Submit(Operation operation)
     {
-        if (operation.IsTransaction)
-        {
-            Transactions.Run(operation);
+        if (operation.TryPassToRouter())
             return;
-        }
-
-        if (_isForwarding)
-        {
-            _node!.Submit(operation);
+        if (_node is null && TryHold(operation))
             return;
-        }
-
-        lock (_gate)
+        if (_node is { } node)
         {
-            if (_node is null && _refusal is null)
-            {
-                operation.Begin(this);
-                _waiting.Add(operation);
-                _sweep ??= new Timer(static state => ((StartingExecutor)state!).Sweep(), this, SweepInterval, SweepInterval);
-                return;
-            }
-
-            // Forward inside the lock, so that the operation does not overtake waiting ones.
-            if (_node is not null)
-            {
-                _node.Submit(operation);
-                return;
-            }
+            node.Submit(operation);
+            return;
         }
 
         operation.Begin(this);
@@ -84,49 +57,53 @@ internal sealed class StartingExecutor(string awaited = "the node had started", 
     }
 
     /// <inheritdoc/>
+    public string DescribeSilence(uint group) => _node?.DescribeSilence(group) ?? Late;
+
+    /// <inheritdoc/>
     public bool TryReadLocal(PartitionRoute route, ReadOnlySpan<byte> key, PooledBuffer value, out bool found, out RecordHeader header)
     {
         (found, header) = (false, default);
-        return Volatile.Read(ref _node) is { } node && node.TryReadLocal(route, key, value, out found, out header);
+        return _node is { } node && node.TryReadLocal(route, key, value, out found, out header);
     }
 
     /// <summary>Forwards waiting and later operations to the started node.</summary>
-    public void ForwardTo(IOperationExecutor node)
+    public void ForwardTo(IOperationExecutor node) => EndWaiting(node, null);
+
+    /// <summary>Fails waiting and later operations, because the node cannot start. They had no effect.</summary>
+    public void Fail(string reason) => EndWaiting(null, reason);
+
+    /// <summary>Records that the application has disposed the node.</summary>
+    public void MarkDisposed() => _isDisposed = true;
+
+    private bool TryHold(Operation operation)
     {
         lock (_gate)
         {
-            if (_refusal is not null)
-                return;
-            _node = node;
-            _sweep?.Dispose();
-            foreach (var operation in _waiting)
-                node.Submit(operation);
-            _waiting = [];
-            // Set this last: operations that skip the lock from here on must not overtake waiting ones.
-            _isForwarding = true;
+            if (_node is not null || _refusal is not null)
+                return false;
+            operation.Begin(this);
+            _waiting.Add(operation);
+            _sweep ??= new Timer(static state => ((StartingExecutor)state!).Sweep(), this, SweepInterval, SweepInterval);
+            return true;
         }
     }
 
-    /// <summary>Fails waiting and later operations, because the node cannot start. They had no effect.</summary>
-    public void Fail(string reason)
+    private void EndWaiting(IOperationExecutor? node, string? refusal)
     {
-        List<Operation> refused;
+        List<Operation> waiting;
         lock (_gate)
         {
             if (_node is not null || _refusal is not null)
                 return;
-            _refusal = reason;
+            _node = node;
+            _refusal = refusal;
             _sweep?.Dispose();
-            refused = _waiting;
+            waiting = _waiting;
             _waiting = [];
         }
 
-        foreach (var operation in refused)
-            operation.Complete(OperationStatus.Unavailable, reason);
+        waiting.ForEach(Submit);
     }
-
-    /// <summary>Records that the application has disposed the node.</summary>
-    public void MarkDisposed() => _isDisposed = true;
 
     private void Sweep()
     {
@@ -144,6 +121,6 @@ internal sealed class StartingExecutor(string awaited = "the node had started", 
         }
 
         foreach (var operation in ended)
-            operation.Complete(OperationStatus.Unavailable, $"the deadline of the request passed before {awaited}");
+            operation.Complete(OperationStatus.Unavailable, Late);
     }
 }

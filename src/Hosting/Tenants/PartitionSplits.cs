@@ -85,7 +85,7 @@ internal sealed class PartitionSplits(Catalogue catalogue, TenantClients clients
         if (await catalogue.RevisionOfAsync(TenantChange.Of(name, record).Key, cancellationToken).ConfigureAwait(false) != 0)
             return false;
         // The tenant's quota of operations does not apply here: a tenant that has used it up would delay the others.
-        if (await clients.OpenRecord(name, record).FindSeparableGuardAsync(cancellationToken).ConfigureAwait(false) is null)
+        if (await clients.OpenRecord(name).FindSeparableGuardAsync(cancellationToken).ConfigureAwait(false) is null)
             return true;
         await records.ChangeAsync(name, static present => present with { TargetPartitionCount = 0 }, cancellationToken).ConfigureAwait(false);
         return false;

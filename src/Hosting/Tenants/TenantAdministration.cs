@@ -1,8 +1,8 @@
+using System.Collections.Concurrent;
 using System.Runtime.ExceptionServices;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Hosting.Audit;
 using RaftKv.Hosting.Locks;
-using RaftKv.Hosting.Node;
 using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting.Tenants;
@@ -12,6 +12,9 @@ internal sealed class TenantAdministration(
     Catalogue catalogue, TenantClients clients, PendingChanges pending, TenantRecords records, TenantDatabases databases, AuditTrail? audit)
 {
     private static readonly TimeSpan RetryInterval = TimeSpan.FromMilliseconds(250);
+
+    // Calls of OpenOrCreate. Each task returns null, or the reason for its failure.
+    private readonly ConcurrentDictionary<string, Task<string?>> _creations = new(StringComparer.Ordinal);
 
     /// <inheritdoc cref="TenantDirectory.CreateAsync"/>
     public Task CreateAsync(string name, TenantSettings? settings, CancellationToken cancellationToken) =>
@@ -29,53 +32,35 @@ internal sealed class TenantAdministration(
     /// <exception cref="ArgumentException">The name is not allowed, or is that of the default tenant.</exception>
     public TenantClient OpenOrCreate(string name, TenantSettings? settings)
     {
-        var waiting = new StartingExecutor($"tenant {TenantRules.CheckNotDefault(name)} existed", catalogue.Executor);
-        _ = Task.Run(async () =>
+        _creations[TenantRules.CheckNotDefault(name)] = Task.Run(() => CreateIfMissingAsync(name, settings));
+        return clients.Open(name);
+    }
+
+    /// <inheritdoc cref="TenantRouters.OnMissing"/>
+    public async Task<(string Reason, bool HasNoTenant)?> OnMissingAsync(string name)
+    {
+        if (TenantDatabase.IsName(name))
+            return await databases.TryCreateAsync(name, TenantDatabase.NumberOf(name)).ConfigureAwait(false);
+        if (_creations.TryGetValue(name, out var creation))
         {
-            await clients.Restored.WaitAsync(clients.Stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            if (!clients.Restored.IsCompleted)
-            {
-                waiting.Fail("this node has stopped");
-                return;
-            }
+            if (await creation.ConfigureAwait(false) is { } failure)
+                return (failure, false);
+            // If the router misses the tenant once more, it was dropped.
+            _creations.TryRemove(new(name, creation));
+            return null;
+        }
 
-            while (true)
-            {
-                try
-                {
-                    // The log has the creation, not each later start, and not each look during a restore.
-                    var isNew = await catalogue.FindTenantAsync(name, default).ConfigureAwait(false) is null;
-                    if (isNew)
-                        await catalogue.CheckNotRestoredAsync(name, default).ConfigureAwait(false);
-                    await (isNew ? CreateAsync(name, settings, default) : CreateUnrecordedAsync(name, settings, default)).ConfigureAwait(false);
-                }
-                catch (Exception e) when (e is UnavailableException or OutcomeUnknownException or ObjectDisposedException)
-                {
-                    // The groups have no leader yet, or this node has stopped.
-                    if (clients.Stopping.IsCancellationRequested)
-                    {
-                        waiting.Fail("this node has stopped");
-                        return;
-                    }
+        try
+        {
+            if (await catalogue.DescribeRestoreAsync(name, ReadConsistency.Stale, default).ConfigureAwait(false) is { } reason)
+                return (reason, false);
+        }
+        catch (RaftKvException)
+        {
+            // The catalogue has answered that the tenant does not exist.
+        }
 
-                    await catalogue.Clock.DelayAsync(RetryInterval, CancellationToken.None).ConfigureAwait(false);
-                    continue;
-                }
-                catch (TenantExistsException)
-                {
-                    // Another instance was first, or an earlier start.
-                }
-                catch (Exception e) when (e is RaftKvException or ArgumentException)
-                {
-                    waiting.Fail($"tenant {name} could not be created: {e.Message.Split(" (Parameter ")[0].TrimEnd('.')}");
-                    return;
-                }
-
-                waiting.ForwardTo(catalogue.Executor);
-                return;
-            }
-        });
-        return clients.OpenThrough(waiting, name);
+        return ($"there is no tenant {name}", true);
     }
 
     /// <summary>Sends changes to groups that a stopped node has not informed. Several nodes can do this at the same time.</summary>
@@ -97,6 +82,39 @@ internal sealed class TenantAdministration(
 
         await databases.FollowTenantAsync(null, cancellationToken).ConfigureAwait(false);
         failure?.Throw();
+    }
+
+    private async Task<string?> CreateIfMissingAsync(string name, TenantSettings? settings)
+    {
+        await clients.Restored.WaitAsync(clients.Stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        while (!clients.Stopping.IsCancellationRequested)
+        {
+            try
+            {
+                // The log has the creation, not each later start, and not each look during a restore.
+                var isNew = await catalogue.FindTenantAsync(name, default).ConfigureAwait(false) is null;
+                if (isNew)
+                    await catalogue.CheckNotRestoredAsync(name, default).ConfigureAwait(false);
+                await (isNew ? CreateAsync(name, settings, default) : CreateUnrecordedAsync(name, settings, default)).ConfigureAwait(false);
+                return null;
+            }
+            catch (Exception e) when (e is UnavailableException or OutcomeUnknownException or ObjectDisposedException)
+            {
+                // The groups have no leader yet, or this node has stopped.
+                await catalogue.Clock.DelayAsync(RetryInterval, clients.Stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            }
+            catch (TenantExistsException)
+            {
+                // Another instance was first, or an earlier start.
+                return null;
+            }
+            catch (Exception e) when (e is RaftKvException or ArgumentException)
+            {
+                return $"tenant {name} could not be created: {e.Message.Split(" (Parameter ")[0].TrimEnd('.')}";
+            }
+        }
+
+        return "this node has stopped";
     }
 
     private async Task CreateUnrecordedAsync(string name, TenantSettings? settings, CancellationToken cancellationToken)

@@ -17,8 +17,7 @@ internal sealed class TenantClients(Catalogue catalogue, CommandLimits limits, T
     /// <summary>Completes when the application may create tenants: the initial restore has ended, or the node has none.</summary>
     public Task Restored { get; init; } = Task.CompletedTask;
 
-    /// <summary>Holds the requests of opened tenants until the initial restore has ended. An earlier write would prevent it.</summary>
-    public IOperationExecutor? AfterRestore { get; init; }
+    public TenantRouters Routers { get; init; } = new(catalogue.Executor, catalogue.Clock);
 
     /// <inheritdoc cref="TenantDirectory.Open"/>
     public TenantClient Open(string name)
@@ -27,37 +26,26 @@ internal sealed class TenantClients(Catalogue catalogue, CommandLimits limits, T
         TenantLimiter? limiter = null;
         // Callers can open any number of names, so an unused limiter must be collected.
         var user = limiters?.AcquireUntilCollected(name, out limiter);
-        return new(AfterRestore ?? catalogue.Executor, keys, limits, catalogue.Timeout, limiter, Context) { LimiterUser = user };
+        return new(catalogue.Executor, keys, limits, catalogue.Timeout, limiter, Context) { LimiterUser = user };
     }
 
     /// <summary>Returns a tenant for the node's own reads, which its quota neither counts nor refuses.</summary>
     public TenantClient OpenWithoutQuota(string name, TimeSpan leastTimeout) =>
         new(catalogue.Executor, RoutesOf(name), limits, leastTimeout > catalogue.Timeout ? leastTimeout : catalogue.Timeout, context: Context);
 
-    /// <summary>Returns a client whose requests pass another executor. Its limiter is never collected.</summary>
-    public TenantClient OpenThrough(IOperationExecutor executor, string name) =>
-        new(executor, RoutesOf(name), limits, catalogue.Timeout, limiters?.Acquire(name), Context);
-
-    /// <summary>Returns a client without a quota for the partitions of a record.</summary>
-    public TenantClient OpenRecord(string name, TenantRecord record) =>
-        new(catalogue.Executor, new TenantRoutes(catalogue.Executor, name, record), limits, catalogue.Timeout);
-
-    private IKeyRouter RoutesOf(string name) => TenantRules.CheckName(name) == TenantRecord.Default ? new FixedRoute(PartitionRoute.Default)
-        : new TenantRoutes(catalogue.Executor, name, onMissing: () => DescribeMissingAsync(name));
-
-    /// <summary>Returns the reason for requests that find no tenant. It does not fail, because the requests wait for the result.</summary>
-    private async Task<(string Reason, bool HasNoTenant)?> DescribeMissingAsync(string tenant)
+    /// <summary>
+    /// Returns a client without a quota that needs no leader for its routes; null if this node's replica of the catalogue lacks the tenant.
+    /// </summary>
+    public async Task<TenantClient?> OpenLocallyAsync(string name, TimeSpan timeout, CancellationToken cancellationToken)
     {
-        try
-        {
-            if (await catalogue.DescribeRestoreAsync(tenant, ReadConsistency.Stale, default).ConfigureAwait(false) is { } reason)
-                return (reason, false);
-        }
-        catch (RaftKvException)
-        {
-            // The catalogue has answered that the tenant does not exist.
-        }
-
-        return ($"there is no tenant {tenant}", true);
+        var entry = name == TenantRecord.Default ? null
+            : await catalogue.ReadAsync(TenantRecord.KeyOf(name), TenantRecord.Read, ReadConsistency.Stale, cancellationToken).ConfigureAwait(false);
+        var keys = entry is { } found ? Routers.Admit(name, found.Record, found.Revision) : name == TenantRecord.Default ? Routers.Default : null;
+        return keys is null ? null : new(catalogue.Executor, keys, limits, timeout, context: Context);
     }
+
+    /// <summary>Returns a client without a quota for a tenant or a database.</summary>
+    public TenantClient OpenRecord(string name) => new(catalogue.Executor, Routers.Of(name), limits, catalogue.Timeout);
+
+    private IKeyRouter RoutesOf(string name) => Routers.Of(TenantRules.CheckName(name));
 }

@@ -14,7 +14,8 @@ namespace RaftKv.Hosting.Tenants;
 /// <c>DatabaseTests</c>, <c>TenantDirectoryTests</c>. If a node stops during a change, the leader of the meta group completes it
 /// (<see cref="FollowTenantAsync"/>).
 /// </remarks>
-internal sealed class TenantDatabases(Catalogue catalogue, TenantPartitions partitions, PendingChanges pending, TenantRecords records)
+internal sealed class TenantDatabases(
+    Catalogue catalogue, TenantRouters routers, TenantPartitions partitions, PendingChanges pending, TenantRecords records)
 {
     // Ids of the tenants with databases in this node's replica of the catalogue.
     private volatile HashSet<uint> _withDatabases = [];
@@ -23,11 +24,7 @@ internal sealed class TenantDatabases(Catalogue catalogue, TenantPartitions part
     public bool HasDatabases(uint id) => _withDatabases.Contains(id);
 
     /// <summary>Returns the routes to the keys of a database, 1 and up. Its first request creates it.</summary>
-    public IKeyRouter RoutesOfDatabase(string tenant, uint id, int database)
-    {
-        var name = TenantDatabase.NameOf(tenant, id, database);
-        return new TenantRoutes(catalogue.Executor, name, onMissing: () => TryCreateAsync(name, database));
-    }
+    public IKeyRouter RoutesOfDatabase(string tenant, uint id, int database) => routers.Of(TenantDatabase.NameOf(tenant, id, database));
 
     /// <summary>Creates a missing database. Returns null, or the reason of a failure and whether the tenant was dropped.</summary>
     public async Task<(string Reason, bool HasNoTenant)?> TryCreateAsync(string name, int database)

@@ -16,9 +16,10 @@ internal sealed class TenantParts
         NamedTokens = new NamedTokens(catalogue);
         Pending = new PendingChanges(catalogue, Requests, Partitions, NamedTokens);
         Records = new TenantRecords(catalogue, Partitions, Pending);
-        Databases = new TenantDatabases(catalogue, Partitions, Pending, Records);
+        Databases = new TenantDatabases(catalogue, clients.Routers, Partitions, Pending, Records);
         Tokens = new TenantTokens(catalogue, NamedTokens, Records, audit);
         Administration = new TenantAdministration(catalogue, clients, Pending, Records, Databases, audit);
+        clients.Routers.OnMissing = Administration.OnMissingAsync;
         Descriptions = new TenantDescriptions(catalogue, Requests, NamedTokens);
         Moves = new PartitionMoves(catalogue, Requests, Partitions, Pending);
         MoveRequests = new MoveRequests(catalogue, Partitions, Moves, audit);

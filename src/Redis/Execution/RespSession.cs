@@ -178,7 +178,7 @@ internal sealed class RespSession(ServerContext server, IClients clients, long i
     /// Enters a tenant after a valid token. A client that is already in the tenant keeps its state. Returns a sentence
     /// that names an exceeded quota, or null.
     /// </summary>
-    public string? TryEnterTenant(string tenant, TenantRecord record, TokenGrant grant)
+    public string? TryEnterTenant(string tenant, TenantRecord record, ulong revision, TokenGrant grant)
     {
         var channels = $"{tenant}:{record.Id}";
         var isAnother = channels != ChannelScope;
@@ -192,7 +192,7 @@ internal sealed class RespSession(ServerContext server, IClients clients, long i
         if (isAnother)
         {
             (Tenant, ChannelScope) = (tenant, channels);
-            (TenantId, _databases) = (record.Id, [tenant == TenantRecord.Default ? server.Keys : server.RoutesOf(tenant, record)]);
+            (TenantId, _databases) = (record.Id, [tenant == TenantRecord.Default ? server.Keys : server.RoutesOf(tenant, record, revision)]);
             Select(Database);
         }
 

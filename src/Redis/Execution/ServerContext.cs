@@ -31,8 +31,9 @@ internal sealed class ServerContext(IOperationExecutor executor, IKeyRouter keys
     /// <summary>Router of the default tenant's keys.</summary>
     public IKeyRouter Keys => keys;
 
-    public Func<string, TenantRecord, IKeyRouter> RoutesOf { get; init; } =
-        static (name, _) => throw new InvalidOperationException($"this server has no tenant '{name}'");
+    /// <inheritdoc cref="TenantRouters.Admit"/>
+    public Func<string, TenantRecord, ulong, IKeyRouter> RoutesOf { get; init; } =
+        static (name, _, _) => throw new InvalidOperationException($"this server has no tenant '{name}'");
 
     /// <summary>Returns the router of a tenant's database by name, id and number of the database (1 or more).</summary>
     public Func<string, uint, int, IKeyRouter> RoutesOfDatabase { get; init; } =

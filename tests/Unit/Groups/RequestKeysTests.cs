@@ -12,7 +12,7 @@ public sealed class RequestKeysTests
     public void Before_the_routes_are_known_only_keys_with_one_tag_share_a_partition()
     {
         using var catalogue = new MemoryExecutor(group: 0);
-        var keys = new RequestKeys(new TenantRoutes(catalogue, "orders"));
+        var keys = new RequestKeys(new TenantRouters(catalogue, TimeProvider.System).Of("orders"));
         Assert.True(keys.TryAdd("{a}1"u8));
         Assert.True(keys.TryAdd("{a}2"u8));
         Assert.False(keys.TryAdd("b"u8));

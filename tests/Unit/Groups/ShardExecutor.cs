@@ -17,6 +17,8 @@ internal sealed class ShardExecutor(ShardFixture node) : IOperationExecutor
 
     public void Submit(Operation operation)
     {
+        if (operation.TryPassToRouter())
+            return;
         if (operation.IsTransaction)
         {
             Transactions.Run(operation);

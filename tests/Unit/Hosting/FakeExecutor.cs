@@ -50,6 +50,8 @@ internal sealed class FakeExecutor : IOperationExecutor, IDisposable
 
     public void Submit(Operation operation)
     {
+        if (operation.TryPassToRouter())
+            return;
         if (operation.IsTransaction)
         {
             Transactions.Run(operation);

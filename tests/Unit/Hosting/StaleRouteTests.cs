@@ -20,7 +20,7 @@ public sealed class StaleRouteTests
         var node = await cluster.StartAsync(0);
         await node.Tenants.CreateAsync("orders");
         var record = (await node.Tenants.ReadLocalRecordAsync("orders", default))!;
-        var keys = new TenantRoutes(node.Executor, "orders", record.With(0, record.Partitions[0] with { Group = 77 }));
+        var keys = PrivateRouter(node, "orders", record.With(0, record.Partitions[0] with { Group = 77 }));
         var write = new AwaitedOperation(OperationKind.Write, node);
         write.Address(keys, keys.HashOf("k"u8));
         PutCommand.Encode(write.Command, "k"u8, "v"u8);
@@ -30,27 +30,25 @@ public sealed class StaleRouteTests
 
     /// <summary>Neither half may execute the batch: it would write keys of the other half where no read finds them.</summary>
     [Fact]
-    public async Task A_batch_whose_keys_were_separated_by_a_division_has_no_effect()
+    public async Task A_batch_whose_keys_were_separated_by_a_split_runs_as_a_transaction()
     {
         await using var cluster = new TestCluster(1);
         var node = await cluster.StartAsync(0);
         await node.Tenants.CreateAsync("orders");
         var before = (await node.Tenants.ReadLocalRecordAsync("orders", default))!;
-        var keys = new TenantRoutes(node.Executor, "orders", before);
+        var keys = PrivateRouter(node, "orders", before);
         await node.Tenants.AlterAsync("orders", s => s with { Partitions = 2 });
         while ((await node.Tenants.DescribeAsync("orders")).Groups.Count < 2)
             await Task.Yield();
         // These routes are older than the division.
         var apart = new AwaitedOperation(OperationKind.Write, node);
-        apart.Address(KeysOf(keys, "a", "b"));
-        using var batch = node.DefaultTenant.CreateBatch().Put("a", "1").Put("b", "1");
+        string[] names = [.. Enumerable.Range(0, 16).Select(i => $"k{i}")];
+        apart.Address(KeysOf(keys, names));
+        using var batch = names.Aggregate(node.DefaultTenant.CreateBatch(), (all, name) => all.Put(name, "1"));
         batch.CopyTo(apart.Command);
-        Assert.Equal((OperationStatus.Unavailable, true), (await apart.SubmitAsync(), apart.IsPartitionDivided));
-
-        var together = new AwaitedOperation(OperationKind.Write, node);
-        together.Address(KeysOf(new TenantRoutes(node.Executor, "orders", before), "{a}1", "a"));
-        batch.CopyTo(together.Command);
-        Assert.Equal(OperationStatus.Completed, await together.SubmitAsync());
+        Assert.Equal((OperationStatus.Completed, true), (await apart.SubmitAsync(), apart.IsTransaction));
+        foreach (var name in names)
+            Assert.Equal("1", (await node.Tenants.Open("orders").GetAsync(name))?.Text);
     }
 
     /// <summary>
@@ -67,7 +65,7 @@ public sealed class StaleRouteTests
         await node.Tenants.CreateAsync("orders");
         var read = new AwaitedOperation(OperationKind.Read, node);
         var record = isTenantKnown ? await node.Tenants.ReadLocalRecordAsync("orders", default) : null;
-        read.AddressPartition(new TenantRoutes(node.Executor, "orders", record), 4);
+        read.AddressPartition(PrivateRouter(node, "orders", record), 4);
         GetCommand.Encode(read.Command, "k"u8);
         Assert.Equal((OperationStatus.Unavailable, true), (await read.SubmitAsync(), read.IsPartitionDivided));
     }
@@ -87,7 +85,7 @@ public sealed class StaleRouteTests
         var record = orders with { Id = partition.Number, Partitions = [partition] };
         await WriteAsync(node, PartitionRoute.Catalogue, into => PutCommand.Encode(into, TenantRecord.KeyOf("late"), record.Write()));
 
-        var keys = new TenantRoutes(node.Executor, "late");
+        var keys = PrivateRouter(node, "late");
         var write = new AwaitedOperation(OperationKind.Write, node);
         write.Address(keys, keys.HashOf("k"u8));
         PutCommand.Encode(write.Command, "k"u8, "v"u8);
@@ -98,6 +96,13 @@ public sealed class StaleRouteTests
         Assert.False(written.IsCompleted);
         await WriteAsync(node, partition.Route, into => SetPartitionCommand.Encode(into, record.QuotaOf(partition), 0));
         await written;
+    }
+
+    /// <summary>Returns a router that does not follow the node's catalogue.</summary>
+    private static IKeyRouter PrivateRouter(RaftKvNode node, string name, TenantRecord? record = null)
+    {
+        var routers = new TenantRouters(node.Executor, TimeProvider.System);
+        return record is null ? routers.Of(name) : routers.Admit(name, record, revision: 1);
     }
 
     private static Task WriteAsync(RaftKvNode node, PartitionRoute route, Action<PooledBuffer> encode)

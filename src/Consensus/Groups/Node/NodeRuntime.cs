@@ -253,6 +253,8 @@ public sealed partial class NodeRuntime : IOperationExecutor, ITransportHandler,
             throw new ArgumentException(
                 $"The operation's command is {operation.Command.Length} bytes long; an encoded command has at least {CommandEnvelope.Size}.",
                     nameof(operation));
+        if (operation.TryPassToRouter())
+            return;
         if (operation.IsTransaction)
         {
             _transactions.Run(operation);
@@ -262,8 +264,8 @@ public sealed partial class NodeRuntime : IOperationExecutor, ITransportHandler,
         operation.Begin(this);
         if (operation.Route == PartitionRoute.Unknown)
             operation.CompleteAsMoved();
-        // Earlier requests for a new or removed group may wait in its shard, so later ones take the same way.
-        else if (!operation.HasRouter && !_replicas.Directory.TryGet(operation.Group, out _))
+        // The group of a delayed operation may be known when that is due.
+        else if (operation.NotBefore == 0 && !_replicas.Directory.TryGet(operation.Group, out _))
             operation.CompleteWithoutGroup();
         else if (_isRefusing)
             operation.Complete(OperationStatus.Unavailable, StopReason!);

@@ -87,8 +87,7 @@ internal sealed class ReplicaSet(NodeConfiguration configuration, GroupList list
             Publish(directory => directory.With(shard, shard.Remotes.Find(replica.Group)!.View));
         }
 
-        // Requests may wait for a group that only a later list has.
-        foreach (var remote in shard.Remotes.All.Where(r => r.IsListed ? map.Find(r.Group) is null : map.IsRemoved(r.Group)).ToList())
+        foreach (var remote in shard.Remotes.All.Where(r => map.Find(r.Group) is null).ToList())
         {
             Publish(directory => directory.Without(remote.Group));
             shard.Remotes.Remove(remote.Group);
@@ -131,7 +130,6 @@ internal sealed class ReplicaSet(NodeConfiguration configuration, GroupList list
     {
         var remote = shard.Remotes.Find(group) ?? shard.Remotes.Add(group);
         Publish(directory => directory.With(shard, remote.View));
-        remote.IsListed = true;
     }
 
     /// <summary>Removes a group from the log. While the group exists, a record of the replica's term and id remains.</summary>

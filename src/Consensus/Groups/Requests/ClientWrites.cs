@@ -286,16 +286,6 @@ internal sealed partial class ClientWrites : IProposer
         }
     }
 
-    /// <summary>Returns the writes that were never sent to their routers, if those know another place for them.</summary>
-    public void RerouteStale(Predicate<Operation> isStale)
-    {
-        foreach (var operation in _outstanding.Where(o => o.Attempts == 0 && isStale(o)).ToList())
-        {
-            Remove(operation);
-            operation.CompleteAsMoved();
-        }
-    }
-
     /// <summary>Callers reuse operations: when the entry is applied, the object may already stand for another write.</summary>
     private static bool IsSameRequest(Operation operation, in ProposalTag tag) => (uint)operation.Generation == tag.Number;
 

@@ -56,7 +56,6 @@ internal sealed class RemoteGroup : IGroupAccess
     private long _heardAt;
     private long _requestHintsAt = long.MinValue;
     private long _readNotBefore = long.MinValue;
-    private bool _hasRefreshedRoutes;
 
     /// <param name="writes">Writes under way of the replica that this node had until now; null if it had none.</param>
     /// <param name="leaderCache">The leader as that replica knew it; null if it had none.</param>
@@ -72,11 +71,6 @@ internal sealed class RemoteGroup : IGroupAccess
     }
 
     public uint Group { get; }
-
-    /// <summary>
-    /// False until the node's list of groups has the group. Nothing is forwarded before that, because callers could not get its log time.
-    /// </summary>
-    public bool IsListed { get; set; } = true;
 
     public ulong Node => _context.Configuration.Self;
 
@@ -223,8 +217,6 @@ internal sealed class RemoteGroup : IGroupAccess
     /// <summary>Completes requests with an expired deadline, and sends the remaining ones again.</summary>
     public void Sweep()
     {
-        if (!IsListed && _hasRefreshedRoutes)
-            RerouteStale();
         Writes.Expire(Now);
         _reads.Expire(Now);
         Expire(_waiting);
@@ -232,9 +224,6 @@ internal sealed class RemoteGroup : IGroupAccess
         _reads.ResendOverdue(Now);
         SendWaiting();
     }
-
-    /// <summary>The router of a waiting request has read its routes again. From any thread.</summary>
-    public void OnRoutesRefreshed((string Reason, bool HasNoTenant)? _) => _context.Inbox.Post(() => _hasRefreshedRoutes = true);
 
     /// <summary>Asks for the leader and the log time if either is unknown or too old.</summary>
     public void Tick()
@@ -284,8 +273,6 @@ internal sealed class RemoteGroup : IGroupAccess
 
     private void OnHint(ulong peer, in LeaderHint hint)
     {
-        if (!IsListed)
-            return;
         var before = ForwardTarget;
         LeaderCache.Update(peer, hint, Node, Now);
         // While no new leader is known, requests stay with the old one: it still declines them, and a write that was
@@ -302,23 +289,6 @@ internal sealed class RemoteGroup : IGroupAccess
         Writes.RequeueUnlessSentTo(ForwardTarget);
         RequeueReadsUnlessSentTo(ForwardTarget);
         Publish();
-    }
-
-    private void RerouteStale()
-    {
-        _hasRefreshedRoutes = false;
-        var tests = new Dictionary<IKeyRouter, Predicate<Operation>>();
-        Writes.RerouteStale(IsStale);
-        foreach (var read in TakeReads())
-        {
-            if (IsStale(read))
-                read.CompleteAsMoved();
-            else
-                QueueOf(read).AddLast(read.ListNode);
-        }
-
-        bool IsStale(Operation operation) =>
-            operation.Router is { } router && (tests.GetValueOrDefault(router) ?? (tests[router] = router.CreateStaleTest()))(operation);
     }
 
     private LinkedList<Operation> QueueOf(Operation read) => ForwardedReads.IsWatch(read) ? _waitingWatches : _waiting;

@@ -5,8 +5,7 @@ using RaftKv.Consensus.Groups.Turns;
 namespace RaftKv.Consensus.Groups.Shards;
 
 /// <summary>
-/// Groups of a shard that its node has no replica of. Requests for them go to other nodes, or wait if the node's list of groups does not
-/// have the group yet. Used by the shard's thread.
+/// Groups of a shard that its node has no replica of. Requests for them go to other nodes. Used by the shard's thread.
 /// </summary>
 internal sealed class RemoteGroups(ShardContext context)
 {
@@ -31,24 +30,6 @@ internal sealed class RemoteGroups(ShardContext context)
 
     /// <summary>Returns a group; null if this node has a replica of it, or has not heard of it.</summary>
     public RemoteGroup? Find(uint group) => _groups.GetValueOrDefault(group);
-
-    /// <summary>
-    /// Returns the group in which a request waits; null if there is none. A tenant's record can name a group before the list does. The
-    /// request waits here then, because in its router later ones would overtake it.
-    /// </summary>
-    public RemoteGroup? FindFor(Operation operation)
-    {
-        var group = Find(operation.Group);
-        if (group is { IsListed: true })
-            return group;
-        if (!operation.HasRouter || (group is null && context.Groups.IsRemoved(operation.Group)))
-            return null;
-        if (group is null)
-            _groups.Add(operation.Group, group = new RemoteGroup(context, operation.Group) { IsListed = false });
-        // The partition may move on while this node cannot save the list.
-        operation.Router!.Refresh(operation.Deadline, group.OnRoutesRefreshed);
-        return group;
-    }
 
     /// <summary>
     /// Adds a group that this node never had, or whose replica has just been removed. Requests that wait for that

@@ -355,7 +355,7 @@ internal sealed partial class Shard : IWalCompletion
             replica.EnqueueRequest(operation);
             replica.Schedule();
         }
-        else if (Remotes.FindFor(operation) is { } remote)
+        else if (Remotes.Find(operation.Group) is { } remote)
         {
             remote.EnqueueRequest(operation);
         }

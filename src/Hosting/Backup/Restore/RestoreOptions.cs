@@ -28,7 +28,7 @@ public sealed class RestoreOptions
     /// </summary>
     public bool Replace { get; init; }
 
-    /// <summary>True if the commit of the restore also creates <see cref="CatalogueKeys.InitialRestore"/>, which must be absent.</summary>
+    /// <summary>True if the commit of the restore also creates <c>InitialRestore</c>, which must be absent.</summary>
     internal bool IsInitial { get; init; }
 
     /// <summary>

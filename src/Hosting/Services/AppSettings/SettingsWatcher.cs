@@ -129,15 +129,9 @@ internal sealed partial class SettingsWatcher(SettingsSource source, RaftKvNode 
     {
         using var read = CancellationTokenSource.CreateLinkedTokenSource(stop);
         read.CancelAfter(times.Replica);
-        var tenant = node.Tenants.OpenWithoutQuota(source.Tenant, times.Replica);
-        if (source.Tenant != TenantRecord.Default)
-        {
-            // An opened tenant would ask a leader for its routes.
-            if (await node.Tenants.ReadLocalRecordAsync(source.Tenant, read.Token).ConfigureAwait(false) is not { } record)
-                return;
-            tenant = new Tenant(node.Executor, node.RoutesOf(source.Tenant, record), CommandLimits.Default, times.Replica);
-        }
-
+        if (await node.Parts.Tenants.Clients.OpenLocallyAsync(source.Tenant, times.Replica, read.Token).ConfigureAwait(false) is not { } client)
+            return;
+        var tenant = new Tenant(client);
         var keys = await SettingsScan.ReadAsync(o => tenant.ScanAsync(source.Prefix, o, read.Token), ReadConsistency.Stale).ConfigureAwait(false);
         Publish(ToSettings(keys));
     }

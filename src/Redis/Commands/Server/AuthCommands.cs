@@ -74,7 +74,7 @@ internal static class AuthCommands
         }
 
         s.Server.Logins.OnValid(claim.Token);
-        if (s.TryEnterTenant(claim.Tenant, record, grant) is { } refusal)
+        if (s.TryEnterTenant(claim.Tenant, record, tenant.Revision, grant) is { } refusal)
             s.Writer.Error($"{Replies.QuotaCode} {refusal}");
         else
             claim.Then(s);

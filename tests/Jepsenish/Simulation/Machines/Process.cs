@@ -33,10 +33,12 @@ internal sealed class Process
     private readonly ProcessDisk _disk;
     private readonly Dictionary<uint, RespServer> _servers = [];
     private readonly Dictionary<string, ObservedStore> _stores = [];
+    private readonly Dictionary<string, IKeyRouter> _routers = [];
     private readonly List<RespLink> _links = [];
     private readonly Queue<Action> _stalled = new();
     private readonly HashSet<uint> _hadTerm;
     private readonly long _startedAt;
+    private ulong _followedIndex;
     private long _leaseDuration;
     private SteppedDriver _driver = null!;
 
@@ -112,6 +114,8 @@ internal sealed class Process
     public Machine Machine { get; }
 
     public OpenNode Node { get; }
+
+    public TenantRouters Routers => field ??= new TenantRouters(Node.Runtime, new ProcessTimers(this));
 
     public WireTransport Transport { get; }
 
@@ -274,13 +278,15 @@ internal sealed class Process
         // The process may have ended while the turn was suspended.
         if (IsAlive)
             _cluster.Oracles.AfterTurn(this, shard);
+        if (!IsAlive || _followedIndex == Node.Runtime.Meta.AppliedIndex)
+            return;
+        _followedIndex = Node.Runtime.Meta.AppliedIndex;
+        Routers.OnCatalogueChanged();
     }
 
     /// <summary>Returns the router of a tenant. All simulated callers of the process get it here.</summary>
-    /// <param name="tenant">Name of the tenant.</param>
-    /// <param name="record">The record by which the caller was admitted; null for none.</param>
-    public IKeyRouter RouterOf(string tenant, TenantRecord? record = null) =>
-        tenant == TenantRecord.Default ? new FixedRoute(PartitionRoute.Default) : new TenantRoutes(Node.Runtime, tenant, record);
+    /// <remarks>The routers are kept, because their collection would make a run depend on the garbage collector.</remarks>
+    public IKeyRouter RouterOf(string tenant) => _routers[tenant] = Routers.Of(tenant);
 
     /// <summary>Returns the routes to a group's keys.</summary>
     public IKeyRouter KeysOf(uint group) => _cluster.Options.MovesPartitions
@@ -298,7 +304,7 @@ internal sealed class Process
                 RequestTimeout = TimeSpan.FromSeconds(2),
                 Limits = new RespLimits { MaxReplyBytes = _cluster.Options.ReplyBytes },
                 Channels = new ChannelHub(static _ => { }, item => After(SimulatedTime.Microsecond, item.Execute)),
-                RoutesOf = RouterOf,
+                RoutesOf = Routers.Admit,
                 RoutesOfDatabase = (_, _, database) => KeysOf(ListWorkload.GroupOfDatabase(_cluster.Options, group, database)),
                 Limiters = new TenantLimiters(Machine.Clock),
                 Logins = new(Machine.Clock),

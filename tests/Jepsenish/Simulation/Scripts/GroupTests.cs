@@ -471,7 +471,7 @@ public sealed class GroupTests
     {
         var record = new TenantRecord { Id = 7, InitialPartitionCount = 1, Partitions = [new TenantPartition(0, group)] };
         stage.Execute(stage.AwaitLeader(0), PartitionRoute.Catalogue, into => PutCommand.Encode(into, TenantRecord.KeyOf("orders"), record.Write()));
-        return machine.Process!.RouterOf("orders", record);
+        return machine.Process!.Routers.Admit("orders", record, revision: 1);
     }
 
     private static long Number(RespReply reply) => long.Parse(reply.Text!, CultureInfo.InvariantCulture);

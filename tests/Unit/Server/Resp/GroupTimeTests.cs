@@ -79,7 +79,8 @@ public sealed class GroupTimeTests : IDisposable
         var group = record.Partitions[0].Group;
         foreach (var former in new uint[] { 1, 2, 3 }.Where(g => g != group))
         {
-            var stale = new TenantRoutes(_groups, "orders", record.With(0, record.Partitions[0] with { Group = former }));
+            var stale = new TenantRouters(_groups, TimeProvider.System)
+                .Admit("orders", record.With(0, record.Partitions[0] with { Group = former }), revision: 1);
             Assert.Equal($"+OK :90000 :{Date}", await RunAsync(stale, $"SET k v PXAT {Date} / PTTL k / PEXPIRETIME k"));
         }
     }

@@ -51,7 +51,7 @@ internal sealed class RespFixture : IDisposable
             Limiters = Limiters,
             Channels = channels ?? new ChannelHub(static _ => { }),
             Clock = clock ?? new UnhurriedClock(),
-            RoutesOf = (name, record) => new TenantRoutes(Executor, name, record),
+            RoutesOf = new TenantRouters(Executor, TimeProvider.System).Admit,
             RoutesOfDatabase = (tenant, id, database) => Tenants.RoutesOfDatabase(tenant, id, database),
             HasDatabases = id => Tenants.Parts.Databases.HasDatabases(id),
             TokenUses = new TokenUses(Tenants.Parts.Tokens.IsStillValidAsync),

@@ -1,0 +1,193 @@
+using System.Text.Json;
+using RaftKv.Consensus.Groups;
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Strings;
+using RaftKv.Engine.State.Encoding;
+
+namespace RaftKv.Consensus.Tenants;
+
+/// <summary>Reads a tenant's record from the catalogue for its router, once for all who wait. Under the router's lock.</summary>
+/// <remarks>
+/// Invariant: the routes never go back to an earlier record (TenantRouterTests).
+/// Invariant: a caller is told that the tenant does not exist only by a read that began after its call (TenantRouterTests).
+/// </remarks>
+internal sealed class RecordLookup(TenantRouter router, RouterWork work, PartitionQueues queues, TenantRouters node)
+{
+    /// <summary>Nanoseconds between two reads for which nobody waits. Each request to a group without a leader causes a doubt.</summary>
+    private const long DoubtPause = 1_000_000;
+
+    private readonly List<PendingRefresh> _refreshes = [];
+
+    // Revision of the latest record. It stays when the tenant is dropped.
+    private ulong _revision;
+    private bool _isReading;
+    private bool _isCreating;
+
+    /// <summary>True if the record may be outdated. It is then read, although nobody waits for it.</summary>
+    public bool IsInDoubt { get; set; }
+
+    public bool HasRefreshes => _refreshes.Count > 0;
+
+    /// <summary>The reason for a caller whose deadline has passed.</summary>
+    public string TimeoutReason =>
+        node.Awaited is { } awaited ? $"the deadline of the request passed before {awaited}"
+        : _isCreating ? $"the deadline of the request passed before tenant {router.Label} existed"
+        : $"tenant {router.Label} could not be looked up: {work.Executor.DescribeSilence(NodeConfiguration.MetaGroup)}";
+
+    public void AddRefresh(long ticket, long deadline, Action<(string Reason, bool HasNoTenant)?> refreshed) =>
+        _refreshes.Add(new PendingRefresh(ticket, deadline, refreshed));
+
+    /// <summary>Uses a record, unless a later one is known.</summary>
+    public void Offer(TenantRecord record, ulong revision)
+    {
+        if (revision <= _revision || node.Awaited is not null)
+            return;
+        _revision = revision;
+        queues.SetRecord(record);
+        node.SetKnown(router, true);
+    }
+
+    /// <summary>Uses the record that a read has found. Returns a sentence if it is not readable.</summary>
+    public string? Offer(RouterRead read)
+    {
+        var result = new CommandResult(read.Result.Span);
+        try
+        {
+            if (result.Revision > _revision)
+                Offer(TenantRecord.Read(result.Value), result.Revision);
+            return null;
+        }
+        catch (JsonException e)
+        {
+            return $"the record of tenant {router.Label} cannot be read: {e.Message}";
+        }
+    }
+
+    public void Expire()
+    {
+        var now = work.Executor.Now;
+        EndRefreshes(r => r.Deadline <= now, (TimeoutReason, false));
+    }
+
+    /// <summary>Begins a read if one is needed.</summary>
+    public void Advance()
+    {
+        if (node.Awaited is not null)
+        {
+            if (node.Refusal is { } refusal)
+                Fail(long.MaxValue, refusal, hasNoTenant: false);
+            return;
+        }
+
+        // Its only partition never moves.
+        if (router.IsDefault)
+        {
+            if (queues.Table.Map is null)
+                queues.SetRecord(TenantRecord.CreateDefault());
+            EndRefreshes(static _ => true, null);
+        }
+        else if (!_isReading && (IsAwaited || IsInDoubt))
+        {
+            Read();
+        }
+    }
+
+    private bool IsAwaited => HasRefreshes || queues.Unrouted is not null;
+
+    private void Read()
+    {
+        var now = work.Executor.Now;
+        var lastTicket = router.LastTicket;
+        var revision = _revision;
+        var needed = _refreshes.Select(r => r.Deadline).Append(queues.Unrouted?.LastDeadline ?? now).Max();
+        var read = new RouterRead(ended => work.Change(() => OnRead(ended, lastTicket, revision)))
+        {
+            Kind = OperationKind.Read,
+            Route = PartitionRoute.Catalogue,
+            NotBefore = IsAwaited ? 0 : now + DoubtPause,
+            Deadline = RouterRead.DeadlineFor(now, needed),
+        };
+        GetCommand.Encode(read.Command, TenantRecord.KeyOf(router.Name));
+        _isReading = true;
+        IsInDoubt = false;
+        work.Add(() => work.Executor.Submit(read));
+    }
+
+    /// <summary>The arguments are the ticket of the last caller, and the revision of the record, when the read began.</summary>
+    private void OnRead(RouterRead read, long lastTicket, ulong revision)
+    {
+        _isReading = false;
+        switch (read.Answer)
+        {
+            case ResultStatus.Ok when Offer(read) is { } problem:
+                Fail(lastTicket, problem, hasNoTenant: true);
+                break;
+            case ResultStatus.Ok:
+                EndRefreshes(r => r.Ticket <= lastTicket, null);
+                break;
+            case ResultStatus.NotFound:
+                // A record that has arrived meanwhile may be later than the answer.
+                if (revision == _revision)
+                    OnMissing(lastTicket);
+                break;
+            // The meta group has no leader, or a slow one. Callers with time left keep waiting.
+            case null when work.Executor.Now >= read.Deadline:
+                break;
+            default:
+                Fail(lastTicket, $"tenant {router.Label} could not be looked up: {read.Reason ?? read.Answer.ToString()}", hasNoTenant: false);
+                break;
+        }
+    }
+
+    private void OnMissing(long lastTicket)
+    {
+        if (queues.Table.Map is not null)
+        {
+            queues.SetRecord(null);
+            node.SetKnown(router, false);
+        }
+
+        if (!IsAwaited)
+            return;
+        _isReading = _isCreating = true;
+        work.Add(() => _ = HandleMissingAsync(lastTicket));
+    }
+
+    /// <summary>Lets the node create the tenant, or ends the callers. They wait meanwhile.</summary>
+    private async Task HandleMissingAsync(long lastTicket)
+    {
+        (string Reason, bool HasNoTenant)? failure;
+        try
+        {
+            failure = await node.OnMissing(router.Name).ConfigureAwait(false);
+        }
+#pragma warning disable CA1031 // the router would never read its record again
+        catch (Exception e)
+#pragma warning restore CA1031
+        {
+            failure = ($"tenant {router.Label} could not be looked up: {e.Message.TrimEnd('.')}", false);
+        }
+
+        work.Change(() =>
+        {
+            _isReading = _isCreating = false;
+            if (failure is var (reason, hasNoTenant))
+                Fail(lastTicket, reason, hasNoTenant);
+        });
+    }
+
+    private void Fail(long lastTicket, string reason, bool hasNoTenant)
+    {
+        queues.Unrouted?.Take(w => w.Operation.Ticket <= lastTicket).ForEach(w => work.Refuse(w.Operation, reason, hasNoTenant: hasNoTenant));
+        EndRefreshes(r => r.Ticket <= lastTicket, (reason, hasNoTenant));
+    }
+
+    private void EndRefreshes(Predicate<PendingRefresh> match, (string Reason, bool HasNoTenant)? failure)
+    {
+        foreach (var refresh in _refreshes.FindAll(match))
+            work.Add(() => refresh.Refreshed(failure));
+        _refreshes.RemoveAll(match);
+    }
+
+    private sealed record PendingRefresh(long Ticket, long Deadline, Action<(string Reason, bool HasNoTenant)?> Refreshed);
+}

@@ -1,0 +1,137 @@
+using System.Collections.Concurrent;
+using RaftKv.Consensus.Groups;
+
+namespace RaftKv.Consensus.Tenants;
+
+/// <summary>The routers of a node: one for each tenant and each database that is used there. Thread-safe.</summary>
+/// <remarks>Invariant: a name without a tenant takes memory only while a caller holds its router (TenantRouterTests).</remarks>
+public sealed class TenantRouters
+{
+    private const int FewRouters = 1024;
+
+    private readonly Lock _gate = new();
+    private readonly IOperationExecutor _executor;
+    private readonly TimeProvider _time;
+    private readonly CatalogueFollower _follower;
+    private readonly TenantRouter _default;
+    private readonly ConcurrentDictionary<string, WeakReference<TenantRouter>> _routers = new(StringComparer.Ordinal);
+
+    // Routers of existing tenants. Sorted, so that a simulation is repeatable.
+    private readonly SortedDictionary<string, TenantRouter> _known = new(StringComparer.Ordinal);
+    private int _untilTrim = FewRouters;
+    private volatile string? _awaited;
+    private volatile string? _refusal;
+
+    /// <param name="executor">Executes the operations.</param>
+    /// <param name="time">Gives the timers that check deadlines.</param>
+    /// <param name="awaited">See <see cref="Awaited"/>.</param>
+    public TenantRouters(IOperationExecutor executor, TimeProvider time, string? awaited = null)
+    {
+        _executor = executor;
+        _time = time;
+        _awaited = awaited;
+        _follower = new CatalogueFollower(executor, ListKnown);
+        _default = Find(TenantRecord.Default);
+        _default.Wake();
+    }
+
+    /// <summary>The router of the default tenant.</summary>
+    public IKeyRouter Default => _default;
+
+    /// <summary>
+    /// Called with a name if its callers find no tenant. Returns null when it has created the tenant, else the reason for the failure and
+    /// whether the tenant does not exist.
+    /// </summary>
+    public Func<string, Task<(string Reason, bool HasNoTenant)?>> OnMissing { get; set; } =
+        static name => Task.FromResult<(string, bool)?>(($"there is no tenant {TenantDatabase.TenantOf(name)}", true));
+
+    /// <summary>An event before which no tenant has routes, in words for messages; null after <see cref="Release"/>.</summary>
+    internal string? Awaited => _awaited;
+
+    /// <summary>The reason why the awaited event will not happen; null while it can.</summary>
+    internal string? Refusal => _refusal;
+
+    /// <summary>Returns the router of a name. It leads to the tenant that has the name at the time of a request.</summary>
+    public IKeyRouter Of(string name) => Find(name);
+
+    /// <summary>Returns the router for a caller that was admitted by a tenant's record. It never leads to a later tenant of the name.</summary>
+    /// <param name="name">Name of the tenant.</param>
+    /// <param name="record">The record.</param>
+    /// <param name="revision">The record's revision in the catalogue.</param>
+    public IKeyRouter Admit(string name, TenantRecord record, ulong revision)
+    {
+        ArgumentNullException.ThrowIfNull(record);
+        var router = Find(name);
+        if (router.IsDefault)
+            return router;
+        router.Offer(record, revision);
+        return new AdmittedRouter(router, record.Id);
+    }
+
+    /// <summary>Call it when this node's replica of the catalogue has applied an entry.</summary>
+    public void OnCatalogueChanged() => _follower.OnChanged();
+
+    /// <summary>The awaited event has happened.</summary>
+    public void Release()
+    {
+        _awaited = null;
+        WakeAll();
+    }
+
+    /// <summary>Ends waiting and later operations, unless the awaited event has happened.</summary>
+    public void Fail(string reason)
+    {
+        _refusal ??= reason;
+        WakeAll();
+    }
+
+    /// <summary>Keeps the router of an existing tenant, and lets it follow the catalogue.</summary>
+    internal void SetKnown(TenantRouter router, bool isKnown)
+    {
+        lock (_gate)
+        {
+            if (isKnown)
+                _known[router.Name] = router;
+            else
+                _known.Remove(router.Name);
+        }
+    }
+
+    private TenantRouter Find(string name)
+    {
+        if (_routers.TryGetValue(name, out var weak) && weak.TryGetTarget(out var router))
+            return router;
+        lock (_gate)
+        {
+            if (_routers.TryGetValue(name, out weak) && weak.TryGetTarget(out router))
+                return router;
+            if (--_untilTrim == 0)
+                Trim();
+            router = new TenantRouter(name, _executor, _time, this);
+            _routers[name] = new WeakReference<TenantRouter>(router);
+            return router;
+        }
+    }
+
+    private void Trim()
+    {
+        foreach (var entry in _routers.Where(e => !e.Value.TryGetTarget(out _)))
+            _routers.TryRemove(entry);
+        _untilTrim = Math.Max(FewRouters, _routers.Count);
+    }
+
+    private List<TenantRouter> ListKnown()
+    {
+        lock (_gate)
+            return [.. _known.Values];
+    }
+
+    private void WakeAll()
+    {
+        foreach (var weak in _routers.Values)
+        {
+            if (weak.TryGetTarget(out var router))
+                router.Wake();
+        }
+    }
+}

@@ -1,0 +1,54 @@
+using RaftKv.Consensus.Groups;
+using RaftKv.Consensus.Placement;
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Batches;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Machine;
+
+namespace RaftKv.Consensus.Tenants;
+
+/// <summary>An operation in a <see cref="PartitionQueue"/>. Under the router's lock.</summary>
+internal sealed class WaitingOperation(Operation operation)
+{
+    public Operation Operation => operation;
+
+    /// <summary>The slot that has all its keys; null if a split has separated them, so that it runs as a transaction.</summary>
+    public PartitionSlot? Slot { get; set; }
+
+    /// <summary>Key hashes of each condition and command. A command that concerns the whole partition has none.</summary>
+    public List<List<ulong>> Parts => field ??= ReadParts();
+
+    /// <summary>Returns the slots of its keys; null if one of its commands concerns several partitions, which no transaction can run.</summary>
+    public List<PartitionSlot>? FindSlots(RouteTable table) =>
+        Parts.TrueForAll(hashes => hashes.Select(table.SlotOf).Distinct().Count() == 1)
+            ? [.. Parts.Select(hashes => table.SlotOf(hashes[0])).Distinct()] : null;
+
+    private static List<ulong> HashesOf(CommandKind kind, ReadOnlySpan<byte> body)
+    {
+        var hashes = new List<ulong>();
+        foreach (var key in CommandTable.ReadKeys(kind, body))
+            hashes.Add(KeyPartitioner.HashOf(key));
+        return hashes;
+    }
+
+    private List<List<ulong>> ReadParts()
+    {
+        if (operation.PartitionIndex is not null)
+            return [[]];
+        if (operation.HasSingleHash)
+            return [[operation.KeyHash]];
+        var outer = CommandEnvelope.Kind(operation.Command.Span);
+        var body = operation.Command.Span[CommandEnvelope.Size..];
+        if (outer != CommandKind.Batch)
+            return [HashesOf(outer, body)];
+        if (!BatchCommand.TryRead(body, out var batch) || batch.ConditionCount + batch.CommandCount == 0)
+            return [[operation.KeyHash]];
+        var parts = new List<List<ulong>>();
+        var rest = batch.Parts;
+        for (var i = 0; i < batch.ConditionCount && BatchCommand.TryReadCondition(ref rest, out _, out var key, out _); i++)
+            parts.Add([KeyPartitioner.HashOf(key)]);
+        for (var i = 0; i < batch.CommandCount && BatchCommand.TryReadCommand(ref rest, out var kind, out var command); i++)
+            parts.Add(HashesOf(kind, command));
+        return parts;
+    }
+}
