@@ -37,30 +37,29 @@ internal sealed class TenantAdministration(
     }
 
     /// <inheritdoc cref="TenantRouters.OnMissing"/>
-    public async Task<(string Reason, bool HasNoTenant)?> OnMissingAsync(string name)
+    public async Task<(string Reason, bool HasNoTenant)?> OnMissingAsync(string name, Action<string> explainWait)
     {
         if (TenantDatabase.IsName(name))
             return await databases.TryCreateAsync(name, TenantDatabase.NumberOf(name)).ConfigureAwait(false);
-        if (_creations.TryGetValue(name, out var creation))
-        {
-            if (await creation.ConfigureAwait(false) is { } failure)
-                return (failure, false);
-            // If the router misses the tenant once more, it was dropped.
-            _creations.TryRemove(new(name, creation));
-            return null;
-        }
-
+        string? restore = null;
         try
         {
-            if (await catalogue.DescribeRestoreAsync(name, ReadConsistency.Stale, default).ConfigureAwait(false) is { } reason)
-                return (reason, false);
+            restore = await catalogue.DescribeRestoreAsync(name, ReadConsistency.Stale, default).ConfigureAwait(false);
         }
         catch (RaftKvException)
         {
             // The catalogue has answered that the tenant does not exist.
         }
 
-        return ($"there is no tenant {name}", true);
+        if (!_creations.TryGetValue(name, out var creation))
+            return (restore ?? $"there is no tenant {name}", restore is null);
+        if (restore is not null)
+            explainWait(restore);
+        if (await creation.ConfigureAwait(false) is { } failure)
+            return (failure, false);
+        // If the router misses the tenant once more, it was dropped.
+        _creations.TryRemove(new(name, creation));
+        return null;
     }
 
     /// <summary>Sends changes to groups that a stopped node has not informed. Several nodes can do this at the same time.</summary>

@@ -1,4 +1,4 @@
-using RaftKv.Hosting.Requests;
+using RaftKv.Hosting;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Replicas;
 using RaftKv.Consensus.Placement;

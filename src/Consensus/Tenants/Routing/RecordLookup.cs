@@ -21,7 +21,9 @@ internal sealed class RecordLookup(TenantRouter router, RouterWork work, Partiti
     // Revision of the latest record. It stays when the tenant is dropped.
     private ulong _revision;
     private bool _isReading;
-    private bool _isCreating;
+
+    // The reason for timeouts while the node creates the tenant; otherwise null.
+    private volatile string? _creation;
 
     /// <summary>True if the record may be outdated. It is then read, although nobody waits for it.</summary>
     public bool IsInDoubt { get; set; }
@@ -31,8 +33,7 @@ internal sealed class RecordLookup(TenantRouter router, RouterWork work, Partiti
     /// <summary>The reason for a caller whose deadline has passed.</summary>
     public string TimeoutReason =>
         node.Awaited is { } awaited ? $"the deadline of the request passed before {awaited}"
-        : _isCreating ? $"the deadline of the request passed before tenant {router.Label} existed"
-        : $"tenant {router.Label} could not be looked up: {work.Executor.DescribeSilence(NodeConfiguration.MetaGroup)}";
+        : _creation ?? $"tenant {router.Label} could not be looked up: {work.Executor.DescribeSilence(NodeConfiguration.MetaGroup)}";
 
     public void AddRefresh(long ticket, long deadline, Action<(string Reason, bool HasNoTenant)?> refreshed) =>
         _refreshes.Add(new PendingRefresh(ticket, deadline, refreshed));
@@ -149,7 +150,8 @@ internal sealed class RecordLookup(TenantRouter router, RouterWork work, Partiti
 
         if (!IsAwaited)
             return;
-        _isReading = _isCreating = true;
+        _isReading = true;
+        _creation = $"the deadline of the request passed before tenant {router.Label} existed";
         work.Add(() => _ = HandleMissingAsync(lastTicket));
     }
 
@@ -159,7 +161,7 @@ internal sealed class RecordLookup(TenantRouter router, RouterWork work, Partiti
         (string Reason, bool HasNoTenant)? failure;
         try
         {
-            failure = await node.OnMissing(router.Name).ConfigureAwait(false);
+            failure = await node.OnMissing(router.Name, reason => _creation = reason).ConfigureAwait(false);
         }
 #pragma warning disable CA1031 // the router would never read its record again
         catch (Exception e)
@@ -170,9 +172,10 @@ internal sealed class RecordLookup(TenantRouter router, RouterWork work, Partiti
 
         work.Change(() =>
         {
-            _isReading = _isCreating = false;
-            if (failure is var (reason, hasNoTenant))
-                Fail(lastTicket, reason, hasNoTenant);
+            _isReading = false;
+            _creation = null;
+            if (failure is var (cause, hasNoTenant))
+                Fail(lastTicket, cause, hasNoTenant);
         });
     }
 

@@ -40,10 +40,10 @@ public sealed class TenantRouters
 
     /// <summary>
     /// Called with a name if its callers find no tenant. Returns null when it has created the tenant, else the reason for the failure and
-    /// whether the tenant does not exist.
+    /// whether the tenant does not exist. Callers wait meanwhile. The action sets the reason for those whose deadline passes.
     /// </summary>
-    public Func<string, Task<(string Reason, bool HasNoTenant)?>> OnMissing { get; set; } =
-        static name => Task.FromResult<(string, bool)?>(($"there is no tenant {TenantDatabase.TenantOf(name)}", true));
+    public Func<string, Action<string>, Task<(string Reason, bool HasNoTenant)?>> OnMissing { get; set; } =
+        static (name, _) => Task.FromResult<(string, bool)?>(($"there is no tenant {TenantDatabase.TenantOf(name)}", true));
 
     /// <summary>An event before which no tenant has routes, in words for messages; null after <see cref="Release"/>.</summary>
     internal string? Awaited => _awaited;

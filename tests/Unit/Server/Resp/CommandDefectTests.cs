@@ -128,7 +128,7 @@ public sealed class CommandDefectTests
     public async Task Requests_end_if_the_search_for_a_missing_tenant_throws()
     {
         using var catalogue = new MemoryExecutor(group: 0);
-        var routes = new TenantRouters(catalogue, TimeProvider.System) { OnMissing = static _ => throw s_defect }.Of("orders");
+        var routes = new TenantRouters(catalogue, TimeProvider.System) { OnMissing = static (_, _) => throw s_defect }.Of("orders");
         var tenant = new Tenant(catalogue, routes, CommandLimits.Default, TimeSpan.FromSeconds(5));
         for (var i = 0; i < 2; i++)
         {
