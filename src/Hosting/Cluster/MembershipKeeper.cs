@@ -134,13 +134,14 @@ internal sealed class MembershipKeeper(MemberDirectory directory, OpenNode node,
             return;
         if (!options.SearchesCluster || !record.Left.Any(m => m.Number == _self && m.EmptiedIncarnation == node.Own.Current.Incarnation))
         {
-            _runtime.Leave("it comes back, as a new member, with an empty directory and --join (Join); keep this directory until every group "
+            _runtime.Shutdown.Leave(
+                "it comes back, as a new member, with an empty directory and --join (Join); keep this directory until every group "
                 + "has a leader");
             return;
         }
 
         node.Directory.Retire(NodeStarter.RandomNumber(), record.ToMembership());
         _awaitsStop = _hasSeenLeader;
-        _runtime.Leave($"{(_awaitsStop ? "it waits to be stopped, and " : "")}its next start joins as a new member");
+        _runtime.Shutdown.Leave($"{(_awaitsStop ? "it waits to be stopped, and " : "")}its next start joins as a new member");
     }
 }

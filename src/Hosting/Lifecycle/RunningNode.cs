@@ -16,7 +16,7 @@ namespace RaftKv.Hosting;
 /// The parts of a <see cref="RaftKvNode"/> that exist only after its start: the <see cref="OpenNode"/>, and the jobs that run beside it.
 /// Thread-safe.
 /// </summary>
-internal sealed class RunningNode : IAsyncDisposable
+internal sealed class RunningNode : INodeOwner, IAsyncDisposable
 {
     private static readonly TimeSpan TransferTime = TimeSpan.FromSeconds(2);
 
@@ -87,7 +87,7 @@ internal sealed class RunningNode : IAsyncDisposable
     public bool IsReady => !_stopping.IsCancellationRequested && Runtime.Readiness.IsReady;
 
     /// <inheritdoc cref="NodeLifecycle.RecoversByRestart"/>
-    public bool RecoversByRestart => Runtime.HasDamagedStore && Open.Directory.FindGroupWithoutOtherReplica() is null;
+    public bool RecoversByRestart => Runtime.Shutdown.HasDamagedStore && Open.Directory.FindGroupWithoutOtherReplica() is null;
 
     /// <inheritdoc cref="NodeLifecycle.AwaitsStop"/>
     public bool AwaitsStop => _membership.AwaitsStop;
@@ -95,10 +95,7 @@ internal sealed class RunningNode : IAsyncDisposable
     /// <summary>Starts the keepers, the scrubber and the archive, and answers nodes that ask to join.</summary>
     public void Start()
     {
-        Runtime.Admission = _node.Members.Admission.AnswerAsync;
-        Runtime.Readiness.HealthChanged = _timer.RunSoon;
-        Runtime.CatalogueChanged = _timer.RunSoon;
-        Runtime.StoreDamaged = _scrubber.OnDamagedRead;
+        Runtime.Owner = this;
         ObserveMetrics();
         _scrubber.Start();
         _timer.Start();
@@ -171,7 +168,7 @@ internal sealed class RunningNode : IAsyncDisposable
             return Task.CompletedTask;
         if (!Interlocked.Exchange(ref _hasLoggedStop, true))
             NodeLog.Stopping(_logger, _node.Name);
-        return Runtime.TransferLeadershipsAsync(TransferTime, CancellationToken.None);
+        return Runtime.Shutdown.TransferLeadershipsAsync(TransferTime, CancellationToken.None);
     }
 
     /// <summary>Transfers the leaderships, waits for requests under way, takes a checkpoint, and closes the files. Call it once.</summary>
@@ -183,8 +180,8 @@ internal sealed class RunningNode : IAsyncDisposable
         var saved = false;
         if (!Runtime.Failure.IsCompleted)
         {
-            await Runtime.TransferLeadershipsAsync(TransferTime, CancellationToken.None).ConfigureAwait(false);
-            await Runtime.DrainAsync(DrainTime).ConfigureAwait(false);
+            await Runtime.Shutdown.TransferLeadershipsAsync(TransferTime, CancellationToken.None).ConfigureAwait(false);
+            await Runtime.Shutdown.DrainAsync(DrainTime).ConfigureAwait(false);
             saved = await Runtime.CheckpointAsync(CheckpointTime).ConfigureAwait(false);
             DirectoryKeeper.FailIfRemoved(Open);
         }
@@ -203,6 +200,19 @@ internal sealed class RunningNode : IAsyncDisposable
                 : saved ? "a checkpoint was taken"
                 : "no checkpoint was taken, so the next start replays the log");
     }
+
+    void INodeOwner.OnCatalogueChanged() => _timer.RunSoon();
+
+    void INodeOwner.OnHealthChanged() => _timer.RunSoon();
+
+    bool INodeOwner.TryHandleDamage(uint group, string damage)
+    {
+        _scrubber.OnDamagedRead(group, damage);
+        return true;
+    }
+
+    Task<byte[]> INodeOwner.AnswerJoinAsync(ReadOnlyMemory<byte> request, IReadOnlyList<string>? names, CancellationToken cancellationToken) =>
+        _node.Members.Admission.AnswerAsync(request, names, cancellationToken);
 
     /// <summary>Creates the keepers that run on every node.</summary>
     private IKeeper[] CreateKeepers(TaskCompletionSource firstReady)

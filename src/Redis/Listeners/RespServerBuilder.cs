@@ -29,9 +29,9 @@ internal sealed class RespServerBuilder(RaftKvNode node, ILogger logger, Adminis
     public RespServer Build()
     {
         var (options, runtime, administrators) = (node.Options, node.Runtime, Administrators);
-        var channels = new ChannelHub(runtime.BroadcastToOlder, isBehind: () => runtime.IsBroadcastBehind, logger: logger)
+        var channels = new ChannelHub(runtime.Messages.BroadcastToOlder, isBehind: () => runtime.Messages.IsBroadcastBehind, logger: logger)
         {
-            Nodes = new NodeQuestions(runtime.FindAnsweringPeers, runtime.TryAsk, options.ElectionTimeout, TimeProvider.System),
+            Nodes = new NodeQuestions(runtime.Messages.FindAnsweringPeers, runtime.Messages.TryAsk, options.ElectionTimeout, TimeProvider.System),
             InitialSetting = InitialEvents,
         };
         var context = new ServerContext(node.Executor, node.DefaultKeys, node.Describe, logger)
@@ -61,9 +61,9 @@ internal sealed class RespServerBuilder(RaftKvNode node, ILogger logger, Adminis
                 MaxQueuedBytes = options.MaxValueBytes,
             },
         };
-        runtime.BroadcastReceived = message => channels.Receive(message);
-        runtime.QuestionReceived = context.AnswerNode;
-        runtime.AnswerReceived = channels.Nodes.OnAnswer;
+        runtime.Messages.BroadcastReceived = message => channels.Receive(message);
+        runtime.Messages.QuestionReceived = context.AnswerNode;
+        runtime.Messages.AnswerReceived = channels.Nodes.OnAnswer;
         return new RespServer(context, maxMemory: MaxMemory, reactors: runtime.Reactors, reactorOf: runtime.ReactorOf) { MaxClients = MaxClients };
     }
 }

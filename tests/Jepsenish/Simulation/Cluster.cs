@@ -306,7 +306,7 @@ internal sealed class Cluster
         if (machine.Process is not { IsAlive: true } process)
             return;
         Story.Tell(machine, "is asked to stop");
-        process.Run(process.Node.Runtime.PrepareStop);
+        process.Run(process.Node.Runtime.Shutdown.PrepareStop);
         StopWhenReady(machine, process, pause, Scheduler.Now + (2 * Second));
     }
 
@@ -338,7 +338,7 @@ internal sealed class Cluster
     private void StopWhenReady(Machine machine, Process process, long pause, long atLatest) => process.After(10 * Millisecond, () =>
     {
         // Like the real node, transfer leaderships while another node accepts them, and wait for the threads.
-        if (process.IsInTurn || (process.Node.Runtime.HasToTransfer && Scheduler.Now < atLatest))
+        if (process.IsInTurn || (process.Node.Runtime.Shutdown.HasToTransfer && Scheduler.Now < atLatest))
         {
             StopWhenReady(machine, process, pause, atLatest);
             return;

@@ -1,5 +1,5 @@
-using RaftKv.Hosting.Requests;
 using RaftKv.Consensus.Groups;
+using RaftKv.Consensus.Groups.Node;
 using RaftKv.Consensus.Groups.Replicas;
 using RaftKv.Consensus.Placement;
 using RaftKv.Consensus.Raft;
@@ -10,6 +10,7 @@ using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
 using RaftKv.Hosting.Cluster;
+using RaftKv.Hosting.Requests;
 using RaftKv.Tests.Harness.Io;
 using RaftKv.Tests.Jepsenish.Simulation.Clients;
 using RaftKv.Tests.Jepsenish.Simulation.Faults;
@@ -53,7 +54,7 @@ internal sealed class GroupPlaces(Cluster cluster)
     {
         var random = Randomness.Fork(cluster.Options.Seed, "groups", (process.Machine.Number << 32) | (uint)process.Machine.Starts);
         var (isUnderWay, seen) = (false, 0UL);
-        process.Node.Runtime.CatalogueChanged = ReadSoon;
+        process.Node.Runtime.Owner = new CatalogueFollower(ReadSoon);
         ReadSoon();
         if (AreMoved)
             process.After(random.Time(0, TendInterval), () => TendAgain(process));
@@ -199,5 +200,10 @@ internal sealed class GroupPlaces(Cluster cluster)
         {
             cluster.Problem ??= e;
         }
+    }
+
+    private sealed class CatalogueFollower(Action onChanged) : INodeOwner
+    {
+        public void OnCatalogueChanged() => onChanged();
     }
 }

@@ -15,8 +15,12 @@ public partial class PurityTests
     private static readonly Dictionary<string, string[]> Exceptions = new()
     {
         ["src/Consensus/Groups/Clock/MonotonicClock.cs"] = ["Stopwatch", "DateTimeOffset", "File"],
-        ["src/Consensus/Groups/Node/NodeRuntime.cs"] = ["Task", "ValueTask", "Interlocked"],
-        ["src/Consensus/Groups/Node/NodeRuntime.Broadcast.cs"] = ["Interlocked"],
+        ["src/Consensus/Groups/Node/NodeRuntime.cs"] = ["Task", "ValueTask"],
+        ["src/Consensus/Groups/Node/INodeOwner.cs"] = ["Task"],
+        ["src/Consensus/Groups/Node/NodeShutdown.cs"] = ["Task", "Interlocked"],
+        ["src/Consensus/Groups/Node/PeerEvents.cs"] = ["Task"],
+        ["src/Consensus/Groups/Node/ShardCalls.cs"] = ["Task"],
+        ["src/Consensus/Groups/Node/PeerMessages.cs"] = ["Interlocked"],
         ["src/Consensus/Groups/Node/ThreadedDriver.cs"] = ["Task", "ValueTask", "Interlocked", "ThreadPool", "Thread"],
         ["src/Consensus/Groups/Turns/DiskWorkers.cs"] = ["Interlocked"],
         ["src/Consensus/Groups/Transactions/TransactionCoordinator.cs"] = ["Interlocked"],

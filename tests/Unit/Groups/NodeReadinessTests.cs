@@ -256,7 +256,7 @@ public sealed class NodeReadinessTests
     }
 
     private static NodeReadiness Of(ShardFixture node, Func<string?>? stops = null) =>
-        new(() => GroupDirectory.Empty.With(node.Shard, node.Replica.View), _ => false, stops ?? (() => null));
+        new(() => GroupDirectory.Empty.With(node.Shard, node.Replica.View), _ => false, stops ?? (() => null), () => { });
 
     private static void Run(ShardFixture node, NodeReadiness readiness, int milliseconds)
     {

@@ -20,19 +20,19 @@ public sealed class NodeQuestionTests
         await using var cluster = new TestCluster(3, options => options.ElectionTimeout = TimeSpan.FromSeconds(10));
         await Task.WhenAll(Enumerable.Range(0, 3).Select(cluster.StartAsync));
         var (runtime, heard) = (cluster[0].Runtime, new ConcurrentQueue<string>());
-        Assert.True(SpinWait.SpinUntil(() => runtime.FindAnsweringPeers().Length == 2, Patience));
-        cluster[1].Runtime.QuestionReceived = question => [.. question, .. "!"u8];
-        runtime.AnswerReceived = (peer, id, answer) => heard.Enqueue($"{peer} {id} {Encoding.ASCII.GetString(answer)}");
+        Assert.True(SpinWait.SpinUntil(() => runtime.Messages.FindAnsweringPeers().Length == 2, Patience));
+        cluster[1].Runtime.Messages.QuestionReceived = question => [.. question, .. "!"u8];
+        runtime.Messages.AnswerReceived = (peer, id, answer) => heard.Enqueue($"{peer} {id} {Encoding.ASCII.GetString(answer)}");
         // A shard learns of a connection a moment after the transport, and drops questions until then.
         Assert.True(SpinWait.SpinUntil(
-            () => runtime.TryAsk([2, 3], 7, "a"u8.ToArray()) && heard.Contains("2 7 a!") && heard.Contains("3 7 "), Patience));
+            () => runtime.Messages.TryAsk([2, 3], 7, "a"u8.ToArray()) && heard.Contains("2 7 a!") && heard.Contains("3 7 "), Patience));
 
         runtime.Versions.Remember(3, new PeerVersion(2, "0.2.0"));
-        Assert.Equal([2UL], runtime.FindAnsweringPeers());
-        cluster[1].Runtime.BroadcastReceived = message => heard.Enqueue($"n2 {Encoding.ASCII.GetString(message)}");
-        cluster[2].Runtime.BroadcastReceived = message => heard.Enqueue($"n3 {Encoding.ASCII.GetString(message)}");
-        runtime.BroadcastToOlder("older"u8.ToArray());
-        runtime.Broadcast("all"u8.ToArray());
+        Assert.Equal([2UL], runtime.Messages.FindAnsweringPeers());
+        cluster[1].Runtime.Messages.BroadcastReceived = message => heard.Enqueue($"n2 {Encoding.ASCII.GetString(message)}");
+        cluster[2].Runtime.Messages.BroadcastReceived = message => heard.Enqueue($"n3 {Encoding.ASCII.GetString(message)}");
+        runtime.Messages.BroadcastToOlder("older"u8.ToArray());
+        runtime.Messages.Broadcast("all"u8.ToArray());
         Assert.True(SpinWait.SpinUntil(() => heard.Contains("n2 all") && heard.Contains("n3 all"), Patience));
         Assert.Equal(["n3 older"], heard.Where(text => text.EndsWith("older", StringComparison.Ordinal)));
     }

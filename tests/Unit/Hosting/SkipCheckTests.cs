@@ -20,7 +20,7 @@ public sealed class SkipCheckTests
         await cluster[0].AwaitPeersAsync();
         await cluster[0].DefaultTenant.ExecuteAsync("allocate", ["k"]);
         var views = cluster.Nodes.Select(n => n!.Runtime.Views[1]).ToArray();
-        cluster[2].Runtime.PrepareStop();
+        cluster[2].Runtime.Shutdown.PrepareStop();
         await NodeWaits.UntilAsync(() => views.All(v => v.Leader is 1 or 2));
         await Assert.ThrowsAnyAsync<RaftKvException>(() => cluster[0].DefaultTenant.ExecuteAsync("allocate", ["k"], "much").AsTask());
         await NodeWaits.UntilAsync(() => views[0].HaltedAt is > 0 and var at && views[1].HaltedAt == at && views[2].AppliedIndex >= at);

@@ -8,13 +8,13 @@ namespace RaftKv.Consensus.Groups.Node;
 /// <summary>
 /// Keeps the file <c>clocks</c> of the data directory up to date. A background thread writes it, so no request waits.
 /// </summary>
-internal sealed class ClockKeeper(ClockFile file, ClockMemory memory, IShardHost host)
+internal sealed class ClockKeeper(ClockFile file, ClockMemory memory)
 {
     private volatile bool _isWriting;
     private long _logProgress;
 
     /// <summary>Writes the file if its record is out of date. Called by the first shard's thread once a second.</summary>
-    public void SaveIfChanged(IReadOnlyList<GroupView> views)
+    public void SaveIfChanged(IShardHost host, IReadOnlyList<GroupView> views)
     {
         var isIdle = _logProgress == host.LogProgress;
         _logProgress = host.LogProgress;

@@ -31,13 +31,19 @@ public sealed class NodeReadiness
     private readonly Func<GroupDirectory> _groups;
     private readonly Func<uint, bool> _isGivenUp;
     private readonly Func<string?> _stopReason;
+    private readonly Action _onHealthChanged;
     private volatile Answer _answer = new(false, "this node has not started yet", []);
     private volatile Removal? _removal;
     private long _healthySince = long.MaxValue;
     private long _unhealthySince = long.MaxValue;
 
-    internal NodeReadiness(Func<GroupDirectory> groups, Func<uint, bool> isGivenUp, Func<string?> stopReason) =>
-        (_groups, _isGivenUp, _stopReason) = (groups, isGivenUp, stopReason);
+    internal NodeReadiness(Func<GroupDirectory> groups, Func<uint, bool> isGivenUp, Func<string?> stopReason, Action onHealthChanged)
+    {
+        _groups = groups;
+        _isGivenUp = isGivenUp;
+        _stopReason = stopReason;
+        _onHealthChanged = onHealthChanged;
+    }
 
     public bool IsReady => _answer.IsReady && _stopReason() is null;
 
@@ -49,12 +55,9 @@ public sealed class NodeReadiness
 
     /// <summary>
     /// True if the node is ready and no problem is about to change that. The next sample is then due after a second, or
-    /// when <see cref="HealthChanged"/> is called; otherwise after 100 ms.
+    /// when <see cref="INodeOwner.OnHealthChanged"/> is called; otherwise after 100 ms.
     /// </summary>
     public bool IsStable { get; private set; }
-
-    /// <summary>Called by the shards' threads when a group can be served again, or no longer.</summary>
-    public Action? HealthChanged { get; set; }
 
     /// <summary>Groups that keep the node unready although it serves them. Any thread may replace the list.</summary>
     internal IReadOnlyList<GroupReadiness> AwaitedGroups { get; set => Volatile.Write(ref field, value); } = [];
@@ -65,7 +68,7 @@ public sealed class NodeReadiness
     {
         var since = _removal is { } known && now < known.Until ? known.Since : now;
         _removal = new Removal(since, now + RemovalLapsesAfter);
-        OnHealthChanged();
+        _onHealthChanged();
         return now - since;
     }
 
@@ -107,8 +110,6 @@ public sealed class NodeReadiness
         _answer = new Answer(ready, ready || groups.Count > 0 ? null : "it has served all its groups for less than 250 ms", ready ? [] : groups);
         return before.IsReady != ready;
     }
-
-    internal void OnHealthChanged() => HealthChanged?.Invoke();
 
     /// <summary>True if the passing of time alone cannot make the group unhealthy within a second.</summary>
     private static bool IsHealthy(GroupDirectory.Entry group, long now) =>

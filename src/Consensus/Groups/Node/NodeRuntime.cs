@@ -1,5 +1,4 @@
 using System.Collections.Concurrent;
-using DotNext.Threading;
 using Microsoft.Extensions.Logging;
 using RaftKv.Consensus.Groups.Clock;
 using RaftKv.Consensus.Groups.Peers;
@@ -7,7 +6,6 @@ using RaftKv.Consensus.Groups.Replicas;
 using RaftKv.Consensus.Groups.Shards;
 using RaftKv.Consensus.Groups.Status;
 using RaftKv.Consensus.Groups.Transactions;
-using RaftKv.Consensus.Groups.Turns;
 using RaftKv.Consensus.Raft;
 using RaftKv.Consensus.Transport;
 using RaftKv.Engine;
@@ -16,7 +14,6 @@ using RaftKv.Engine.Sockets;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
 using RaftKv.Engine.Wal.Log;
-using RaftKv.Engine.Wal.Write;
 
 namespace RaftKv.Consensus.Groups.Node;
 
@@ -25,38 +22,25 @@ namespace RaftKv.Consensus.Groups.Node;
 /// owns and closes. Thread-safe.
 /// </summary>
 /// <remarks>Invariant: no store is closed while a thread reads from it (ThreadedDriverTests).</remarks>
-public sealed partial class NodeRuntime : IOperationExecutor, ITransportHandler, IShardHost, IAsyncDisposable
+public sealed class NodeRuntime : IOperationExecutor, IAsyncDisposable
 {
-    private const int MaxLeaderChanges = 10_000;
-    private const string Removed = "this node was removed from the cluster";
-
     private readonly NodeConfiguration _configuration;
     private readonly IClock _clock;
     private readonly WriteAheadLog _log;
     private readonly WalWriter _writer;
     private readonly IReadOnlyList<IStateStore> _stores;
-    private readonly ILogger _logger;
     private readonly Shard[] _shards;
     private readonly ReplicaSet _replicas;
     private readonly NodeTransactions _transactions;
     private readonly WallClocks _wallClocks;
-    private readonly ClockKeeper _clockKeeper;
-    private readonly TaskCompletionSource<string> _failure = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly ITransport _transport;
     private readonly INodeDriver _driver;
     private readonly MemberList _memberList;
-    private readonly NodeInstruments? _instruments;
-    private readonly PeerRefusals _refusals = new();
-    private readonly UnknownItems _unknown;
-    private readonly ConcurrentDictionary<ulong, ulong> _groupsRead = [];
-    private readonly ConcurrentDictionary<ulong, long> _disconnectedAt = [];
+    private readonly ShardHost _host;
+    private readonly PeerEvents _peerEvents;
     private volatile Membership _members;
     private volatile int _featureLevel;
     private volatile bool _isRefusing;
-    private volatile bool _isDraining;
-    private volatile bool _isRemoved;
-    private volatile TaskCompletionSource _transfersEnded = NewSignal();
-    private int _disposed;
 
     /// <summary>Recovers all groups from log and stores. Nothing runs before <see cref="Start"/>.</summary>
     /// <param name="clocks">The clocks of the previous run.</param>
@@ -64,7 +48,7 @@ public sealed partial class NodeRuntime : IOperationExecutor, ITransportHandler,
     /// <param name="stores">The stores, one for each shard.</param>
     /// <param name="versions">Feature levels and program versions, shared with the transport.</param>
     /// <param name="transport">
-    /// Creates the transport, with this node as its handler. The transport must not call the handler before it is
+    /// Creates the transport for a handler. The transport must not call the handler before it is
     /// started.
     /// </param>
     /// <param name="instruments">Measures the work of the shards; null if it is not measured.</param>
@@ -84,12 +68,22 @@ public sealed partial class NodeRuntime : IOperationExecutor, ITransportHandler,
         ILoggerFactory loggers,
         NodeInstruments? instruments = null)
     {
-        _instruments = instruments;
-        _logger = loggers.CreateLogger<NodeRuntime>();
-        _unknown = new UnknownItems(_logger);
-        _transactions = new NodeTransactions(this);
+        var logger = loggers.CreateLogger<NodeRuntime>();
+        _clock = clock;
+        _log = log;
+        _writer = writer;
+        _stores = stores;
+        _driver = driver;
+        _memberList = members;
+        _members = members.Current;
         Versions = versions;
-        _transport = transport(this);
+        _transactions = new NodeTransactions(this);
+        _shards = new Shard[configuration.Shards];
+        Shutdown = new NodeShutdown(_shards, () => _isRefusing = true, logger);
+        _wallClocks = new WallClocks(configuration, _members, clock, logger, clocks.Last);
+        _peerEvents = new PeerEvents(this, _shards, _wallClocks);
+        _transport = transport(_peerEvents);
+        Messages = new PeerMessages(this, configuration.Self, _transport);
         // A frame must have room for several entries, and for a snapshot chunk, which may exceed its size by one record.
         var share = Math.Max(1, PeerOutbox.LargestCommandIn(_transport.MaxFrameBytes) / 4);
         configuration = configuration with
@@ -97,21 +91,19 @@ public sealed partial class NodeRuntime : IOperationExecutor, ITransportHandler,
             SnapshotChunkBytes = Math.Min(configuration.SnapshotChunkBytes, share),
             Raft = configuration.Raft with { MaxAppendBytes = Math.Min(configuration.Raft.MaxAppendBytes, share) },
         };
-        (_configuration, _clock, _log, _writer, _stores, _driver) = (configuration, clock, log, writer, stores, driver);
-        (_memberList, _members) = (members, members.Current);
-        _wallClocks = new WallClocks(configuration, _members, clock, _logger, clocks.Last);
-        _clockKeeper = new ClockKeeper(clocks, _wallClocks.Memory, this);
-        _shards = new Shard[configuration.Shards];
+        _configuration = configuration;
+        var clockKeeper = new ClockKeeper(clocks, _wallClocks.Memory);
+        _host = new ShardHost(this, configuration.Self, writer, driver, clockKeeper, logger) { Instruments = instruments };
         _replicas = new ReplicaSet(configuration, groups, _shards, stores, log);
         for (var i = 0; i < _shards.Length; i++)
         {
             var number = i;
-            _shards[i] = new Shard(i, configuration, clock, stores[i], _transport, _wallClocks, this, loggers.CreateLogger<Shard>(),
+            _shards[i] = new Shard(i, configuration, clock, stores[i], _transport, _wallClocks, _host, loggers.CreateLogger<Shard>(),
                 () => driver.Wake(number));
         }
 
         Readiness = new NodeReadiness(() => _replicas.Directory, group => Groups.Find(group)?.IsGivenUp(_members) is true,
-            () => _failure.Task.IsCompleted ? $"this node failed: {_failure.Task.Result}" : StopReason);
+            () => Failure.IsCompleted ? $"this node failed: {Failure.Result}" : StopReason, () => Owner?.OnHealthChanged());
         _replicas.Recover();
         // Checkpoints let the log drop what is damaged.
         log.OnDamaged = () =>
@@ -140,7 +132,7 @@ public sealed partial class NodeRuntime : IOperationExecutor, ITransportHandler,
     public int LongestCommand => PeerOutbox.LargestCommandIn(_transport.MaxFrameBytes);
 
     /// <summary>Completes with the reason, in a sentence, when the node stops by itself.</summary>
-    public Task<string> Failure => _failure.Task;
+    public Task<string> Failure => Shutdown.Failure;
 
     /// <summary>
     /// Returns the wall time of a majority at a monotonic time of this node, in milliseconds since the Unix epoch. The
@@ -149,9 +141,6 @@ public sealed partial class NodeRuntime : IOperationExecutor, ITransportHandler,
     internal long WallTimeAt(long monotonic) => _wallClocks.Reference is var offset && offset != LogClock.Unknown
         ? ((monotonic / 1000) + offset) / 1000
         : _wallClocks.Own - ((_clock.Now - monotonic) / 1_000_000);
-
-    /// <summary>True if the node has failed because a store is damaged. The next start replaces the store.</summary>
-    internal bool HasDamagedStore { get; private set; }
 
     /// <inheritdoc cref="WriteAheadLog.Reread"/>
     internal IEnumerable<RereadPart> RereadLog() => _log.Reread();
@@ -176,26 +165,20 @@ public sealed partial class NodeRuntime : IOperationExecutor, ITransportHandler,
     /// <summary>Feature level that the groups may be raised to: <see cref="Engine.State.FeatureLevel"/>.</summary>
     public int FeatureLevel => _featureLevel;
 
-    /// <summary>
-    /// Changes of leaders that the owner has not recorded yet: <see cref="IShardHost.OnLeaderChanged"/>. Beyond
-    /// <see cref="MaxLeaderChanges"/>, further ones are dropped.
-    /// </summary>
-    internal ConcurrentQueue<LeaderChange> LeaderChanges { get; } = [];
+    /// <inheritdoc cref="ShardHost.LeaderChanges"/>
+    internal ConcurrentQueue<LeaderChange> LeaderChanges => _host.LeaderChanges;
 
-    /// <summary>Called by a shard's thread when the meta group has applied an entry, so the catalogue may have changed.</summary>
-    public Action? CatalogueChanged { get; set; }
+    /// <summary>Receives the events of the node; null until the node has an owner.</summary>
+    internal INodeOwner? Owner { get; set; }
 
-    /// <summary>
-    /// Called with a group and a description when a read has failed because a part of the group's store is damaged. From any thread. Without
-    /// it, the node stops.
-    /// </summary>
-    internal Action<uint, string>? StoreDamaged { get; set; }
+    /// <summary>Stops the node step by step.</summary>
+    internal NodeShutdown Shutdown { get; }
+
+    /// <summary>Messages and questions to the other nodes.</summary>
+    public PeerMessages Messages { get; }
 
     /// <summary>Readiness of the node. The owner must call <see cref="NodeReadiness.Sample"/>.</summary>
     public NodeReadiness Readiness { get; }
-
-    /// <summary>Answers nodes that ask to join: <see cref="ITransportHandler.OnJoinAsync"/>. Without it every node is refused.</summary>
-    public Func<ReadOnlyMemory<byte>, IReadOnlyList<string>?, CancellationToken, Task<byte[]>>? Admission { get; set; }
 
     public TenantWeights Weights { get; set; } = TenantWeights.Equal;
 
@@ -225,7 +208,7 @@ public sealed partial class NodeRuntime : IOperationExecutor, ITransportHandler,
     /// Returns the end of the connection to a peer, in milliseconds since the Unix epoch by this node's wall clock; null while the
     /// connection stands, and before the first one.
     /// </summary>
-    internal long? DisconnectedAt(ulong peer) => _disconnectedAt.TryGetValue(peer, out var time) ? time : null;
+    internal long? DisconnectedAt(ulong peer) => _peerEvents.DisconnectedAt(peer);
 
     /// <summary>
     /// Reactors that can serve clients' sockets, so that a request stays on one thread; empty on systems without
@@ -244,7 +227,7 @@ public sealed partial class NodeRuntime : IOperationExecutor, ITransportHandler,
     internal IReadOnlyList<Shard> Shards => _shards;
 
     /// <summary>Starts the shards and the log. The creator of the transport starts it afterwards.</summary>
-    public void Start() => _driver.Start(_shards, _writer, OnFailure);
+    public void Start() => _driver.Start(_shards, _writer, Shutdown.Fail);
 
     public void Submit(Operation operation)
     {
@@ -316,7 +299,7 @@ public sealed partial class NodeRuntime : IOperationExecutor, ITransportHandler,
     {
         if (!TrySave(() => _replicas.TryReplace(groups)))
             return false;
-        await EachShardAsync(_replicas.ApplyGroups, System.Threading.Timeout.InfiniteTimeSpan).ConfigureAwait(false);
+        await _shards.RunOnEachAsync(Failure, _replicas.ApplyGroups, System.Threading.Timeout.InfiniteTimeSpan).ConfigureAwait(false);
         return true;
     }
 
@@ -362,7 +345,7 @@ public sealed partial class NodeRuntime : IOperationExecutor, ITransportHandler,
         await Task.WhenAll(removals).ConfigureAwait(false);
         // Another call may have set later members.
         _members = _memberList.Current;
-        _refusals.OnMembersChanged(_members);
+        _peerEvents.OnMembersChanged(_members);
         foreach (var shard in _shards)
             shard.Inbox.Post(static () => { });
         return true;
@@ -402,61 +385,11 @@ public sealed partial class NodeRuntime : IOperationExecutor, ITransportHandler,
         return ended.Task;
     }
 
-    /// <summary>Stops the node, because it is no longer a member.</summary>
-    /// <param name="advice">The rest of the sentence for the operator.</param>
-    public void Leave(string advice)
-    {
-        _isRemoved = true;
-        Fail($"{Removed}; {advice}");
-    }
-
     /// <summary>Stops the node with a reason, in one sentence.</summary>
-    public void Fail(string reason) => OnFailure(new InvalidOperationException(reason));
+    public void Fail(string reason) => Shutdown.Fail(new InvalidOperationException(reason));
 
     /// <summary>Stops the node because of an error.</summary>
-    internal void Fail(Exception reason) => OnFailure(reason);
-
-    /// <summary>
-    /// First step of a stop: transfers the leaderships to nodes that accept them, within a time limit. From then on
-    /// this node accepts no leadership and tells others that it stops.
-    /// </summary>
-    public async Task TransferLeadershipsAsync(TimeSpan atMost, CancellationToken cancellationToken)
-    {
-        if (Volatile.Read(ref _disposed) != 0)
-            return;
-        // From now on load balancers see that the node is not ready.
-        _isDraining = true;
-        PrepareStop();
-        try
-        {
-            for (var ended = _transfersEnded.Task; HasToTransfer; ended = _transfersEnded.Task)
-                await ended.WaitAsync(atMost, cancellationToken).ConfigureAwait(false);
-        }
-        catch (TimeoutException)
-        {
-            // No other node has accepted the remaining leaderships. The node stops although it leads.
-        }
-    }
-
-    /// <summary>Begins the transfer of all leaderships.</summary>
-    internal void PrepareStop()
-    {
-        foreach (var shard in _shards)
-        {
-            shard.Balancer.ExpectStop();
-            shard.Inbox.Post(shard.PrepareStop);
-        }
-    }
-
-    /// <summary>True if the node leads groups that another node may take over, after <see cref="PrepareStop"/>.</summary>
-    internal bool HasToTransfer => !_failure.Task.IsCompleted && _shards.Any(s => s.Balancer.HasToTransfer);
-
-    /// <summary>Refuses new requests of this node's callers and waits for those under way; false after the time limit.</summary>
-    public Task<bool> DrainAsync(TimeSpan atMost)
-    {
-        _isRefusing = true;
-        return EachShardAsync((shard, done) => shard.Idle.Add(done), atMost);
-    }
+    internal void Fail(Exception reason) => Shutdown.Fail(reason);
 
     /// <summary>
     /// Takes a checkpoint of the present state, so that the next start replays nothing; false after the time limit, or if the disk
@@ -465,7 +398,7 @@ public sealed partial class NodeRuntime : IOperationExecutor, ITransportHandler,
     public async Task<bool> CheckpointAsync(TimeSpan atMost)
     {
         var isRefused = false;
-        var isComplete = await EachShardAsync((shard, done) => shard.Checkpoints.WhenSaved(isSaved =>
+        var isComplete = await _shards.RunOnEachAsync(Failure, (shard, done) => shard.Checkpoints.WhenSaved(isSaved =>
         {
             if (!isSaved)
                 Volatile.Write(ref isRefused, true);
@@ -478,7 +411,7 @@ public sealed partial class NodeRuntime : IOperationExecutor, ITransportHandler,
     internal async Task<KeyCounts?> CountKeysAsync(IReadOnlySet<uint> groups, TimeSpan atMost)
     {
         var counts = new KeyCounts();
-        var isComplete = await EachShardAsync((shard, done) =>
+        var isComplete = await _shards.RunOnEachAsync(Failure, (shard, done) =>
         {
             foreach (var replica in shard.Context.Replicas.Where(r => groups.Contains(r.Group)))
             {
@@ -494,8 +427,7 @@ public sealed partial class NodeRuntime : IOperationExecutor, ITransportHandler,
     /// <summary>Stops everything, ends all waiting requests and closes the files.</summary>
     public async ValueTask DisposeAsync()
     {
-        _isRefusing = true;
-        if (Interlocked.Exchange(ref _disposed, 1) != 0)
+        if (!Shutdown.TryBeginClose())
             return;
         await _transport.DisposeAsync().ConfigureAwait(false);
         await _driver.StopAsync("the node stopped").ConfigureAwait(false);
@@ -505,152 +437,7 @@ public sealed partial class NodeRuntime : IOperationExecutor, ITransportHandler,
         _log.Dispose();
     }
 
-    void ITransportHandler.OnConnected(ulong peer)
-    {
-        _refusals.OnConnected(peer);
-        _disconnectedAt.TryRemove(peer, out _);
-        PostToAllShards(new ShardEvent(ShardEventKind.PeerConnected, null, peer));
-    }
-
-    void ITransportHandler.OnDisconnected(ulong peer)
-    {
-        PostToAllShards(new ShardEvent(ShardEventKind.PeerDisconnected, null, peer));
-        _disconnectedAt[peer] = _wallClocks.Own;
-    }
-
-    Task<byte[]> ITransportHandler.OnJoinAsync(
-        ReadOnlyMemory<byte> request, IReadOnlyList<string>? names, CancellationToken cancellationToken) =>
-        Admission is { } admission ? admission(request, names, cancellationToken) : Task.FromResult(Array.Empty<byte>());
-
-    void ITransportHandler.OnFrame(ulong peer, PooledBuffer frame)
-    {
-        if (frame.Length == 0)
-        {
-            frame.Dispose();
-            return;
-        }
-
-        if (_shards.Length == 1)
-        {
-            _shards[0].Inbox.Post(peer, frame);
-            return;
-        }
-
-        FrameSplitter.Split(frame, _shards.Length, (_shards, peer), static (to, shard, part) => to._shards[shard].Inbox.Post(to.peer, part));
-    }
-
-    void ITransportHandler.OnRefused(ulong peer, RefusalCode code, string reason)
-    {
-        if (_refusals.RecordRefusal(peer, code, _members))
-            OnFailure(new InvalidOperationException($"{_members.NameOf(peer)} refuses this node: {reason}"));
-    }
-
-    bool IShardHost.IsUpgraded(ulong node) => Versions.VersionOf(node) is not { Level: Engine.State.FeatureLevel.First };
-
-    void IShardHost.OnGroupsRead(ulong peer, ulong version) => _groupsRead.AddOrUpdate(peer, version, (_, before) => Math.Max(before, version));
-
-    void IShardHost.OnClocksCompared() => _clockKeeper.SaveIfChanged(Views);
-
-    void IShardHost.OnUnknownItem(ulong peer, string what, int kind) => _unknown.Add(peer, what, kind);
-
-    bool IShardHost.HasReadGroups(ulong node) => node == _configuration.Self || _groupsRead.GetValueOrDefault(node) >= Groups.Version;
-
-    void IShardHost.PostToLog(WalBatch batch, IWalCompletion target) => _writer.Post(batch, target);
-
-    NodeInstruments? IShardHost.Instruments => _instruments;
-
-    long IShardHost.LogProgress => _writer.Progress;
-
-    bool IShardHost.IsLogDamaged => IsLogDamaged;
-
-    void IShardHost.OnLogRefuses(int shard, bool refuses)
-    {
-        foreach (var other in _shards)
-        {
-            if (other.Number != shard)
-                other.Inbox.Post(() => other.Context.Health.SetOtherShard(shard, refuses));
-        }
-    }
-
-    void IShardHost.OnTransfersEnded() => SignalTransfersEnded();
-
-    void IShardHost.RunInBackground(Action work, Action<Exception?> end) => _driver.RunInBackground(() =>
-    {
-        Exception? failure = null;
-        try
-        {
-            work();
-        }
-#pragma warning disable CA1031 // the caller receives it
-        catch (Exception e)
-#pragma warning restore CA1031
-        {
-            failure = e;
-        }
-
-        end(failure);
-    });
-
-    void IShardHost.OnHealthChanged() => Readiness.OnHealthChanged();
-
-    void IShardHost.OnLeaderChanged(LeaderChange change)
-    {
-        if (change.NewLeader == _configuration.Self)
-            _instruments?.RecordLeaderChange(change);
-        if (LeaderChanges.Count < MaxLeaderChanges)
-            LeaderChanges.Enqueue(change);
-    }
-
-    void IShardHost.OnCatalogueChanged() => CatalogueChanged?.Invoke();
-
-    void IShardHost.OnDamage(uint group, string damage)
-    {
-        if (StoreDamaged is { } handler)
-            handler(group, damage);
-        else
-            OnFailure(new StoreDamagedException(damage));
-    }
-
-    void IShardHost.OnFailure(Exception failure) => OnFailure(failure);
-
-    private void OnFailure(Exception failure)
-    {
-        // Set before the result, which others wait for.
-        HasDamagedStore |= !_failure.Task.IsCompleted && failure is StoreDamagedException;
-        if (!_failure.TrySetResult(failure.Message))
-            return;
-        _isRefusing = true;
-        SignalTransfersEnded();
-        LogFailed(failure, failure.Message);
-    }
-
-    /// <summary>
-    /// Runs an action in a turn of each shard and waits until all have called back; false after the time limit, or if
-    /// the node fails.
-    /// </summary>
-    private async Task<bool> EachShardAsync(Action<Shard, Action> ask, TimeSpan atMost)
-    {
-        // Not disposed, because a shard may signal it after the wait has ended.
-        var left = new AsyncCountdownEvent(_shards.Length);
-        foreach (var shard in _shards)
-            shard.Inbox.Post(() => ask(shard, () => left.Signal()));
-        var all = left.WaitAsync(atMost).AsTask();
-        return await Task.WhenAny(all, Failure).ConfigureAwait(false) == all && await all.ConfigureAwait(false);
-    }
-
-    private string? StopReason =>
-        Volatile.Read(ref _disposed) != 0 ? "this node has stopped" : _isRemoved ? Removed
-        : _isRefusing || _isDraining ? "this node is stopping" : null;
-
-    private void SignalTransfersEnded() => Interlocked.Exchange(ref _transfersEnded, NewSignal()).TrySetResult();
-
-    private static TaskCompletionSource NewSignal() => new(TaskCreationOptions.RunContinuationsAsynchronously);
-
-    private void PostToAllShards(in ShardEvent @event)
-    {
-        foreach (var shard in _shards)
-            shard.Inbox.Post(@event);
-    }
+    private string? StopReason => Shutdown.StopReason;
 
     private void SetPeer(Member member)
     {
@@ -667,11 +454,8 @@ public sealed partial class NodeRuntime : IOperationExecutor, ITransportHandler,
         catch (IOException e) when (e is not Engine.Io.DiskFullException)
         {
             // The file may contain either version.
-            OnFailure(e);
+            Shutdown.Fail(e);
             throw;
         }
     }
-
-    [LoggerMessage(80, LogLevel.Critical, "the node stops: {reason}")]
-    private partial void LogFailed(Exception failure, string reason);
 }

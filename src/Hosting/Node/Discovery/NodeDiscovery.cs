@@ -143,8 +143,7 @@ internal sealed class NodeDiscovery : ITransportHandler
     /// <summary>Returns when the identity is final, the other founders refuse the node, or a round has another result.</summary>
     private async Task AwaitFoundingAsync(OpenNode node, CancellationToken cancellationToken)
     {
-        node.Runtime.Admission = (request, names, cancellation) =>
-            node.Own.Current.IsFinal ? Task.FromResult<byte[]>([]) : OnJoinAsync(request, names, cancellation);
+        node.Runtime.Owner = new FounderOwner(this, node.Own);
         using var ended = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         var rounds = AskUntilReplacedAsync(node, ended.Token);
         await Task.WhenAny(node.Own.BecameFinal, node.Runtime.Failure, rounds).ConfigureAwait(false);
@@ -245,5 +244,12 @@ internal sealed class NodeDiscovery : ITransportHandler
             return;
         _warnedAt = Stopwatch.GetTimestamp();
         NodeLog.StillSearching(_logger, _self.Name, _options.Join!, state);
+    }
+
+    /// <summary>Answers the rounds of other nodes while this node tries to create the cluster.</summary>
+    private sealed class FounderOwner(NodeDiscovery discovery, OwnIdentity own) : INodeOwner
+    {
+        public Task<byte[]> AnswerJoinAsync(ReadOnlyMemory<byte> request, IReadOnlyList<string>? names, CancellationToken cancellationToken) =>
+            own.Current.IsFinal ? Task.FromResult<byte[]>([]) : discovery.OnJoinAsync(request, names, cancellationToken);
     }
 }

@@ -200,7 +200,7 @@ internal sealed class Scrubber(OpenNode open, long bytesPerSecond, ILogger logge
         NodeLog.StoreDamaged(logger, damage);
         while (!CanDoWithoutThisNode())
             await Task.Delay(RetryInterval, _stopping.Token).ConfigureAwait(false);
-        await open.Runtime.TransferLeadershipsAsync(TimeSpan.FromSeconds(2), _stopping.Token).ConfigureAwait(false);
+        await open.Runtime.Shutdown.TransferLeadershipsAsync(TimeSpan.FromSeconds(2), _stopping.Token).ConfigureAwait(false);
         open.Runtime.Fail(new StoreDamagedException($"{damage}; the next start gets this data from the other nodes"));
         return true;
     }

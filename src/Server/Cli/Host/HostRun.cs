@@ -191,9 +191,9 @@ internal sealed partial class HostRun(ClientEndpoints endpoints, IReadOnlyList<R
             InitialEvents = settings.InitialEvents,
         }.Build();
         var load = new LoadExchange(
-            () => new NodeLoad(node.Name, server.Count, server.RecentRequestsPerSecond, []), node.Metrics.Requests, node.Runtime.Broadcast,
-            TimeProvider.System);
-        node.Runtime.BroadcastReceived = message =>
+            () => new NodeLoad(node.Name, server.Count, server.RecentRequestsPerSecond, []), node.Metrics.Requests,
+            node.Runtime.Messages.Broadcast, TimeProvider.System);
+        node.Runtime.Messages.BroadcastReceived = message =>
         {
             if (!load.TryReceive(message))
                 server.Context.Channels.Receive(message);

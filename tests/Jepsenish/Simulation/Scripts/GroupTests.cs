@@ -460,7 +460,7 @@ public sealed class GroupTests
     /// </summary>
     private static void AddLearner(Stage stage, Machine leader, ulong node)
     {
-        IShardHost host = leader.Process!.Node.Runtime;
+        IShardHost host = leader.Process!.Node.Runtime.Shards[0].Context.Host;
         stage.Until(() => host.HasReadGroups(node), $"{leader.Name} hears that node {node} has read the groups");
         var result = stage.Change(leader, 2, [(ConfigurationStep.AddLearner, node)]);
         Stage.Assert(result.Status == OperationStatus.Completed, $"node {node} gets no replica: {result.Reason}");

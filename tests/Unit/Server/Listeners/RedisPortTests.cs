@@ -78,8 +78,8 @@ public sealed class RedisPortTests : IDisposable
         // A node without a port answers, so no publisher waits for a timeout.
         await second.StopAsync();
         var (runtime, answered) = (cluster.Nodes[1].Node.Runtime, new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously));
-        runtime.AnswerReceived = (_, _, _) => answered.TrySetResult();
-        Assert.True(runtime.TryAsk([cluster.Nodes[2].Number], 1, new byte[] { 1 }));
+        runtime.Messages.AnswerReceived = (_, _, _) => answered.TrySetResult();
+        Assert.True(runtime.Messages.TryAsk([cluster.Nodes[2].Number], 1, new byte[] { 1 }));
         await answered.Task.WaitAsync(Patience);
 
         Assert.Equal(":1", await publisher.AskAsync("PUBLISH news b"));

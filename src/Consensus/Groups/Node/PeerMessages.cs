@@ -1,13 +1,13 @@
 using RaftKv.Consensus.Groups.Peers;
 using RaftKv.Consensus.Groups.Shards;
-using RaftKv.Consensus.Groups.Turns;
+using RaftKv.Consensus.Transport;
 
 namespace RaftKv.Consensus.Groups.Node;
 
-/// <content>
+/// <summary>
 /// Messages to all nodes, and questions that each node answers. Both are sent once. A node that is not connected does not receive them.
-/// </content>
-public sealed partial class NodeRuntime
+/// </summary>
+public sealed class PeerMessages(NodeRuntime node, ulong self, ITransport transport)
 {
     /// <summary>Bytes that may wait for the sending thread. Further messages are dropped.</summary>
     private const long MaxWaitingBytes = 32 << 20;
@@ -43,9 +43,9 @@ public sealed partial class NodeRuntime
         {
             if (Interlocked.Read(ref _waitingBytes) > BusyBytes)
                 return true;
-            foreach (var member in Members.Members)
+            foreach (var member in node.Members.Members)
             {
-                if (_transport.QueuedBytes(member.Number) > BusyBytes)
+                if (transport.QueuedBytes(member.Number) > BusyBytes)
                     return true;
             }
 
@@ -76,19 +76,13 @@ public sealed partial class NodeRuntime
     public bool TryAsk(ulong[] peers, ulong id, ReadOnlyMemory<byte> question) =>
         TrySend(peers, question.Length, (outbox, peer) => outbox.AddQuestion(peer, id, question.Span));
 
-    void IShardHost.OnBroadcast(ReadOnlySpan<byte> message) => BroadcastReceived?.Invoke(message);
-
-    byte[] IShardHost.AnswerQuestion(ReadOnlySpan<byte> question) => QuestionReceived?.Invoke(question) ?? [];
-
-    void IShardHost.OnQuestionAnswered(ulong peer, ulong id, ReadOnlySpan<byte> answer) => AnswerReceived?.Invoke(peer, id, answer);
-
     private ulong[] FindPeers(bool answering)
     {
         List<ulong>? peers = null;
-        foreach (var member in Members.Members)
+        foreach (var member in node.Members.Members)
         {
-            if (member.Number != _configuration.Self && _transport.IsConnected(member.Number)
-                && answering == (Versions.VersionOf(member.Number)?.Level >= QuestionLevel))
+            if (member.Number != self && transport.IsConnected(member.Number)
+                && answering == (node.Versions.VersionOf(member.Number)?.Level >= QuestionLevel))
                 (peers ??= []).Add(member.Number);
         }
 
@@ -112,7 +106,7 @@ public sealed partial class NodeRuntime
             return false;
         }
 
-        var shard = _shards[0];
+        var shard = node.Shards[0];
         shard.Inbox.Post(() =>
         {
             Interlocked.Add(ref _waitingBytes, -length);

@@ -1,0 +1,117 @@
+using Microsoft.Extensions.Logging;
+using RaftKv.Consensus.Groups.Shards;
+using RaftKv.Engine.Store;
+
+namespace RaftKv.Consensus.Groups.Node;
+
+/// <summary>
+/// The ways in which a node ends. An orderly stop transfers the leaderships, drains the requests and closes the parts. A failure refuses
+/// requests at once. Thread-safe.
+/// </summary>
+/// <param name="shards">The shards of the node.</param>
+/// <param name="refuseRequests">Makes the node refuse new requests of its callers. Can be called several times.</param>
+/// <param name="logger">Logs a failure.</param>
+internal sealed partial class NodeShutdown(Shard[] shards, Action refuseRequests, ILogger logger)
+{
+    private const string Removed = "this node was removed from the cluster";
+
+    private readonly TaskCompletionSource<string> _failure = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private volatile bool _isStopping;
+    private volatile bool _isRemoved;
+    private volatile TaskCompletionSource _transfersEnded = NewSignal();
+    private int _disposed;
+
+    /// <inheritdoc cref="NodeRuntime.Failure"/>
+    public Task<string> Failure => _failure.Task;
+
+    /// <summary>True if the node has failed because a store is damaged. The next start replaces the store.</summary>
+    public bool HasDamagedStore { get; private set; }
+
+    /// <summary>The reason why the node is about to stop or has stopped; null while it runs.</summary>
+    public string? StopReason =>
+        Volatile.Read(ref _disposed) != 0 ? "this node has stopped" : _isRemoved ? Removed
+        : _isStopping ? "this node is stopping" : null;
+
+    /// <summary>True if the node leads groups that another node may take over, after <see cref="PrepareStop"/>.</summary>
+    public bool HasToTransfer => !_failure.Task.IsCompleted && shards.Any(s => s.Balancer.HasToTransfer);
+
+    /// <summary>Stops the node, because it is no longer a member.</summary>
+    /// <param name="advice">The rest of the sentence for the operator.</param>
+    public void Leave(string advice)
+    {
+        _isRemoved = true;
+        Fail(new InvalidOperationException($"{Removed}; {advice}"));
+    }
+
+    /// <summary>Stops the node because of an error. Only the first error counts.</summary>
+    public void Fail(Exception failure)
+    {
+        // Set before the result, which others wait for.
+        HasDamagedStore |= !_failure.Task.IsCompleted && failure is StoreDamagedException;
+        if (!_failure.TrySetResult(failure.Message))
+            return;
+        Refuse();
+        SignalTransfersEnded();
+        LogFailed(logger, failure, failure.Message);
+    }
+
+    /// <summary>
+    /// First step of a stop: transfers the leaderships to nodes that accept them, within a time limit. From then on
+    /// this node accepts no leadership and tells others that it stops.
+    /// </summary>
+    public async Task TransferLeadershipsAsync(TimeSpan atMost, CancellationToken cancellationToken)
+    {
+        if (Volatile.Read(ref _disposed) != 0)
+            return;
+        // From now on load balancers see that the node is not ready.
+        _isStopping = true;
+        PrepareStop();
+        try
+        {
+            for (var ended = _transfersEnded.Task; HasToTransfer; ended = _transfersEnded.Task)
+                await ended.WaitAsync(atMost, cancellationToken).ConfigureAwait(false);
+        }
+        catch (TimeoutException)
+        {
+            // No other node has accepted the remaining leaderships. The node stops although it leads.
+        }
+    }
+
+    /// <summary>Begins the transfer of all leaderships.</summary>
+    public void PrepareStop()
+    {
+        foreach (var shard in shards)
+        {
+            shard.Balancer.ExpectStop();
+            shard.Inbox.Post(shard.PrepareStop);
+        }
+    }
+
+    /// <summary>Refuses new requests of this node's callers and waits for those under way; false after the time limit.</summary>
+    public Task<bool> DrainAsync(TimeSpan atMost)
+    {
+        Refuse();
+        return shards.RunOnEachAsync(Failure, (shard, done) => shard.Idle.Add(done), atMost);
+    }
+
+    /// <summary>Last step of a stop: refuses all requests. True for the first caller, which closes the node's parts.</summary>
+    public bool TryBeginClose()
+    {
+        Refuse();
+        return Interlocked.Exchange(ref _disposed, 1) == 0;
+    }
+
+    public void SignalTransfersEnded() => Interlocked.Exchange(ref _transfersEnded, NewSignal()).TrySetResult();
+
+    private void Refuse()
+    {
+        // Set first, because a refused request gets the stop's reason.
+        _isStopping = true;
+        refuseRequests();
+    }
+
+    private static TaskCompletionSource NewSignal() => new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+    [LoggerMessage(80, LogLevel.Critical, "the node stops: {reason}")]
+    private static partial void LogFailed(ILogger logger, Exception failure, string reason);
+}

@@ -1,0 +1,108 @@
+using System.Collections.Concurrent;
+using Microsoft.Extensions.Logging;
+using RaftKv.Consensus.Groups.Status;
+using RaftKv.Consensus.Groups.Turns;
+using RaftKv.Consensus.Transport;
+using RaftKv.Engine.Store;
+using RaftKv.Engine.Wal.Log;
+using RaftKv.Engine.Wal.Write;
+
+namespace RaftKv.Consensus.Groups.Node;
+
+/// <summary>Gives the shards of a node access to its log, to background threads and to each other, and passes their events on. Thread-safe.</summary>
+internal sealed class ShardHost(NodeRuntime runtime, ulong self, WalWriter writer, INodeDriver driver, ClockKeeper clockKeeper, ILogger logger)
+    : IShardHost
+{
+    private const int MaxLeaderChanges = 10_000;
+
+    private readonly UnknownItems _unknown = new(logger);
+    private readonly ConcurrentDictionary<ulong, ulong> _groupsRead = [];
+
+    /// <summary>
+    /// Changes of leaders that the owner has not recorded yet: <see cref="IShardHost.OnLeaderChanged"/>. Beyond
+    /// <see cref="MaxLeaderChanges"/>, further ones are dropped.
+    /// </summary>
+    public ConcurrentQueue<LeaderChange> LeaderChanges { get; } = [];
+
+    public NodeInstruments? Instruments { get; init; }
+
+    public Membership Members => runtime.Members;
+
+    public GroupMap Groups => runtime.Groups;
+
+    public TenantWeights Weights => runtime.Weights;
+
+    public int FeatureLevel => runtime.FeatureLevel;
+
+    public long LogProgress => writer.Progress;
+
+    public bool IsLogDamaged => runtime.IsLogDamaged;
+
+    public void Submit(Operation operation) => runtime.Submit(operation);
+
+    public void OnBroadcast(ReadOnlySpan<byte> message) => runtime.Messages.BroadcastReceived?.Invoke(message);
+
+    public byte[] AnswerQuestion(ReadOnlySpan<byte> question) => runtime.Messages.QuestionReceived?.Invoke(question) ?? [];
+
+    public void OnQuestionAnswered(ulong peer, ulong id, ReadOnlySpan<byte> answer) => runtime.Messages.AnswerReceived?.Invoke(peer, id, answer);
+
+    public bool IsUpgraded(ulong node) => runtime.Versions.VersionOf(node) is not { Level: Engine.State.FeatureLevel.First };
+
+    public void OnGroupsRead(ulong peer, ulong version) => _groupsRead.AddOrUpdate(peer, version, (_, before) => Math.Max(before, version));
+
+    public void OnClocksCompared() => clockKeeper.SaveIfChanged(this, runtime.Views);
+
+    public void OnUnknownItem(ulong peer, string what, int kind) => _unknown.Add(peer, what, kind);
+
+    public bool HasReadGroups(ulong node) => node == self || _groupsRead.GetValueOrDefault(node) >= Groups.Version;
+
+    public void PostToLog(WalBatch batch, IWalCompletion target) => writer.Post(batch, target);
+
+    public void OnLogRefuses(int shard, bool refuses)
+    {
+        foreach (var other in runtime.Shards)
+        {
+            if (other.Number != shard)
+                other.Inbox.Post(() => other.Context.Health.SetOtherShard(shard, refuses));
+        }
+    }
+
+    public void OnTransfersEnded() => runtime.Shutdown.SignalTransfersEnded();
+
+    public void RunInBackground(Action work, Action<Exception?> end) => driver.RunInBackground(() =>
+    {
+        Exception? failure = null;
+        try
+        {
+            work();
+        }
+#pragma warning disable CA1031 // the caller receives it
+        catch (Exception e)
+#pragma warning restore CA1031
+        {
+            failure = e;
+        }
+
+        end(failure);
+    });
+
+    public void OnHealthChanged() => runtime.Owner?.OnHealthChanged();
+
+    public void OnLeaderChanged(LeaderChange change)
+    {
+        if (change.NewLeader == self)
+            Instruments?.RecordLeaderChange(change);
+        if (LeaderChanges.Count < MaxLeaderChanges)
+            LeaderChanges.Enqueue(change);
+    }
+
+    public void OnCatalogueChanged() => runtime.Owner?.OnCatalogueChanged();
+
+    public void OnDamage(uint group, string damage)
+    {
+        if (runtime.Owner?.TryHandleDamage(group, damage) is not true)
+            OnFailure(new StoreDamagedException(damage));
+    }
+
+    public void OnFailure(Exception failure) => runtime.Fail(failure);
+}
