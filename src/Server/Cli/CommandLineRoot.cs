@@ -3,13 +3,9 @@ using System.CommandLine.Completions;
 using System.CommandLine.Help;
 using System.CommandLine.Invocation;
 using System.CommandLine.Parsing;
-using System.Diagnostics;
 using System.Globalization;
-using System.Reflection;
 using System.Text.RegularExpressions;
 using System.Text.Unicode;
-using RaftKv.Engine;
-using RaftKv.Engine.Io;
 using RaftKv.Hosting.Settings;
 
 namespace RaftKv.Server.Cli;
@@ -21,9 +17,6 @@ internal static partial class CommandLineRoot
     private const int MinHelpColumns = 40;
 
     private const string OwnArguments = "/proc/self/cmdline";
-
-    /// <summary>First word of the message for a defect.</summary>
-    public const string Unexpected = "unexpected";
 
     /// <summary>Takes arguments literally: a value that begins with @ is not a file with more arguments.</summary>
     private static readonly ParserConfiguration AsTyped = new() { ResponseFileTokenReplacer = null };
@@ -39,7 +32,7 @@ internal static partial class CommandLineRoot
         var parsed = Parse(arguments);
         if (parsed.Errors.Count > 0)
         {
-            error.WriteLine($"raftkv: {OneLine(Problem(parsed))}");
+            error.WriteLine($"raftkv: {ErrorLine.Of(Problem(parsed))}");
             return ExitCode.Usage;
         }
         try
@@ -51,20 +44,11 @@ internal static partial class CommandLineRoot
         }
         catch (Exception e)
         {
-            var (exitCode, reason) = Describe(e);
+            var (exitCode, reason) = ErrorLine.Describe(e);
             error.WriteLine($"raftkv: {reason}");
             return exitCode;
         }
     }
-
-    /// <summary>Returns the exit code and the line for an exception that ends a command.</summary>
-    public static (int ExitCode, string Reason) Describe(Exception e) => e switch
-    {
-        CommandLineException { ExitCode: ExitCode.CannotStart } => (ExitCode.CannotStart, OneLine(AccessAdvice.ForThisProcess.Describe(e))),
-        CommandLineException known => (known.ExitCode, OneLine(e.Message)),
-        // A defect: each known error has its own message.
-        _ => (ExitCode.Failed, $"{Unexpected} {e.GetType().Name}{PlaceOf(e)}: {OneLine(e.Message)}"),
-    };
 
     public static RootCommand Create()
     {
@@ -127,12 +111,6 @@ internal static partial class CommandLineRoot
         arguments.Any(a => a.Contains('\uFFFD', StringComparison.Ordinal)) && File.Exists(OwnArguments)
         && !Utf8.IsValid(File.ReadAllBytes(OwnArguments));
 
-    /// <summary>Returns the method that threw an exception.</summary>
-    private static string PlaceOf(Exception e) =>
-        new StackTrace(e).GetFrames().Select(DiagnosticMethodInfo.Create)
-        .FirstOrDefault(m => m?.DeclaringTypeName?.StartsWith("RaftKv.", StringComparison.Ordinal) == true) is { } method
-        ? $" in {method.DeclaringTypeName}.{method.Name}" : "";
-
     /// <summary>
     /// Describes the first error. The library reports a missing command even if one was mistyped, and does not list the
     /// valid commands.
@@ -188,8 +166,6 @@ internal static partial class CommandLineRoot
 
     [GeneratedRegex(@"^.*?\.(?=\s|$)", RegexOptions.Singleline)]
     private static partial Regex FirstSentence();
-
-    private static string OneLine(string text) => PrintableText.Of(text.ReplaceLineEndings(" "));
 
     /// <summary>Prints help. A list of commands shows only the first sentence of each description.</summary>
     private sealed class PrintHelp(HelpAction help) : SynchronousCommandLineAction

@@ -1,4 +1,3 @@
-using System.Text;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Cluster;
 using RaftKv.Redis.Access;
@@ -9,10 +8,6 @@ namespace RaftKv.Server.Http;
 /// <summary>All HTTP routes. Handlers do not block.</summary>
 internal static class HttpApi
 {
-    public const string Json = "application/json; charset=utf-8";
-    public const string Text = "text/plain; charset=utf-8";
-    public const string Bytes = "application/octet-stream";
-
     /// <summary>Routes for GET also answer HEAD; Kestrel omits the body.</summary>
     private static readonly string[] Methods = [HttpMethods.Get, HttpMethods.Head];
 
@@ -44,13 +39,13 @@ internal static class HttpApi
         // Answers requests without a handler for the path or the method.
         app.UseStatusCodePages(answered => DescribeStatus(answered.HttpContext).WriteAsync(answered.HttpContext));
         app.MapMethods("/v1/cluster", Methods,
-            (HttpContext context) => WriteAsync(context, StatusCodes.Status200OK, Json, ClusterJson.Serialize(node.Describe())))
+            (HttpContext context) => HttpBody.WriteAsync(context, StatusCodes.Status200OK, HttpBody.Json, ClusterJson.Serialize(node.Describe())))
             .WithMetadata(new RouteDescription("getCluster", "Returns nodes, groups and leaders, as this node sees them.",
                 typeof(ClusterDescription)));
         app.MapPost("/v1/groups/{id}/skip", (HttpContext context, string id) => SkipAsync(context, node, id))
             .WithMetadata(new RouteDescription("skipEntry", "Skips an entry that a defect keeps from being applied.")
             {
-                Answers = [new(StatusCodes.Status200OK, MediaType: Text)],
+                Answers = [new(StatusCodes.Status200OK, MediaType: HttpBody.Text)],
                 Parameters = [new("index", typeof(ulong), "Index of the entry.") { IsRequired = true }],
             });
         if (node.Tenants is { } tenants)
@@ -89,15 +84,16 @@ internal static class HttpApi
             BackupApi.Map(app, backups);
         if (log.Trail is { } trail)
             AuditApi.Map(app, trail, TimeProvider.System);
-        app.MapMethods("/healthz", Methods, (HttpContext context) => WriteAsync(context, StatusCodes.Status200OK, Text, "ok\n"u8.ToArray()))
+        app.MapMethods("/healthz", Methods,
+            (HttpContext context) => HttpBody.WriteAsync(context, StatusCodes.Status200OK, HttpBody.Text, "ok\n"u8.ToArray()))
             .WithMetadata(new RouteDescription("getHealth", "Answers while the process runs.")
             {
-                Answers = [new(StatusCodes.Status200OK, MediaType: Text)],
+                Answers = [new(StatusCodes.Status200OK, MediaType: HttpBody.Text)],
             });
         app.MapMethods("/readyz", Methods, (HttpContext context) =>
         {
             var readiness = node.Readiness();
-            return WriteAsync(context, readiness.Ready ? StatusCodes.Status200OK : StatusCodes.Status503ServiceUnavailable, Json,
+            return HttpBody.WriteAsync(context, readiness.Ready ? StatusCodes.Status200OK : StatusCodes.Status503ServiceUnavailable, HttpBody.Json,
                 ClusterJson.Serialize(readiness));
         }).WithMetadata(new RouteDescription("getReadiness", "Returns whether the node is ready.")
         {
@@ -125,7 +121,7 @@ internal static class HttpApi
         try
         {
             if (await node.SkipEntry(group, index, context.RequestAborted))
-                await WriteText(context, StatusCodes.Status200OK, $"group {group} skipped entry {index}");
+                await HttpBody.WriteText(context, StatusCodes.Status200OK, $"group {group} skipped entry {index}");
             else
                 await new Problem(ProblemCode.ChangeNotPossible,
                     $"a replica of group {group} is not halted at entry {index}; nothing was changed").WriteAsync(context);
@@ -144,27 +140,13 @@ internal static class HttpApi
         var status => new(ProblemCode.InvalidRequest, $"the request failed with status {status}") { Status = status },
     };
 
-    /// <summary>True for the paths that load balancers and supervisors use without a token.</summary>
-    public static bool IsPublic(PathString path) => path == "/healthz" || path == "/readyz";
-
     /// <summary>Answers a request to a removed node, and ends the connection, so that the client's next one goes to another node.</summary>
     public static Task AnswerAsRemoved(HttpContext context, ReadinessDescription readiness)
     {
         context.Response.Headers.Connection = "close";
-        return context.Request.Path == "/healthz" ? WriteText(context, StatusCodes.Status200OK, "ok")
-            : context.Request.Path == "/readyz" ? WriteAsync(context, StatusCodes.Status503ServiceUnavailable, Json, ClusterJson.Serialize(readiness))
+        return context.Request.Path == "/healthz" ? HttpBody.WriteText(context, StatusCodes.Status200OK, "ok")
+            : context.Request.Path == "/readyz"
+                ? HttpBody.WriteAsync(context, StatusCodes.Status503ServiceUnavailable, HttpBody.Json, ClusterJson.Serialize(readiness))
             : new Problem(ProblemCode.Unavailable, "this node was removed from the cluster: use another one").WriteAsync(context);
-    }
-
-    public static Task WriteText(HttpContext context, int status, string text) =>
-        WriteAsync(context, status, Text, Encoding.UTF8.GetBytes(text + "\n"));
-
-    public static Task WriteAsync(HttpContext context, int status, string type, byte[] body)
-    {
-        ConnectionWait.SetWaitsForClient(context);
-        context.Response.StatusCode = status;
-        context.Response.ContentType = type;
-        context.Response.ContentLength = body.Length;
-        return HttpMethods.IsHead(context.Request.Method) ? Task.CompletedTask : context.Response.Body.WriteAsync(body).AsTask();
     }
 }

@@ -40,7 +40,7 @@ internal static class BackupCommand
             var limit = parsed.GetValue(rate);
             if (limit < BackupOptions.MinBytesPerSecond)
                 throw CommandLineException.Usage($"--rate is {limit}; allowed: 1MB or more");
-            var query = (parsed.GetValue(tenants) ?? []).Select(t => $"tenant={Uri.EscapeDataString(TenantCommand.RequireName(t))}")
+            var query = (parsed.GetValue(tenants) ?? []).Select(t => $"tenant={Uri.EscapeDataString(UrlNames.Tenant(t))}")
                 .Concat(limit is null ? [] : [string.Create(CultureInfo.InvariantCulture, $"rate={limit}")]);
             var path = $"/v1/backup?{string.Join('&', query)}";
             return await RunAsync(parsed.GetValue(directory)!, parsed.GetValue(endpoint)!, path, parsed.GetValue(json));

@@ -73,8 +73,8 @@ internal static class RestoreCommand
                 throw CommandLineException.Usage($"--rate is {limit}; allowed: 1MB or more");
             var target = new Target(
                 parsed.GetValue(endpoint)!,
-                [.. chosen.Select(TenantCommand.RequireName)],
-                other is null ? null : TenantCommand.RequireName(other),
+                [.. chosen.Select(UrlNames.Tenant)],
+                other is null ? null : UrlNames.Tenant(other),
                 parsed.GetValue(rate) ?? 0,
                 parsed.GetValue(replace));
             var until = parsed.GetValue(time) is { } text ? PointInTime.Parse(text, DateTimeOffset.Now) : (DateTimeOffset?)null;

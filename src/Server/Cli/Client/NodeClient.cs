@@ -9,6 +9,9 @@ namespace RaftKv.Server.Cli;
 /// <summary>Sends HTTP requests to a node, for commands that use a running cluster.</summary>
 internal static class NodeClient
 {
+    /// <summary>Address of the HTTP port of a node without settings.</summary>
+    public const string DefaultEndpoint = "127.0.0.1:8080";
+
     /// <summary>
     /// Environment variable with the administrator's token. Other users of the machine could read the token on a
     /// command line.
@@ -175,7 +178,7 @@ internal static class NodeClient
     {
         Description = $"HTTP address of any node, or https://HOST:PORT. Set {TokenVariable} if the node requires an administrator's token",
         HelpName = "HOST:PORT",
-        DefaultValueFactory = _ => HostSettings.DefaultHttp,
+        DefaultValueFactory = _ => DefaultEndpoint,
     };
 
     public static Option<bool> JsonOption() => new("--json") { Description = "Prints the response of the node as JSON" };

@@ -44,7 +44,7 @@ internal static class MoveCommand
             tenant, group, partition, dryRun, endpoint,
         };
         command.SetAction((parsed, cancellation) => MoveAsync(
-            parsed.GetValue(endpoint)!, TenantCommand.RequireName(parsed.GetValue(tenant)!), parsed.GetValue(partition), parsed.GetValue(group),
+            parsed.GetValue(endpoint)!, UrlNames.Tenant(parsed.GetValue(tenant)!), parsed.GetValue(partition), parsed.GetValue(group),
                 parsed.GetValue(dryRun), cancellation));
         return command;
     }

@@ -1,6 +1,5 @@
 using System.CommandLine;
 using RaftKv.Consensus.Tenants;
-using RaftKv.Hosting;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Server.Cli.Tables;
 using RaftKv.Server.Http;
@@ -182,12 +181,7 @@ internal static class TenantCommand
 
     private static Cell Limit(long limit, Func<long, Cell> describe) => limit == 0 ? new("any", Fit.Number) : describe(limit);
 
-    /// <summary>Returns the name of a tenant, which needs no escaping in a URL.</summary>
-    /// <exception cref="CommandLineException">The name is invalid.</exception>
-    public static string RequireName(string name) =>
-        TenantDirectory.IsName(name) ? name : throw CommandLineException.Usage($"'{name}' is not a valid name of a tenant: {RaftKvOptions.NameRule}");
-
-    private static string PathOf(ParseResult parsed, Argument<string> name) => $"/v1/tenants/{RequireName(parsed.GetValue(name)!)}";
+    private static string PathOf(ParseResult parsed, Argument<string> name) => $"/v1/tenants/{UrlNames.Tenant(parsed.GetValue(name)!)}";
 
     private static Argument<string> Name() => new("NAME")
     {

@@ -55,7 +55,7 @@ internal static class TokenCommand
             var (at, of) = (parsed.GetValue(endpoint)!, parsed.GetValue(tenant));
             if (TokenRoles.Find(parsed.GetValue(role)) is null)
                 throw CommandLineException.Usage($"--role is '{Terminal.Printable(parsed.GetValue(role)!)}'; allowed: {TokenRoles.All}");
-            var request = new TokenRequest(parsed.GetValue(name)!, parsed.GetValue(role)!, of is null ? null : TenantCommand.RequireName(of),
+            var request = new TokenRequest(parsed.GetValue(name)!, parsed.GetValue(role)!, of is null ? null : UrlNames.Tenant(of),
                 (long?)parsed.GetValue(expires)?.TotalMilliseconds);
             var answer = await NodeClient.SendAsync(at, HttpMethod.Post, Path, ClusterJson.ToText(request), cancellation);
             Console.Out.WriteLine(NodeClient.Read<TenantToken>(at, answer).Token);
@@ -81,7 +81,7 @@ internal static class TokenCommand
         command.SetAction(async (parsed, cancellation) =>
         {
             var token = parsed.GetValue(name)!;
-            var path = $"{Path}/{LockCommand.NameInPath(token)}";
+            var path = $"{Path}/{UrlNames.Escape(token)}";
             Confirmation.Require(parsed, yes, $"Clients with the token {Terminal.Printable(token)} are disconnected.", token);
             await NodeClient.SendAsync(parsed.GetValue(endpoint)!, HttpMethod.Delete, path, null, cancellation);
             Console.Out.WriteLine($"removed {Terminal.Printable(token)}");

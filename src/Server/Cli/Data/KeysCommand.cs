@@ -54,7 +54,7 @@ internal static class KeysCommand
         };
         command.SetAction(async (parsed, cancellation) =>
         {
-            var name = TenantCommand.RequireName(parsed.GetValue(tenant)!);
+            var name = UrlNames.Tenant(parsed.GetValue(tenant)!);
             if (parsed.GetValue(from) is { } position && !position.All(c => char.IsAsciiLetterOrDigit(c) || c is '-' or '_'))
                 throw CommandLineException.Usage($"--from is '{Terminal.Printable(position)}'; allowed: a position that --json printed");
             var path = $"/v1/tenants/{name}/watch?prefix={Uri.EscapeDataString(parsed.GetValue(prefix) ?? "")}";

@@ -85,7 +85,7 @@ internal static class LeaseCommand
         HttpMethod method, string query, LeaseRequest? request, CancellationToken cancellation) => NodeClient.SendAsync(
             parsed.GetValue(endpoint)!,
             method,
-            $"{LockCommand.PathOf(parsed.GetValue(tenant)!, "leases")}/{LockCommand.NameInPath(parsed.GetValue(name)!)}{query}",
+            $"{LockCommand.PathOf(parsed.GetValue(tenant)!, "leases")}/{UrlNames.Escape(parsed.GetValue(name)!)}{query}",
             request is null ? null : ClusterJson.ToText(request),
             cancellation);
 

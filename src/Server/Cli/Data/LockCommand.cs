@@ -82,8 +82,8 @@ internal static class LockCommand
 
     private static async Task<string> FindAsync(string endpoint, string path, string name, CancellationToken cancellation)
     {
-        if (!IsDots(name))
-            return await NodeClient.SendAsync(endpoint, HttpMethod.Get, $"{path}/{NameInPath(name)}", null, cancellation);
+        if (!UrlNames.IsDots(name))
+            return await NodeClient.SendAsync(endpoint, HttpMethod.Get, $"{path}/{UrlNames.Escape(name)}", null, cancellation);
         // The path of a request cannot contain such a name, but the list can.
         var locks = NodeClient.Read<List<LockDescription>>(endpoint, await NodeClient.SendAsync(endpoint, HttpMethod.Get, path, null, cancellation));
         var found = locks.Find(l => l.Name == name) ?? throw new CommandLineException(ExitCode.Failed, LockApi.DescribeFree(name));
@@ -121,7 +121,7 @@ internal static class LockCommand
                 throw CommandLineException.Usage("COMMAND is ''; allowed: the name or path of a program");
             // Registered before the lock is acquired, so that a signal cannot end the process without releasing it.
             using var signals = new SignalRelay(cancellation);
-            var held = new RemoteLock(parsed.GetValue(endpoint)!, $"{PathOf(parsed.GetValue(tenant)!)}/{NameInPath(parsed.GetValue(name)!)}",
+            var held = new RemoteLock(parsed.GetValue(endpoint)!, $"{PathOf(parsed.GetValue(tenant)!)}/{UrlNames.Escape(parsed.GetValue(name)!)}",
                 TimeSpan.FromSeconds(lives));
             try
             {
@@ -173,16 +173,7 @@ internal static class LockCommand
         }
     }
 
-    public static string NameInPath(string name) =>
-        name.Length == 0 ? throw CommandLineException.Usage("the name is empty; it must have 1 character or more")
-        : IsDots(name) ? throw CommandLineException.Usage(
-            $"the name '{name}' is not possible over HTTP; use another name, or LOCK.ACQUIRE or LEASE.GRANT of a Redis client")
-        : Uri.EscapeDataString(name);
-
-    /// <summary>True for "." and "..", which URL paths interpret even when they are escaped.</summary>
-    private static bool IsDots(string name) => name is "." or "..";
-
-    public static string PathOf(string tenant, string what = "locks") => $"/v1/tenants/{TenantCommand.RequireName(tenant)}/{what}";
+    public static string PathOf(string tenant, string what = "locks") => $"/v1/tenants/{UrlNames.Tenant(tenant)}/{what}";
 
     public static Option<string> Tenant() => new("--tenant")
     {

@@ -38,7 +38,7 @@ internal static class TransactionCommand
         };
         command.SetAction(async (parsed, cancellation) =>
         {
-            var (name, at) = (TenantCommand.RequireName(parsed.GetValue(tenant)!), parsed.GetValue(endpoint)!);
+            var (name, at) = (UrlNames.Tenant(parsed.GetValue(tenant)!), parsed.GetValue(endpoint)!);
             var request = new TransactionRequest(
                 [.. parsed.GetValue(conditions)!.Select(TransactionText.ReadCondition)],
                 [.. parsed.GetValue(success)!.Select(TransactionText.ReadOperation)],

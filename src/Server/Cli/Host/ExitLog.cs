@@ -17,7 +17,7 @@ internal sealed partial class ExitLog
         }
         catch (Exception e) when (Format is "json")
         {
-            var (exitCode, reason) = CommandLineRoot.Describe(e);
+            var (exitCode, reason) = ErrorLine.Describe(e);
             // Also with the log level "none", like the line of text.
             using var loggers = LoggerFactory.Create(logging => ConsoleLogging.Add(logging, LogLevel.Critical, isJson: true));
             var logger = loggers.CreateLogger<HostRun>();

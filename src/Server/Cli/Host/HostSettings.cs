@@ -15,7 +15,7 @@ namespace RaftKv.Server.Cli;
 internal sealed class HostSettings
 {
     public const string DefaultResp = "127.0.0.1:6379";
-    public const string DefaultHttp = "127.0.0.1:8080";
+    public const string DefaultHttp = NodeClient.DefaultEndpoint;
 
     private const string CollectorRule = "an http or https URL without a password, or none";
     private const string NoEvents = "none";

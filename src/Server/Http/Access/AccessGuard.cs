@@ -25,7 +25,7 @@ internal sealed class AccessGuard(
 
     public async Task RunAsync(HttpContext context, RequestDelegate next)
     {
-        var access = HttpApi.IsPublic(context.Request.Path) ? RouteAccess.None : RouteRights.Of(context.GetEndpoint(), context.Request.Method);
+        var access = RouteRights.IsPublic(context.Request.Path) ? RouteAccess.None : RouteRights.Of(context.GetEndpoint(), context.Request.Method);
         if (access == RouteAccess.None)
         {
             ConnectionWait.SetAdmitted(context);

@@ -12,14 +12,6 @@ internal sealed class ActionLog(AdministrationLog log)
 {
     private const int MaxCharacters = 500;
 
-    private static readonly object BodyKey = new(), ProblemKey = new();
-
-    /// <summary>Stores the body of a request for the log. Requests of administrators contain no tokens.</summary>
-    public static void SetBody(HttpContext context, byte[] body) => context.Items[BodyKey] = body;
-
-    /// <summary>Stores the reason of a refusal for the log.</summary>
-    public static void SetProblem(HttpContext context, string problem) => context.Items[ProblemKey] = problem;
-
     public async Task RunAsync(HttpContext context, RequestDelegate next)
     {
         var request = context.Request;
@@ -48,8 +40,8 @@ internal sealed class ActionLog(AdministrationLog log)
 
         if (isOfTenant && context.Response.StatusCode is >= StatusCodes.Status400BadRequest and < StatusCodes.Status499ClientClosedRequest)
             return;
-        var body = context.Items.TryGetValue(BodyKey, out var kept) ? $" {Encoding.UTF8.GetString((byte[])kept!)}" : "";
-        var problem = context.Items.TryGetValue(ProblemKey, out var reason) ? $" {reason}" : "";
+        var body = RequestNotes.FindBody(context) is { } kept ? $" {Encoding.UTF8.GetString(kept)}" : "";
+        var problem = RequestNotes.FindProblem(context) is { } reason ? $" {reason}" : "";
         var action = $"{request.Method} {request.Path}{request.QueryString}{body}";
         var result = context.RequestAborted.IsCancellationRequested ? "the client disconnected before the end"
             : $"{context.Response.StatusCode}{problem}";

@@ -25,7 +25,7 @@ internal sealed class BrowserGuard(WebSettings settings, bool requiresToken)
     public Task RunAsync(HttpContext context, RequestDelegate next)
     {
         // With a token, DNS rebinding is harmless: the page does not have it.
-        if (!requiresToken && !HttpApi.IsPublic(context.Request.Path) && IsLoopback(context.Connection.LocalIpAddress)
+        if (!requiresToken && !RouteRights.IsPublic(context.Request.Path) && IsLoopback(context.Connection.LocalIpAddress)
             && !IsOwn(context.Request.Host.Host))
             return new Problem(ProblemCode.PageRefused,
                 $"the host name '{context.Request.Host.Host}' is unknown to this node; use an IP address or localhost, or add the name to "

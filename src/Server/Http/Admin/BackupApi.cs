@@ -25,7 +25,7 @@ internal static class BackupApi
             },
             begins: true)).WithMetadata(new RouteDescription("createBackup", "Returns a backup of the cluster as of one moment.")
             {
-                Answers = [new(StatusCodes.Status200OK, MediaType: HttpApi.Bytes)],
+                Answers = [new(StatusCodes.Status200OK, MediaType: HttpBody.Bytes)],
                 Parameters =
                 [
                     new("tenant", typeof(string), "Name of a tenant. Defaults to all tenants; can be repeated."),
@@ -46,14 +46,14 @@ internal static class BackupApi
         catch (RaftKvException e) when (context.Response.HasStarted)
         {
             // The last piece of the backup has the reason.
-            ActionLog.SetProblem(context, e.Message);
+            RequestNotes.SetProblem(context, e.Message);
         }
     }
 
     private static void Begin(HttpContext context)
     {
         ConnectionWait.SetWaitsForClient(context);
-        context.Response.ContentType = HttpApi.Bytes;
+        context.Response.ContentType = HttpBody.Bytes;
     }
 
     private static BackupOptions ReadOptions(IQueryCollection query)

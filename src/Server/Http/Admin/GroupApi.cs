@@ -12,8 +12,6 @@ namespace RaftKv.Server.Http;
 /// </summary>
 internal static class GroupApi
 {
-    public static readonly RouteParameter DryRun = new("dryRun", typeof(bool), "True to return only the partitions that would move.");
-
     public static void Map(WebApplication app, GroupCatalogue groups)
     {
         app.MapGet("/v1/groups", (HttpContext context) => ApiResponse.WriteAsync(context, async () => await ListAsync(context, groups)))
@@ -27,7 +25,7 @@ internal static class GroupApi
                     new(StatusCodes.Status201Created, typeof(GroupSummary)),
                     new(StatusCodes.Status200OK, typeof(List<PartitionMoveDescription>)),
                 ],
-                Parameters = [DryRun],
+                Parameters = [RouteParameter.DryRun],
             });
         app.MapPatch("/v1/groups", (HttpContext context) => ApiResponse.WriteAsync(context, async () =>
         {
@@ -52,14 +50,14 @@ internal static class GroupApi
                     new(StatusCodes.Status200OK, typeof(GroupSummary)),
                     new(StatusCodes.Status200OK, typeof(List<PartitionMoveDescription>)),
                 ],
-                Parameters = [DryRun],
+                Parameters = [RouteParameter.DryRun],
             });
         app.MapDelete("/v1/groups/{id}",
             (HttpContext context, string id) => ApiResponse.WriteAsync(context, () => RemoveAsync(context, groups, Number(id))))
             .WithMetadata(new RouteDescription("removeGroup", "Moves the partitions of a data group away and deletes it.")
             {
                 Answers = [new(StatusCodes.Status204NoContent), new(StatusCodes.Status200OK, typeof(List<PartitionMoveDescription>))],
-                Parameters = [DryRun],
+                Parameters = [RouteParameter.DryRun],
             });
     }
 
@@ -72,7 +70,7 @@ internal static class GroupApi
         if (request.Leader is not null)
             throw new ArgumentException("The field 'leader' is not allowed for a new group. Set it after the group was created.");
         var weight = request.Weight ?? 1;
-        if (ApiResponse.IsTrue(context, DryRun.Name))
+        if (ApiResponse.IsTrue(context, RouteParameter.DryRun.Name))
             return await PlanAsync(context, groups, null, weight);
         var added = await groups.AddAsync(weight, context.RequestAborted);
         return ApiResponse.Created(await groups.DescribeAsync(added, context.RequestAborted));
@@ -81,7 +79,7 @@ internal static class GroupApi
     private static async Task<(int Status, byte[] Body)> ChangeAsync(HttpContext context, GroupCatalogue groups, uint group)
     {
         var request = await ReadAsync(context);
-        if (ApiResponse.IsTrue(context, DryRun.Name))
+        if (ApiResponse.IsTrue(context, RouteParameter.DryRun.Name))
             return request.Weight is { } planned ? await PlanAsync(context, groups, group, planned) : await DescribeAsync(context, groups, group);
         if (request.Leader is { } leader)
             await groups.TransferLeadershipAsync(group, leader.Length == 0 ? null : leader, context.RequestAborted);
@@ -92,7 +90,7 @@ internal static class GroupApi
 
     private static async Task<(int Status, byte[] Body)> RemoveAsync(HttpContext context, GroupCatalogue groups, uint group)
     {
-        if (ApiResponse.IsTrue(context, DryRun.Name))
+        if (ApiResponse.IsTrue(context, RouteParameter.DryRun.Name))
             return ApiResponse.Ok((await groups.PlanRemovalAsync(group, context.RequestAborted)).ToList());
         return await ApiResponse.WaitAsync(context, cancellation => ApiResponse.LimitTimeAsync(
             async token =>

@@ -23,7 +23,7 @@ internal static class MetricsApi
         app.MapGet("/metrics", async (HttpContext context) =>
         {
             await metrics.RefreshAsync(ReadTime);
-            await HttpApi.WriteAsync(context, StatusCodes.Status200OK, Format, collector.Value.Report());
+            await HttpBody.WriteAsync(context, StatusCodes.Status200OK, Format, collector.Value.Report());
         }).WithMetadata(new RouteRights(RouteAccess.Metrics), new RouteDescription("getMetrics", "Returns metrics for Prometheus.")
         {
             Answers = [new(StatusCodes.Status200OK, MediaType: Format)],

@@ -24,7 +24,7 @@ internal static class MoveApi
             (HttpContext context, string name) => ApiResponse.WriteAsync(context, async () =>
         {
             var partition = int.Parse((string)context.GetRouteValue("partition")!, CultureInfo.InvariantCulture);
-            var isDry = ApiResponse.IsTrue(context, GroupApi.DryRun.Name);
+            var isDry = ApiResponse.IsTrue(context, RouteParameter.DryRun.Name);
             var move = await tenants.BeginMoveAsync(name, partition, GroupOf(context.Request.Query["group"]), isDry, context.RequestAborted);
             return (isDry || move.From == move.To ? StatusCodes.Status200OK
                 : StatusCodes.Status202Accepted, ClusterJson.Serialize<List<PartitionMoveDescription>>(move.From == move.To ? [] : [move]));
@@ -38,7 +38,7 @@ internal static class MoveApi
             Parameters =
             [
                 new("group", typeof(uint), "Number of the group. Defaults to the one that the ring names."),
-                GroupApi.DryRun,
+                RouteParameter.DryRun,
             ],
         });
     }

@@ -13,7 +13,7 @@ internal static class TokenApi
     public static void Map(WebApplication app, TenantDirectory tenants)
     {
         app.MapGet("/v1/access", (HttpContext context) =>
-            HttpApi.WriteAsync(context, StatusCodes.Status200OK, HttpApi.Json, ClusterJson.Serialize(Describe(AccessGuard.GrantOf(context)))))
+            HttpBody.WriteAsync(context, StatusCodes.Status200OK, HttpBody.Json, ClusterJson.Serialize(Describe(AccessGuard.GrantOf(context)))))
             .WithMetadata(new RouteRights(RouteAccess.AnyToken),
                 new RouteDescription("getAccess", "Returns the rights of the token in the request.", typeof(AccessDescription)));
         app.MapGet("/v1/tokens", (HttpContext context) => ApiResponse.WriteAsync(context, async () =>

@@ -1,5 +1,3 @@
-using System.Text.Json;
-using System.Text.Json.Serialization;
 using RaftKv.Consensus.Groups;
 using RaftKv.Hosting.Transactions;
 
@@ -35,14 +33,3 @@ internal static class TransactionsApi
         RequestId.TryParse(text, out var id) ? id
         : throw new ArgumentException($"'{text}' is not the id of a transaction; an id has three numbers, such as 2-1041-7.");
 }
-
-internal sealed class RequestIdConverter : JsonConverter<RequestId>
-{
-    public override RequestId Read(ref Utf8JsonReader reader, Type typeToConvert, JsonSerializerOptions options) =>
-        reader.TokenType == JsonTokenType.String && RequestId.TryParse(reader.GetString(), out var id) ? id
-        : throw new JsonException("An id is missing.");
-
-    public override void Write(Utf8JsonWriter writer, RequestId value, JsonSerializerOptions options) => writer.WriteStringValue(value.ToString());
-}
-
-internal sealed class TransactionStatusConverter() : JsonStringEnumConverter<TransactionStatus>(JsonNamingPolicy.CamelCase);

@@ -12,5 +12,11 @@ namespace RaftKv.Server.Http;
 internal sealed record LockRequest(string Owner = "", long TtlMs = 30_000, long WaitMs = 0, bool Shared = false, int Permits = 0)
 {
     [JsonIgnore]
-    public TimeSpan TimeToLive => LockApi.TimeToLive(TtlMs);
+    public TimeSpan TimeToLive => ToTimeToLive(TtlMs);
+
+    /// <summary>Converts the field ttlMs of a request.</summary>
+    /// <exception cref="ArgumentException">The time is not possible for a lock or lease.</exception>
+    public static TimeSpan ToTimeToLive(long milliseconds) =>
+        milliseconds is >= 100 and <= 86_400_000 ? TimeSpan.FromMilliseconds(milliseconds)
+        : throw new ArgumentException("The field 'ttlMs' must be 100 to 86400000.");
 }

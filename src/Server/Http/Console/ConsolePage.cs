@@ -43,7 +43,7 @@ internal sealed class ConsolePage
         headers.CacheControl = "no-store";
         headers.XContentTypeOptions = "nosniff";
         headers["Referrer-Policy"] = "no-referrer";
-        return HttpApi.WriteAsync(context, StatusCodes.Status200OK, Html,
+        return HttpBody.WriteAsync(context, StatusCodes.Status200OK, Html,
             Encoding.UTF8.GetBytes(_page.Before + DescribeCluster() + _page.After));
     }).WithMetadata(new RouteRights(RouteAccess.None), new RouteDescription("getConsole", "Returns the console, a page for browsers.")
     {

@@ -69,7 +69,7 @@ internal static class KeyApi
         {
             Answers =
             [
-                new(StatusCodes.Status200OK, MediaType: HttpApi.Bytes) { Headers = [HeaderNames.ETag, ExpiryHeader] },
+                new(StatusCodes.Status200OK, MediaType: HttpBody.Bytes) { Headers = [HeaderNames.ETag, ExpiryHeader] },
                 new(StatusCodes.Status304NotModified) { Headers = [HeaderNames.ETag, ExpiryHeader] },
             ],
             Parameters = [KeyCondition.Match, KeyCondition.NoneMatch],
@@ -162,7 +162,7 @@ internal static class KeyApi
         context.Response.Headers.CacheControl = "no-store";
         // A value that another client has written must not run as a page of this node.
         context.Response.Headers.XContentTypeOptions = "nosniff";
-        context.Response.ContentType = HttpApi.Bytes;
+        context.Response.ContentType = HttpBody.Bytes;
         context.Response.ContentLength = value.Length;
         if (context.Features.Get<IHttpMinResponseDataRateFeature>() is { } rate)
             rate.MinDataRate = JsonPieces.Slowest;

@@ -16,7 +16,7 @@ internal static class LeaseApi
         routes.MapPost("/v1/tenants/{name}/leases/{lease}", (HttpContext context, string name) => ApiResponse.WriteAsync(context, async () =>
         {
             var request = await ReadAsync(context);
-            var options = new LockOptions { TimeToLive = LockApi.TimeToLive(request.TtlMs), Wait = TimeSpan.Zero };
+            var options = new LockOptions { TimeToLive = LockRequest.ToTimeToLive(request.TtlMs), Wait = TimeSpan.Zero };
             var state = await tenants.Open(name)
                 .AcquireLockAsync(LockApi.NameOf(context), $"lease-{Guid.NewGuid():N}", options, context.RequestAborted);
             return state.IsHeld ? ApiResponse.Created(state)
@@ -32,7 +32,7 @@ internal static class LeaseApi
             if (request.Token == 0)
                 throw new ArgumentException("The body must contain the token of the lease: {\"token\":17}.");
             var (tenant, lease) = (tenants.Open(name), new LockToken(LockApi.NameOf(context), request.Token));
-            if (!await tenant.KeepLeaseAsync(lease, LockApi.TimeToLive(request.TtlMs), context.RequestAborted))
+            if (!await tenant.KeepLeaseAsync(lease, LockRequest.ToTimeToLive(request.TtlMs), context.RequestAborted))
                 throw HasEnded();
             if (request.Key is { } key)
                 await tenant.PutAsync(key, request.Value, new WriteOptions { Lease = lease }, context.RequestAborted);

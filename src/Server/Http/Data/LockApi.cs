@@ -107,12 +107,6 @@ internal static class LockApi
         return Uri.UnescapeDataString(path[(path.LastIndexOf('/') + 1)..]);
     }
 
-    /// <summary>Converts the field ttlMs of a request.</summary>
-    /// <exception cref="ArgumentException">The time is not possible for a lock or lease.</exception>
-    public static TimeSpan TimeToLive(long milliseconds) =>
-        milliseconds is >= 100 and <= 86_400_000 ? TimeSpan.FromMilliseconds(milliseconds)
-        : throw new ArgumentException("The field 'ttlMs' must be 100 to 86400000.");
-
     /// <summary>Returns the maximum length of the list; null for all locks.</summary>
     private static int? LimitOf(HttpContext context) =>
         context.Request.Query["limit"].ToString() is not { Length: > 0 } text ? null

@@ -55,7 +55,7 @@ internal static class QueueApi
         },
         begins: true)).WithMetadata(new RouteDescription("getMessageValue", "Returns the whole value of a message.")
         {
-            Answers = [new(StatusCodes.Status200OK, MediaType: HttpApi.Bytes)],
+            Answers = [new(StatusCodes.Status200OK, MediaType: HttpBody.Bytes)],
             Parameters = [Id, Dead],
         });
         routes.MapPost("/v1/tenants/{name}/queues/{queue}/retry", (HttpContext context, string name) => ApiResponse.WriteAsync(context, async () =>

@@ -24,11 +24,11 @@ internal sealed class OpenApiDocument
     {
         var text = new Lazy<byte[]>(() => Encoding.UTF8.GetBytes(new OpenApiDocument()
             .Describe(((IEndpointRouteBuilder)app).DataSources.SelectMany(d => d.Endpoints).OfType<RouteEndpoint>()).ToJsonString()));
-        app.MapGet("/v1/openapi.json", (HttpContext context) => HttpApi.WriteAsync(context, StatusCodes.Status200OK, HttpApi.Json, text.Value))
+        app.MapGet("/v1/openapi.json", (HttpContext context) => HttpBody.WriteAsync(context, StatusCodes.Status200OK, HttpBody.Json, text.Value))
             // The document has no data of the cluster.
             .WithMetadata(new RouteRights(RouteAccess.None), new RouteDescription("getOpenApi", "Returns this document.")
             {
-                Answers = [new(StatusCodes.Status200OK, MediaType: HttpApi.Json)],
+                Answers = [new(StatusCodes.Status200OK, MediaType: HttpBody.Json)],
             });
     }
 
@@ -89,7 +89,7 @@ internal sealed class OpenApiDocument
         if (route.Body is { } body)
             operation["requestBody"] = new JsonObject
             {
-                ["content"] = body == typeof(byte[]) ? new JsonObject { [HttpApi.Bytes] = Schema(Bytes()) }
+                ["content"] = body == typeof(byte[]) ? new JsonObject { [HttpBody.Bytes] = Schema(Bytes()) }
                     : new JsonObject { ["application/json"] = Schema(_schemas.Of(body)) },
             };
         return operation;
@@ -102,10 +102,10 @@ internal sealed class OpenApiDocument
         if (answers[0].Headers.Count > 0)
             response["headers"] = new JsonObject(answers[0].Headers.Select(h => KeyValuePair.Create<string, JsonNode?>(h, Schema(TypeOf("string")))));
         var content = new JsonObject();
-        foreach (var format in answers.Where(a => a.Type is not null || a.MediaType is not null).GroupBy(a => a.MediaType ?? HttpApi.Json))
+        foreach (var format in answers.Where(a => a.Type is not null || a.MediaType is not null).GroupBy(a => a.MediaType ?? HttpBody.Json))
         {
             var schemas = format.Select(a =>
-                a.Type is not null ? _schemas.Of(a.Type) : format.Key == HttpApi.Bytes ? Bytes() : TypeOf("string")).ToArray();
+                a.Type is not null ? _schemas.Of(a.Type) : format.Key == HttpBody.Bytes ? Bytes() : TypeOf("string")).ToArray();
             content[format.Key.Split(';')[0]] = Schema(schemas.Length == 1 ? schemas[0] : new JsonObject { ["oneOf"] = new JsonArray(schemas) });
         }
 
@@ -132,7 +132,7 @@ internal sealed class OpenApiDocument
     };
 
     /// <summary>Returns the tokens that are valid for a route. The first item, without a token, is for nodes that require none.</summary>
-    private static JsonArray SecurityOf(RouteEndpoint endpoint) => HttpApi.IsPublic(PathOf(endpoint.RoutePattern)) ? []
+    private static JsonArray SecurityOf(RouteEndpoint endpoint) => RouteRights.IsPublic(PathOf(endpoint.RoutePattern)) ? []
         : RouteRights.Of(endpoint, endpoint.Metadata.GetRequiredMetadata<IHttpMethodMetadata>().HttpMethods[0]) switch
         {
             RouteAccess.None => [],

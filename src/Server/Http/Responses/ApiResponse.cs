@@ -53,7 +53,7 @@ internal static class ApiResponse
             if (length < body.Length)
             {
                 body = body[..length];
-                ActionLog.SetBody(context, body);
+                RequestNotes.SetBody(context, body);
                 return body;
             }
 
@@ -139,7 +139,7 @@ internal static class ApiResponse
             if (status == StatusCodes.Status204NoContent)
                 context.Response.StatusCode = status;
             else
-                await HttpApi.WriteAsync(context, status, HttpApi.Json, body);
+                await HttpBody.WriteAsync(context, status, HttpBody.Json, body);
         }
         catch (Exception e) when (context.RequestAborted.IsCancellationRequested
             && e is OperationCanceledException or IOException and not BadHttpRequestException)

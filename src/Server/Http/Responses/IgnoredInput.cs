@@ -47,13 +47,13 @@ internal static class IgnoredInput
         var allowed = route.Parameters.Where(p => !p.IsHeader).Select(p => p.Name).ToList();
         var isChange = !HttpMethods.IsGet(context.Request.Method) && !HttpMethods.IsHead(context.Request.Method);
         // Short names are too near to those that clients add for themselves: id and uid, rate and date.
-        var missing = allowed.FindAll(known => known.Length > 4 && known != GroupApi.DryRun.Name && !context.Request.Query.ContainsKey(known));
+        var missing = allowed.FindAll(known => known.Length > 4 && known != RouteParameter.DryRun.Name && !context.Request.Query.ContainsKey(known));
         var parts = context.Request.QueryString.Value!.Split('?', '&');
         foreach (var (name, values) in context.Request.Query)
         {
             // Clients write "name=" for null. A name alone is meant as a switch.
             var isBare = parts.Contains(name);
-            var asksForDryRun = isChange && NearestName.IsSpellingOf(name, GroupApi.DryRun.Name)
+            var asksForDryRun = isChange && NearestName.IsSpellingOf(name, RouteParameter.DryRun.Name)
                 && (isBare || values.ToString().ToUpperInvariant() is not ("" or "FALSE" or "0" or "NO"));
             if (route.Parameters.FirstOrDefault(p => !p.IsHeader && p.Name.Equals(name, StringComparison.OrdinalIgnoreCase)) is { } parameter)
             {

@@ -19,7 +19,7 @@ internal static class JsonPieces
         ConnectionWait.SetWaitsForClient(context);
         if (context.Features.Get<IHttpMinResponseDataRateFeature>() is { } rate)
             rate.MinDataRate = Slowest;
-        context.Response.ContentType = HttpApi.Json;
+        context.Response.ContentType = HttpBody.Json;
         return new Utf8JsonWriter(context.Response.BodyWriter);
     }
 

@@ -63,15 +63,15 @@ internal sealed record Problem(ProblemCode Code, string Detail)
     public Task WriteAsync(HttpContext context)
     {
         var problem = this with { Detail = PrintableText.Of(Detail.ReplaceLineEndings(" ")) };
-        ActionLog.SetProblem(context, problem.Detail);
+        RequestNotes.SetProblem(context, problem.Detail);
         if (IsRequested(context.Request))
         {
             context.Response.Headers.Append(HeaderNames.Vary, HeaderNames.Accept);
-            return HttpApi.WriteAsync(context, Status, ContentType, ClusterJson.Serialize(problem));
+            return HttpBody.WriteAsync(context, Status, ContentType, ClusterJson.Serialize(problem));
         }
 
-        return Lock is null ? HttpApi.WriteText(context, Status, problem.Detail)
-            : HttpApi.WriteAsync(context, Status, HttpApi.Json, ClusterJson.Serialize(Lock));
+        return Lock is null ? HttpBody.WriteText(context, Status, problem.Detail)
+            : HttpBody.WriteAsync(context, Status, HttpBody.Json, ClusterJson.Serialize(Lock));
     }
 
     /// <summary>

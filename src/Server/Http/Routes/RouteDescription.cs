@@ -37,6 +37,8 @@ internal sealed record RouteAnswer(int Status, Type? Type = null, string? MediaT
 /// <param name="Summary">Its meaning.</param>
 internal sealed record RouteParameter(string Name, Type Type, string Summary)
 {
+    public static readonly RouteParameter DryRun = new("dryRun", typeof(bool), "True to return only the partitions that would move.");
+
     public bool IsHeader { get; init; }
 
     public bool IsRequired { get; init; }

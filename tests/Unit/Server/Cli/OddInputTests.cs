@@ -93,7 +93,7 @@ public sealed class OddInputTests : IDisposable
         var exitCode = await CommandLineRoot.RunAsync(line, error);
         var shown = string.Join(' ', line.Select(w => w.Length > 100 ? $"{w[..100]}..." : w));
         var isSentence = error.ToString().Count(c => c == '\n') == (exitCode is ExitCode.Ok or ExitCode.ConditionFailed ? 0 : 1);
-        if (!isSentence || error.ToString().Contains(CommandLineRoot.Unexpected, StringComparison.Ordinal))
+        if (!isSentence || error.ToString().Contains(ErrorLine.Unexpected, StringComparison.Ordinal))
             _wrong.Add($"{shown}\n  ends with {exitCode}: {error}");
     }
 
