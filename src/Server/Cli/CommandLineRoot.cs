@@ -4,6 +4,7 @@ using System.CommandLine.Help;
 using System.CommandLine.Invocation;
 using System.CommandLine.Parsing;
 using System.Globalization;
+using System.Reflection;
 using System.Text.RegularExpressions;
 using System.Text.Unicode;
 using RaftKv.Hosting.Settings;

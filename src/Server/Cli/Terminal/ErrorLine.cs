@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using RaftKv.Engine;
 using RaftKv.Engine.Io;
 
