@@ -1,285 +1,279 @@
+using System.Collections.Concurrent;
 using System.Text.RegularExpressions;
 
 namespace RaftKv.Tests.Unit.Architecture;
 
 /// <summary>
-/// Layers of <c>src</c>. The table has a row for each folder, from the bottom up, with the namespaces that the folder may use. A folder can
-/// use only rows above its own, so the table cannot contain a cycle. A folder without a row belongs to its parent's row, unless another
-/// folder of that parent has a row.
+/// Layers of <c>src</c>. The table has a row for each folder, with the folders whose types it may name. A folder can use only earlier rows,
+/// so the table cannot contain a circle. A folder without a row belongs to its parent's row, unless another folder of that parent has a row.
+/// A type belongs to the folder that declares it, whatever its namespace is.
 /// </summary>
-internal static partial class LayerRules
+internal static class LayerRules
 {
-    private const string Engine = "RaftKv.Engine", Consensus = "RaftKv.Consensus", Hosting = "RaftKv.Hosting", Server = "RaftKv.Server";
-    private const string Buffers = $"{Engine}.Buffers", Io = $"{Engine}.Io", Wal = $"{Engine}.Wal", Store = $"{Engine}.Store";
-    private const string Encryption = $"{Engine}.Encryption";
-    private const string State = $"{Engine}.State", Commands = $"{State}.Commands", Groups = $"{Consensus}.Groups", Redis = "RaftKv.Redis";
+    private const string Engine = "src/Engine", Consensus = "src/Consensus", Hosting = "src/Hosting", Server = "src/Server";
+    private const string Buffers = $"{Engine}/Buffers", Io = $"{Engine}/Io", Wal = $"{Engine}/Wal", Store = $"{Engine}/Store";
+    private const string Encryption = $"{Engine}/Encryption";
+    private const string State = $"{Engine}/State", Commands = $"{State}/Commands", Groups = $"{Consensus}/Groups", Redis = "src/Redis";
+    private const string Http = $"{Server}/Http", Cli = $"{Server}/Cli";
 
-    // A name that ends in * stands for all namespaces below it. A type name allows this single type, from any layer.
+    // Folders that several rows share: for the parts of Hosting, the families of Redis commands, HTTP handlers, and the commands of raftkv.
+    private static readonly string[] Client = [$"{Engine}*", $"{Consensus}*", $"{Hosting}/Settings", $"{Hosting}/Api", $"{Hosting}/Requests"];
+    private static readonly string[] Session = [$"{Engine}*", $"{Consensus}*", $"{Hosting}/Api", $"{Redis}/Protocol", $"{Redis}/Execution"];
+    private static readonly string[] Family = [.. Session, $"{Redis}/Commands/Common"];
+    private static readonly string[] Library = [Engine, $"{Consensus}*", .. new[]
+    {
+        "Settings", "Api", "Requests", "Watches", "Locks", "Transactions", "Collections", "Queues", "Audit", "Tenants", "Cluster", "Backup*",
+        "Metrics", "Facade",
+    }.Select(folder => $"{Hosting}/{folder}")];
+    private static readonly string[] Handler = [.. Library, $"{Http}/Bodies", $"{Http}/Routes", $"{Http}/Responses"];
+    private static readonly string[] Command =
+    [
+        $"{Engine}*", $"{Consensus}*", $"{Hosting}*", $"{Http}*", $"{Cli}/Processes", $"{Cli}/Tables", $"{Cli}/Texts", $"{Cli}/Terminal",
+        $"{Cli}/Client",
+    ];
+
+    // A name that ends in * stands for the folder and its subfolders, as far as they have earlier rows.
     private static readonly (string Folder, string[] MayUse)[] Table =
     [
         ("src/Engine", []),
         ("src/Engine/Buffers", [Engine]),
         ("src/Engine/Kernel", [Engine]),
-        ("src/Engine/Sockets", [Engine, $"{Engine}.Kernel"]),
-        ("src/Engine/Io", [Engine, Buffers, $"{Engine}.Kernel", $"{Engine}.Sockets"]),
+        ("src/Engine/Sockets", [Engine, $"{Engine}/Kernel"]),
+        ("src/Engine/Io", [Engine, Buffers, $"{Engine}/Kernel", $"{Engine}/Sockets"]),
         ("src/Engine/Encryption", [Engine, Io]),
         ("src/Engine/Wal", [Engine, Encryption]),
         ("src/Engine/Wal/Format", [Engine, Wal, Encryption, Buffers, Io]),
-        ("src/Engine/Wal/Index", [Engine, Wal, Encryption, Buffers, Io, $"{Wal}.Format"]),
-        ("src/Engine/Wal/Write", [Engine, Wal, Encryption, Buffers, Io, $"{Wal}.Format", $"{Wal}.Index"]),
-        ("src/Engine/Wal/Read", [Engine, Wal, Encryption, Io, $"{Wal}.Format", $"{Wal}.Index"]),
-        ("src/Engine/Wal/Compaction", [Engine, Wal, $"{Wal}.Format", $"{Wal}.Index", $"{Wal}.Write", $"{Wal}.Read"]),
-        ("src/Engine/Wal/Recovery", [Engine, Wal, Encryption, Buffers, Io, $"{Wal}.Format", $"{Wal}.Index", $"{Wal}.Write"]),
-        ("src/Engine/Wal/Log", [Engine, Wal, Buffers, Io, $"{Wal}.Format", $"{Wal}.Index", $"{Wal}.Write", $"{Wal}.Read", $"{Wal}.Compaction",
-            $"{Wal}.Recovery"]),
+        ("src/Engine/Wal/Index", [Engine, Wal, Encryption, Buffers, Io, $"{Wal}/Format"]),
+        ("src/Engine/Wal/Write", [Engine, Wal, Encryption, Buffers, Io, $"{Wal}/Format", $"{Wal}/Index"]),
+        ("src/Engine/Wal/Read", [Engine, Wal, Encryption, Io, $"{Wal}/Format", $"{Wal}/Index"]),
+        ("src/Engine/Wal/Compaction", [Engine, Wal, $"{Wal}/Format", $"{Wal}/Index", $"{Wal}/Write", $"{Wal}/Read"]),
+        ("src/Engine/Wal/Recovery", [Engine, Wal, Encryption, Buffers, Io, $"{Wal}/Format", $"{Wal}/Index", $"{Wal}/Write"]),
+        ("src/Engine/Wal/Log", [Engine, Wal, Buffers, Io, $"{Wal}/Format", $"{Wal}/Index", $"{Wal}/Write", $"{Wal}/Read", $"{Wal}/Compaction",
+            $"{Wal}/Recovery"]),
         ("src/Engine/Store", [Engine, Buffers]),
         ("src/Engine/Store/Keys", [Engine, Store, Buffers]),
         ("src/Engine/Store/Snapshots", [Engine, Store, Buffers, Io]),
-        ("src/Engine/Store/HybridLog", [Engine, Store, Encryption, Buffers, Io, $"{Store}.Keys"]),
-        ("src/Engine/Store/Checkpoints", [Engine, Store, Encryption, Buffers, Io, $"{Store}.Keys", $"{Store}.HybridLog"]),
+        ("src/Engine/Store/HybridLog", [Engine, Store, Encryption, Buffers, Io, $"{Store}/Keys"]),
+        ("src/Engine/Store/Checkpoints", [Engine, Store, Encryption, Buffers, Io, $"{Store}/Keys", $"{Store}/HybridLog"]),
         ("src/Engine/Store/Faster",
-            [Engine, Store, Buffers, Io, $"{Store}.Keys", $"{Store}.HybridLog", $"{Store}.Snapshots", $"{Store}.Checkpoints"]),
+            [Engine, Store, Buffers, Io, $"{Store}/Keys", $"{Store}/HybridLog", $"{Store}/Snapshots", $"{Store}/Checkpoints"]),
         ("src/Engine/State", [Engine]),
         ("src/Engine/State/Encoding", [Engine, State, Buffers, Store]),
-        ("src/Engine/State/Partitions", [Engine, State, Buffers, Store, $"{State}.Encoding"]),
-        ("src/Engine/State/Locks", [Engine, State, Buffers, Store, $"{State}.Encoding"]),
-        ("src/Engine/State/Changes", [Engine, State, Buffers, Store, $"{State}.Encoding", $"{State}.Partitions"]),
-        ("src/Engine/State/Transactions", [Engine, State, Buffers, Store, $"{State}.Encoding"]),
-        ("src/Engine/State/Streams", [Engine, State, Buffers, $"{State}.Encoding"]),
+        ("src/Engine/State/Partitions", [Engine, State, Buffers, Store, $"{State}/Encoding"]),
+        ("src/Engine/State/Locks", [Engine, State, Buffers, Store, $"{State}/Encoding"]),
+        ("src/Engine/State/Changes", [Engine, State, Buffers, Store, $"{State}/Encoding", $"{State}/Partitions"]),
+        ("src/Engine/State/Transactions", [Engine, State, Buffers, Store, $"{State}/Encoding"]),
+        ("src/Engine/State/Streams", [Engine, State, Buffers, $"{State}/Encoding"]),
         ("src/Engine/State/Execution",
-            [Engine, State, Buffers, Store, $"{State}.Encoding", $"{State}.Partitions", $"{State}.Locks", $"{State}.Transactions", $"{State}.Changes",
-            $"{State}.Streams", $"{Engine}.Io", $"{Store}.Keys"]),
-        ("src/Engine/State/Sessions", [Engine, State, Buffers, Store, $"{State}.Encoding", $"{State}.Execution"]),
-        ("src/Engine/State/Commands", [Engine, State, $"{State}.Encoding", $"{State}.Execution"]),
-        ("src/Engine/State/Commands/Strings", [Engine, State, Buffers, Store, $"{State}.Encoding", $"{State}.Execution"]),
-        ("src/Engine/State/Commands/Lists", [Engine, State, Buffers, Store, $"{State}.Encoding", $"{State}.Execution"]),
-        ("src/Engine/State/Commands/Elements", [Engine, State, Buffers, Store, $"{State}.Encoding", $"{State}.Execution", $"{State}.Streams"]),
-        ("src/Engine/State/Commands/Hashes", [Engine, State, Buffers, Store, $"{State}.Encoding", $"{State}.Execution"]),
-        ("src/Engine/State/Commands/Sets", [Engine, State, Buffers, Store, $"{State}.Encoding", $"{State}.Execution"]),
-        ("src/Engine/State/Commands/HyperLogLogs", [Engine, State, Buffers, Store, $"{State}.Encoding", $"{State}.Execution"]),
-        ("src/Engine/State/Commands/SortedSets", [Engine, State, Buffers, Store, $"{State}.Encoding", $"{State}.Execution"]),
-        ("src/Engine/State/Commands/Queues", [Engine, State, Buffers, Store, $"{State}.Encoding", $"{State}.Execution"]),
-        ("src/Engine/State/Commands/Keys", [Engine, State, Buffers, Store, $"{State}.Encoding", $"{State}.Execution"]),
-        ("src/Engine/State/Commands/Streams", [Engine, State, Buffers, Store, $"{State}.Encoding", $"{State}.Execution", $"{State}.Streams"]),
-        ("src/Engine/State/Commands/Previews", [Engine, State, Buffers, $"{State}.Encoding", $"{State}.Execution", $"{Commands}.Keys",
-            $"{Commands}.Elements", $"{Commands}.Lists", $"{Commands}.SortedSets", $"{Commands}.Streams"]),
-        ("src/Engine/State/Commands/Custom", [Engine, State, Buffers, $"{State}.Encoding", $"{State}.Execution"]),
-        ("src/Engine/State/Commands/Batches", [Engine, State, Buffers, Store, $"{State}.Encoding", $"{State}.Execution"]),
-        ("src/Engine/State/Commands/Locks", [Engine, State, Buffers, Store, $"{State}.Encoding", $"{State}.Locks", $"{State}.Execution"]),
-        ("src/Engine/State/Commands/Watches", [Engine, State, Buffers, Store, $"{State}.Encoding", $"{State}.Changes", $"{State}.Execution"]),
+            [Engine, State, Buffers, Store, $"{State}/Encoding", $"{State}/Partitions", $"{State}/Locks", $"{State}/Transactions", $"{State}/Changes",
+            $"{State}/Streams", $"{Engine}/Io", $"{Store}/Keys"]),
+        ("src/Engine/State/Sessions", [Engine, State, Buffers, Store, $"{State}/Encoding", $"{State}/Execution"]),
+        ("src/Engine/State/Commands", [Engine, State, $"{State}/Encoding", $"{State}/Execution"]),
+        ("src/Engine/State/Commands/Strings", [Engine, State, Buffers, Store, $"{State}/Encoding", $"{State}/Execution"]),
+        ("src/Engine/State/Commands/Lists", [Engine, State, Buffers, Store, $"{State}/Encoding", $"{State}/Execution"]),
+        ("src/Engine/State/Commands/Elements", [Engine, State, Buffers, Store, $"{State}/Encoding", $"{State}/Execution", $"{State}/Streams"]),
+        ("src/Engine/State/Commands/Hashes", [Engine, State, Buffers, Store, $"{State}/Encoding", $"{State}/Execution"]),
+        ("src/Engine/State/Commands/Sets", [Engine, State, Buffers, Store, $"{State}/Encoding", $"{State}/Execution"]),
+        ("src/Engine/State/Commands/HyperLogLogs", [Engine, State, Buffers, Store, $"{State}/Encoding", $"{State}/Execution"]),
+        ("src/Engine/State/Commands/SortedSets", [Engine, State, Buffers, Store, $"{State}/Encoding", $"{State}/Execution"]),
+        ("src/Engine/State/Commands/Queues", [Engine, State, Buffers, Store, $"{State}/Encoding", $"{State}/Execution"]),
+        ("src/Engine/State/Commands/Keys", [Engine, State, Buffers, Store, $"{State}/Encoding", $"{State}/Execution"]),
+        ("src/Engine/State/Commands/Streams", [Engine, State, Buffers, Store, $"{State}/Encoding", $"{State}/Execution", $"{State}/Streams"]),
+        ("src/Engine/State/Commands/Previews", [Engine, State, Buffers, $"{State}/Encoding", $"{State}/Execution", $"{Commands}/Keys",
+            $"{Commands}/Elements", $"{Commands}/Lists", $"{Commands}/SortedSets", $"{Commands}/Streams"]),
+        ("src/Engine/State/Commands/Custom", [Engine, State, Buffers, $"{State}/Encoding", $"{State}/Execution"]),
+        ("src/Engine/State/Commands/Batches", [Engine, State, Buffers, Store, $"{State}/Encoding", $"{State}/Execution"]),
+        ("src/Engine/State/Commands/Locks", [Engine, State, Buffers, Store, $"{State}/Encoding", $"{State}/Locks", $"{State}/Execution"]),
+        ("src/Engine/State/Commands/Watches", [Engine, State, Buffers, Store, $"{State}/Encoding", $"{State}/Changes", $"{State}/Execution"]),
         ("src/Engine/State/Commands/Transfers",
-            [Engine, State, Buffers, Store, $"{State}.Encoding", $"{State}.Partitions", $"{State}.Locks", $"{State}.Execution",
-                $"{Commands}.Queues"]),
+            [Engine, State, Buffers, Store, $"{State}/Encoding", $"{State}/Partitions", $"{State}/Locks", $"{State}/Execution",
+                $"{Commands}/Queues"]),
         ("src/Engine/State/Commands/Cuts",
-            [Engine, State, Buffers, Store, $"{State}.Encoding", $"{State}.Partitions", $"{State}.Execution"]),
+            [Engine, State, Buffers, Store, $"{State}/Encoding", $"{State}/Partitions", $"{State}/Execution"]),
         ("src/Engine/State/Commands/Transactions",
-            [Engine, State, Buffers, Store, $"{State}.Encoding", $"{State}.Transactions", $"{State}.Execution", $"{Commands}.Batches"]),
+            [Engine, State, Buffers, Store, $"{State}/Encoding", $"{State}/Transactions", $"{State}/Execution", $"{Commands}/Batches"]),
         ("src/Engine/State/Commands/Control",
-            [Engine, State, Buffers, Store, $"{State}.Encoding", $"{State}.Partitions", $"{State}.Execution", $"{State}.Sessions",
-            $"{State}.Transactions"]),
+            [Engine, State, Buffers, Store, $"{State}/Encoding", $"{State}/Partitions", $"{State}/Execution", $"{State}/Sessions",
+            $"{State}/Transactions"]),
         ("src/Engine/State/Machine",
-            [Engine, State, Buffers, Store, $"{State}.Encoding", $"{State}.Partitions", $"{State}.Transactions", $"{State}.Execution",
-            $"{State}.Sessions", Commands, $"{Commands}.Strings", $"{Commands}.Keys", $"{Commands}.Batches", $"{Commands}.Control",
-            $"{Commands}.Sets", $"{Commands}.HyperLogLogs",
-            $"{Commands}.Lists",
-            $"{Commands}.Queues",
-            $"{Commands}.Streams",
-            $"{Commands}.Transfers", $"{Commands}.Locks", $"{State}.Locks", $"{Commands}.Transactions", $"{Commands}.Watches",
-            $"{Commands}.SortedSets",
-            $"{Commands}.Previews",
-            $"{Commands}.Custom", $"{Commands}.Cuts", $"{Commands}.Elements", $"{Commands}.Hashes", $"{State}.Changes"]),
+            [Engine, State, Buffers, Store, $"{State}/Encoding", $"{State}/Partitions", $"{State}/Transactions", $"{State}/Execution",
+            $"{State}/Sessions", Commands, $"{Commands}/Strings", $"{Commands}/Keys", $"{Commands}/Batches", $"{Commands}/Control",
+            $"{Commands}/Sets", $"{Commands}/HyperLogLogs",
+            $"{Commands}/Lists",
+            $"{Commands}/Queues",
+            $"{Commands}/Streams",
+            $"{Commands}/Transfers", $"{Commands}/Locks", $"{State}/Locks", $"{Commands}/Transactions", $"{Commands}/Watches",
+            $"{Commands}/SortedSets",
+            $"{Commands}/Previews",
+            $"{Commands}/Custom", $"{Commands}/Cuts", $"{Commands}/Elements", $"{Commands}/Hashes", $"{State}/Changes"]),
         ("src/Consensus/Raft", [Engine, Buffers, Wal]),
-        ("src/Consensus/Transport", [Engine, Buffers, Io, State, $"{Engine}.Sockets"]),
-        ("src/Consensus/Groups", [$"{Engine}*", $"{Consensus}.Raft*", $"{Consensus}.Transport"]),
+        ("src/Consensus/Transport", [Engine, Buffers, Io, State, $"{Engine}/Sockets"]),
+        ("src/Consensus/Groups", [$"{Engine}*", $"{Consensus}/Raft*", $"{Consensus}/Transport"]),
         ("src/Consensus/Groups/Clock", [$"{Engine}*", Groups]),
-        ("src/Consensus/Groups/Peers", [$"{Engine}*", $"{Consensus}.Raft*", $"{Consensus}.Transport", Groups]),
-        ("src/Consensus/Groups/Status", [$"{Engine}*", $"{Consensus}.Raft*", Groups, $"{Groups}.Clock"]),
-        ("src/Consensus/Groups/Turns", [$"{Engine}*", Groups, $"{Groups}.Clock", $"{Groups}.Peers", $"{Groups}.Status"]),
-        ("src/Consensus/Groups/Transactions", [$"{Engine}*", $"{Consensus}.Raft*", Groups, $"{Groups}.Clock"]),
+        ("src/Consensus/Groups/Peers", [$"{Engine}*", $"{Consensus}/Raft*", $"{Consensus}/Transport", Groups]),
+        ("src/Consensus/Groups/Status", [$"{Engine}*", $"{Consensus}/Raft*", Groups, $"{Groups}/Clock"]),
+        ("src/Consensus/Groups/Turns", [$"{Engine}*", Groups, $"{Groups}/Clock", $"{Groups}/Peers", $"{Groups}/Status"]),
+        ("src/Consensus/Groups/Transactions", [$"{Engine}*", $"{Consensus}/Raft*", Groups, $"{Groups}/Clock"]),
         ("src/Consensus/Groups/Proposing", [
-            $"{Engine}*", $"{Consensus}.Raft*", Groups, $"{Groups}.Clock", $"{Groups}.Status", $"{Groups}.Turns", $"{Groups}.Transactions"]),
+            $"{Engine}*", $"{Consensus}/Raft*", Groups, $"{Groups}/Clock", $"{Groups}/Status", $"{Groups}/Turns", $"{Groups}/Transactions"]),
         ("src/Consensus/Groups/Requests", [
-            $"{Engine}*", $"{Consensus}.Raft*", Groups, $"{Groups}.Clock", $"{Groups}.Peers", $"{Groups}.Status", $"{Groups}.Turns",
-            $"{Groups}.Transactions", $"{Groups}.Proposing"]),
+            $"{Engine}*", $"{Consensus}/Raft*", Groups, $"{Groups}/Clock", $"{Groups}/Peers", $"{Groups}/Status", $"{Groups}/Turns",
+            $"{Groups}/Transactions", $"{Groups}/Proposing"]),
         ("src/Consensus/Groups/Replicas", [
-            $"{Engine}*", $"{Consensus}.Raft*", Groups, $"{Groups}.Clock", $"{Groups}.Peers", $"{Groups}.Status", $"{Groups}.Turns",
-            $"{Groups}.Transactions", $"{Groups}.Proposing", $"{Groups}.Requests"]),
+            $"{Engine}*", $"{Consensus}/Raft*", Groups, $"{Groups}/Clock", $"{Groups}/Peers", $"{Groups}/Status", $"{Groups}/Turns",
+            $"{Groups}/Transactions", $"{Groups}/Proposing", $"{Groups}/Requests"]),
         ("src/Consensus/Groups/Shards", [
-            $"{Engine}*", $"{Consensus}.Raft*", $"{Consensus}.Transport", Groups, $"{Groups}.Clock", $"{Groups}.Peers", $"{Groups}.Status",
-            $"{Groups}.Turns", $"{Groups}.Requests", $"{Groups}.Replicas"]),
-        ("src/Consensus/Groups/Node", [$"{Engine}*", $"{Consensus}.Raft*", $"{Consensus}.Transport", $"{Groups}*"]),
-        ("src/Consensus/Placement", [$"{Engine}*", $"{Consensus}.Raft", $"{Consensus}.Groups"]),
-        ("src/Consensus/Tenants", [$"{Engine}*", $"{Consensus}.Groups", $"{Consensus}.Placement"]),
-        // The names of public types are fixed. So src/Hosting has the facade beside the options and values that all its folders use, and a
-        // folder may use single types of a folder above it.
+            $"{Engine}*", $"{Consensus}/Raft*", $"{Consensus}/Transport", Groups, $"{Groups}/Clock", $"{Groups}/Peers", $"{Groups}/Status",
+            $"{Groups}/Turns", $"{Groups}/Requests", $"{Groups}/Replicas"]),
+        ("src/Consensus/Groups/Node", [$"{Engine}*", $"{Consensus}/Raft*", $"{Consensus}/Transport", $"{Groups}*"]),
+        ("src/Consensus/Placement", [$"{Engine}*", $"{Consensus}/Raft", $"{Consensus}/Groups"]),
+        ("src/Consensus/Tenants", [$"{Engine}*", $"{Consensus}/Groups", $"{Consensus}/Placement"]),
         ("src/Hosting/Settings", [$"{Engine}*", $"{Consensus}*"]),
-        ("src/Hosting/Requests", [
-            $"{Engine}*", $"{Consensus}*", $"{Hosting}.Locks.LockToken", $"{Hosting}.Locks.DeadlockException",
-            $"{Hosting}.Locks.StaleFencingTokenException", $"{Hosting}.Tenants.UnknownTenantException"]),
-        ("src/Hosting/RateLimits", [$"{Engine}*"]),
-        ("src/Hosting/Watches", [$"{Engine}*", $"{Consensus}*", $"{Hosting}.Requests"]),
-        ("src/Hosting/Locks", [$"{Engine}*", $"{Consensus}*", $"{Hosting}.Requests"]),
-        ("src/Hosting/Locks/Medallion", [$"{Hosting}.Locks"]),
-        ("src/Hosting/Node", [$"{Engine}*", $"{Consensus}*", $"{Hosting}.Settings", $"{Hosting}.Requests"]),
-        ("src/Hosting/Audit", [$"{Engine}*", $"{Consensus}*", $"{Hosting}.Requests"]),
-        ("src/Hosting/Commands", [$"{Engine}*", $"{Consensus}*", $"{Hosting}.Requests", $"{Hosting}.Node"]),
-        ("src/Hosting/Tenants", [
-            $"{Engine}*", $"{Consensus}*", $"{Hosting}.Requests", $"{Hosting}.Locks", $"{Hosting}.Node", $"{Hosting}.Audit", $"{Hosting}.Commands",
-            $"{Hosting}.Cluster.GroupChangeException", $"{Hosting}.Backup.RestoreException"]),
-        ("src/Hosting/AppSettings", [$"{Engine}*", $"{Consensus}*", $"{Hosting}.Node", $"{Hosting}.Tenants", $"{Hosting}.Watches"]),
-        ("src/Hosting/Cluster", [$"{Engine}*", $"{Consensus}*", $"{Hosting}.Settings", $"{Hosting}.Requests", $"{Hosting}.Node", $"{Hosting}.Audit",
-            $"{Hosting}.Tenants"]),
-        ("src/Hosting/Transactions", [$"{Engine}*", $"{Consensus}*", $"{Hosting}.Requests", $"{Hosting}.Locks", $"{Hosting}.Cluster"]),
-        ("src/Hosting/Collections", [$"{Engine}*", $"{Hosting}.Audit", $"{Hosting}.Requests", $"{Hosting}.Transactions", $"{Hosting}.Watches"]),
-        ("src/Hosting/Jobs", [$"{Engine}*", $"{Hosting}.Locks", $"{Hosting}.Transactions", $"{Hosting}.Collections"]),
-        ("src/Hosting/Backup", [$"{Engine}*", $"{Consensus}*", $"{Hosting}.Settings", $"{Hosting}.Requests", $"{Hosting}.Node",
-            $"{Hosting}.Tenants", $"{Hosting}.Cluster"]),
-        ("src/Hosting/Metrics", [$"{Engine}*", $"{Consensus}*", $"{Hosting}.Requests", $"{Hosting}.Node",
-            $"{Hosting}.Tenants", $"{Hosting}.Transactions"]),
-        ("src/Hosting", [$"{Engine}*", $"{Consensus}*", $"{Hosting}*"]),
+        ("src/Hosting/Api", [$"{Engine}*", $"{Consensus}*", $"{Hosting}/Settings"]),
+        ("src/Hosting/Requests", [$"{Engine}*", $"{Consensus}*", $"{Hosting}/Settings", $"{Hosting}/Api"]),
+        // Features use neither the node nor the catalogue, so they also run without a local replica.
+        ("src/Hosting/RateLimits", [.. Client]),
+        ("src/Hosting/Watches", [.. Client]),
+        ("src/Hosting/Locks", [.. Client, $"{Hosting}/Watches"]),
+        ("src/Hosting/Locks/Medallion", [$"{Hosting}/Api", $"{Hosting}/Requests", $"{Hosting}/Locks"]),
+        ("src/Hosting/Transactions", [.. Client, $"{Hosting}/Locks"]),
+        ("src/Hosting/Collections", [.. Client, $"{Hosting}/Watches", $"{Hosting}/Transactions"]),
+        ("src/Hosting/Queues", [.. Client, $"{Hosting}/Watches", $"{Hosting}/Transactions", $"{Hosting}/Collections"]),
+        ("src/Hosting/Commands", [.. Client]),
+        ("src/Hosting/Catalogue", [.. Client, $"{Hosting}/Transactions"]),
+        ("src/Hosting/Audit", [.. Client, $"{Hosting}/Catalogue"]),
+        ("src/Hosting/Node", [.. Client, $"{Hosting}/Catalogue"]),
+        ("src/Hosting/Node/Discovery", [.. Client, $"{Hosting}/Catalogue", $"{Hosting}/Node"]),
+        ("src/Hosting/Node/Repair", [.. Client, $"{Hosting}/Node"]),
+        ("src/Hosting/Node/Start", [.. Client, $"{Hosting}/Node*"]),
+        ("src/Hosting/Tenants", [.. Client, $"{Hosting}*"]),
+        ("src/Hosting/Cluster", [.. Client, $"{Hosting}/Catalogue", $"{Hosting}/Audit", $"{Hosting}/Node*", $"{Hosting}/Tenants"]),
+        ("src/Hosting/Backup/Files", [.. Client]),
+        ("src/Hosting/Backup/Cuts", [.. Client, $"{Hosting}/Catalogue", $"{Hosting}/Node", $"{Hosting}/Tenants", $"{Hosting}/Backup/Files"]),
+        ("src/Hosting/Backup/Archive", [.. Client, $"{Hosting}/Backup/Files", $"{Hosting}/Backup/Cuts"]),
+        ("src/Hosting/Backup/Restore", [.. Client, $"{Hosting}/Catalogue", $"{Hosting}/Node", $"{Hosting}/Tenants", $"{Hosting}/Backup/Files"]),
+        ("src/Hosting/Backup", [.. Client, $"{Hosting}/Catalogue", $"{Hosting}/Audit", $"{Hosting}/Node", $"{Hosting}/Tenants",
+            $"{Hosting}/Backup*"]),
+        ("src/Hosting/Metrics", [.. Client, $"{Hosting}/Transactions", $"{Hosting}/Node*", $"{Hosting}/Tenants", $"{Hosting}/Cluster"]),
+        ("src/Hosting/Lifecycle", [$"{Engine}*", $"{Consensus}*", $"{Hosting}*"]),
+        ("src/Hosting/Facade", [$"{Engine}*", $"{Consensus}*", $"{Hosting}*"]),
+        ("src/Hosting/Services/AppSettings", [.. Client, $"{Hosting}/Watches", $"{Hosting}/Node", $"{Hosting}/Tenants", $"{Hosting}/Lifecycle",
+            $"{Hosting}/Facade"]),
+        ("src/Hosting/Services/Jobs", [.. Client, $"{Hosting}/Locks", $"{Hosting}/Transactions", $"{Hosting}/Collections", $"{Hosting}/Queues",
+            $"{Hosting}/Facade"]),
+        ("src/Hosting/Services", [$"{Engine}*", $"{Consensus}*", $"{Hosting}*"]),
         ("src/Testing/Store", [$"{Engine}*"]),
         ("src/Testing/Machines", [$"{Engine}*", $"{Consensus}*"]),
-        ("src/Testing", [$"{Engine}*", $"{Consensus}*", $"{Hosting}*", "RaftKv.Testing.Store", "RaftKv.Testing.Machines"]),
+        ("src/Testing", [$"{Engine}*", $"{Consensus}*", $"{Hosting}*", "src/Testing/Store", "src/Testing/Machines"]),
         // Only the public API: it compiles against the package like any application.
-        ("src/Caching", [Hosting, $"{Hosting}.Watches"]),
-        ("src/Redis/Audit", [$"{Hosting}.Audit"]),
-        ("src/Redis/Access", [$"{Consensus}.Tenants"]),
-        ("src/Redis/Protocol", [Engine, $"{Engine}.Buffers"]),
-        ("src/Redis/Channels", [Engine, $"{Engine}.Buffers", State, $"{State}.Encoding", Hosting, $"{Hosting}.Watches", $"{Redis}.Protocol"]),
-        ("src/Redis/Execution",
-            [$"{Engine}*", $"{Consensus}*", Hosting, $"{Hosting}.Cluster", $"{Hosting}.Requests", $"{Redis}.Protocol", $"{Redis}.Channels",
-            $"{Hosting}.Audit", $"{Hosting}.Node", $"{Redis}.Access", $"{Redis}.Audit"]),
-        ("src/Redis/Commands",
-            [$"{Engine}*", $"{Consensus}*", Hosting, $"{Hosting}.Tenants", $"{Hosting}.Watches", $"{Redis}.Protocol", $"{Redis}.Channels",
-            $"{Redis}.Execution"]),
-        ("src/Redis/Connections",
-            [$"{Engine}*", $"{Consensus}*", $"{Redis}.Access", $"{Redis}.Protocol", $"{Redis}.Channels", $"{Redis}.Execution", $"{Redis}.Commands"]),
-        ("src/Redis/Listeners", [$"{Engine}*", Hosting, $"{Hosting}.Metrics", $"{Redis}*"]),
-        ("src/Redis", [$"{Engine}.Sockets", $"{Hosting}*", $"{Redis}.Audit", $"{Redis}.Channels", $"{Redis}.Listeners"]),
-        ("src/Server/Http", [Engine, $"{Redis}.Access", $"{Redis}.Audit", $"{Consensus}*", Hosting, $"{Hosting}.Audit", $"{Hosting}.Settings",
-            $"{Hosting}.Cluster", $"{Hosting}.Locks", $"{Hosting}.Tenants",
-            $"{Hosting}.Collections",
-            $"{Hosting}.Transactions", $"{Hosting}.Watches", $"{Hosting}.Requests", $"{Hosting}.Metrics", $"{Hosting}.Backup"]),
-        ("src/Server/Listeners", [Engine, $"{Engine}.Sockets", $"{Redis}.Connections", $"{Redis}.Listeners", $"{Server}.Http"]),
-        ("src/Server/Telemetry", [Engine, $"{Hosting}.Metrics"]),
+        ("src/Caching", [$"{Hosting}/Api", $"{Hosting}/Watches", $"{Hosting}/Facade"]),
+        ("src/Redis/Audit", [$"{Hosting}/Audit"]),
+        ("src/Redis/Access", [$"{Consensus}/Tenants"]),
+        ("src/Redis/Protocol", [Engine, Buffers]),
+        ("src/Redis/Channels", [Engine, Buffers, State, $"{State}/Encoding", $"{Hosting}/Api", $"{Hosting}/Watches", $"{Hosting}/Facade",
+            $"{Redis}/Protocol"]),
+        ("src/Redis/Execution", [.. Client, $"{Hosting}/Cluster", $"{Hosting}/Audit", $"{Hosting}/Node", $"{Hosting}/Facade", $"{Redis}/Protocol",
+            $"{Redis}/Channels", $"{Redis}/Access", $"{Redis}/Audit"]),
+        ("src/Redis/Commands/Common", [.. Session]),
+        ("src/Redis/Commands/Strings", [.. Family]),
+        ("src/Redis/Commands/Bits", [.. Family]),
+        ("src/Redis/Commands/Hashes", [.. Family]),
+        ("src/Redis/Commands/Lists", [.. Family]),
+        ("src/Redis/Commands/Sets", [.. Family]),
+        ("src/Redis/Commands/SortedSets", [.. Family, $"{Redis}/Commands/Hashes"]),
+        ("src/Redis/Commands/Streams", [.. Family]),
+        ("src/Redis/Commands/Geo", [.. Family, $"{Redis}/Commands/SortedSets"]),
+        ("src/Redis/Commands/Keys", [.. Family, $"{Redis}/Commands/SortedSets"]),
+        ("src/Redis/Commands/Locks", [.. Family]),
+        ("src/Redis/Commands/Server", [.. Family, $"{Hosting}/Watches", $"{Hosting}/Tenants", $"{Hosting}/Facade", $"{Redis}/Channels"]),
+        ("src/Redis/Commands", [.. Session, $"{Redis}/Commands*"]),
+        ("src/Redis/Connections", [$"{Engine}*", $"{Consensus}*", $"{Redis}/Access", $"{Redis}/Protocol", $"{Redis}/Channels",
+            $"{Redis}/Execution", $"{Redis}/Commands"]),
+        ("src/Redis/Listeners", [$"{Engine}*", $"{Hosting}/Api", $"{Hosting}/Metrics", $"{Hosting}/Facade", $"{Redis}*"]),
+        ("src/Redis", [$"{Engine}/Sockets", $"{Hosting}*", $"{Redis}/Audit", $"{Redis}/Channels", $"{Redis}/Listeners"]),
+        ("src/Server/Telemetry", [Engine, $"{Hosting}/Metrics"]),
+        ("src/Server/Http/Bodies", [.. Library]),
+        ("src/Server/Http/Routes", [.. Library]),
+        ("src/Server/Http/Responses", [.. Library, $"{Http}/Bodies", $"{Http}/Routes"]),
+        ("src/Server/Http/Data", [.. Handler]),
+        ("src/Server/Http/Access", [.. Handler, $"{Redis}/Access", $"{Redis}/Audit", $"{Http}/Data"]),
+        ("src/Server/Http/Admin", [.. Handler, $"{Server}/Telemetry", $"{Http}/Access"]),
+        ("src/Server/Http/OpenApi", [.. Handler]),
+        ("src/Server/Http/Console", [.. Handler, $"{Http}/Admin"]),
+        ("src/Server/Http", [.. Library, $"{Redis}/Access", $"{Redis}/Audit", $"{Http}*"]),
+        ("src/Server/Listeners", [Engine, $"{Engine}/Sockets", $"{Redis}/Connections", $"{Redis}/Listeners", $"{Http}*"]),
         ("src/Server/Cli/Processes", []),
         ("src/Server/Cli/Tables", [Engine]),
         ("src/Server/Cli/Texts", []),
-        ("src/Server/Cli", [$"{Engine}*", $"{Consensus}*", $"{Hosting}*", $"{Redis}*", $"{Server}.Http",
-            $"{Server}.Listeners", $"{Server}.Telemetry", $"{Server}.Cli.Processes", $"{Server}.Cli.Tables", $"{Server}.Cli.Texts"]),
-        ("src/Server", [$"{Server}.Cli"]),
+        ("src/Server/Cli/Terminal", [$"{Engine}*", $"{Hosting}*", $"{Cli}/Processes", $"{Cli}/Tables"]),
+        ("src/Server/Cli/Client", [$"{Engine}*", $"{Consensus}*", $"{Hosting}*", $"{Http}/Bodies", $"{Http}/Responses", $"{Cli}/Terminal"]),
+        ("src/Server/Cli/Host", [.. Command, $"{Redis}*", $"{Server}/Listeners", $"{Server}/Telemetry"]),
+        ("src/Server/Cli/Data", [.. Command, $"{Cli}/Host"]),
+        ("src/Server/Cli/Cluster", [.. Command]),
+        ("src/Server/Cli/Backup", [.. Command, $"{Cli}/Host"]),
+        ("src/Server/Cli", [$"{Engine}*", $"{Hosting}/Settings", $"{Cli}*"]),
+        ("src/Server", [$"{Cli}*"]),
     ];
 
-    /// <summary>Types of <c>src</c> by namespace.</summary>
-    private static readonly Lazy<Dictionary<string, HashSet<string>>> _types = new(() => SourceTree.Files("src")
-        .GroupBy(f => Declaration().Match(f.Code).Groups[1].Value)
-        .ToDictionary(n => n.Key, n => n.SelectMany(f => TopLevelType().Matches(f.Code)).Select(m => m.Groups[1].Value).ToHashSet()));
+    /// <summary>Types that name a type of a later row, because a released signature contains it.</summary>
+    private static readonly (string User, string Used)[] Exceptions =
+    [
+    ];
 
-    /// <summary>Returns a sentence for each row that names a row below it.</summary>
-    public static IEnumerable<string> TableViolations() =>
-        from row in Table
-        from used in row.MayUse
-        where !used.EndsWith('*') && RowOf(used) >= RowOf(NamespaceOf(row.Folder))
-        select $"{row.Folder} names {used}, which is below it in LayerRules";
+    private static readonly string[] Released = [.. SourceTree.Files("src", "PublicAPI.Shipped.txt").SelectMany(file => file.Text.Split('\n'))];
+    private static readonly HashSet<string> ReleasedNames = [.. Released.Select(line => line.Split('<')[0].Trim())];
+    private static readonly ConcurrentDictionary<string, int> Rows = [];
+
+    /// <summary>Returns a sentence for each row that names a later or missing row, and for each exception without a released signature.</summary>
+    public static IEnumerable<string> TableViolations()
+    {
+        foreach (var (folder, mayUse) in Table)
+        {
+            if (!Directory.Exists(Path.Combine(SourceTree.Root, folder)))
+                yield return $"{folder} does not exist; remove its row from LayerRules";
+            foreach (var used in mayUse.Where(used => !used.EndsWith('*') && (RowOf(used) < 0 || RowOf(used) >= RowOf(folder))))
+                yield return $"{folder} names {used}, which has no earlier row in LayerRules";
+        }
+
+        foreach (var (user, used) in Exceptions.Where(e => !Released.Any(line => Regex.IsMatch(line, $@"\.{e.User}\..*\.{e.Used}\b"))))
+            yield return $"no released member of {user} names {used}; remove the exception from LayerRules";
+    }
 
     /// <summary>Returns a sentence for each reference of a file that its layer does not allow.</summary>
     public static IEnumerable<string> Violations(SourceTree.SourceFile file)
     {
-        if (Find(file.Folder) is not var (folder, mayUse))
-        {
-            yield return $"{file.Path}: {file.Folder} has no row in LayerRules; add one";
-            yield break;
-        }
-
-        var own = NamespaceOf(folder);
-        foreach (var used in References(file))
-        {
-            var isOwn = HasRowsBelow(folder) ? used == own : IsWithin(used, own);
-            var isNamed = mayUse.Any(m => m.EndsWith('*') ? IsWithin(used, m[..^1]) : used == m);
-            if (!isOwn && !(isNamed && RowOf(used) < RowOf(own)))
-                yield return $"{file.Path}: {folder} may not use {used}; reverse the dependency, or move the code to the layer that owns it";
-        }
+        var row = RowOf(file.Folder);
+        if (row < 0)
+            return [$"{file.Path}: {file.Folder} has no row in LayerRules; add one"];
+        var types = SourceTypes.NamedBy(file).Where(type => !MayUse(row, type.Folder)).ToList();
+        // An import also brings extension methods, whose types a file does not name.
+        var imports = SourceTypes.ImportedBy(file)
+            .Where(space => !space.Folders.Any(folder => MayUse(row, folder) || types.Exists(type => type.Folder == folder)));
+        return types.Where(type => !Exceptions.Contains((MainTypeOf(file), type.Name))).Select(type => $"{type.Name} of {type.Folder}")
+            .Concat(imports.Select(space => space.Name))
+            .Select(used => $"{file.Path} may not use {used}; reverse the dependency, or move the code to the layer that owns it");
     }
 
     /// <summary>
-    /// Returns a sentence if the namespace of a file is not its folder. The Raft core is one namespace in
-    /// several folders, because its parts know each other.
+    /// Returns a sentence unless a file has the namespace of its folder or of a parent folder in its project. A released type keeps its
+    /// namespace in any folder.
     /// </summary>
     public static IEnumerable<string> NamespaceViolations(SourceTree.SourceFile file)
     {
-        const string Raft = $"{Consensus}.Raft";
-        var declared = Declaration().Match(file.Text);
-        var expected = NamespaceOf(file.Folder);
-        if (declared.Success && declared.Groups[1].Value != expected && !(declared.Groups[1].Value == Raft && IsWithin(expected, Raft)))
-            yield return $"{file.Path}: namespace {declared.Groups[1].Value}, its folder says {expected}";
+        if (SourceTypes.NamespaceOf(file) is not { } space || ReleasedNames.Contains($"{space}.{MainTypeOf(file)}"))
+            yield break;
+        if (!IsWithin(file.Folder, space.Replace("RaftKv.", "src/", StringComparison.Ordinal).Replace('.', '/')))
+            yield return $"{file.Path}: namespace {space} is neither that of its folder nor that of a parent";
     }
 
-    private static (string Folder, string[] MayUse)? Find(string folder)
-    {
-        foreach (var row in Table)
-        {
-            if (folder == row.Folder || (!HasRowsBelow(row.Folder) && folder.StartsWith(row.Folder + "/", StringComparison.Ordinal)))
-                return row;
-        }
+    private static bool MayUse(int row, string folder) => RowOf(folder) == row
+        || (RowOf(folder) < row && Table[row].MayUse.Any(allowed => allowed.EndsWith('*') ? IsWithin(folder, allowed[..^1]) : folder == allowed));
 
-        return null;
-    }
+    /// <summary>Returns the index of a folder's row; -1 if it has none.</summary>
+    private static int RowOf(string folder) => Rows.GetOrAdd(folder, _ => Array.FindIndex(
+        Table, row => folder == row.Folder || (IsWithin(folder, row.Folder) && Table.Count(other => IsWithin(other.Folder, row.Folder)) == 1)));
 
-    private static bool HasRowsBelow(string folder) => Table.Any(row => row.Folder.StartsWith(folder + "/", StringComparison.Ordinal));
+    private static string MainTypeOf(SourceTree.SourceFile file) => Path.GetFileName(file.Path).Split('.')[0];
 
-    /// <summary>Returns the index of a namespace's row; -1 for a single type.</summary>
-    private static int RowOf(string name) =>
-        Array.FindIndex(Table, r => NamespaceOf(r.Folder) is var space
-            && (name == space || (!HasRowsBelow(r.Folder) && IsWithin(name, space) && _types.Value.ContainsKey(name))));
-
-    private static IEnumerable<string> References(SourceTree.SourceFile file)
-    {
-        var code = file.Code;
-        var usings = Using().Matches(code).Select(m => m.Groups[1].Value);
-        var own = NamespaceOf(file.Folder);
-        var body = Using().Replace(Declaration().Replace(code, ""), "");
-        return usings.Concat(QualifiedName().Matches(body).Select(m => NamespaceIn(m.Value, own)).OfType<string>()).Distinct();
-    }
-
-    /// <summary>
-    /// Returns the namespace in a name such as Engine.Wal.WalEntry, which C# searches for in all enclosing
-    /// namespaces; null if there is none.
-    /// </summary>
-    private static string? NamespaceIn(string name, string own)
-    {
-        var parts = name.Split('.');
-        for (var outer = own; ; outer = outer[..Math.Max(0, outer.LastIndexOf('.'))])
-        {
-            for (var length = parts.Length - 1; length > 0; length--)
-            {
-                var space = (outer.Length == 0 ? "" : outer + ".") + string.Join('.', parts[..length]);
-                if (_types.Value.TryGetValue(space, out var types) && types.Contains(parts[length]))
-                    return space;
-            }
-
-            if (outer.Length == 0)
-                return null;
-        }
-    }
-
-    private static string NamespaceOf(string folder) => "RaftKv." + folder["src/".Length..].Replace('/', '.');
-
-    private static bool IsWithin(string name, string space) => name == space || name.StartsWith(space + ".", StringComparison.Ordinal);
-
-    [GeneratedRegex(
-        @"^\s*(?:global )?using (?:static )?(?:\w+ = )?(RaftKv(?:\.\w+)*?)(?:\.(?:Invariant|\w+<.*>))?;",
-        RegexOptions.Multiline)]
-    private static partial Regex Using();
-
-    [GeneratedRegex(@"(?<![\w.""])[A-Z]\w*(?:\.[A-Z]\w*)+")]
-    private static partial Regex QualifiedName();
-
-    [GeneratedRegex(@"^namespace ([\w.]+)\s*[;{]", RegexOptions.Multiline)]
-    private static partial Regex Declaration();
-
-    [GeneratedRegex(
-        @"^(?:(?:public|internal|static|sealed|abstract|partial|readonly|ref|unsafe) )*(?:class|struct|interface|enum|record "
-            + @"struct|record|delegate [\w<>?\[\]]+) (\w+)",
-        RegexOptions.Multiline)]
-    private static partial Regex TopLevelType();
+    private static bool IsWithin(string folder, string parent) => folder == parent || folder.StartsWith(parent + "/", StringComparison.Ordinal);
 }

@@ -10,10 +10,11 @@ public class LayerTests
     public void References_go_down_only() => Assert.Equal("", string.Join('\n', SourceTree.Files("src").SelectMany(LayerRules.Violations)));
 
     [Fact]
-    public void A_row_names_only_rows_above_it() => Assert.Empty(LayerRules.TableViolations());
+    public void A_row_names_only_earlier_rows() => Assert.Empty(LayerRules.TableViolations());
 
     [Fact]
-    public void A_namespace_is_its_folder() => Assert.Empty(SourceTree.Files("src").SelectMany(LayerRules.NamespaceViolations));
+    public void A_namespace_is_that_of_its_folder_or_of_a_parent() =>
+        Assert.Equal("", string.Join('\n', SourceTree.Files("src").SelectMany(LayerRules.NamespaceViolations)));
 
     [Theory]
     [InlineData("src/Engine/RaftKv.Engine.csproj")]
@@ -38,7 +39,7 @@ public class LayerTests
     [InlineData("src/Consensus/Groups/Bad.cs", "class Bad { Shards.Shard _shard; }")]
     [InlineData("src/Consensus/Groups/Requests/Bad.cs", "using RaftKv.Consensus.Groups.Replicas;")]
     [InlineData("src/Consensus/Groups/Elsewhere/Bad.cs", "class Bad;")]
-    [InlineData("src/Hosting/Bad.cs", "using RaftKv.Redis;")]
+    [InlineData("src/Hosting/Services/Bad.cs", "using RaftKv.Redis;")]
     [InlineData("src/Redis/Protocol/Bad.cs", "using RaftKv.Redis.Execution;")]
     [InlineData("src/Redis/Execution/Bad.cs", "using RaftKv.Redis.Commands;")]
     [InlineData("src/Redis/Execution/Bad.cs", "class Bad { Commands.CommandTable _table; }")]
@@ -55,7 +56,11 @@ public class LayerTests
     [InlineData("src/Consensus/Raft/Bad.cs", "using RaftKv.Engine.Wal.Log;")]
     [InlineData("src/Engine/State/Commands/Other/Bad.cs", "class Bad;")]
     [InlineData("src/Elsewhere/Bad.cs", "class Bad;")]
-    public void A_reference_up_is_found(string path, string text) => Assert.Single(LayerRules.Violations(new SourceTree.SourceFile(path, text)));
+    [InlineData("src/Hosting/Watches/Bad.cs", "class Bad(NodeParts parts);")]
+    [InlineData("src/Redis/Commands/Lists/Bad.cs", "class Bad { object Rows => CommandTable.All; }")]
+    [InlineData("src/Server/Http/Responses/Bad.cs", "class Bad { int Limit => KeyApi.MaxValue; }")]
+    [InlineData("src/Server/Cli/Client/Bad.cs", "class Bad(HostSettings settings);")]
+    public void A_reference_up_is_found(string path, string text) => Assert.Single(LayerRules.Violations(FileIn(path, text)));
 
     [Theory]
     [InlineData("src/Engine/State/Sessions/Good.cs", "using RaftKv.Engine.Store;")]
@@ -63,7 +68,28 @@ public class LayerTests
     [InlineData("src/Redis/Commands/Good.cs", "using RaftKv.Redis.Execution;\nclass Good { Execution.RespSession _session; }")]
     [InlineData("src/Engine/Io/Good.cs", "/// <see cref=\"RaftKv.Engine.Wal.WalEntry\"/>\n// Engine.Wal.WalEntry\nclass Good;")]
     public void A_reference_down_is_allowed(string path, string text) =>
-        Assert.Empty(LayerRules.Violations(new SourceTree.SourceFile(path, text)));
+        Assert.Empty(LayerRules.Violations(FileIn(path, text)));
+
+    [Theory]
+    [InlineData("class Bad(Tenant tenant);")]
+    [InlineData("class Bad { Tenant Tenant { get; } }")]
+    [InlineData("class Bad { List<Tenant?> _tenants; }")]
+    [InlineData("class Bad { object Create() => new Tenant(); }")]
+    [InlineData("class Bad { string Text => $\"{Tenant.Limit}\"; }")]
+    [InlineData("class Bad { bool Is(object o) => o is not Tenant; }")]
+    [InlineData("class Bad(global::RaftKv.Hosting.Tenant tenant);")]
+    [InlineData("using Keys = RaftKv.Hosting.Tenant;")]
+    public void A_feature_that_names_Tenant_is_found(string text) => Assert.Contains(
+        "may not use Tenant of src/Hosting/Facade",
+        Assert.Single(LayerRules.Violations(FileIn("src/Hosting/Queues/Bad.cs", text))),
+        StringComparison.Ordinal);
+
+    [Theory]
+    [InlineData("record Good(string Tenant) { int Length => Tenant.Length; }")]
+    [InlineData("class Good { object Copy(Other other) => new Other { Tenant = other.Tenant ?? \"Tenant\" }; }")]
+    [InlineData("class Good { Tenant _own; class Tenant; }")]
+    public void A_member_with_the_name_of_a_type_is_no_reference(string text) =>
+        Assert.Empty(LayerRules.Violations(FileIn("src/Hosting/Queues/Good.cs", text)));
 
     [Fact]
     public void A_namespace_that_is_not_its_folder_is_found()
@@ -71,5 +97,12 @@ public class LayerTests
         Assert.Single(LayerRules.NamespaceViolations(new SourceTree.SourceFile("src/Engine/Io/Bad.cs", "namespace RaftKv.Engine.Wal;")));
         Assert.Single(LayerRules.NamespaceViolations(new SourceTree.SourceFile("src/Consensus/Groups/Bad.cs", "namespace RaftKv.Consensus.Raft;")));
         Assert.Empty(LayerRules.NamespaceViolations(new SourceTree.SourceFile("src/Consensus/Raft/Log/Good.cs", "namespace RaftKv.Consensus.Raft;")));
+    }
+
+    /// <summary>Returns a file in the namespace of its folder.</summary>
+    private static SourceTree.SourceFile FileIn(string path, string text)
+    {
+        var space = path["src/".Length..path.LastIndexOf('/')].Replace('/', '.');
+        return new(path, text.Insert(Regex.Match(text, @"^(using .*;\n?)*").Length, $"namespace RaftKv.{space};\n"));
     }
 }
