@@ -177,7 +177,7 @@ public sealed class InitialRestoreTests : IAsyncLifetime
         var node = cluster.Nodes[0].Node;
         await node.Tenants.CreateAsync("orders");
         var route = (await node.Tenants.ReadLocalRecordAsync("orders", default))!.Partitions[0].Route;
-        var order = (await cluster.Tenant.OpenCatalogue().PutAsync("last-restore", "0")).Revision;
+        var order = (await KeyRingStore.OpenCatalogue(cluster.Tenant).PutAsync("last-restore", "0")).Revision;
         // The command succeeds when the new cluster has raised its feature level.
         await NodeWaits.UntilAsync(async () => await PendingOperation<bool>.SendAsync(
             node.Executor, route, OperationKind.Write, node.Options.RequestTimeout,
@@ -198,7 +198,8 @@ public sealed class InitialRestoreTests : IAsyncLifetime
     private async Task RunAsync(RaftKvNode node)
     {
         using var patience = new CancellationTokenSource(TimeSpan.FromMinutes(1));
-        var failure = await Record.ExceptionAsync(() => new InitialRestore(node, Backups, _log).RunAsync(patience.Token));
+        var restore = new InitialRestore(node.Parts.Tenants, node.Parts.Backups, node.Options, node.Parts.Files, Backups, _log);
+        var failure = await Record.ExceptionAsync(() => restore.RunAsync(node.Failure, patience.Token));
         Assert.True(failure is null, string.Join('\n', [.. _log.Lines, $"{failure}"]));
     }
 

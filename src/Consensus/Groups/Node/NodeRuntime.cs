@@ -270,6 +270,7 @@ public sealed class NodeRuntime : IOperationExecutor, IAsyncDisposable
         if (level <= _featureLevel)
             return;
         _featureLevel = level;
+        Versions.NotifyChanged();
         foreach (var shard in _shards)
             shard.Inbox.Post(shard.Context.Replicas.ScheduleAll);
     }
