@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using Microsoft.Extensions.Logging;
 using RaftKv.Consensus.Groups.Node;
 using RaftKv.Engine.Encryption;
@@ -92,7 +91,7 @@ internal sealed class NodeLifecycle : IAsyncDisposable, IDisposable
     public async Task DrainAsync(CancellationToken cancellationToken = default)
     {
         using var ended = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-        var drained = Task.Delay(Options.DrainTime, ended.Token);
+        var drained = Parts.Clock.DelayAsync(Options.DrainTime, ended.Token);
         await TransferLeadershipsAsync().WaitAsync(cancellationToken).ConfigureAwait(false);
         if (_running is not null)
             await Task.WhenAny(drained, Failure).ConfigureAwait(false);
@@ -178,12 +177,12 @@ internal sealed class NodeLifecycle : IAsyncDisposable, IDisposable
         if (choosesAddress)
             Options.Members = [new RaftKvMember(Name, NodeStarter.LastAddress(Parts.Files, Options.DataDirectory, Name))];
         NodeLog.Starting(logger, Options);
-        var began = Stopwatch.GetTimestamp();
-        var discovery = Starter is null && Options.SearchesCluster ? new NodeDiscovery(Options, loggers, OnSearch) : null;
+        var began = Parts.Clock.GetTimestamp();
+        var discovery = Starter is null && Options.SearchesCluster ? new NodeDiscovery(Options, Parts.Clock, loggers, OnSearch) : null;
         Task<OpenNode> Start() => Starter?.Invoke(loggers) ?? NodeStarter.StartAsync(
             Options, Parts.Files, loggers, isAlone: false, canMove: choosesAddress, Parts.Metrics.Instruments, discovery, cancellationToken);
         var open = await (discovery?.StartAsync(Start, cancellationToken) ?? Start()).ConfigureAwait(false);
-        NodeLog.Started(logger, Name, (long)Stopwatch.GetElapsedTime(began).TotalMilliseconds, open.Recovered);
+        NodeLog.Started(logger, Name, (long)Parts.Clock.GetElapsedTime(began).TotalMilliseconds, open.Recovered);
         if (choosesAddress && open.Directory.Members.Current.Members is [var single])
             NodeLog.SingleNode(logger, Name, open.Directory.FullPath, single.Address);
         NodeLog.WarnOfLowMemory(logger, Name, Options, open.Directory.Stores);

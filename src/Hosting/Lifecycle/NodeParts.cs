@@ -34,12 +34,13 @@ internal sealed class NodeParts
         // The caller can change its options, or use them for another node.
         Options = options.Copy();
         Files = files;
+        Clock = new ClientClock(time);
         var limits = new CommandLimits { MaxKeyBytes = Options.MaxKeyBytes, MaxValueBytes = Options.MaxValueBytes };
         Renewer = new LockRenewer(_starting);
         Commands = new AnnouncedCommands(Options.Commands, _link.Level);
         Metrics = new NodeMetrics(Options.NodeName);
         _restoring = Options.RestoreFrom is null ? _starting : new StartingExecutor("the cluster was restored", _starting);
-        var context = new ClientContext(new ClientClock(time))
+        var context = new ClientContext(Clock)
         {
             Metrics = Metrics.Requests,
             Commands = Commands,
@@ -65,6 +66,8 @@ internal sealed class NodeParts
     }
 
     public string Name => Options.NodeName;
+
+    public ClientClock Clock { get; }
 
     public IFileSystem Files { get; }
 

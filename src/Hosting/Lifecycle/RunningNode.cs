@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using Microsoft.Extensions.Logging;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Node;
@@ -62,8 +61,8 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
         _stopping = stopping;
         node.Backups.ReadMasterKey();
         Failovers = new FailoverDirectory(Runtime, node.Tenants, number => Runtime.Members.PastNameOf(number), node.Options.RequestTimeout);
-        _scrubber = new Scrubber(open, isInMemory ? 0 : node.Options.ScrubRate, _logger);
-        _timer = new RoundTimer(RunKeepers);
+        _scrubber = new Scrubber(open, node.Clock, isInMemory ? 0 : node.Options.ScrubRate, _logger);
+        _timer = new RoundTimer(node.Clock, RunKeepers);
         _membership = new MembershipKeeper(node.Members, open, node.Options, _logger);
         _keepers = new KeeperLoop(CreateKeepers(firstReady), CreateLeaderKeepers, Task.Run, LogDefect, stopping);
         node.Renewer.OnDefect = LogDefect;
@@ -176,7 +175,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
     {
         _timer.Dispose();
         await _archiving.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        var began = Stopwatch.GetTimestamp();
+        var began = _node.Clock.GetTimestamp();
         var saved = false;
         if (!Runtime.Failure.IsCompleted)
         {
@@ -194,7 +193,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
         NodeLog.Stopped(
             _logger,
             _node.Name,
-            (long)Stopwatch.GetElapsedTime(began).TotalMilliseconds,
+            (long)_node.Clock.GetElapsedTime(began).TotalMilliseconds,
             Runtime.Failure.IsCompleted
                 ? $"it has failed: {Runtime.Failure.Result}"
                 : saved ? "a checkpoint was taken"
@@ -277,7 +276,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
             }
             catch (Exception e) when (e is RaftKvException or OperationCanceledException)
             {
-                await Task.Delay(ArchiveRetryInterval, _stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                await _node.Clock.DelayAsync(ArchiveRetryInterval, _stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
         }
 

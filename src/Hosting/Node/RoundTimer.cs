@@ -7,14 +7,14 @@ internal sealed class RoundTimer : IDisposable
     private static readonly TimeSpan LongInterval = TimeSpan.FromSeconds(1);
 
     private readonly Action _runRound;
-    private readonly Timer _timer;
+    private readonly ITimer _timer;
     private readonly Lock _gate = new();
     private bool _isRequested = true;
 
-    public RoundTimer(Action runRound)
+    public RoundTimer(TimeProvider clock, Action runRound)
     {
         _runRound = runRound;
-        _timer = new Timer(static timer => ((RoundTimer)timer!).OnTimer(), this, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
+        _timer = clock.CreateTimer(static timer => ((RoundTimer)timer!).OnTimer(), this, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
     }
 
     /// <summary>Runs the first round at once.</summary>

@@ -1,5 +1,6 @@
 using RaftKv.Hosting;
 using RaftKv.Hosting.Node;
+using RaftKv.Hosting.Requests;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.Io;
 using Xunit;
@@ -62,7 +63,7 @@ public sealed class DamagedStoreTests
         var node = await cluster.StartAsync(0);
         await node.FirstReady.WaitAsync(Patience);
         Damage(cluster.DirectoryOf(0));
-        await using var scrubber = new Scrubber(node.Running.Open, 1L << 40,
+        await using var scrubber = new Scrubber(node.Running.Open, ClientClock.Default, 1L << 40,
             Microsoft.Extensions.Logging.Abstractions.NullLogger.Instance);
         scrubber.Start();
         Assert.True(SpinWait.SpinUntil(() => scrubber.DamagedStores > 0, Patience), "the damage was not found");
@@ -122,7 +123,7 @@ public sealed class DamagedStoreTests
         var node = cluster[0];
         await FillAsync(cluster);
         DamageLog(cluster.DirectoryOf(0));
-        await using var scrubber = new Scrubber(node.Running.Open, 1L << 40,
+        await using var scrubber = new Scrubber(node.Running.Open, ClientClock.Default, 1L << 40,
             Microsoft.Extensions.Logging.Abstractions.NullLogger.Instance);
         scrubber.Start();
         Assert.True(SpinWait.SpinUntil(() => scrubber.CompletedAt > 0, Patience));
@@ -143,7 +144,8 @@ public sealed class DamagedStoreTests
         var manifests = Manifests();
         foreach (var name in (string[])["identity", "members", "starts", .. manifests])
             await File.WriteAllBytesAsync(Path.Combine(directory, name), new byte[100]);
-        await using (var scrubber = new Scrubber(cluster[0].Running.Open, 1L << 40, Microsoft.Extensions.Logging.Abstractions.NullLogger.Instance))
+        await using (var scrubber = new Scrubber(cluster[0].Running.Open, ClientClock.Default, 1L << 40,
+            Microsoft.Extensions.Logging.Abstractions.NullLogger.Instance))
         {
             scrubber.Start();
             Assert.True(SpinWait.SpinUntil(() => scrubber.CompletedAt > 0 && Manifests().Except(manifests).Any(), Patience));

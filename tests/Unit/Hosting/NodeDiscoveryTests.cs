@@ -195,7 +195,8 @@ public sealed class NodeDiscoveryTests : IDisposable
     public async Task The_number_in_a_name_is_an_ordinal_only_in_Kubernetes(string? kubernetes, bool canFound)
     {
         var options = new RaftKvOptions { NodeName = "node-3", Join = "dns:nodes:7001" }.Copy();
-        var discovery = new NodeDiscovery(options, NullLoggerFactory.Instance, _ => { }, v => v == "KUBERNETES_SERVICE_HOST" ? kubernetes : null);
+        var discovery = new NodeDiscovery(
+            options, ClientClock.Default, NullLoggerFactory.Instance, _ => { }, v => v == "KUBERNETES_SERVICE_HOST" ? kubernetes : null);
         var request = ClusterMessages.Serialize(JoinRequest.ForSearch(new("node-1", "node-1.nodes:7001"), 0));
         var answer = JsonSerializer.Deserialize(await discovery.OnJoinAsync(request, null, default), ClusterMessages.Default.JoinAnswer);
         Assert.Equal(canFound, answer!.Candidate!.CanFound);

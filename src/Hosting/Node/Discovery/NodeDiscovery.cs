@@ -8,6 +8,7 @@ using RaftKv.Consensus.Groups.Node;
 using RaftKv.Consensus.Transport;
 using RaftKv.Consensus.Transport.Security;
 using RaftKv.Engine.Buffers;
+using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Settings;
 
 namespace RaftKv.Hosting.Node;
@@ -22,6 +23,7 @@ internal sealed class NodeDiscovery : ITransportHandler
     private static readonly TimeSpan WarningInterval = TimeSpan.FromMinutes(1);
 
     private readonly RaftKvOptions _options;
+    private readonly ClientClock _clock;
     private readonly JoinAddresses _addresses;
     private readonly ClusterSearch _search;
     private readonly ILoggerFactory _loggers;
@@ -29,18 +31,25 @@ internal sealed class NodeDiscovery : ITransportHandler
     private readonly Action<string> _onState;
     private Candidate _self;
     private string? _state;
-    private long _warnedAt = Stopwatch.GetTimestamp();
+    private long _warnedAt;
     private TimeSpan _pause = FirstPause;
     private Admission? _attempt;
 
     /// <param name="options">Options of the node, with its own address among the members.</param>
+    /// <param name="clock">Measures the pauses between rounds.</param>
     /// <param name="loggers">Creates the loggers.</param>
     /// <param name="onState">Gets a clause that says what the node waits for, at each change.</param>
     /// <param name="variables">Returns an environment variable. Defaults to those of the process.</param>
-    public NodeDiscovery(RaftKvOptions options, ILoggerFactory loggers, Action<string> onState, Func<string, string?>? variables = null)
+    public NodeDiscovery(
+        RaftKvOptions options, ClientClock clock, ILoggerFactory loggers, Action<string> onState, Func<string, string?>? variables = null)
     {
-        (_options, _addresses, _loggers, _logger, _onState) =
-            (options, JoinAddresses.Parse(options.Join!), loggers, NodeLog.Create(loggers), onState);
+        _options = options;
+        _clock = clock;
+        _addresses = JoinAddresses.Parse(options.Join!);
+        _loggers = loggers;
+        _logger = NodeLog.Create(loggers);
+        _onState = onState;
+        _warnedAt = clock.GetTimestamp();
         var (name, address) = options.Members.Single(m => m.Name == options.NodeName);
         // Kubernetes sets the variable in every container. Elsewhere, a number in a name is no ordinal, and can begin anywhere.
         var isPod = (variables ?? Environment.GetEnvironmentVariable)("KUBERNETES_SERVICE_HOST") is { Length: > 0 };
@@ -163,7 +172,7 @@ internal sealed class NodeDiscovery : ITransportHandler
         while (true)
         {
             // The other founders need time to open their directories.
-            await Task.Delay(LongestPause, cancellationToken).ConfigureAwait(false);
+            await _clock.DelayAsync(LongestPause, cancellationToken).ConfigureAwait(false);
             var result = await AskAllAsync(node.Own.Current.Incarnation, node.Security, cancellationToken).ConfigureAwait(false);
             if (result.Replaces(_attempt!))
                 return;
@@ -229,7 +238,7 @@ internal sealed class NodeDiscovery : ITransportHandler
     {
         var pause = _pause;
         _pause = pause * 2 < LongestPause ? pause * 2 : LongestPause;
-        return Task.Delay(pause, cancellationToken);
+        return _clock.DelayAsync(pause, cancellationToken);
     }
 
     private void Report(string state)
@@ -240,9 +249,9 @@ internal sealed class NodeDiscovery : ITransportHandler
             _onState(_state = state);
         }
 
-        if (Stopwatch.GetElapsedTime(_warnedAt) < WarningInterval)
+        if (_clock.GetElapsedTime(_warnedAt) < WarningInterval)
             return;
-        _warnedAt = Stopwatch.GetTimestamp();
+        _warnedAt = _clock.GetTimestamp();
         NodeLog.StillSearching(_logger, _self.Name, _options.Join!, state);
     }
 

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using Microsoft.Extensions.Logging;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Raft;
@@ -6,6 +5,7 @@ using RaftKv.Engine;
 using RaftKv.Engine.Io;
 using RaftKv.Engine.Store;
 using RaftKv.Engine.Store.Faster;
+using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting.Node;
 
@@ -19,7 +19,7 @@ namespace RaftKv.Hosting.Node;
 /// A store is read up to its last checkpoint, because those blocks never change. Later changes are checked in the log only.
 /// Invariant: a node whose data no other node has, or that the others need for a quorum, goes on with its damage (DamagedStoreTests).
 /// </remarks>
-internal sealed class Scrubber(OpenNode open, long bytesPerSecond, ILogger logger) : IAsyncDisposable
+internal sealed class Scrubber(OpenNode open, ClientClock clock, long bytesPerSecond, ILogger logger) : IAsyncDisposable
 {
     /// <summary>Maximum pause after a pass, and the pause after a pass that has found a problem.</summary>
     private static readonly TimeSpan LongestPause = TimeSpan.FromMinutes(10);
@@ -98,7 +98,7 @@ internal sealed class Scrubber(OpenNode open, long bytesPerSecond, ILogger logge
 
                 await CheckLogAsync().ConfigureAwait(false);
                 await CheckStoresAsync().ConfigureAwait(false);
-                Volatile.Write(ref _completedAt, DateTimeOffset.UtcNow.ToUnixTimeSeconds());
+                Volatile.Write(ref _completedAt, clock.GetUtcNow().ToUnixTimeSeconds());
                 if (DamagedLog + DamagedStores == 0)
                     pause = PauseAfter(TimeSpan.FromSeconds((double)Bytes / bytesPerSecond));
             }
@@ -108,7 +108,7 @@ internal sealed class Scrubber(OpenNode open, long bytesPerSecond, ILogger logge
                 NodeLog.ScrubFailed(logger, e.Message);
             }
 
-            await Task.Delay(pause, _stopping.Token).ConfigureAwait(false);
+            await clock.DelayAsync(pause, _stopping.Token).ConfigureAwait(false);
         }
     }
 
@@ -156,8 +156,8 @@ internal sealed class Scrubber(OpenNode open, long bytesPerSecond, ILogger logge
         if (damage is [var first, ..])
         {
             await open.Runtime.CheckpointAsync(Timeout.InfiniteTimeSpan).WaitAsync(_stopping.Token).ConfigureAwait(false);
-            for (var began = Stopwatch.GetTimestamp(); open.Runtime.IsLogDamaged && Stopwatch.GetElapsedTime(began) < MaxRepair;)
-                await Task.Delay(RetryInterval / 10, _stopping.Token).ConfigureAwait(false);
+            for (var began = clock.GetTimestamp(); open.Runtime.IsLogDamaged && clock.GetElapsedTime(began) < MaxRepair;)
+                await clock.DelayAsync(RetryInterval / 10, _stopping.Token).ConfigureAwait(false);
             damage = await FindDamageAsync(open.Runtime.RereadLog()).ConfigureAwait(false);
             if (damage.Count == 0)
                 NodeLog.DamageRestored(logger, first);
@@ -199,7 +199,7 @@ internal sealed class Scrubber(OpenNode open, long bytesPerSecond, ILogger logge
 
         NodeLog.StoreDamaged(logger, damage);
         while (!CanDoWithoutThisNode())
-            await Task.Delay(RetryInterval, _stopping.Token).ConfigureAwait(false);
+            await clock.DelayAsync(RetryInterval, _stopping.Token).ConfigureAwait(false);
         await open.Runtime.Shutdown.TransferLeadershipsAsync(TimeSpan.FromSeconds(2), _stopping.Token).ConfigureAwait(false);
         open.Runtime.Fail(new StoreDamagedException($"{damage}; the next start gets this data from the other nodes"));
         return true;
@@ -216,7 +216,7 @@ internal sealed class Scrubber(OpenNode open, long bytesPerSecond, ILogger logge
                 NodeLog.DamageRestored(logger, restored);
             else if (part is { Damage: { } lost, IsRestored: false })
                 damage.Add(lost);
-            await Task.Delay(TimeSpan.FromSeconds((double)part.Bytes / bytesPerSecond), _stopping.Token).ConfigureAwait(false);
+            await clock.DelayAsync(TimeSpan.FromSeconds((double)part.Bytes / bytesPerSecond), _stopping.Token).ConfigureAwait(false);
         }
 
         return damage;
