@@ -7,14 +7,14 @@ namespace RaftKv.Tests.Unit.Architecture;
 public class LayerTests
 {
     [Fact]
-    public void References_go_down_only() => Assert.Equal("", string.Join('\n', SourceTree.Files("src").SelectMany(LayerRules.Violations)));
+    public void References_go_down_only() => AssertNone(SourceTree.Files("src").SelectMany(LayerRules.Violations));
 
     [Fact]
-    public void A_row_names_only_earlier_rows() => Assert.Empty(LayerRules.TableViolations());
+    public void A_row_names_only_earlier_rows() => AssertNone(LayerRules.TableViolations());
 
     [Fact]
     public void A_namespace_is_that_of_its_folder_or_of_a_parent() =>
-        Assert.Equal("", string.Join('\n', SourceTree.Files("src").SelectMany(LayerRules.NamespaceViolations)));
+        AssertNone(SourceTree.Files("src").SelectMany(LayerRules.NamespaceViolations));
 
     [Theory]
     [InlineData("src/Engine/RaftKv.Engine.csproj")]
@@ -97,6 +97,13 @@ public class LayerTests
         Assert.Single(LayerRules.NamespaceViolations(new SourceTree.SourceFile("src/Engine/Io/Bad.cs", "namespace RaftKv.Engine.Wal;")));
         Assert.Single(LayerRules.NamespaceViolations(new SourceTree.SourceFile("src/Consensus/Groups/Bad.cs", "namespace RaftKv.Consensus.Raft;")));
         Assert.Empty(LayerRules.NamespaceViolations(new SourceTree.SourceFile("src/Consensus/Raft/Log/Good.cs", "namespace RaftKv.Consensus.Raft;")));
+    }
+
+    // Assert.Empty would cut the sentences off.
+    private static void AssertNone(IEnumerable<string> violations)
+    {
+        if (string.Join('\n', violations) is { Length: > 0 } text)
+            Assert.Fail(text);
     }
 
     /// <summary>Returns a file in the namespace of its folder.</summary>
