@@ -1,6 +1,5 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Tenants;
-using RaftKv.Engine.State.Partitions;
 using RaftKv.Hosting.Audit;
 using RaftKv.Hosting.Cluster;
 

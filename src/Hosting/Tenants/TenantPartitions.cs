@@ -5,7 +5,6 @@ using RaftKv.Consensus.Tenants;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Control;
-using RaftKv.Engine.State.Partitions;
 using RaftKv.Hosting.Node;
 using RaftKv.Hosting.Requests;
 

@@ -4,7 +4,6 @@ using RaftKv.Engine.State;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Cluster;
 using RaftKv.Hosting.Node;
-using RaftKv.Hosting.Requests;
 using RaftKv.Tests.Harness;
 using Xunit;
 

@@ -1,5 +1,4 @@
 using System.Text;
-using RaftKv.Hosting.Requests;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Placement;
 using RaftKv.Consensus.Tenants;

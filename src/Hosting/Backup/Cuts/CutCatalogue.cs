@@ -4,7 +4,6 @@ using RaftKv.Consensus.Tenants;
 using RaftKv.Engine.State.Commands.Cuts;
 using RaftKv.Engine.State.Partitions;
 using RaftKv.Engine.Store;
-using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Tenants;
 
 namespace RaftKv.Hosting.Backup;
