@@ -82,7 +82,7 @@ public sealed class PartitionRequestTests
                 await tenants.AlterAsync("orders", s => s with { Partitions = 4 });
                 for (var i = 0; i < 2; i++)
                 {
-                    await tenants.TryBeginDivisionsAsync([], 1, default);
+                    await tenants.Parts.Splits.TryBeginSplitsAsync([], 1, default);
                     await tenants.EndMovesAsync(groups);
                 }
             }
