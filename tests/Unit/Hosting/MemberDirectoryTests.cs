@@ -4,7 +4,6 @@ using RaftKv.Engine.State;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Cluster;
 using RaftKv.Hosting.Node;
-using RaftKv.Hosting.Requests;
 using RaftKv.Tests.Harness;
 using Xunit;
 
@@ -209,7 +208,7 @@ public sealed class MemberDirectoryTests
         Assert.Equal(["n3"], (await members.ListAsync()).Where(m => m.Draining).Select(m => m.Name));
         // The founding, the new node, and three changes.
         var catalogue = new Tenant(cluster[0].Runtime, new FixedRoute(PartitionRoute.Catalogue), CommandLimits.Default, Patience);
-        Assert.Equal(5UL, (await catalogue.GetAsync(CatalogueKeys.Members))!.Value.Read(MembersRecord.Read).Version);
+        Assert.Equal(5UL, MembersRecord.Read((await catalogue.GetAsync(CatalogueKeys.Members))!.Value.Value.Span).Version);
     }
 
     [Theory]
