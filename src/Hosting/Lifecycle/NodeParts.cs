@@ -31,13 +31,14 @@ internal sealed class NodeParts
         // The caller can change its options, or use them for another node.
         Options = options.Copy();
         Files = files;
+        Clock = new ClientClock(time);
         var limits = new CommandLimits { MaxKeyBytes = Options.MaxKeyBytes, MaxValueBytes = Options.MaxValueBytes };
         Renewer = new LockRenewer(_starting);
         Commands = new AnnouncedCommands(Options.Commands, _link.Level);
         Metrics = new NodeMetrics(Options.NodeName);
         // A write before the initial restore would prevent it.
         Routers = new TenantRouters(_starting, ClientClock.Default, Options.RestoreFrom is null ? null : "the cluster was restored");
-        var context = new ClientContext(new ClientClock(time))
+        var context = new ClientContext(Clock)
         {
             Metrics = Metrics.Requests,
             Commands = Commands,
@@ -63,6 +64,8 @@ internal sealed class NodeParts
     }
 
     public string Name => Options.NodeName;
+
+    public ClientClock Clock { get; }
 
     public IFileSystem Files { get; }
 
