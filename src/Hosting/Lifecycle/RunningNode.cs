@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using Microsoft.Extensions.Logging;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Node;
@@ -16,7 +15,7 @@ namespace RaftKv.Hosting;
 /// The parts of a <see cref="RaftKvNode"/> that exist only after its start: the <see cref="OpenNode"/>, and the jobs that run beside it.
 /// Thread-safe.
 /// </summary>
-internal sealed class RunningNode : IAsyncDisposable
+internal sealed class RunningNode : INodeOwner, IAsyncDisposable
 {
     private static readonly TimeSpan TransferTime = TimeSpan.FromSeconds(2);
 
@@ -62,8 +61,8 @@ internal sealed class RunningNode : IAsyncDisposable
         _stopping = stopping;
         node.Backups.ReadMasterKey();
         Failovers = new FailoverDirectory(node.Catalogue, number => Runtime.Members.PastNameOf(number));
-        _scrubber = new Scrubber(open, isInMemory ? 0 : node.Options.ScrubRate, _logger);
-        _timer = new RoundTimer(RunKeepers);
+        _scrubber = new Scrubber(open, node.Clock, isInMemory ? 0 : node.Options.ScrubRate, _logger);
+        _timer = new RoundTimer(node.Clock, RunKeepers);
         _membership = new MembershipKeeper(node.Members, open, node.Options, _logger);
         _keepers = new KeeperLoop(CreateKeepers(firstReady), CreateLeaderKeepers, Task.Run, LogDefect, stopping);
         node.Renewer.OnDefect = LogDefect;
@@ -87,7 +86,7 @@ internal sealed class RunningNode : IAsyncDisposable
     public bool IsReady => !_stopping.IsCancellationRequested && Runtime.Readiness.IsReady;
 
     /// <inheritdoc cref="NodeLifecycle.RecoversByRestart"/>
-    public bool RecoversByRestart => Runtime.HasDamagedStore && Open.Directory.FindGroupWithoutOtherReplica() is null;
+    public bool RecoversByRestart => Runtime.Shutdown.HasDamagedStore && Open.Directory.FindGroupWithoutOtherReplica() is null;
 
     /// <inheritdoc cref="NodeLifecycle.AwaitsStop"/>
     public bool AwaitsStop => _membership.AwaitsStop;
@@ -95,10 +94,7 @@ internal sealed class RunningNode : IAsyncDisposable
     /// <summary>Starts the keepers, the scrubber and the archive, and answers nodes that ask to join.</summary>
     public void Start()
     {
-        Runtime.Admission = _node.Members.Admission.AnswerAsync;
-        Runtime.Readiness.HealthChanged = _timer.RunSoon;
-        Runtime.CatalogueChanged = _timer.RunSoon;
-        Runtime.StoreDamaged = _scrubber.OnDamagedRead;
+        Runtime.Owner = this;
         ObserveMetrics();
         _scrubber.Start();
         _timer.Start();
@@ -171,7 +167,7 @@ internal sealed class RunningNode : IAsyncDisposable
             return Task.CompletedTask;
         if (!Interlocked.Exchange(ref _hasLoggedStop, true))
             NodeLog.Stopping(_logger, _node.Name);
-        return Runtime.TransferLeadershipsAsync(TransferTime, CancellationToken.None);
+        return Runtime.Shutdown.TransferLeadershipsAsync(TransferTime, CancellationToken.None);
     }
 
     /// <summary>Transfers the leaderships, waits for requests under way, takes a checkpoint, and closes the files. Call it once.</summary>
@@ -179,12 +175,12 @@ internal sealed class RunningNode : IAsyncDisposable
     {
         _timer.Dispose();
         await _archiving.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        var began = Stopwatch.GetTimestamp();
+        var began = _node.Clock.GetTimestamp();
         var saved = false;
         if (!Runtime.Failure.IsCompleted)
         {
-            await Runtime.TransferLeadershipsAsync(TransferTime, CancellationToken.None).ConfigureAwait(false);
-            await Runtime.DrainAsync(DrainTime).ConfigureAwait(false);
+            await Runtime.Shutdown.TransferLeadershipsAsync(TransferTime, CancellationToken.None).ConfigureAwait(false);
+            await Runtime.Shutdown.DrainAsync(DrainTime).ConfigureAwait(false);
             saved = await Runtime.CheckpointAsync(CheckpointTime).ConfigureAwait(false);
             DirectoryKeeper.FailIfRemoved(Open);
         }
@@ -197,12 +193,29 @@ internal sealed class RunningNode : IAsyncDisposable
         NodeLog.Stopped(
             _logger,
             _node.Name,
-            (long)Stopwatch.GetElapsedTime(began).TotalMilliseconds,
+            (long)_node.Clock.GetElapsedTime(began).TotalMilliseconds,
             Runtime.Failure.IsCompleted
                 ? $"it has failed: {Runtime.Failure.Result}"
                 : saved ? "a checkpoint was taken"
                 : "no checkpoint was taken, so the next start replays the log");
     }
+
+    void INodeOwner.OnCatalogueChanged()
+    {
+        _timer.RunSoon();
+        _node.Routers.OnCatalogueChanged();
+    }
+
+    void INodeOwner.OnHealthChanged() => _timer.RunSoon();
+
+    bool INodeOwner.TryHandleDamage(uint group, string damage)
+    {
+        _scrubber.OnDamagedRead(group, damage);
+        return true;
+    }
+
+    Task<byte[]> INodeOwner.AnswerJoinAsync(ReadOnlyMemory<byte> request, IReadOnlyList<string>? names, CancellationToken cancellationToken) =>
+        _node.Members.Admission.AnswerAsync(request, names, cancellationToken);
 
     /// <summary>Creates the keepers that run on every node.</summary>
     private IKeeper[] CreateKeepers(TaskCompletionSource firstReady)
@@ -267,7 +280,7 @@ internal sealed class RunningNode : IAsyncDisposable
             }
             catch (Exception e) when (e is RaftKvException or OperationCanceledException)
             {
-                await Task.Delay(ArchiveRetryInterval, _stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                await _node.Clock.DelayAsync(ArchiveRetryInterval, _stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
         }
 

@@ -460,7 +460,7 @@ public sealed class GroupTests
     /// </summary>
     private static void AddLearner(Stage stage, Machine leader, ulong node)
     {
-        IShardHost host = leader.Process!.Node.Runtime;
+        IShardHost host = leader.Process!.Node.Runtime.Shards[0].Context.Host;
         stage.Until(() => host.HasReadGroups(node), $"{leader.Name} hears that node {node} has read the groups");
         var result = stage.Change(leader, 2, [(ConfigurationStep.AddLearner, node)]);
         Stage.Assert(result.Status == OperationStatus.Completed, $"node {node} gets no replica: {result.Reason}");
@@ -471,7 +471,7 @@ public sealed class GroupTests
     {
         var record = new TenantRecord { Id = 7, InitialPartitionCount = 1, Partitions = [new TenantPartition(0, group)] };
         stage.Execute(stage.AwaitLeader(0), PartitionRoute.Catalogue, into => PutCommand.Encode(into, TenantRecord.KeyOf("orders"), record.Write()));
-        return machine.Process!.RouterOf("orders", record);
+        return machine.Process!.Routers.Admit("orders", record, revision: 1);
     }
 
     private static long Number(RespReply reply) => long.Parse(reply.Text!, CultureInfo.InvariantCulture);
