@@ -44,8 +44,11 @@ internal static class ScanCommands
         if (options.Error is { } error)
             return ReplyPlan.Fail(error);
         var place = cursor == 0 ? null : session.Server.Cursors.FindPlace(session.ChannelScope, session.Database, cursor);
-        var walk = ScanPositions.ToWalk(place, session.Keys);
-        if (walk is null && cursor != 0)
+        // The routes were known when the command was queued. An EXEC has no step to load them again.
+        if (session.Keys.Layout is not { } layout)
+            return ReplyPlan.Fail("TRYAGAIN the database was dropped or replaced");
+        var walk = cursor == 0 ? new PartitionWalk(session.Keys, layout) : ScanPositions.ToWalk(place, session.Keys);
+        if (walk is null)
             return ReplyPlan.Fail(ScanOptions.UnknownCursor);
         return new ScanPage(cursor, options).Begin(session.Keys, sink, walk) with { IsSlow = options.IsSlow };
     }
