@@ -1,5 +1,5 @@
-using RaftKv.Hosting;
 using RaftKv.Consensus.Groups;
+using RaftKv.Consensus.Groups.Node;
 using RaftKv.Consensus.Groups.Replicas;
 using RaftKv.Consensus.Placement;
 using RaftKv.Consensus.Raft;
@@ -9,7 +9,9 @@ using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
+using RaftKv.Hosting;
 using RaftKv.Hosting.Cluster;
+using RaftKv.Hosting.Requests;
 using RaftKv.Tests.Harness.Io;
 using RaftKv.Tests.Jepsenish.Simulation.Clients;
 using RaftKv.Tests.Jepsenish.Simulation.Faults;
@@ -56,7 +58,7 @@ internal sealed class GroupPlaces(Cluster cluster)
     {
         var random = Randomness.Fork(cluster.Options.Seed, "groups", (process.Machine.Number << 32) | (uint)process.Machine.Starts);
         var (isUnderWay, seen) = (false, 0UL);
-        process.Node.Runtime.CatalogueChanged = ReadSoon;
+        process.Node.Runtime.Owner = new CatalogueFollower(ReadSoon);
         ReadSoon();
         if (AreMoved)
             process.After(random.Time(0, TendInterval), () => TendAgain(process));
@@ -205,5 +207,10 @@ internal sealed class GroupPlaces(Cluster cluster)
         {
             cluster.Problem ??= e;
         }
+    }
+
+    private sealed class CatalogueFollower(Action onChanged) : INodeOwner
+    {
+        public void OnCatalogueChanged() => onChanged();
     }
 }
