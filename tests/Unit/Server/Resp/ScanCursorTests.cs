@@ -92,6 +92,9 @@ public sealed class ScanCursorTests : IDisposable
         var parts = record.Partitions;
         var before = record with { InitialPartitionCount = 3, Partitions = [parts[0] with { Number = 999 }, parts[2], parts[3]] };
         var after = before with { Partitions = [parts[0] with { Divisions = 1 }, parts[1] with { Divisions = 1 }, parts[2], parts[3]] };
+        // The router takes a record only if it has other partitions, and the real one has the same as the record after the split.
+        catalogue.Do("SET", "tenant/orders", Encoding.Latin1.GetString(before.Write()));
+        Assert.Equal("+OK\r\n", await _fixture.Connect().DoAsync("AUTH", "orders", token));
 
         var (found, cursor) = (new List<string>(), "0");
         foreach (var age in routes)
