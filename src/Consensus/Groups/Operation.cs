@@ -435,18 +435,21 @@ public abstract class Operation
         _router = keys;
     }
 
-    private void Dispatch(IOperationExecutor executor, ushort tenure, Flight? flight)
+    /// <summary>For a router: submits the operation as it is addressed. An exception ends the operation, and not the router.</summary>
+    internal void Dispatch(IOperationExecutor executor, ushort tenure = 0, Flight? flight = null)
     {
         CommandEnvelope.SetTenure(Command.WritableSpan, tenure);
         Flight = flight;
         _isDispatched = true;
+        var generation = Generation;
         try
         {
             executor.Submit(this);
         }
-        catch (OutOfMemoryException defect) when (_isDispatched)
+#pragma warning disable CA1031 // later operations may wait for this one, and this thread may not be the caller's
+        catch (Exception defect) when (Generation == generation)
+#pragma warning restore CA1031
         {
-            // Later operations may wait for the flight, and this thread may not be the caller's.
             Begin();
             CompleteAfterDefect(defect);
         }

@@ -44,6 +44,6 @@ internal sealed class CatalogueFollower(IOperationExecutor executor, Func<IReadO
             Deadline = RouterRead.DeadlineFor(Math.Max(now, _nextPass), now),
         };
         GetCommand.Encode(read.Command, TenantRecord.KeyOf(routers[index].Name));
-        executor.Submit(read);
+        read.Dispatch(executor);
     }
 }

@@ -231,7 +231,7 @@ internal sealed class PartitionQueues(RouterWork work, string tenant, Action onD
         else
             UsageCommand.Encode(read.Command);
         slot.IsReadingTenure = true;
-        work.Add(() => work.Executor.Submit(read));
+        work.Add(() => read.Dispatch(work.Executor));
     }
 
     private void OnTenureRead(PartitionSlot slot, RouterRead read, bool hasTenures, long lastTicket)
@@ -248,14 +248,21 @@ internal sealed class PartitionQueues(RouterWork work, string tenant, Action onD
 
         slot.OnNotServed(isAway: read.Answer == ResultStatus.Moved);
         onDoubt();
-        if (RefusalOf(read) is { } reason)
-            slot.Queue?.Take(w => (w.Slot ?? slot) == slot && w.Operation.Ticket <= lastTicket).ForEach(w => work.Refuse(w.Operation, reason));
+        if (RefusalOf(read) is not { } reason)
+            return;
+        foreach (var waiting in slot.Queue?.Take(w => (w.Slot ?? slot) == slot && w.Operation.Ticket <= lastTicket) ?? [])
+        {
+            if (read.Defect is { } defect)
+                work.Add(() => waiting.Operation.CompleteAfterDefect(defect));
+            else
+                work.Refuse(waiting.Operation, reason);
+        }
     }
 
     /// <summary>Returns the reason why waiting would not help after a failed read of the tenure; null if it can.</summary>
     private string? RefusalOf(RouterRead read) => read switch
     {
-        { Kind: OperationKind.StaleRead } => null,
+        { Kind: OperationKind.StaleRead, Defect: null } => null,
         // A restore can take hours, and the application's services must learn of it at once.
         { Answer: ResultStatus.Moved } when read.Route == PartitionRoute.Default => FixedRoute.Restoring,
         // The node stops, or the group has halted.

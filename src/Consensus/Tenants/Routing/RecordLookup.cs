@@ -13,9 +13,6 @@ namespace RaftKv.Consensus.Tenants;
 /// </remarks>
 internal sealed class RecordLookup(TenantRouter router, RouterWork work, PartitionQueues queues, TenantRouters node)
 {
-    /// <summary>Nanoseconds between two reads for which nobody waits. Each request to a group without a leader causes a doubt.</summary>
-    private const long DoubtPause = 1_000_000;
-
     private readonly List<PendingRefresh> _refreshes = [];
 
     // Revision of the latest record. It stays when the tenant is dropped.
@@ -105,13 +102,12 @@ internal sealed class RecordLookup(TenantRouter router, RouterWork work, Partiti
         {
             Kind = OperationKind.Read,
             Route = PartitionRoute.Catalogue,
-            NotBefore = IsAwaited ? 0 : now + DoubtPause,
             Deadline = RouterRead.DeadlineFor(now, needed),
         };
         GetCommand.Encode(read.Command, TenantRecord.KeyOf(router.Name));
         _isReading = true;
         IsInDoubt = false;
-        work.Add(() => work.Executor.Submit(read));
+        work.Add(() => read.Dispatch(work.Executor));
     }
 
     /// <summary>The arguments are the ticket of the last caller, and the revision of the record, when the read began.</summary>
