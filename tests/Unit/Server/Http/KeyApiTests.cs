@@ -47,7 +47,11 @@ public sealed class KeyApiTests : IAsyncLifetime
     public async Task A_defect_ends_the_request_and_the_next_one_is_served()
     {
         _node.Executor.HasLease = false;
+        // The router reports a defect below it as a shard does.
         _node.Executor.Fault = _ => throw new InvariantViolationException("planted by the test");
+        Assert.Equal(HttpStatusCode.GatewayTimeout, (await SendAsync("GET", $"{Keys}/a")).Status);
+        // An empty result makes the request's own code throw.
+        _node.Executor.Fault = operation => operation.Kind == OperationKind.Read ? (OperationStatus.Completed, "") : null;
         Assert.Equal(HttpStatusCode.InternalServerError, (await SendAsync("GET", $"{Keys}/a")).Status);
         _node.Executor.Fault = null;
         Assert.Equal(HttpStatusCode.NotFound, (await SendAsync("GET", $"{Keys}/a")).Status);
