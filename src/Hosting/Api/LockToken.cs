@@ -1,3 +1,5 @@
+using RaftKv.Engine.State.Commands.Batches;
+
 namespace RaftKv.Hosting.Locks;
 
 /// <summary>
@@ -6,4 +8,13 @@ namespace RaftKv.Hosting.Locks;
 /// </summary>
 /// <param name="Lock">Name of the lock.</param>
 /// <param name="FencingToken">Fencing token of the holder.</param>
-public readonly record struct LockToken(string Lock, ulong FencingToken);
+public readonly record struct LockToken(string Lock, ulong FencingToken)
+{
+    /// <summary>Checks the lock token of a write.</summary>
+    internal static LockToken Checked(LockToken value) =>
+        Engine.Allowed.If(
+            value == default || (!string.IsNullOrEmpty(value.Lock) && value.FencingToken is > 0 and < BatchCommand.LockFlag),
+            value,
+            "a lock's name, and the fencing token with which it was granted",
+            nameof(WriteOptions.Lock));
+}

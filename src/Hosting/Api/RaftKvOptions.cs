@@ -24,6 +24,12 @@ namespace RaftKv.Hosting;
 /// </remarks>
 public sealed class RaftKvOptions
 {
+    /// <inheritdoc cref="Cluster.MemberDirectory.MaxMembers"/>
+    internal const int MaxMembers = 31;
+
+    /// <inheritdoc cref="Backup.BackupOptions.MinBytesPerSecond"/>
+    internal const long MinBackupRate = 1_000_000;
+
     internal const string NameRule = "1 to 64 characters of A-Z a-z 0-9 _ . -, but not . or .. alone";
 
     /// <summary>Name of a node whose options have neither a name nor members.</summary>
@@ -136,7 +142,7 @@ public sealed class RaftKvOptions
     /// </remarks>
     [Setting(
         "Number of empty nodes that must find each other to create a cluster",
-        Minimum = 1, Maximum = MemberDirectory.MaxMembers, HasVariable = false)]
+        Minimum = 1, Maximum = MaxMembers, HasVariable = false)]
     public int ExpectedNodes { get; set => field = InRange(value); } = 3;
 
     /// <summary>
@@ -377,7 +383,7 @@ public sealed class RaftKvOptions
     /// version. Defaults to false.
     /// </summary>
     /// <remarks>
-    /// <see cref="MemberDirectory.UpgradeAsync"/> and <c>raftkv cluster upgrade</c> raise the level. Without the option,
+    /// <see cref="Cluster.MemberDirectory.UpgradeAsync"/> and <c>raftkv cluster upgrade</c> raise the level. Without the option,
     /// the cluster raises the level as soon as all nodes run the new version. One node with the option is enough to keep
     /// the level of the whole cluster.
     /// </remarks>
@@ -425,7 +431,7 @@ public sealed class RaftKvOptions
     /// <remarks>A full backup that takes longer than the interval delays the ones after it.</remarks>
     [Setting(
         "Maximum bytes of keys and values that the archive reads in a second, so that disks and network are left to clients",
-        Minimum = Backup.BackupOptions.MinBytesPerSecond, Unit = SettingUnit.Bytes, Allowed = "0, or 1 MB or more", Default = "no limit")]
+        Minimum = MinBackupRate, Unit = SettingUnit.Bytes, Allowed = "0, or 1 MB or more", Default = "no limit")]
     public long ArchiveRate { get; set => field = value == 0 ? 0 : InRange(value); }
 
     /// <summary>Backup, directory or archive that a new cluster restores before its nodes serve. Defaults to none.</summary>
@@ -543,8 +549,8 @@ public sealed class RaftKvOptions
     /// <summary>Checks the list of members. Its setter cannot: the caller can add members to the list later.</summary>
     private void CheckMembers()
     {
-        if (Members is not { Count: >= 1 and <= MemberDirectory.MaxMembers })
-            throw new ArgumentException(Allowed.Sentence(nameof(Members), Members?.Count, $"1 to {MemberDirectory.MaxMembers} members"));
+        if (Members is not { Count: >= 1 and <= MaxMembers })
+            throw new ArgumentException(Allowed.Sentence(nameof(Members), Members?.Count, $"1 to {MaxMembers} members"));
         Check(!Members.Contains(null!), nameof(Members), null, "no member that is null");
         var names = Members.Select(m => m.Name).ToList();
         Check(names.TrueForAll(IsName), nameof(Members), names.Find(n => !IsName(n)), $"names of {NameRule}");

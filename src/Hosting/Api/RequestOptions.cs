@@ -1,6 +1,5 @@
 using RaftKv.Engine;
 using RaftKv.Hosting.Locks;
-using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting;
 
@@ -14,5 +13,5 @@ public readonly record struct RequestOptions
     /// Lock that the caller must hold, for deletes, changes of collections, and the writes of a transaction with a delegate. See
     /// <see cref="WriteOptions.Lock"/>.
     /// </summary>
-    public LockToken Lock { get; init => field = TenantChecks.Token(value); }
+    public LockToken Lock { get; init => field = LockToken.Checked(value); }
 }

@@ -1,6 +1,6 @@
 using System.Text;
 
-namespace RaftKv.Hosting.Requests;
+namespace RaftKv.Hosting;
 
 /// <summary>
 /// Converts text to UTF-8, and refuses invalid UTF-16. The default of .NET replaces invalid characters by U+FFFD, so

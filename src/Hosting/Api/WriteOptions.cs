@@ -1,6 +1,5 @@
 using RaftKv.Engine;
 using RaftKv.Hosting.Locks;
-using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting;
 
@@ -40,7 +39,7 @@ public readonly record struct WriteOptions
     /// Guarded keys (<see cref="Tenant.GuardAsync"/>) need it. For a batch, use
     /// <see cref="TenantBatch.RequireLock(HeldLock)"/>.
     /// </remarks>
-    public LockToken Lock { get; init => field = TenantChecks.Token(value); }
+    public LockToken Lock { get; init => field = LockToken.Checked(value); }
 
     /// <summary>
     /// Lease, or any lock that the caller holds. The key is removed when the lease ends. Excludes
@@ -50,7 +49,7 @@ public readonly record struct WriteOptions
     /// A later write detaches the key from the lease, unless the write keeps the expiry, as increments do. A batch must
     /// require the lease first: <c>batch.RequireLock(lease).Put(key, value, new WriteOptions { Lease = lease })</c>.
     /// </remarks>
-    public LockToken Lease { get; init => field = TenantChecks.Token(value); }
+    public LockToken Lease { get; init => field = LockToken.Checked(value); }
 
     /// <summary>
     /// Timeout, above zero. Defaults to the node's <see cref="RaftKvOptions.RequestTimeout"/>. A batch has one timeout:

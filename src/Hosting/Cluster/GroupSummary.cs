@@ -35,8 +35,5 @@ public sealed record GroupSummary(uint Id, int Weight, string? Leader, IReadOnly
     public int? Transactions { get; init; }
 }
 
-/// <summary>The change of the groups is not possible. The message has the reason. Nothing was changed.</summary>
-public sealed class GroupChangeException(string message) : RaftKvException(message);
-
 /// <summary>The data group does not exist.</summary>
 public sealed class UnknownGroupException(uint group) : RaftKvException($"There is no data group {group} in the cluster.");

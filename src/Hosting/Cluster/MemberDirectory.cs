@@ -16,7 +16,7 @@ namespace RaftKv.Hosting.Cluster;
 public sealed class MemberDirectory
 {
     /// <summary>Maximum number of members.</summary>
-    public const int MaxMembers = 31;
+    public const int MaxMembers = RaftKvOptions.MaxMembers;
 
     private readonly NodeLink _link;
     private readonly AuditTrail _audit;

@@ -1,6 +1,5 @@
 using System.Buffers;
 using System.Text;
-using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting.Collections;
 

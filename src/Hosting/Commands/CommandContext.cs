@@ -1,6 +1,5 @@
 using System.Globalization;
 using RaftKv.Engine.State.Execution;
-using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting.Commands;
 

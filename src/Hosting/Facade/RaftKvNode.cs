@@ -41,6 +41,7 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
     {
         Lifecycle = lifecycle;
         Parts = lifecycle.Parts;
+        DefaultTenant = new Tenant(Parts.DefaultClient);
         Tenants = new TenantDirectory(Parts.Tenants);
     }
 
@@ -68,7 +69,7 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
     public RaftKvOptions Options => Parts.Options;
 
     /// <summary>The default tenant. It always exists.</summary>
-    public Tenant DefaultTenant => Parts.DefaultTenant;
+    public Tenant DefaultTenant { get; }
 
     /// <summary>Creates, changes, lists and drops the cluster's other tenants.</summary>
     public TenantDirectory Tenants { get; }

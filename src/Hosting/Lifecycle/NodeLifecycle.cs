@@ -172,7 +172,7 @@ internal sealed class NodeLifecycle : IAsyncDisposable, IDisposable
     {
         var logger = NodeLog.Create(loggers);
         Parts.Renewer.Logger = logger;
-        Parts.DefaultTenant.Client.Context.Logger = logger;
+        Parts.DefaultClient.Context.Logger = logger;
         var choosesAddress = Options.Members.Count == 0;
         if (choosesAddress)
             Options.Members = [new RaftKvMember(Name, NodeStarter.LastAddress(Parts.Files, Options.DataDirectory, Name))];

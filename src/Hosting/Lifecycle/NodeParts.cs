@@ -45,7 +45,8 @@ internal sealed class NodeParts
             Level = _link.Level,
             Stopping = stopping,
         };
-        DefaultTenant = new Tenant(_starting, DefaultKeys, limits, Options.RequestTimeout, Limiters.Acquire(TenantRecord.Default), Renewer, context);
+        context.Share(() => Renewer);
+        DefaultClient = new TenantClient(_starting, DefaultKeys, limits, Options.RequestTimeout, Limiters.Acquire(TenantRecord.Default), context);
         Catalogue = new Catalogue(_starting, Options.RequestTimeout);
         Audit = new AuditTrail(Catalogue, Options.NodeName, stopping);
         NodeQueues.Of(context).Audit = Audit;
@@ -75,7 +76,8 @@ internal sealed class NodeParts
 
     public RaftKvOptions Options { get; }
 
-    public Tenant DefaultTenant { get; }
+    /// <summary>Sends the requests of the default tenant.</summary>
+    public TenantClient DefaultClient { get; }
 
     public Catalogue Catalogue { get; }
 
@@ -132,7 +134,7 @@ internal sealed class NodeParts
             _restored.SetResult();
         }
 
-        DefaultTenant.Client.SetExecutor(runtime);
+        DefaultClient.SetExecutor(runtime);
     }
 
     /// <summary>Ends the requests that wait for the start, and refuses later ones.</summary>
@@ -149,7 +151,7 @@ internal sealed class NodeParts
     public void MarkDisposed()
     {
         _starting.MarkDisposed();
-        DefaultTenant.Client.SetExecutor(_starting);
+        DefaultClient.SetExecutor(_starting);
         _link.Level.Signal();
     }
 }

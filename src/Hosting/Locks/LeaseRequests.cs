@@ -25,7 +25,7 @@ internal static class LeaseRequests
     public static async Task<bool> KeepLeaseAsync(
         this TenantClient client, LockToken lease, TimeSpan timeToLive, CancellationToken cancellationToken = default)
     {
-        var (key, _, milliseconds) = client.EncodeClaim(TenantChecks.Token(lease).Lock, "lease", timeToLive);
+        var (key, _, milliseconds) = client.EncodeClaim(LockToken.Checked(lease).Lock, "lease", timeToLive);
         var operation = client.Rent<LockState>(key, OperationKind.Write, null);
         operation.Refusal = null;
         RenewLockCommand.Encode(operation.Command, key, lease.FencingToken, milliseconds);
@@ -34,7 +34,7 @@ internal static class LeaseRequests
 
     public static ValueTask<bool> RevokeLeaseAsync(this TenantClient client, LockToken lease, CancellationToken cancellationToken = default)
     {
-        var (key, _, _) = client.EncodeClaim(TenantChecks.Token(lease).Lock, "lease", LockRequests.LongestTimeToLive);
+        var (key, _, _) = client.EncodeClaim(LockToken.Checked(lease).Lock, "lease", LockRequests.LongestTimeToLive);
         var operation = client.Rent<bool>(key, OperationKind.Write, null);
         operation.Refusal = null;
         ReleaseLockCommand.Encode(operation.Command, key, lease.FencingToken);

@@ -92,14 +92,6 @@ internal static class TenantChecks
             throw new ArgumentException("Lock is set, but this operation does not support it. For a batch, call RequireLock.", nameof(options));
     }
 
-    /// <summary>Checks the lock token of a write.</summary>
-    public static LockToken Token(LockToken value) =>
-        Engine.Allowed.If(
-            value == default || (!string.IsNullOrEmpty(value.Lock) && value.FencingToken is > 0 and < BatchCommand.LockFlag),
-            value,
-            "a lock's name, and the fencing token with which it was granted",
-            nameof(WriteOptions.Lock));
-
     public static OperationKind Kind(ReadConsistency consistency) =>
         consistency == ReadConsistency.Stale ? OperationKind.StaleRead : OperationKind.Read;
 

@@ -2,8 +2,9 @@ using System.Globalization;
 using System.Reflection;
 using Microsoft.Extensions.Configuration;
 using RaftKv.Engine;
+using RaftKv.Hosting.Settings;
 
-namespace RaftKv.Hosting.Settings;
+namespace RaftKv.Hosting;
 
 /// <summary>
 /// Reads the options of a node from the configuration of an application. The keys are the names of the properties, in any

@@ -1,7 +1,5 @@
 using Microsoft.Extensions.Configuration;
 using RaftKv.Consensus.Tenants;
-using RaftKv.Hosting.AppSettings;
-using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Tenants;
 
 namespace RaftKv.Hosting;

@@ -1,5 +1,4 @@
 using Microsoft.Extensions.Diagnostics.HealthChecks;
-using RaftKv.Hosting.AppSettings;
 
 namespace RaftKv.Hosting;
 

@@ -3,9 +3,7 @@ using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Options;
-using RaftKv.Hosting.AppSettings;
 using RaftKv.Hosting.Locks.Medallion;
-using RaftKv.Hosting.Settings;
 using RaftKv.Hosting.Tenants;
 
 namespace RaftKv.Hosting;

@@ -49,5 +49,5 @@ internal sealed class JoinAddresses
 
     private static HostPort ParseOne(string text) => HostPort.TryParse(text, AddressUse.Advertise, out var address, out var problem)
         ? address
-        : throw new ArgumentException($"{nameof(RaftKvOptions.Join)}: {problem}.");
+        : throw new ArgumentException($"Join: {problem}.");
 }

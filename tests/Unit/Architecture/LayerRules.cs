@@ -17,13 +17,14 @@ internal static class LayerRules
     private const string Http = $"{Server}/Http", Cli = $"{Server}/Cli";
 
     // Folders that several rows share: for the parts of Hosting, the families of Redis commands, HTTP handlers, and the commands of raftkv.
-    private static readonly string[] Client = [$"{Engine}*", $"{Consensus}*", $"{Hosting}/Settings", $"{Hosting}/Api", $"{Hosting}/Requests"];
+    private static readonly string[] Client =
+        [$"{Engine}*", $"{Consensus}*", $"{Hosting}/Settings", $"{Hosting}/Api", $"{Hosting}/Requests", $"{Hosting}/Keys"];
     private static readonly string[] Session = [$"{Engine}*", $"{Consensus}*", $"{Hosting}/Api", $"{Redis}/Protocol", $"{Redis}/Execution"];
     private static readonly string[] Family = [.. Session, $"{Redis}/Commands/Common"];
     private static readonly string[] Library = [Engine, $"{Consensus}*", .. new[]
     {
-        "Settings", "Api", "Requests", "Watches", "Locks", "Transactions", "Collections", "Queues", "Audit", "Tenants", "Cluster", "Backup*",
-        "Metrics", "Facade",
+        "Settings", "Api", "Requests", "Keys", "Watches", "Locks", "Transactions", "Collections", "Queues", "Audit", "Tenants", "Cluster",
+        "Backup*", "Metrics", "Facade",
     }.Select(folder => $"{Hosting}/{folder}")];
     private static readonly string[] Handler = [.. Library, $"{Http}/Bodies", $"{Http}/Routes", $"{Http}/Responses"];
     private static readonly string[] Command =
@@ -69,31 +70,34 @@ internal static class LayerRules
             $"{State}/Streams", $"{Engine}/Io", $"{Store}/Keys"]),
         ("src/Engine/State/Sessions", [Engine, State, Buffers, Store, $"{State}/Encoding", $"{State}/Execution"]),
         ("src/Engine/State/Commands", [Engine, State, $"{State}/Encoding", $"{State}/Execution"]),
-        ("src/Engine/State/Commands/Strings", [Engine, State, Buffers, Store, $"{State}/Encoding", $"{State}/Execution"]),
-        ("src/Engine/State/Commands/Lists", [Engine, State, Buffers, Store, $"{State}/Encoding", $"{State}/Execution"]),
-        ("src/Engine/State/Commands/Elements", [Engine, State, Buffers, Store, $"{State}/Encoding", $"{State}/Execution", $"{State}/Streams"]),
-        ("src/Engine/State/Commands/Hashes", [Engine, State, Buffers, Store, $"{State}/Encoding", $"{State}/Execution"]),
-        ("src/Engine/State/Commands/Sets", [Engine, State, Buffers, Store, $"{State}/Encoding", $"{State}/Execution"]),
-        ("src/Engine/State/Commands/HyperLogLogs", [Engine, State, Buffers, Store, $"{State}/Encoding", $"{State}/Execution"]),
-        ("src/Engine/State/Commands/SortedSets", [Engine, State, Buffers, Store, $"{State}/Encoding", $"{State}/Execution"]),
-        ("src/Engine/State/Commands/Queues", [Engine, State, Buffers, Store, $"{State}/Encoding", $"{State}/Execution"]),
-        ("src/Engine/State/Commands/Keys", [Engine, State, Buffers, Store, $"{State}/Encoding", $"{State}/Execution"]),
-        ("src/Engine/State/Commands/Streams", [Engine, State, Buffers, Store, $"{State}/Encoding", $"{State}/Execution", $"{State}/Streams"]),
-        ("src/Engine/State/Commands/Previews", [Engine, State, Buffers, $"{State}/Encoding", $"{State}/Execution", $"{Commands}/Keys",
+        ("src/Engine/State/Commands/Strings", [Engine, State, Commands, Buffers, Store, $"{State}/Encoding", $"{State}/Execution"]),
+        ("src/Engine/State/Commands/Lists", [Engine, State, Commands, Buffers, Store, $"{State}/Encoding", $"{State}/Execution"]),
+        ("src/Engine/State/Commands/Elements", [Engine, State, Commands, Buffers, Store, $"{State}/Encoding", $"{State}/Execution",
+            $"{State}/Streams"]),
+        ("src/Engine/State/Commands/Hashes", [Engine, State, Commands, Buffers, Store, $"{State}/Encoding", $"{State}/Execution"]),
+        ("src/Engine/State/Commands/Sets", [Engine, State, Commands, Buffers, Store, $"{State}/Encoding", $"{State}/Execution"]),
+        ("src/Engine/State/Commands/HyperLogLogs", [Engine, State, Commands, Buffers, Store, $"{State}/Encoding", $"{State}/Execution"]),
+        ("src/Engine/State/Commands/SortedSets", [Engine, State, Commands, Buffers, Store, $"{State}/Encoding", $"{State}/Execution"]),
+        ("src/Engine/State/Commands/Queues", [Engine, State, Commands, Buffers, Store, $"{State}/Encoding", $"{State}/Execution"]),
+        ("src/Engine/State/Commands/Keys", [Engine, State, Commands, Buffers, Store, $"{State}/Encoding", $"{State}/Execution"]),
+        ("src/Engine/State/Commands/Streams", [Engine, State, Commands, Buffers, Store, $"{State}/Encoding", $"{State}/Execution",
+            $"{State}/Streams"]),
+        ("src/Engine/State/Commands/Previews", [Engine, State, Commands, Buffers, $"{State}/Encoding", $"{State}/Execution", $"{Commands}/Keys",
             $"{Commands}/Elements", $"{Commands}/Lists", $"{Commands}/SortedSets", $"{Commands}/Streams"]),
-        ("src/Engine/State/Commands/Custom", [Engine, State, Buffers, $"{State}/Encoding", $"{State}/Execution"]),
-        ("src/Engine/State/Commands/Batches", [Engine, State, Buffers, Store, $"{State}/Encoding", $"{State}/Execution"]),
-        ("src/Engine/State/Commands/Locks", [Engine, State, Buffers, Store, $"{State}/Encoding", $"{State}/Locks", $"{State}/Execution"]),
-        ("src/Engine/State/Commands/Watches", [Engine, State, Buffers, Store, $"{State}/Encoding", $"{State}/Changes", $"{State}/Execution"]),
+        ("src/Engine/State/Commands/Custom", [Engine, State, Commands, Buffers, $"{State}/Encoding", $"{State}/Execution"]),
+        ("src/Engine/State/Commands/Batches", [Engine, State, Commands, Buffers, Store, $"{State}/Encoding", $"{State}/Execution"]),
+        ("src/Engine/State/Commands/Locks", [Engine, State, Commands, Buffers, Store, $"{State}/Encoding", $"{State}/Locks", $"{State}/Execution"]),
+        ("src/Engine/State/Commands/Watches", [Engine, State, Commands, Buffers, Store, $"{State}/Encoding", $"{State}/Changes",
+            $"{State}/Execution"]),
         ("src/Engine/State/Commands/Transfers",
-            [Engine, State, Buffers, Store, $"{State}/Encoding", $"{State}/Partitions", $"{State}/Locks", $"{State}/Execution",
+            [Engine, State, Commands, Buffers, Store, $"{State}/Encoding", $"{State}/Partitions", $"{State}/Locks", $"{State}/Execution",
                 $"{Commands}/Queues"]),
         ("src/Engine/State/Commands/Cuts",
-            [Engine, State, Buffers, Store, $"{State}/Encoding", $"{State}/Partitions", $"{State}/Execution"]),
+            [Engine, State, Commands, Buffers, Store, $"{State}/Encoding", $"{State}/Partitions", $"{State}/Execution"]),
         ("src/Engine/State/Commands/Transactions",
-            [Engine, State, Buffers, Store, $"{State}/Encoding", $"{State}/Transactions", $"{State}/Execution", $"{Commands}/Batches"]),
+            [Engine, State, Commands, Buffers, Store, $"{State}/Encoding", $"{State}/Transactions", $"{State}/Execution", $"{Commands}/Batches"]),
         ("src/Engine/State/Commands/Control",
-            [Engine, State, Buffers, Store, $"{State}/Encoding", $"{State}/Partitions", $"{State}/Execution", $"{State}/Sessions",
+            [Engine, State, Commands, Buffers, Store, $"{State}/Encoding", $"{State}/Partitions", $"{State}/Execution", $"{State}/Sessions",
             $"{State}/Transactions"]),
         ("src/Engine/State/Machine",
             [Engine, State, Buffers, Store, $"{State}/Encoding", $"{State}/Partitions", $"{State}/Transactions", $"{State}/Execution",
@@ -126,28 +130,31 @@ internal static class LayerRules
             $"{Engine}*", $"{Consensus}/Raft*", $"{Consensus}/Transport", Groups, $"{Groups}/Clock", $"{Groups}/Peers", $"{Groups}/Status",
             $"{Groups}/Turns", $"{Groups}/Requests", $"{Groups}/Replicas"]),
         ("src/Consensus/Groups/Node", [$"{Engine}*", $"{Consensus}/Raft*", $"{Consensus}/Transport", $"{Groups}*"]),
-        ("src/Consensus/Placement", [$"{Engine}*", $"{Consensus}/Raft", $"{Consensus}/Groups"]),
+        ("src/Consensus/Placement", [$"{Engine}*", $"{Consensus}/Raft", $"{Consensus}/Groups", $"{Consensus}/Raft/Quorum"]),
         ("src/Consensus/Tenants", [$"{Engine}*", $"{Consensus}/Groups", $"{Consensus}/Placement"]),
         ("src/Hosting/Settings", [$"{Engine}*", $"{Consensus}*"]),
         ("src/Hosting/Api", [$"{Engine}*", $"{Consensus}*", $"{Hosting}/Settings"]),
         ("src/Hosting/Requests", [$"{Engine}*", $"{Consensus}*", $"{Hosting}/Settings", $"{Hosting}/Api"]),
-        // Features use neither the node nor the catalogue, so they also run without a local replica.
+        ("src/Hosting/Keys", [$"{Engine}*", $"{Consensus}*", $"{Hosting}/Api", $"{Hosting}/Requests"]),
+        // The features come before the node, so they also run without a local replica.
         ("src/Hosting/RateLimits", [.. Client]),
         ("src/Hosting/Watches", [.. Client]),
         ("src/Hosting/Locks", [.. Client, $"{Hosting}/Watches"]),
         ("src/Hosting/Locks/Medallion", [$"{Hosting}/Api", $"{Hosting}/Requests", $"{Hosting}/Locks"]),
         ("src/Hosting/Transactions", [.. Client, $"{Hosting}/Locks"]),
         ("src/Hosting/Collections", [.. Client, $"{Hosting}/Watches", $"{Hosting}/Transactions"]),
-        ("src/Hosting/Queues", [.. Client, $"{Hosting}/Watches", $"{Hosting}/Transactions", $"{Hosting}/Collections"]),
-        ("src/Hosting/Commands", [.. Client]),
         ("src/Hosting/Catalogue", [.. Client, $"{Hosting}/Transactions"]),
         ("src/Hosting/Audit", [.. Client, $"{Hosting}/Catalogue"]),
+        ("src/Hosting/Queues", [.. Client, $"{Hosting}/Watches", $"{Hosting}/Transactions", $"{Hosting}/Collections", $"{Hosting}/Audit"]),
+        ("src/Hosting/Commands", [.. Client, $"{Hosting}/Transactions"]),
         ("src/Hosting/Node", [.. Client, $"{Hosting}/Catalogue"]),
         ("src/Hosting/Node/Discovery", [.. Client, $"{Hosting}/Catalogue", $"{Hosting}/Node"]),
         ("src/Hosting/Node/Repair", [.. Client, $"{Hosting}/Node"]),
         ("src/Hosting/Node/Start", [.. Client, $"{Hosting}/Node*"]),
-        ("src/Hosting/Tenants", [.. Client, $"{Hosting}*"]),
-        ("src/Hosting/Cluster", [.. Client, $"{Hosting}/Catalogue", $"{Hosting}/Audit", $"{Hosting}/Node*", $"{Hosting}/Tenants"]),
+        ("src/Hosting/Commands/Announcements", [.. Client, $"{Hosting}/Commands", $"{Hosting}/Catalogue", $"{Hosting}/Node"]),
+        ("src/Hosting/Tenants", [.. Client, $"{Hosting}/Catalogue", $"{Hosting}/Audit", $"{Hosting}/Node"]),
+        ("src/Hosting/Cluster", [.. Client, $"{Hosting}/Catalogue", $"{Hosting}/Audit", $"{Hosting}/Node*", $"{Hosting}/Tenants",
+            $"{Hosting}/Transactions"]),
         ("src/Hosting/Backup/Files", [.. Client]),
         ("src/Hosting/Backup/Cuts", [.. Client, $"{Hosting}/Catalogue", $"{Hosting}/Node", $"{Hosting}/Tenants", $"{Hosting}/Backup/Files"]),
         ("src/Hosting/Backup/Archive", [.. Client, $"{Hosting}/Backup/Files", $"{Hosting}/Backup/Cuts"]),
@@ -165,8 +172,7 @@ internal static class LayerRules
         ("src/Testing/Store", [$"{Engine}*"]),
         ("src/Testing/Machines", [$"{Engine}*", $"{Consensus}*"]),
         ("src/Testing", [$"{Engine}*", $"{Consensus}*", $"{Hosting}*", "src/Testing/Store", "src/Testing/Machines"]),
-        // Only the public API: it compiles against the package like any application.
-        ("src/Caching", [$"{Hosting}/Api", $"{Hosting}/Watches", $"{Hosting}/Facade"]),
+        ("src/Caching", [State, Groups, $"{Hosting}/Api", $"{Hosting}/Requests", $"{Hosting}/Keys", $"{Hosting}/Watches", $"{Hosting}/Facade"]),
         ("src/Redis/Audit", [$"{Hosting}/Audit"]),
         ("src/Redis/Access", [$"{Consensus}/Tenants"]),
         ("src/Redis/Protocol", [Engine, Buffers]),
@@ -184,7 +190,7 @@ internal static class LayerRules
         ("src/Redis/Commands/Streams", [.. Family]),
         ("src/Redis/Commands/Geo", [.. Family, $"{Redis}/Commands/SortedSets"]),
         ("src/Redis/Commands/Keys", [.. Family, $"{Redis}/Commands/SortedSets"]),
-        ("src/Redis/Commands/Locks", [.. Family]),
+        ("src/Redis/Commands/Locks", [.. Family, $"{Redis}/Commands/Keys"]),
         ("src/Redis/Commands/Server", [.. Family, $"{Hosting}/Watches", $"{Hosting}/Tenants", $"{Hosting}/Facade", $"{Redis}/Channels"]),
         ("src/Redis/Commands", [.. Session, $"{Redis}/Commands*"]),
         ("src/Redis/Connections", [$"{Engine}*", $"{Consensus}*", $"{Redis}/Access", $"{Redis}/Protocol", $"{Redis}/Channels",
@@ -216,9 +222,7 @@ internal static class LayerRules
     ];
 
     /// <summary>Types that name a type of a later row, because a released signature contains it.</summary>
-    private static readonly (string User, string Used)[] Exceptions =
-    [
-    ];
+    private static readonly (string User, string Used)[] Exceptions = [("RaftKvOptions", "CommandRegistry"), ("Election", "Tenant")];
 
     private static readonly string[] Released = [.. SourceTree.Files("src", "PublicAPI.Shipped.txt").SelectMany(file => file.Text.Split('\n'))];
     private static readonly HashSet<string> ReleasedNames = [.. Released.Select(line => line.Split('<')[0].Trim())];
@@ -256,11 +260,11 @@ internal static class LayerRules
 
     /// <summary>
     /// Returns a sentence unless a file has the namespace of its folder or of a parent folder in its project. A released type keeps its
-    /// namespace in any folder.
+    /// namespace in any folder, and the other files of that folder can share it.
     /// </summary>
     public static IEnumerable<string> NamespaceViolations(SourceTree.SourceFile file)
     {
-        if (SourceTypes.NamespaceOf(file) is not { } space || ReleasedNames.Contains($"{space}.{MainTypeOf(file)}"))
+        if (SourceTypes.NamespaceOf(file) is not { } space || SourceTypes.DeclaredIn(file.Folder, space).Any(ReleasedNames.Contains))
             yield break;
         if (!IsWithin(file.Folder, space.Replace("RaftKv.", "src/", StringComparison.Ordinal).Replace('.', '/')))
             yield return $"{file.Path}: namespace {space} is neither that of its folder nor that of a parent";

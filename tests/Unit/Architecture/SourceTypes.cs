@@ -49,6 +49,10 @@ internal static class SourceTypes
     public static IEnumerable<(string Name, IEnumerable<string> Folders)> ImportedBy(SourceTree.SourceFile file) =>
         ImportsOf(RootOf(file)).Where(FoldersByNamespace.Contains).Select(space => (space, FoldersByNamespace[space].Distinct()));
 
+    /// <summary>Returns the full names of the types that a folder declares in a namespace.</summary>
+    public static IEnumerable<string> DeclaredIn(string folder, string space) =>
+        Declarations.Where(type => type.Folder == folder && type.Namespace == space).Select(type => $"{space}.{type.Name}");
+
     /// <summary>Returns the namespace of a file; null if it declares none.</summary>
     public static string? NamespaceOf(SourceTree.SourceFile file) =>
         RootOf(file).ChildNodes().OfType<BaseNamespaceDeclarationSyntax>().FirstOrDefault()?.Name.ToString();

@@ -10,7 +10,6 @@ using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 using Microsoft.Extensions.Primitives;
 using RaftKv.Hosting;
-using RaftKv.Hosting.AppSettings;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Testing;
 using RaftKv.Tests.Harness;

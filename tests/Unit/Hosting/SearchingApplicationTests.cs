@@ -4,7 +4,6 @@ using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using RaftKv.Hosting;
-using RaftKv.Hosting.AppSettings;
 using RaftKv.Hosting.Node;
 using RaftKv.Redis;
 using RaftKv.Tests.Harness;

@@ -4,7 +4,6 @@ using Microsoft.Extensions.Logging.Abstractions;
 using RaftKv.Consensus.Groups.Node;
 using RaftKv.Engine.Io;
 using RaftKv.Hosting;
-using RaftKv.Hosting.Settings;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.Io;
 using Xunit;

@@ -4,7 +4,7 @@ namespace RaftKv.Hosting.Backup;
 public sealed class BackupOptions
 {
     /// <summary>Lowest value of <see cref="MaxBytesPerSecond"/>, so that the longest value takes some seconds only.</summary>
-    internal const long MinBytesPerSecond = 1_000_000;
+    internal const long MinBytesPerSecond = RaftKvOptions.MinBackupRate;
 
     /// <summary>Names of the tenants to back up, with their databases. Defaults to all tenants.</summary>
     public IReadOnlyCollection<string> Tenants { get; init => field = value ?? throw new ArgumentNullException(nameof(Tenants)); } = [];

@@ -135,7 +135,7 @@ internal sealed class ClusterSearch(Candidate self, int expected)
         return new($"it creates the cluster of {names} as soon as all of them agree")
         {
             Founding = new(
-                NodeStarter.ClusterId(self.ClusterName, members.Members), self.ClusterName ?? "", names, self.Groups, members, FeatureLevel.First),
+                ClusterId.Of(self.ClusterName, members.Members), self.ClusterName ?? "", names, self.Groups, members, FeatureLevel.First),
         };
     }
 }

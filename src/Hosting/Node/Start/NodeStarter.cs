@@ -3,7 +3,6 @@ using System.Collections.Concurrent;
 using System.Net;
 using System.Net.Sockets;
 using System.Security.Cryptography;
-using System.Text;
 using Microsoft.Extensions.Logging;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Clock;
@@ -173,7 +172,7 @@ internal static class NodeStarter
             {
                 Name = options.NodeName,
                 Members = configured,
-                Cluster = ClusterId(options.ClusterName, configured.Members),
+                Cluster = ClusterId.Of(options.ClusterName, configured.Members),
                 ClusterName = options.ClusterName,
                 Groups = options.Groups == 0 ? null : options.Groups,
                 Join = environment.Join,
@@ -299,17 +298,6 @@ internal static class NodeStarter
         {
             NodeLog.ShardsNotChanged(logger, directory.FullPath, before, shards, e.Message);
         }
-    }
-
-    /// <summary>
-    /// Returns the id that tells a new cluster from others with the same node names. It derives from the cluster's name,
-    /// or from the members' addresses without one. The data directories keep it.
-    /// </summary>
-    internal static ulong ClusterId(string? name, IEnumerable<Member> members)
-    {
-        var founding = name is not null ? $"named {name}" : string.Join(',', members.Select(m => $"{m.Name}={m.Address}"));
-        var hash = SHA256.HashData(Encoding.UTF8.GetBytes($"raftkv cluster {founding}"));
-        return BinaryPrimitives.ReadUInt64LittleEndian(hash) | 1;
     }
 
     /// <summary>Returns the identity of the log, which belongs to its data directory. It is known before the id of the cluster is final.</summary>

@@ -1,4 +1,4 @@
-namespace RaftKv.Hosting.AppSettings;
+namespace RaftKv.Hosting;
 
 /// <summary>Times for which the start of an application waits for its settings. Tests register others as a service.</summary>
 /// <param name="Cluster">For the read from the cluster.</param>

@@ -4,7 +4,7 @@ using RaftKv.Consensus.Groups.Node;
 using RaftKv.Engine.Encryption;
 using RaftKv.Engine.Io;
 
-namespace RaftKv.Hosting.AppSettings;
+namespace RaftKv.Hosting;
 
 /// <summary>The last settings of a source, in the node's data directory. A start uses them if the cluster does not return any. Thread-safe.</summary>
 /// <remarks>

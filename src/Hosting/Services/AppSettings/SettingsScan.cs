@@ -2,7 +2,7 @@ using System.Text;
 using System.Text.Unicode;
 using RaftKv.Engine;
 
-namespace RaftKv.Hosting.AppSettings;
+namespace RaftKv.Hosting;
 
 /// <summary>Reads the keys under a prefix, and converts them to settings.</summary>
 internal static class SettingsScan

@@ -4,7 +4,7 @@ using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using RaftKv.Hosting.Node;
 
-namespace RaftKv.Hosting.AppSettings;
+namespace RaftKv.Hosting;
 
 /// <summary>Runs a <see cref="SettingsWatcher"/> for each source in the host's configuration. Does nothing if there is none.</summary>
 /// <remarks>

@@ -2,7 +2,7 @@ using System.Diagnostics.CodeAnalysis;
 using Microsoft.Extensions.Configuration;
 using RaftKv.Engine;
 
-namespace RaftKv.Hosting.AppSettings;
+namespace RaftKv.Hosting;
 
 /// <summary>
 /// The settings under one prefix, as the application's configuration sees them. A <see cref="SettingsWatcher"/> fills them.

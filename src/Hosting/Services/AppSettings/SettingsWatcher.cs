@@ -7,7 +7,7 @@ using RaftKv.Engine.State;
 using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Watches;
 
-namespace RaftKv.Hosting.AppSettings;
+namespace RaftKv.Hosting;
 
 /// <summary>
 /// Keeps a <see cref="SettingsSource"/> up to date. Each round starts a watch, reads all keys, and waits until the watch reports a change.
