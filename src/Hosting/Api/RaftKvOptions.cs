@@ -6,9 +6,7 @@ using RaftKv.Engine;
 using RaftKv.Engine.Encryption;
 using RaftKv.Engine.State;
 using RaftKv.Engine.Wal;
-using RaftKv.Hosting.Cluster;
 using RaftKv.Hosting.Commands;
-using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Settings;
 
 namespace RaftKv.Hosting;
@@ -223,7 +221,7 @@ public sealed class RaftKvOptions
     /// <summary>Number of nodes that hold each group in a new cluster. Defaults to 3. Allowed: 1, 3 or 5.</summary>
     /// <remarks>
     /// 3 replicas survive the loss of one node, 5 the loss of two. A cluster with fewer nodes has a replica on each.
-    /// <see cref="GroupCatalogue.SetReplicationFactorAsync"/> changes the number of an existing cluster; this option does not.
+    /// <see cref="Cluster.GroupCatalogue.SetReplicationFactorAsync"/> changes the number of an existing cluster; this option does not.
     /// </remarks>
     [Setting("Number of nodes that hold each group in a new cluster", Allowed = "1, 3 or 5")]
     public int ReplicationFactor { get; set => field = Allowed.If(value is 1 or 3 or 5, value, "1, 3 or 5"); } = 3;
