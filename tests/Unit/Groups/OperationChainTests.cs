@@ -63,6 +63,16 @@ public sealed class OperationChainTests : IDisposable
         Assert.Equal((Deferred, 5), (statuses[2], StoredLength()));
     }
 
+    [Fact]
+    public void A_read_of_a_long_value_does_not_make_its_group_wait_for_room_in_the_store()
+    {
+        Store(40_000);
+        _node.Store.IsDiskSlow = true;
+        _node.Store.Room = (1 << 20) + 10_000;
+        var statuses = RunBetweenWrites(static into => GetCommand.Encode(into, "k"u8), isRead: true);
+        Assert.Equal([Completed, Deferred], statuses[..2]);
+    }
+
     private void Store(int length)
     {
         _node.Write("k", new string('v', length));

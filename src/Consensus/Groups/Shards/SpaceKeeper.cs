@@ -6,6 +6,7 @@ using RaftKv.Consensus.Groups.Turns;
 using RaftKv.Consensus.Raft;
 using RaftKv.Engine;
 using RaftKv.Engine.State;
+using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Machine;
 using RaftKv.Engine.Store;
 
@@ -68,13 +69,18 @@ internal sealed partial class SpaceKeeper(ReplicaTable replicas, ShardTime time,
         // Usually true, and saves the estimate.
         if (store.HasRoomFor(LargestEntry + ended))
             return true;
-        var bytes = ended + Math.Min(LargestEntry, Overhead + (entry.Kind == EntryKind.Command
-            ? CommandCost.Of(entry.Payload.Span, replica.Machine.State, isWorstCase: true) : entry.Payload.Length));
+        var bytes = ended + Math.Min(LargestEntry, Overhead + MaxWrittenBytes(entry, replica));
         if (store.HasRoomFor(bytes))
             return true;
         Wait(replica, bytes);
         return false;
     }
+
+    /// <summary>A linked read stores only its result, however long the records are that it names.</summary>
+    private static long MaxWrittenBytes(in LogEntry entry, Replica replica) =>
+        entry.Kind != EntryKind.Command ? entry.Payload.Length
+        : CommandLink.Of(entry.Payload.Span) is { IsRead: true } link ? link.MaxResultBytes
+        : CommandCost.Of(entry.Payload.Span, replica.Machine.State, isWorstCase: true);
 
     // A method of its own, so that no closure is created for entries that have room.
     private void Wait(Replica replica, long bytes)
