@@ -131,8 +131,10 @@ internal sealed class Simulation
         // Clients continue for a moment: waiting requests must end, and new ones must succeed.
         RunUntil(_cluster.Scheduler.Now + Second);
         _rebalancer.Stops = true;
+        // A split is dozens of commits in a row. With delays of 100 ms they can take 30 s.
+        var moveTime = Math.Max(30 * Second, 600 * options.MaxDelay);
         if (options.MovesPartitions)
-            Await(() => _rebalancer.IsAtRest, 30 * Second, () => $"a partition does not arrive when all is mended: {_rebalancer.Doing}");
+            Await(() => _rebalancer.IsAtRest, moveTime, () => $"a partition does not arrive when all is mended: {_rebalancer.Doing}");
         _clientsStop = true;
         // Some clients hold a lock for a while and write again after its expected end.
         // A restore of many tenants is hundreds of requests in a row.

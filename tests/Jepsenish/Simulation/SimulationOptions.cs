@@ -389,12 +389,10 @@ internal sealed record SimulationOptions
     /// <summary>Returns the nodes and faults of a seed, with clients that send mixed pipelines. In most runs partitions move and split.</summary>
     public static SimulationOptions DrawPipelines(ulong seed)
     {
-        // Long stops have their own plan of faults. On a slow network, pipelines and splits outlast the patience of the simulation.
-        var random = Randomness.Fork(seed, "pipelines");
         var options = Draw(seed);
-        while (options.HasLongStops || options.MinDelay >= 50 * Millisecond)
-            options = Draw((ulong)random.Below(int.MaxValue)) with { Seed = seed };
-        options = WithDataTypes(options, WorkloadKinds.Pipelines, random);
+        // A run with long stops keeps its faults. With other faults, its clients would work for the whole length of the stops.
+        options = options.HasLongStops ? options with { UpgradedAt = 0 }
+            : WithDataTypes(options, WorkloadKinds.Pipelines, Randomness.Fork(seed, "pipelines"));
         return options with { Workloads = WorkloadKinds.Pipelines, Faults = WithFramesInOrder(options.Faults) };
     }
 
