@@ -62,7 +62,7 @@ internal sealed class MixedPipeline
         }
     }
 
-    private static string Show(RespReply reply) => reply.Items is { } items ? Show(items.Select(Show)) : reply.Text ?? "nil";
+    public static string Show(RespReply reply) => reply.Items is { } items ? Show(items.Select(Show)) : reply.Text ?? "nil";
 
     private static string Show(IEnumerable<string> items) => $"[{string.Join(", ", items)}]";
 

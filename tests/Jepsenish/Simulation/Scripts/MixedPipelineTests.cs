@@ -88,6 +88,30 @@ public sealed class MixedPipelineTests(ITestOutputHelper output)
         Assert.All(replies.Chunk(7), round => Assert.Equal([2, 1, 5, 40_001, 40_001, 40_001, 0], round.Select(reply => reply.Text?.Length ?? 0)));
     });
 
+    /// <summary>LONG stands for a value above the first limit for results, so the first command that returns it is undone and repeated.</summary>
+    [Theory]
+    [InlineData("RPUSH k a LONG b LONG c|LLEN k|LPOP k 2|LPOS k c|LMOVE k l LEFT LEFT|LRANGE k 0 -1|LINDEX l 0")]
+    [InlineData("RPUSH k a LONG|RPOPLPUSH k l|LLEN k|LLEN l|RENAME l k|TYPE l|BLPOP k 1|EXISTS k l")]
+    [InlineData("SADD k LONG|SCARD k|SPOP k|EXISTS k|SADD k a|SRANDMEMBER k -3|SSCAN k 0|SUNION k l")]
+    [InlineData("ZADD k 1 LONG 2 b|ZRANK k b|ZPOPMIN k|ZRANDMEMBER k -2|ZSCAN k 0|ZRANGE k 0 -1 WITHSCORES")]
+    [InlineData("HSET k f LONG|MULTI|HINCRBY k n 1|HGET k f|HDEL k f|EXEC|HRANDFIELD k|HSCAN k 0|HGETALL k")]
+    [InlineData("XADD k 1 f LONG|XGROUP CREATE k g 0|XLEN k|MULTI|XREADGROUP GROUP g c STREAMS k >|EXEC|XPENDING k g|XRANGE k - +")]
+    [InlineData("SET k LONG EX 1000|TTL k|SET k w GET|TTL k|GETEX k EX 500|TTL k|DEL k l|GET k")]
+    [InlineData("SET k LONG|MULTI|GET k|FLUSHDB|INCR n|DBSIZE|EXEC|MGET k n")]
+    [InlineData("WATCH k|SET k 1|MULTI|INCR k|EXEC|GET k|WATCH k|INCR k|UNWATCH|MULTI|INCR k|EXEC|MULTI|INCR k|DISCARD|GET k")]
+    [InlineData("MULTI|INCR k|PING|EXEC|INCR k|MULTI|INCR k|GET|EXEC|INCR k|MULTI|EXEC|MULTI|MSET k 7 l 8|EXEC|GET k")]
+    public void A_chain_gets_the_same_replies_as_its_commands_one_by_one(string commands) => Stage.Play(Upgraded, stage =>
+    {
+        stage.Pass(Second);
+        foreach (var machine in stage.Machines)
+        {
+            var requests = Repeat("FLUSHDB|SET first v|GET first|" + commands.Replace("LONG", new string('x', 3000), StringComparison.Ordinal), 1);
+            var client = stage.Connect(machine);
+            var chained = Await(stage, client.AskAllAsync(requests)).Select(MixedPipeline.Show).ToList();
+            Assert.Equal(requests.ConvertAll(request => MixedPipeline.Show(Await(stage, client.AskAllAsync([request]))[0])), chained);
+        }
+    });
+
     [Fact]
     public void Reads_between_writes_are_answered_while_the_disk_becomes_full() =>
     Stage.Play(Stage.Nodes(1) with { UpgradedAt = 0, CheckpointBytes = 1 << 30 }, stage =>
