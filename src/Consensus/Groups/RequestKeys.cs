@@ -31,7 +31,8 @@ public struct RequestKeys(IKeyRouter keys)
         {
             HaveSingleHash &= hash == first;
             // While the route is unknown, only keys with equal hashes are certain to be in one partition.
-            return hash == first || (Route != PartitionRoute.Unknown && keys.RouteOf(hash) == Route);
+            // The group does not count, because the partition may move between two look-ups.
+            return hash == first || (Route != PartitionRoute.Unknown && keys.RouteOf(hash).Partition == Route.Partition);
         }
 
         Hash = hash;

@@ -55,8 +55,9 @@ internal sealed class TransactionPart : IDisposable
         for (var i = 0; i < batch.ConditionCount; i++)
         {
             BatchCommand.TryReadCondition(ref rest, out var revision, out var key, out var value);
-            var keys = transaction.RouterOfPart(i);
-            var part = GetOrAdd(found, keys, keys.HashOf(key), batch.AllOrNothing);
+            var keys = new RequestKeys(transaction.RouterOfPart(i));
+            keys.TryAdd(key);
+            var part = GetOrAdd(found, keys, batch.AllOrNothing);
             part._builder.AddCondition(key, revision, value);
             part._conditions.Add(i);
             part.IsReadOnly = false;
@@ -65,21 +66,17 @@ internal sealed class TransactionPart : IDisposable
         for (var i = 0; i < batch.CommandCount; i++)
         {
             BatchCommand.TryReadCommand(ref rest, out var kind, out var body);
-            var keys = transaction.RouterOfPart((int)batch.ConditionCount + i);
-            var hashes = new List<ulong>();
+            // Another thread may change the routes, so the part must get the route with which the keys were compared.
+            var keys = new RequestKeys(transaction.RouterOfPart((int)batch.ConditionCount + i));
+            var areTogether = true;
             foreach (var key in CommandTable.ReadKeys(kind, body))
-                hashes.Add(keys.HashOf(key));
-            if (hashes.Count == 0)
-            {
-                // A tenant whose routes are unknown counts as one partition. The batch is split again when they are known.
-                if (keys.Partitions > 1)
-                    return false;
-                hashes = [0];
-            }
-
-            if (hashes.Exists(h => keys.RouteOf(h) != keys.RouteOf(hashes[0])))
+                areTogether &= keys.TryAdd(key);
+            if (keys.Hash is null)
+                areTogether = keys.TryAddAll();
+            // A tenant whose routes are unknown counts as one partition. The batch is split again when they are known.
+            if (!areTogether && keys.Route != PartitionRoute.Unknown)
                 return false;
-            var part = GetOrAdd(found, keys, hashes[0], batch.AllOrNothing);
+            var part = GetOrAdd(found, keys, batch.AllOrNothing);
             part._builder.Add(kind, body);
             part._commands.Add(i);
             part.IsReadOnly &= kind.IsReadOnly();
@@ -130,13 +127,13 @@ internal sealed class TransactionPart : IDisposable
     public void Dispose() => _batch.Dispose();
 
     private static TransactionPart GetOrAdd(
-        Dictionary<(PartitionRoute, IKeyRouter?), TransactionPart> found, IKeyRouter keys, ulong hash, bool allOrNothing)
+        Dictionary<(PartitionRoute, IKeyRouter?), TransactionPart> found, in RequestKeys keys, bool allOrNothing)
     {
-        var route = keys.RouteOf(hash);
+        var route = keys.Route;
         // Unknown routes of different routers stay apart, because each router has to be refreshed.
-        var place = (route, route == PartitionRoute.Unknown ? keys : null);
+        var place = (route, route == PartitionRoute.Unknown ? keys.Router : null);
         if (!found.TryGetValue(place, out var part))
-            found.Add(place, part = new TransactionPart(keys, route, hash, allOrNothing));
+            found.Add(place, part = new TransactionPart(keys.Router, route, keys.Hash!.Value, allOrNothing));
         return part;
     }
 }
