@@ -43,6 +43,8 @@ internal static class SeparatedKeys
     {
         if (kind == CommandKind.SetGuard)
             return Replies.ApartFromLock;
+        if (kind == CommandKind.Delete)
+            return null;
         var keys = new RequestKeys(operation.Router!);
         foreach (var key in CommandTable.ReadKeys(kind, body))
         {

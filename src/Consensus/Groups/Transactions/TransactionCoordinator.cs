@@ -84,7 +84,7 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
     private void SplitByPartition()
     {
         Release();
-        if (!TransactionPart.TrySplit(caller, out _parts))
+        if (!TransactionPart.TrySplit(caller, executor.FeatureLevel, out _parts))
         {
             CommandResult.Write(caller.Result, ResultStatus.DifferentPartitions);
             Finish(OperationStatus.Completed, null);

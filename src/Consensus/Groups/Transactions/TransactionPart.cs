@@ -2,6 +2,7 @@ using System.Buffers.Binary;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Batches;
+using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Machine;
 
@@ -38,19 +39,27 @@ internal sealed class TransactionPart : IDisposable
     /// <summary>True if the part has no condition and no write.</summary>
     public bool IsReadOnly { get; private set; } = true;
 
-    /// <summary>Splits a batch by partition, in the order of the partition numbers.</summary>
+    /// <summary>Splits a batch or a single delete by partition, in the order of the partition numbers.</summary>
+    /// <param name="level">The feature level of the cluster.</param>
     /// <param name="parts">The parts, at least one.</param>
     /// <returns>
-    /// False if a command of the batch concerns keys of several partitions, or all keys of a tenant with several
+    /// False if a command other than a delete concerns keys of several partitions, or all keys of a tenant with several
     /// partitions.
     /// </returns>
-    public static bool TrySplit(Operation transaction, out List<TransactionPart> parts)
+    public static bool TrySplit(Operation transaction, int level, out List<TransactionPart> parts)
     {
         parts = [];
         var command = transaction.Command.Span;
+        var found = new Dictionary<(PartitionRoute, IKeyRouter?), TransactionPart>();
+        if (CommandEnvelope.Kind(command) == CommandKind.Delete)
+        {
+            AddDelete(found, transaction.RouterOfPart(0), command[CommandEnvelope.Size..], 0, allOrNothing: true);
+            parts = [.. found.Values.OrderBy(p => p.Route.Partition)];
+            return parts.Count > 0;
+        }
+
         if (CommandEnvelope.Kind(command) != CommandKind.Batch || !BatchCommand.TryRead(command[CommandEnvelope.Size..], out var batch))
             return false;
-        var found = new Dictionary<(PartitionRoute, IKeyRouter?), TransactionPart>();
         var rest = batch.Parts;
         for (var i = 0; i < batch.ConditionCount; i++)
         {
@@ -75,7 +84,13 @@ internal sealed class TransactionPart : IDisposable
                 areTogether = keys.TryAddAll();
             // A tenant whose routes are unknown counts as one partition. The batch is split again when they are known.
             if (!areTogether && keys.Route != PartitionRoute.Unknown)
-                return false;
+            {
+                if (kind != CommandKind.Delete || level < FeatureLevel.Of(CommandKind.Required))
+                    return false;
+                AddDelete(found, keys.Router, body, i, batch.AllOrNothing);
+                continue;
+            }
+
             var part = GetOrAdd(found, keys, batch.AllOrNothing);
             part._builder.Add(kind, body);
             part._commands.Add(i);
@@ -89,7 +104,7 @@ internal sealed class TransactionPart : IDisposable
     /// <summary>Merges the results of all parts into that of the transaction, as if the batch had run in one partition.</summary>
     public static void MergeResults(IReadOnlyList<TransactionPart> parts, Operation transaction)
     {
-        var results = new ReadOnlyMemory<byte>[parts.Sum(p => p._commands.Count)];
+        var results = new ReadOnlyMemory<byte>[parts.Max(p => p._commands is [.., var last] ? last + 1 : 0)];
         var groups = new uint[results.Length];
         foreach (var part in parts)
         {
@@ -97,6 +112,8 @@ internal sealed class TransactionPart : IDisposable
             foreach (var command in part._commands)
             {
                 var length = sizeof(uint) + (int)BinaryPrimitives.ReadUInt32LittleEndian(part.Result.AsSpan(at));
+                if (!results[command].IsEmpty)
+                    AddDeleted(results[command].Span[sizeof(uint)..], part.Result.AsSpan(at + sizeof(uint)));
                 (results[command], groups[command]) = (part.Result.AsMemory(at, length), part.Route.Group);
                 at += length;
             }
@@ -105,6 +122,12 @@ internal sealed class TransactionPart : IDisposable
         transaction.SetGroupsOfResults(groups);
         var into = transaction.Result;
         into.Clear();
+        if (CommandEnvelope.Kind(transaction.Command.Span) == CommandKind.Delete)
+        {
+            into.Write(results[0].Span[sizeof(uint)..]);
+            return;
+        }
+
         into.Write(parts[0].Result.AsSpan(0, CommandResult.HeadSize));
         into.Write(BitConverter.GetBytes((uint)results.Length));
         foreach (var result in results)
@@ -125,6 +148,36 @@ internal sealed class TransactionPart : IDisposable
     }
 
     public void Dispose() => _batch.Dispose();
+
+    /// <summary>Gives each partition a delete of its own keys. If one of these is refused, the transaction has no effect.</summary>
+    private static void AddDelete(
+        Dictionary<(PartitionRoute, IKeyRouter?), TransactionPart> found, IKeyRouter router, ReadOnlySpan<byte> body, int number, bool allOrNothing)
+    {
+        var deletes = new Dictionary<TransactionPart, PooledBuffer>();
+        foreach (var key in CommandTable.ReadKeys(CommandKind.Delete, body))
+        {
+            var keys = new RequestKeys(router);
+            keys.TryAdd(key);
+            var part = GetOrAdd(found, keys, allOrNothing);
+            if (deletes.TryGetValue(part, out var delete))
+                DeleteCommand.AddKey(delete, key);
+            else
+                DeleteCommand.Encode(deletes[part] = new PooledBuffer(), key);
+        }
+
+        foreach (var (part, delete) in deletes)
+        {
+            part._builder.Add(delete.Span, isRequired: !allOrNothing);
+            part._commands.Add(number);
+            part.IsReadOnly = false;
+            delete.Dispose();
+        }
+    }
+
+    /// <summary>Adds the number of keys that a delete has removed in other partitions to its result in one more.</summary>
+    private static void AddDeleted(ReadOnlySpan<byte> others, Span<byte> result) =>
+        BinaryPrimitives.WriteInt64LittleEndian(
+            result[CommandResult.HeadSize..], new CommandResult(others).Number + new CommandResult(result).Number);
 
     private static TransactionPart GetOrAdd(
         Dictionary<(PartitionRoute, IKeyRouter?), TransactionPart> found, in RequestKeys keys, bool allOrNothing)

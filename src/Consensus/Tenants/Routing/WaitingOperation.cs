@@ -23,12 +23,13 @@ internal sealed class WaitingOperation(Operation operation)
         Parts.TrueForAll(hashes => hashes.Select(table.SlotOf).Distinct().Count() == 1)
             ? [.. Parts.Select(hashes => table.SlotOf(hashes[0])).Distinct()] : null;
 
-    private static List<ulong> HashesOf(CommandKind kind, ReadOnlySpan<byte> body)
+    /// <summary>A transaction can deal the keys of a delete out to their partitions, so each of them is a part.</summary>
+    private static List<List<ulong>> PartsOf(CommandKind kind, ReadOnlySpan<byte> body)
     {
         var hashes = new List<ulong>();
         foreach (var key in CommandTable.ReadKeys(kind, body))
             hashes.Add(KeyPartitioner.HashOf(key));
-        return hashes;
+        return kind == CommandKind.Delete && hashes.Count > 1 ? hashes.ConvertAll<List<ulong>>(static hash => [hash]) : [hashes];
     }
 
     private List<List<ulong>> ReadParts()
@@ -40,7 +41,7 @@ internal sealed class WaitingOperation(Operation operation)
         var outer = CommandEnvelope.Kind(operation.Command.Span);
         var body = operation.Command.Span[CommandEnvelope.Size..];
         if (outer != CommandKind.Batch)
-            return [HashesOf(outer, body)];
+            return PartsOf(outer, body);
         if (!BatchCommand.TryRead(body, out var batch) || batch.ConditionCount + batch.CommandCount == 0)
             return [[operation.KeyHash]];
         var parts = new List<List<ulong>>();
@@ -48,7 +49,7 @@ internal sealed class WaitingOperation(Operation operation)
         for (var i = 0; i < batch.ConditionCount && BatchCommand.TryReadCondition(ref rest, out _, out var key, out _); i++)
             parts.Add([KeyPartitioner.HashOf(key)]);
         for (var i = 0; i < batch.CommandCount && BatchCommand.TryReadCommand(ref rest, out var kind, out var command); i++)
-            parts.Add(HashesOf(kind, command));
+            parts.AddRange(PartsOf(kind, command));
         return parts;
     }
 }

@@ -68,12 +68,7 @@ internal static class KeyCommands
 
     public static ReplyPlan Del(RespSession session, RespArguments a, CommandSink sink)
     {
-        // A batch can become a transaction, also if its partition is split on the way. One command with several keys cannot.
-        var isSeparable = false;
-        for (var i = 2; i < a.Count && !isSeparable; i++)
-            isSeparable = session.CanSeparate(a[1], a[i]);
-        // A batch costs a third access for each key, so it cannot delete as many keys.
-        if (isSeparable && (!sink.IsOnePartition || sink.Count + a.Count < CommandLimits.AccessCeiling / 4))
+        if (!sink.IsOnePartition)
         {
             for (var i = 1; i < a.Count; i++)
                 DeleteCommand.Encode(sink.BeginCommand(), a[i]);

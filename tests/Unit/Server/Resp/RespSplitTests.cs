@@ -1,4 +1,6 @@
 using RaftKv.Consensus.Placement;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Machine;
 using RaftKv.Redis.Execution;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Unit.Hosting;
@@ -18,6 +20,8 @@ public sealed class RespSplitTests
     [InlineData("SET @a 1", "RENAME @a @b / APPEND @b 2 / MGET @a @b", "+OK :2 *2 $-1 12")]
     [InlineData("SET @a 1", "RENAME @a @c / APPEND @c 2 / MGET @a @c", "+OK :2 *2 $-1 12")]
     [InlineData("HSET @a f v", "COPY @a @b / RENAMENX @a @b / HGET @b f", ":1 :0 v")]
+    [InlineData("MSET @a 1 @b 1 @c 1", "DEL @a @b @c @b / INCR @b / MGET @a @b", ":3 :1 *2 $-1 1")]
+    [InlineData("MSET @a 1 @b 1 @c 1", "MULTI / DEL @a @b @c / INCR @b / EXEC", "+OK +QUEUED +QUEUED *2 :3 :1")]
     [InlineData("SET @a 1", "MOVE @a 1 / DBSIZE / SELECT 1 / GET @a", ":1 :0 +OK 1")]
     [InlineData("SET @a 1", "WATCH @a @b / MULTI / INCR @b / DEL @a @b / EXEC", "+OK +OK +QUEUED +QUEUED *2 :1 :2")]
     [InlineData("SET @a 1", "WATCH @a @b / SET @a 2 / MULTI / INCR @b / EXEC", "+OK +OK +OK +QUEUED *-1")]
@@ -61,6 +65,28 @@ public sealed class RespSplitTests
             // The lease counts as a key.
             Assert.Matches(@" \*1 \*3 lease :\d+ :600000 # Keyspace db0:keys=61,\S+ :61 \+OK \*0$", replies);
         });
+
+    [Theory]
+    [InlineData("DEL @a {@b}/x")]
+    [InlineData("MULTI / DEL @a {@b}/x / EXEC")]
+    public Task A_delete_that_one_half_refuses_removes_nothing(string commands) => SplitBeforeEachStepAsync(1, 0,
+        "SET @a kept / LOCK.GUARD {@b}/ {@b}", commands + " / GET @a", replies => Assert.Matches("-STALETOKEN The key is guarded.* kept$", replies));
+
+    [Fact]
+    public async Task A_delete_in_one_partition_needs_no_space()
+    {
+        using var tenant = await SplittingTenant.CreateAsync();
+        var client = await tenant.ConnectAsync();
+        var needsNoSpace = false;
+        tenant.BeforeStep = () => needsNoSpace = CommandEnvelope.Kind(tenant.Step.Command.Span).NeedsNoSpace();
+        Assert.Equal(":0", await RunAsync(client, "DEL @a @b"));
+        Assert.True(needsNoSpace);
+    }
+
+    [Fact]
+    public Task An_exec_deletes_as_many_keys_as_in_the_default_tenant() => SplitBeforeEachStepAsync(1, 0, "MSET @a 1 @b 1",
+        "MULTI / " + string.Concat(Enumerable.Repeat("DEL" + string.Concat(Enumerable.Repeat(" @a @b", 2_500)) + " / ", 24)) + "EXEC",
+        replies => Assert.Contains("*24 :2 :0", replies, StringComparison.Ordinal));
 
     [Fact]
     public async Task A_scan_returns_each_key_once_although_partitions_are_split_between_its_pages()

@@ -29,6 +29,7 @@ internal sealed class SplittingTenant : IOperationExecutor, IDisposable
         var context = _fixture.Server.Context;
         _server = new RespServer(new ServerContext(this, context.Keys, context.Describe, NullLogger.Instance)
         {
+            Clock = context.Clock,
             RoutesOf = context.RoutesOf,
             RoutesOfDatabase = context.RoutesOfDatabase,
         });
@@ -36,6 +37,9 @@ internal sealed class SplittingTenant : IOperationExecutor, IDisposable
 
     /// <summary>Called before each step of a command is submitted.</summary>
     public Action? BeforeStep { get; set; }
+
+    /// <summary>The step that <see cref="BeforeStep"/> is called for.</summary>
+    public RespOperation Step { get; private set; } = null!;
 
     public long Now => _fixture.Executor.Now;
 
@@ -91,8 +95,12 @@ internal sealed class SplittingTenant : IOperationExecutor, IDisposable
 
     public void Submit(Operation operation)
     {
-        if (operation is RespOperation)
+        if (operation is RespOperation step)
+        {
+            Step = step;
             BeforeStep?.Invoke();
+        }
+
         _fixture.Executor.Submit(operation);
     }
 
