@@ -87,6 +87,11 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
             || !KeysFit(command, arguments))
             return pending.Count == 0 || IsIndependent(command, arguments) ? ExecuteLocally(command, arguments) : CommandProgress.AwaitsReplies;
 
+        if (pending.Count == 0)
+            session.RenamedKeys = null;
+        else if (session.RenamedKeys?.Delay(session.Keys, command, arguments) is true)
+            return CommandProgress.AwaitsReplies;
+
         var kind = command.IsWrite && !command.ReadsBeforeWriting ? OperationKind.Write : OperationKind.Read;
         var writesLater = command.ReadsBeforeWriting && command.WritesWhen?.Invoke(arguments) is not false;
         if (pending.Count > 0 && writesLater)
@@ -176,7 +181,8 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
         }
         else if (session.Blocked is not { IsResting: true })
             pending.Resubmit(operation, commandBytes);
-        // An exclusive operation is always the last one: no command began after it.
+        // A RENAME becomes exclusive after a split. Any other exclusive operation is the last one: no command began after it.
+        _isExclusive |= !answered && operation.Plan.IsExclusive;
         _isExclusive &= pending.Count > 0;
         return answered;
     }

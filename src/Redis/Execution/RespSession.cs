@@ -76,6 +76,9 @@ internal sealed class RespSession(ServerContext server, IClients clients, long i
     /// <summary>The command that waits for data; null if there is none. Any thread may read it.</summary>
     public BlockingCommand? Blocked { get; set; }
 
+    /// <summary>Null if no RENAME or COPY has begun since all commands were answered.</summary>
+    public RenamedKeys? RenamedKeys { get; set; }
+
     public ReplyChannel Channel { get; } = new();
 
     public RespWriter Writer => Channel.Writer;

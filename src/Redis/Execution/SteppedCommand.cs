@@ -3,7 +3,7 @@ namespace RaftKv.Redis.Execution;
 /// <summary>
 /// Base class of commands that may need several operations, one after the other. An object holds the state of one command. Each step reuses the
 /// <see cref="RespOperation"/> of the first: the command encodes and addresses it anew, and the connection submits it.
-/// Invariant: no later command of the connection begins before the last step has ended (RespSplitTests).
+/// Invariant: no later command of the connection changes what a step reads, or misses what it writes (RespSplitTests).
 /// </summary>
 internal abstract class SteppedCommand
 {
@@ -14,7 +14,10 @@ internal abstract class SteppedCommand
     public virtual long Bytes => 0;
 
     /// <summary>The plan of a step.</summary>
-    protected ReplyPlan Plan => new() { Write = OnStepEnded, Steps = this, IsExclusive = true };
+    protected ReplyPlan Plan => new() { Write = OnStepEnded, Steps = this, IsExclusive = IsExclusive };
+
+    /// <summary>False if later commands of the same kind, reads or writes, may begin before the last step has ended.</summary>
+    protected virtual bool IsExclusive => true;
 
     /// <summary>Like <see cref="Continue"/>, for a step that had no effect because its partition was split.</summary>
     public virtual bool ContinueAfterSplit(RespSession session, RespOperation operation) => SeparatedKeys.Refuse(session, operation);

@@ -170,7 +170,11 @@ internal static class KeyCommands
             return transfer.Begin(sink);
         RenameCommand.Encode(sink.BeginCommand(), a[1], a[2], onlyIfAbsent: !replaces, copy: isCopy);
         var inPlace = ReplyPlan.Of(isCopy ? CopyReply : replaces ? Replies.Ok : Replies.Number);
-        return transfer is null ? inPlace : new SeparableRename(inPlace, transfer).Begin();
+        if (transfer is null)
+            return inPlace;
+        session.RenamedKeys ??= new RenamedKeys();
+        session.RenamedKeys.Add(session.Keys, a[1], a[2]);
+        return new SeparableRename(inPlace, transfer).Begin();
     }
 
     private static ReplyPlan Expire(RespSession session, RespArguments a, CommandSink sink, ExpiryUnit unit, string name)

@@ -18,6 +18,8 @@ internal sealed class KeyListing(ScanOptions options, PooledBuffer found) : Walk
 
     public override long Bytes => found.Capacity;
 
+    protected override bool IsExclusive => false;
+
     public static ReplyPlan Encode(RespSession session, RespArguments a, CommandSink sink)
     {
         if (a[1].Length > GlobPattern.MaxBytes)

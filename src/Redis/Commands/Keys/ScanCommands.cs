@@ -105,6 +105,8 @@ internal static class ScanCommands
     /// <summary>One step of a walk that the client continues with the cursor.</summary>
     private sealed class ScanPage(ulong cursor, ScanOptions options) : WalkingCommand
     {
+        protected override bool IsExclusive => false;
+
         // A page of names has no kinds, so a scan that must tell them apart reads the headers.
         protected override void EncodeVisit(PooledBuffer into, byte[]? after) =>
             ScanCommand.Encode(into, options.Prefix, after, after is not null, [], options.Count, ScanOptions.PageBytes, keysOnly: true,
@@ -129,6 +131,8 @@ internal static class ScanCommands
     {
         private bool _hasWrapped;
 
+        protected override bool IsExclusive => false;
+
         protected override void EncodeVisit(PooledBuffer into, byte[]? after) => EncodeRandomKey(into);
 
         protected override bool OnVisited(RespSession session, RespOperation operation, CommandResult result)
@@ -147,6 +151,8 @@ internal static class ScanCommands
     private sealed class KeyCount : WalkingCommand
     {
         private long _sum;
+
+        protected override bool IsExclusive => false;
 
         protected override void EncodeVisit(PooledBuffer into, byte[]? after) => CountCommand.Encode(into);
 

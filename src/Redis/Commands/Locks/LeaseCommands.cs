@@ -83,6 +83,8 @@ internal static class LeaseCommands
 
         public override long Bytes => found.Capacity;
 
+        protected override bool IsExclusive => false;
+
         protected override void EncodeVisit(PooledBuffer into, byte[]? after) =>
             ScanCommand.Encode(into, [], after, after is not null, [], PageCount, PageBytes, locks: true);
 

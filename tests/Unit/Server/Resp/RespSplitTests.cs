@@ -22,6 +22,9 @@ public sealed class RespSplitTests
     [InlineData("HSET @a f v", "COPY @a @b / RENAMENX @a @b / HGET @b f", ":1 :0 v")]
     [InlineData("MSET @a 1 @b 1 @c 1", "DEL @a @b @c @b / INCR @b / MGET @a @b", ":3 :1 *2 $-1 1")]
     [InlineData("MSET @a 1 @b 1 @c 1", "MULTI / DEL @a @b @c / INCR @b / EXEC", "+OK +QUEUED +QUEUED *2 :3 :1")]
+    [InlineData("SET @a 1", "COPY @a @b / SET @c 3 / INCR @a / RENAME @b @c / MGET @a @b @c", ":1 +OK :2 +OK *3 2 $-1 1")]
+    [InlineData("SET @a 1", "RENAME @a @b / MULTI / INCR @b / EXEC / COPY @b @a / FLUSHDB / DBSIZE", "+OK +OK +QUEUED *1 :2 :1 +OK :0")]
+    [InlineData("SET @b 1", "DBSIZE / KEYS * / GET @b / DEL @b", ":1 *1 @b 1 :1")]
     [InlineData("SET @a 1", "MOVE @a 1 / DBSIZE / SELECT 1 / GET @a", ":1 :0 +OK 1")]
     [InlineData("SET @a 1", "WATCH @a @b / MULTI / INCR @b / DEL @a @b / EXEC", "+OK +OK +QUEUED +QUEUED *2 :1 :2")]
     [InlineData("SET @a 1", "WATCH @a @b / SET @a 2 / MULTI / INCR @b / EXEC", "+OK +OK +OK +QUEUED *-1")]
@@ -87,6 +90,25 @@ public sealed class RespSplitTests
     public Task An_exec_deletes_as_many_keys_as_in_the_default_tenant() => SplitBeforeEachStepAsync(1, 0, "MSET @a 1 @b 1",
         "MULTI / " + string.Concat(Enumerable.Repeat("DEL" + string.Concat(Enumerable.Repeat(" @a @b", 2_500)) + " / ", 24)) + "EXEC",
         replies => Assert.Contains("*24 :2 :0", replies, StringComparison.Ordinal));
+
+    [Theory]
+    [InlineData("RENAME k00 a / COPY k01 b / RENAMENX k02 c / SET d 1", 4)]
+    [InlineData("DBSIZE / SCAN 0 / RANDOMKEY / KEYS k* / LEASE.LIST / GET k00", 6)]
+    public async Task Commands_are_sent_together_although_a_split_could_meet_them(string commands, int count)
+    {
+        using var tenant = await SplittingTenant.CreateAsync();
+        var client = await tenant.ConnectAsync();
+        await RunAsync(client, Fill);
+        var together = 0;
+        tenant.BeforeStep = () =>
+        {
+            tenant.BeforeStep = null;
+            for (var step = tenant.Step; step is not null; step = step.Following)
+                together++;
+        };
+        await RunAsync(client, commands);
+        Assert.Equal(count, together);
+    }
 
     [Fact]
     public async Task A_scan_returns_each_key_once_although_partitions_are_split_between_its_pages()
