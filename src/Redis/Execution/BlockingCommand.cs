@@ -190,8 +190,8 @@ internal abstract class BlockingCommand(WaitRule rule) : SteppedCommand
         operation.Command.Clear();
         EncodeAttempt(operation.Command, _keys[_turn.KeyIndex]);
         var (kind, keys) = (CommandEnvelope.Kind(operation.Command.Span), new RequestKeys(_session.Keys));
-        // The partition may have been split during the wait.
-        if (!CommandSink.TryAddKeys(operation.Command.Span, ref keys))
+        // The partition may have been split during the wait. If the tenant was dropped, the router gives that as the reason.
+        if (!CommandSink.TryAddKeys(operation.Command.Span, ref keys) && keys.Route != PartitionRoute.Unknown)
         {
             _session.Writer.Error(Replies.KeysApart);
             return false;

@@ -111,6 +111,17 @@ public sealed class RespSplitTests
     }
 
     [Fact]
+    public async Task A_waiting_client_does_not_take_the_drop_of_its_tenant_for_a_split()
+    {
+        using var tenant = await SplittingTenant.CreateAsync();
+        var other = await tenant.ConnectAsync();
+        var waiting = RunAsync(await tenant.ConnectAsync(), "BLMOVE @a @b LEFT LEFT 0");
+        await NodeWaits.UntilAsync(async () => (await RunAsync(other, "INFO clients")).Contains("blocked_clients:1", StringComparison.Ordinal));
+        await tenant.DropAsync();
+        Assert.Matches("^-ERR .*tenant", await waiting);
+    }
+
+    [Fact]
     public async Task A_scan_returns_each_key_once_although_partitions_are_split_between_its_pages()
     {
         using var tenant = await SplittingTenant.CreateAsync();

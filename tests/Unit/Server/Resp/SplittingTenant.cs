@@ -93,6 +93,8 @@ internal sealed class SplittingTenant : IOperationExecutor, IDisposable
         Assert.Equal("+OK\r\n", catalogue.Do("SET", "tenant/orders", Encoding.Latin1.GetString(record.With(index, halves).Write())));
     }
 
+    public Task DropAsync() => _fixture.Tenants.DropAsync("orders");
+
     public void Submit(Operation operation)
     {
         if (operation is RespOperation step)
