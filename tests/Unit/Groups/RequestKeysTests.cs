@@ -46,7 +46,7 @@ public sealed class RequestKeysTests
         var transaction = new RouterFixture.Request();
         new BatchBuilder(transaction.Command).Add(store.Span);
         transaction.AddressTransaction(router);
-        return TransactionPart.TrySplit(transaction, out var parts) ? Assert.Single(parts).Route.Partition : null;
+        return TransactionPart.TrySplit(transaction, level: 0, out var parts) ? Assert.Single(parts).Route.Partition : null;
     }
 
     /// <summary>Has all keys in partition 7 of group 1 for a number of look-ups.</summary>
