@@ -242,7 +242,10 @@ internal sealed class PartitionQueues(RouterWork work, string tenant, Action onD
             return;
         if (read.Answer == ResultStatus.Ok)
         {
-            slot.OnServed(new Flight(OnFlightChanged, hasTenures ? (ushort)new CommandResult(read.Result.Span).Number : default));
+            var flight = new Flight(OnFlightChanged, hasTenures ? (ushort)new CommandResult(read.Result.Span).Number : default);
+            // A starting node has learned its feature level during the read, and reads again.
+            if (!LacksTenure(flight))
+                slot.OnServed(flight);
             return;
         }
 

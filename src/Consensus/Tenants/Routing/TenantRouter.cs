@@ -9,7 +9,7 @@ namespace RaftKv.Consensus.Tenants;
 /// without a lock or an allocation. Otherwise they wait in the partition's queue. See docs/inside/routing.md. Thread-safe.
 /// </summary>
 /// <remarks>
-/// Invariant: the writes that one thread submits take effect on each key in their order (TenantRouterTests, simulation).
+/// Invariant: the writes that one thread submits to a partition take effect on each key in their order (TenantRouterTests, simulation).
 /// Invariant: an operation with several keys never reaches a partition that has only some of them (TenantRouterTests).
 /// Invariant: a waiting operation ends at its own deadline (TenantRouterTests).
 /// </remarks>

@@ -63,6 +63,16 @@ public sealed class TenantRouterTests
     }
 
     [Fact]
+    public void Writes_that_have_waited_for_the_start_of_the_node_name_a_tenure()
+    {
+        _node.FeatureLevel = FeatureLevel.First;
+        var write = _node.Write(router: _node.Routers.Default);
+        _node.FeatureLevel = 4;
+        _node.AnswerReads();
+        Assert.Equal(1, write.Tenure);
+    }
+
+    [Fact]
     public void An_idle_router_follows_the_catalogue_also_if_that_changes_during_the_pass()
     {
         _node.Answer(Send("k")[0]);
