@@ -6,21 +6,23 @@ using RaftKv.Tests.Jepsenish.Simulation.Machines;
 
 namespace RaftKv.Tests.Jepsenish.Simulation.Network;
 
-/// <summary>Holds back the entries of the meta group on their way to one machine. All its other traffic passes.</summary>
+/// <summary>Holds back the entries of the meta group on their way to one machine, and on request the answers to its writes.</summary>
 internal sealed class CatalogueLag(Cluster cluster)
 {
     private readonly Queue<Action> _held = new();
     private int _lags;
+    private bool _holdsAnswers;
 
     /// <summary>The machine whose catalogue lags; null for none.</summary>
     public Machine? Machine { get; private set; }
 
     /// <summary>Begins a lag. It ends after a second at the latest, because the meta group may need the machine for its quorum.</summary>
-    public void Begin(Machine machine)
+    public void Begin(Machine machine, bool holdsAnswers)
     {
         var lag = ++_lags;
         Machine = machine;
-        cluster.Story.Tell(machine, "order: its catalogue lags");
+        _holdsAnswers = holdsAnswers;
+        cluster.Story.Tell(machine, holdsAnswers ? "order: its catalogue and its answers lag" : "order: its catalogue lags");
         cluster.Scheduler.After(SimulatedTime.Second, () =>
         {
             if (lag == _lags)
@@ -38,9 +40,15 @@ internal sealed class CatalogueLag(Cluster cluster)
             send();
     }
 
-    /// <summary>Sends a frame for the lagging machine: the entries of the meta group at the end of the lag, and the rest now.</summary>
+    /// <summary>Sends a frame for the lagging machine: what lags at the end of the lag, and the rest now.</summary>
     public void Send(byte[] frame, Action<byte[]> send)
     {
+        if (_holdsAnswers && frame is [(byte)FrameKind.ForwardAnswer, ..])
+        {
+            _held.Enqueue(() => send(frame));
+            return;
+        }
+
         if (frame is not [(byte)FrameKind.Raft, ..])
         {
             send(frame);

@@ -32,8 +32,10 @@ internal sealed class OrderMoves(Cluster cluster, OrderScenario scenario)
         var move = new PartitionMoveRecord(scenario.Tenant, record.Id, partition.Number, 0, partition.Group, to);
         if (step == Transition.Split)
             move = move with { Halves = [Half(to), Half(AnyGroup())] };
-        if (_random.Chance(400) && caller.Machine.Process?.Leads(NodeConfiguration.MetaGroup) is false)
-            cluster.Wire.CatalogueLag.Begin(caller.Machine);
+        // A caller without answers goes on writing to the first group, while the partition is away and when it is back.
+        var holdsAnswers = step == Transition.MoveBack && _random.Chance(600);
+        if ((holdsAnswers || _random.Chance(400)) && caller.Machine.Process?.Leads(NodeConfiguration.MetaGroup) is false)
+            cluster.Wire.CatalogueLag.Begin(caller.Machine, holdsAnswers);
         _waiting = [];
         await MoveAsync(move, caller);
         if (step is Transition.MoveBack or Transition.SecondMove)
