@@ -19,6 +19,9 @@ internal sealed class TenantClient(
 {
     private volatile IOperationExecutor _executor = executor;
 
+    // Completes when all writes that have waited for a feature level are submitted or have failed.
+    private Task _delayedWrites = Task.CompletedTask;
+
     public IOperationExecutor Executor => _executor;
 
     public IKeyRouter Keys => keys;
@@ -124,7 +127,8 @@ internal sealed class TenantClient(
     public ValueTask<T> RunAtLevelAsync<T>(PendingOperation<T> operation, Func<PendingOperation<T>, T> read, CancellationToken cancellationToken)
     {
         var level = CommandEnvelope.Level(operation.Command.Span);
-        return _executor.FeatureLevel >= level || cancellationToken.IsCancellationRequested
+        var isBehindOthers = !Volatile.Read(ref _delayedWrites).IsCompleted && KeepsOrder(operation, level);
+        return (_executor.FeatureLevel >= level && !isBehindOthers) || cancellationToken.IsCancellationRequested
             ? RunAsync(operation, read, cancellationToken)
             : RunWhenRaisedAsync(operation, level, read, cancellationToken);
     }
@@ -132,14 +136,18 @@ internal sealed class TenantClient(
     /// <summary>
     /// Runs an operation when it has no obstacle. Waits at the <see cref="LevelGate"/> while <paramref name="isTemporary"/> holds, at most
     /// until the deadline. An obstacle that remains is the message of an <see cref="UnavailableException"/>.
+    /// The gate wakes its waiters in any order. Those with <paramref name="keepsOrder"/> are submitted in the order of their calls.
     /// </summary>
     public async ValueTask<T> RunWhenAllowedAsync<T>(
         PendingOperation<T> operation,
         Func<string?> findObstacle,
         Func<bool> isTemporary,
         Func<PendingOperation<T>, T> read,
-        CancellationToken cancellationToken)
+        CancellationToken cancellationToken,
+        bool keepsOrder = false)
     {
+        var turn = new TaskCompletionSource();
+        var earlier = keepsOrder ? Interlocked.Exchange(ref _delayedWrites, turn.Task) : Task.CompletedTask;
         try
         {
             var left = TimeSpan.FromTicks((operation.Deadline - _executor.Now) / TimeSpan.NanosecondsPerTick);
@@ -148,14 +156,28 @@ internal sealed class TenantClient(
             // RunAsync refuses the operation of a disposed node.
             if (!_executor.IsDisposed && findObstacle() is { } obstacle)
                 throw new UnavailableException(obstacle);
+            await earlier.WaitAsync(cancellationToken).ConfigureAwait(false);
         }
         catch
         {
+            EndTurn();
             operation.Return();
             throw;
         }
 
-        return await RunAsync(operation, read, cancellationToken).ConfigureAwait(false);
+        ValueTask<T> answer;
+        try
+        {
+            answer = RunAsync(operation, read, cancellationToken);
+        }
+        finally
+        {
+            EndTurn();
+        }
+
+        return await answer.ConfigureAwait(false);
+
+        void EndTurn() => _ = earlier.ContinueWith(_ => turn.SetResult(), TaskScheduler.Default);
 
         bool IsDecided() => _executor.IsDisposed || findObstacle() is null || !isTemporary();
     }
@@ -177,7 +199,11 @@ internal sealed class TenantClient(
     // A method of its own, so that the usual path allocates no closure.
     private ValueTask<T> RunWhenRaisedAsync<T>(
         PendingOperation<T> operation, int level, Func<PendingOperation<T>, T> read, CancellationToken cancellationToken) =>
-        RunWhenAllowedAsync(operation, () => FindLevelObstacle(operation, level), () => !Level!.IsBlocked(level), read, cancellationToken);
+        RunWhenAllowedAsync(operation, () => FindLevelObstacle(operation, level), () => !Level!.IsBlocked(level), read, cancellationToken,
+            KeepsOrder(operation, level));
+
+    private bool KeepsOrder(Operation operation, int level) =>
+        operation.Kind == OperationKind.Write && level > FeatureLevel.First && Level is not null;
 
     private string? FindLevelObstacle(Operation operation, int level)
     {

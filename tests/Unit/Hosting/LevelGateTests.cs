@@ -42,6 +42,19 @@ public sealed class LevelGateTests
     }
 
     [Fact]
+    public async Task Writes_that_wait_for_the_level_keep_their_order_and_a_later_one_does_not_pass_them()
+    {
+        using var executor = new MemoryExecutor();
+        var hash = Open(executor).Hash("h");
+        var writes = Enumerable.Range(0, 50).Select(_ => hash.IncrementAsync("n").AsTask()).ToList();
+        executor.FeatureLevel = 3;
+        _gate.Level = 3;
+        writes.Add(hash.IncrementAsync("n").AsTask());
+        _gate.Signal();
+        Assert.Equal(Enumerable.Range(1, 51).Select(n => (long)n), await Task.WhenAll(writes).WaitAsync(Patience));
+    }
+
+    [Fact]
     public async Task A_waiting_write_ends_without_effect_when_it_is_cancelled_or_an_operator_has_to_act()
     {
         using var executor = new MemoryExecutor();
