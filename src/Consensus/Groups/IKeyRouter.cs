@@ -12,12 +12,6 @@ public interface IKeyRouter
     int Partitions { get; }
 
     /// <summary>
-    /// Changes before and after each change of the routes. Unfinished requests with another version may be rerouted and
-    /// then run after later ones, so a caller that needs an order waits for them first.
-    /// </summary>
-    int Version => 0;
-
-    /// <summary>
     /// Division of the keys among the partitions. Scans use it to notice that a partition was divided. Null until the
     /// tenant is known.
     /// </summary>

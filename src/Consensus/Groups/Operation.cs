@@ -129,9 +129,6 @@ public abstract class Operation
 
     public uint Group => Route.Group;
 
-    /// <summary>The <see cref="IKeyRouter.Version"/> that gave the route.</summary>
-    public int RouteVersion { get; private set; }
-
     /// <summary>Index of the partition among its tenant's partitions; null if the route depends on a key.</summary>
     public int? PartitionIndex { get; private set; }
 
@@ -254,7 +251,7 @@ public abstract class Operation
     public void Address(in RequestKeys found)
     {
         (KeyHash, HasSingleHash, PartitionIndex) = (found.Hash!.Value, found.HaveSingleHash, null);
-        (RouteVersion, Route) = (found.Version, found.Route);
+        Route = found.Route;
         _router = found.Router;
     }
 
@@ -282,7 +279,7 @@ public abstract class Operation
     /// <summary>Addresses a batch whose keys may be in several partitions. The node runs it as a transaction.</summary>
     public void AddressTransaction(IKeyRouter keys)
     {
-        (RouteVersion, Route) = (keys.Version, PartitionRoute.Unknown);
+        Route = PartitionRoute.Unknown;
         (KeyHash, HasSingleHash, PartitionIndex) = (0, false, null);
         (_router, IsTransaction) = (keys, true);
     }
@@ -454,13 +451,7 @@ public abstract class Operation
 
     private void Address(IKeyRouter keys)
     {
-        // The routes may change while they are read.
-        do
-        {
-            RouteVersion = keys.Version;
-            Route = PartitionIndex is { } index ? keys.RouteOfPartition(index) : keys.RouteOf(KeyHash);
-        }
-        while (RouteVersion != keys.Version);
+        Route = PartitionIndex is { } index ? keys.RouteOfPartition(index) : keys.RouteOf(KeyHash);
         _router = keys;
     }
 }

@@ -18,9 +18,6 @@ public struct RequestKeys(IKeyRouter keys)
     /// <summary>The partition that holds the keys.</summary>
     public PartitionRoute Route { get; private set; }
 
-    /// <summary>The <see cref="IKeyRouter.Version"/> that gave the route.</summary>
-    public int Version { get; private set; }
-
     /// <summary>Adds a key; false if it is not in the partition of the first key.</summary>
     public bool TryAdd(ReadOnlySpan<byte> key) => TryAdd(keys.HashOf(key));
 
@@ -36,12 +33,7 @@ public struct RequestKeys(IKeyRouter keys)
         }
 
         Hash = hash;
-        do
-        {
-            Version = keys.Version;
-            Route = keys.RouteOf(hash);
-        }
-        while (Version != keys.Version);
+        Route = keys.RouteOf(hash);
         return true;
     }
 

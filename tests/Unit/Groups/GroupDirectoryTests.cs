@@ -82,8 +82,6 @@ public sealed class GroupDirectoryTests : IDisposable
 
         public int Partitions => 1;
 
-        public int Version => 0;
-
         public KeyLayout? Layout => null;
 
         public ulong HashOf(ReadOnlySpan<byte> key) => 0;

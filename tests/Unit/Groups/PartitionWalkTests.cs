@@ -77,8 +77,6 @@ public sealed class PartitionWalkTests
 
         public int Partitions => Layout.Partitions.Count;
 
-        public int Version => 0;
-
         public KeyLayout Layout => _map.Layout;
 
         public void SplitSometimes(Random random)

@@ -196,8 +196,6 @@ public sealed class WatchTests
 
         public int Partitions => 1;
 
-        public int Version => 0;
-
         public KeyLayout? Layout { get; private set; }
 
         public ulong HashOf(ReadOnlySpan<byte> key) => 0;

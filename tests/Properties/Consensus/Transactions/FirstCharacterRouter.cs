@@ -13,8 +13,6 @@ internal sealed class FirstCharacterRouter : IKeyRouter
 
     public int Partitions => Groups;
 
-    public int Version => 0;
-
     public KeyLayout? Layout => null;
 
     public static PartitionRoute RouteOf(uint group) => new(group, 10 + group);

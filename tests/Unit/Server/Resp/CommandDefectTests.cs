@@ -181,8 +181,6 @@ public sealed class CommandDefectTests
     {
         public int Partitions => 2;
 
-        public int Version => 0;
-
         public KeyLayout? Layout { get; } = new(0, [new PartitionShare(0, 0)]);
 
         public PartitionRoute RouteOf(ulong hash) => RouteOfPartition((int)hash);

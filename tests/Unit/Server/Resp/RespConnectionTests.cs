@@ -559,8 +559,6 @@ public sealed class RespConnectionTests
     {
         public int Partitions => 1;
 
-        public int Version => 0;
-
         public KeyLayout? Layout { get; } = new(0, [new PartitionShare(0, 0)]);
 
         public PartitionRoute RouteOf(ulong hash) => RouteOfPartition(0);

@@ -53,8 +53,6 @@ public sealed class RespRouteLoadingTests
 
         public int Partitions => 1;
 
-        public int Version => 0;
-
         public KeyLayout? Layout { get; set; }
 
         public ulong HashOf(ReadOnlySpan<byte> key) => 0;

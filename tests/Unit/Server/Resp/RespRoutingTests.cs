@@ -162,8 +162,6 @@ public sealed class RespRoutingTests
 
         public int Partitions { get; set; } = 2;
 
-        public int Version { get; set; }
-
         public ulong HashOf(ReadOnlySpan<byte> key)
         {
             Asked.Add(System.Text.Encoding.Latin1.GetString(key));
