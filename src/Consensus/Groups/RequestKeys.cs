@@ -28,8 +28,7 @@ public struct RequestKeys(IKeyRouter keys)
         {
             HaveSingleHash &= hash == first;
             // While the route is unknown, only keys with equal hashes are certain to be in one partition.
-            // The group does not count, because the partition may move between two look-ups.
-            return hash == first || (Route != PartitionRoute.Unknown && keys.RouteOf(hash).Partition == Route.Partition);
+            return hash == first || (Route != PartitionRoute.Unknown && IsSamePartition(keys.RouteOf(hash)));
         }
 
         Hash = hash;
@@ -46,4 +45,7 @@ public struct RequestKeys(IKeyRouter keys)
         HaveSingleHash = false;
         return keys.Partitions == 1;
     }
+
+    /// <summary>A partition may move between two look-ups. Only partition 0 exists in several groups, and it never moves.</summary>
+    private readonly bool IsSamePartition(PartitionRoute other) => Route.Partition == 0 ? other == Route : other.Partition == Route.Partition;
 }
