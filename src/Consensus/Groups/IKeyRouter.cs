@@ -23,6 +23,9 @@ public interface IKeyRouter
     /// </summary>
     KeyLayout? Layout { get; }
 
+    /// <summary>True if the router leads to a later tenant of the same name. Keys that are apart now can be in one partition of that one.</summary>
+    bool FollowsName => false;
+
     /// <summary>
     /// True if another router belongs to the same tenant on the same node. Operations of one can then use the other.
     /// </summary>

@@ -24,6 +24,9 @@ internal sealed class MergedScan(TenantClient client, ScanOptions options, Actio
     private static readonly Comparer<ReadOnlyMemory<byte>> ByteOrder =
         Comparer<ReadOnlyMemory<byte>>.Create(static (a, b) => a.Span.SequenceCompareTo(b.Span));
 
+    /// <inheritdoc cref="PartitionRequest{T}.HasLogTime"/>
+    public bool HasLogTime { get; init; }
+
     /// <summary>The library's own scans have no limiter. They need all keys, and read a small catalogue as of one moment.</summary>
     private int FirstSize => options.PageSize != 0 ? options.PageSize : client.Limiter is null ? ScanOptions.DefaultPageSize : FirstPageSize;
 
@@ -83,6 +86,7 @@ internal sealed class MergedScan(TenantClient client, ScanOptions options, Actio
         {
             Timeout = options.Timeout,
             Continues = continues,
+            HasLogTime = HasLogTime,
         };
 
         void Encode(Operation operation)

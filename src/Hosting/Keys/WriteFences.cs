@@ -29,7 +29,7 @@ internal static class WriteFences
     /// result is read as for a single write. With <paramref name="check"/>, that query precedes the write. The batch fails as a whole, so that
     /// <see cref="WriteOutcomes.GetOutcomeAsync"/> finds the status of a refused write.
     /// </summary>
-    /// <returns>The locks, if the batch concerns several partitions; otherwise null.</returns>
+    /// <returns>The locks, if they are in other partitions than the key, or a split on the way can put them there; otherwise null.</returns>
     public static LockToken[]? AddConditions<T>(
         this TenantClient client,
         PendingOperation<T> operation,
@@ -64,7 +64,7 @@ internal static class WriteFences
             operation.Address(found);
         else
             operation.AddressTransaction(client.Keys);
-        return areTogether ? null : Array.FindAll(locks, shown => shown != default);
+        return found.HaveSingleHash ? null : Array.FindAll(locks, shown => shown != default);
     }
 
     /// <summary>Runs a write of a plain key. <paramref name="locksApart"/> is the result of <see cref="AddConditions"/>.</summary>
@@ -79,8 +79,8 @@ internal static class WriteFences
             : client.RunAcrossPartitionsAsync(operation, locksApart, read, cancellationToken);
 
     /// <summary>
-    /// Runs a write whose locks are in other partitions. A lost lock takes precedence over a refusal, as within one partition. The key's partition
-    /// can refuse the write before the others answer, so the locks are read after a refusal.
+    /// Runs a write whose locks can be in other partitions. A lost lock takes precedence over a refusal, as within one partition. The key's
+    /// partition can refuse the write before the others answer, so the locks are read after a refusal.
     /// </summary>
     public static async ValueTask<T> RunAcrossPartitionsAsync<T>(
         this TenantClient client,
@@ -103,7 +103,7 @@ internal static class WriteFences
         T ReadAndNote(PendingOperation<T> done)
         {
             TenantChecks.ThrowUnlessCompleted(done);
-            isRefused = HasFailedCommand(new CommandResult(done.Result.Span));
+            isRefused = done.IsTransaction && HasFailedCommand(new CommandResult(done.Result.Span));
             return read(done);
         }
     }

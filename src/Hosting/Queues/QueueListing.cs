@@ -68,7 +68,10 @@ internal static class QueueListing
         foreach (var (from, end) in ranges)
         {
             var scan = new MergedScan(client, default, (operation, page) =>
-                QueueListCommand.Encode(operation.Command, client.Executor.TimeOf(operation.Group).Now, page.From.Span, page.IsExclusive, end));
+                QueueListCommand.Encode(operation.Command, client.Executor.TimeOf(operation.Group).Now, page.From.Span, page.IsExclusive, end))
+            {
+                HasLogTime = true,
+            };
             await foreach (var entry in scan.RunAsync(from, cancellationToken).ConfigureAwait(false))
             {
                 if (after is null || !entry.Key.Span.SequenceEqual(after))

@@ -19,6 +19,9 @@ internal sealed class PartitionRequest<T>(TenantClient client, OperationKind kin
     /// <summary>True if the tenant's quota has admitted these operations with earlier ones.</summary>
     public bool Continues { get; init; }
 
+    /// <summary>True for a query that carries the log time of its group. If another group answers, it is repeated as after a split.</summary>
+    public bool HasLogTime { get; init; }
+
     /// <summary>Asks all partitions, one after the other.</summary>
     /// <param name="select">Converts an answer while the walk stands at its partition.</param>
     /// <param name="cancellationToken">Ends the walk.</param>
@@ -60,12 +63,17 @@ internal sealed class PartitionRequest<T>(TenantClient client, OperationKind kin
         PendingOperation<(bool, T)> operation, KeyLayout layout, CancellationToken cancellationToken)
     {
         encode(operation);
+        var group = operation.Group;
+        var hasWrongTime = false;
         var (isSplit, answer) = await client.RunAtLevelAsync(operation, Read, cancellationToken).ConfigureAwait(false);
         if (isSplit)
             await client.WaitForRoutesAsync(layout, cancellationToken).ConfigureAwait(false);
-        return (isSplit, answer);
-    }
+        return (isSplit || hasWrongTime, answer);
 
-    private (bool, T) Read(PendingOperation<(bool, T)> operation) =>
-        operation.IsPartitionDivided ? (true, default!) : (false, read(operation, TenantClient.ReadResult(operation)));
+        (bool, T) Read(PendingOperation<(bool, T)> done)
+        {
+            hasWrongTime = HasLogTime && done.Group != group;
+            return done.IsPartitionDivided ? (true, default!) : (false, read(done, TenantClient.ReadResult(done)));
+        }
+    }
 }

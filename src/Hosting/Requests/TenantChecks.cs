@@ -117,6 +117,9 @@ internal static class TenantChecks
         var reason = operation.Reason ?? "no reason was given";
         if (operation.IsTenantMissing)
             throw UnknownTenantException.Because(reason);
+        // A split has separated the keys of a custom command. Another attempt would not help.
+        if (operation is { IsPartitionDivided: true, PartitionIndex: null })
+            throw KeysApart();
         // A read of several groups can have this status too, and never has an effect.
         throw operation is { Status: OperationStatus.OutcomeUnknown, Kind: OperationKind.Write }
             ? new OutcomeUnknownException($"The outcome of write {operation.Request} is not known: {reason}.", operation.Request)
@@ -176,8 +179,7 @@ internal static class TenantChecks
             Limit = result.QuotaLimit,
         },
         ResultStatus.Moved => new UnavailableException("The tenant's keys are being moved, or the tenant was dropped; nothing was changed."),
-        ResultStatus.DifferentPartitions when result.Body.IsEmpty =>
-            new ArgumentException("The keys of the command are in several partitions of the tenant: give them the same {tag}. Nothing was changed."),
+        ResultStatus.DifferentPartitions when result.Body.IsEmpty => KeysApart(),
         ResultStatus.DifferentPartitions =>
             new ArgumentException(
                 "The key is in another partition of the tenant than the lease: give both the same {tag}. Nothing was changed."),
@@ -219,4 +221,7 @@ internal static class TenantChecks
         var first = keys.MoveNext() ? keys.Current.ToArray() : null;
         return keys.MoveNext() ? null : first;
     }
+
+    private static ArgumentException KeysApart() =>
+        new("The keys of the command are in several partitions of the tenant: give them the same {tag}. Nothing was changed.");
 }

@@ -32,7 +32,7 @@ internal sealed class ChangeWatch(IChangeSource source)
         _cursors = [.. _layout.Partitions.Select((p, i) => new PartitionCursor(p.Number, places is null ? 0 : revisions[places[i]]))];
         while (Array.Exists(_cursors, c => c.Revision == 0))
         {
-            await FollowLayoutAsync().ConfigureAwait(false);
+            await FollowLayoutAsync(isStarting: true).ConfigureAwait(false);
             await Task.WhenAll(_cursors.Select(LearnRevisionAsync)).ConfigureAwait(false);
         }
 
@@ -94,16 +94,14 @@ internal sealed class ChangeWatch(IChangeSource source)
     }
 
     /// <summary>
-    /// Returns for each partition the index of the partition that had its keys when the position was created. If the
-    /// position knows more divisions than this node, the node first updates its layout.
+    /// Returns for each partition the index of the partition that had its keys when the position was created. The position can
+    /// know a later split or a later tenant than this node, so it is refused only if all partitions of the layout still exist.
     /// </summary>
     private async Task<int[]> FindPlacesAsync(KeyLayout from)
     {
         int[]? places;
         while ((places = _layout.IndexesIn(from)) is null)
         {
-            if (from.IndexesIn(_layout) is null)
-                throw WatchPosition.Invalid();
             var reads = _layout.Partitions.Select((p, i) => source.ReadAsync(i, new PartitionCursor(p.Number, 0), 0));
             var pages = await Task.WhenAll(reads).ConfigureAwait(false);
             if (Array.TrueForAll(pages, page => page.Through > 0))
@@ -121,13 +119,16 @@ internal sealed class ChangeWatch(IChangeSource source)
     }
 
     /// <summary>Updates the cursors after a division. Both halves continue from the revision of the divided partition.</summary>
-    private async ValueTask FollowLayoutAsync()
+    /// <param name="isStarting">True if the watch has no position yet. Its first layout may have been that of a dropped tenant.</param>
+    private async ValueTask FollowLayoutAsync(bool isStarting = false)
     {
         var latest = await source.FindLayoutAsync().ConfigureAwait(false);
         if (latest == _layout)
             return;
-        var places = latest.IndexesIn(_layout) ?? throw new UnavailableException("The tenant was dropped, and its name belongs to a new tenant.");
-        _cursors = [.. latest.Partitions.Select((p, i) => CursorOf(p, _cursors[places[i]]))];
+        var places = latest.IndexesIn(_layout);
+        if (places is null && !isStarting)
+            throw new UnavailableException("The tenant was dropped, and its name belongs to a new tenant.");
+        _cursors = [.. latest.Partitions.Select((p, i) => places is null ? new PartitionCursor(p.Number, 0) : CursorOf(p, _cursors[places[i]]))];
         _layout = latest;
 
         static PartitionCursor CursorOf(PartitionShare partition, PartitionCursor known) =>

@@ -43,7 +43,8 @@ internal sealed class KeySignal(TenantClient client, byte[] key, CancellationTok
                 await AwaitChangeAsync(_changes, revision).ConfigureAwait(false);
             if (_changes is null)
             {
-                _changes = client.WatchAsync(key, new WatchOptions { IsKey = !IsPrefix }, null, _stop.Token).GetAsyncEnumerator(_stop.Token);
+                var options = new WatchOptions { IsKey = !IsPrefix, SkipsOtherPartitions = !IsPrefix };
+                _changes = client.WatchAsync(key, options, null, _stop.Token).GetAsyncEnumerator(_stop.Token);
                 await _changes.MoveNextAsync().ConfigureAwait(false);
             }
         }

@@ -22,6 +22,8 @@ internal sealed class PartitionChanges(
     private async Task<ChangePage> ReadAsync(int index, PartitionCursor cursor, int maxBytes, int room)
     {
         var layout = client.Keys.Layout;
+        // The check below shows that the cursor's partition has not been split before this line.
+        var isSkipped = options.SkipsOtherPartitions && client.RouteOf(prefix).Partition != cursor.Number;
         var operation = client.RentWithoutQuota<ChangePage>(OperationKind.Read);
         operation.AddressPartition(client.Keys, index);
         if (operation.Route.Partition != cursor.Number)
@@ -29,6 +31,13 @@ internal sealed class PartitionChanges(
             // The router already has a later layout than the watch.
             operation.Return();
             return ChangePage.Nothing;
+        }
+
+        if (isSkipped)
+        {
+            operation.Return();
+            // No split brings the key here. So any revision will do, and a change never comes.
+            return cursor.Revision == 0 ? new ChangePage([], 1) : await new TaskCompletionSource<ChangePage>().Task.ConfigureAwait(false);
         }
 
         WatchCommand.Encode(operation.Command, cursor.Revision, (uint)maxBytes, options.IsKey, prefix);

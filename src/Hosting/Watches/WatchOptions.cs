@@ -11,4 +11,7 @@ public readonly record struct WatchOptions
 
     /// <summary>True to get <see cref="Change.Events"/>, and every change of a key in a batch instead of the last one.</summary>
     internal bool HasEvents { get; init; }
+
+    /// <summary>True to read only the partition of the single key. No watch can continue from the positions of such a watch.</summary>
+    internal bool SkipsOtherPartitions { get; init; }
 }

@@ -43,6 +43,7 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
     private int _passes;
     private int _missingGroups;
     private string? _conflict;
+    private bool _hasCheckedTenant;
 
     // After a conflict the groups are asked one after the other, in the order of their numbers. Each group lets the
     // transaction wait for its keys.
@@ -86,8 +87,7 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
         Release();
         if (!TransactionPart.TrySplit(caller, out _parts))
         {
-            CommandResult.Write(caller.Result, ResultStatus.DifferentPartitions);
-            Finish(OperationStatus.Completed, null);
+            RefuseKeysApart();
             return;
         }
 
@@ -123,6 +123,21 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
         else
             node.Sessions.ReserveVotes([.. _participants.Select(p => p.Parts[0].Route.Group)], caller.Deadline,
                 (votes, refusal) => Run(static (coordinator, r) => coordinator.PrepareAllGroups(r.votes, r.refusal), (votes, refusal)));
+    }
+
+    /// <summary>Refuses a command with keys in several partitions. No group is asked, so none would tell that the tenant was dropped.</summary>
+    private void RefuseKeysApart()
+    {
+        if (!_hasCheckedTenant && caller.Router is { FollowsName: true } router)
+        {
+            _hasCheckedTenant = true;
+            _routersToRefresh.Enqueue(router);
+            RefreshNextRouter();
+            return;
+        }
+
+        CommandResult.Write(caller.Result, ResultStatus.DifferentPartitions);
+        Finish(OperationStatus.Completed, null);
     }
 
     /// <summary>All keys are in one partition, so no transaction is needed.</summary>

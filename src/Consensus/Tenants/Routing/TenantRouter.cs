@@ -52,6 +52,8 @@ internal sealed class TenantRouter : IKeyRouter
 
     public KeyLayout? Layout => Table.Layout;
 
+    public bool FollowsName => true;
+
     public ulong HashOf(ReadOnlySpan<byte> key) => IsDefault ? 0 : KeyPartitioner.HashOf(key);
 
     public PartitionRoute RouteOf(ulong hash) => Table.SlotOf(hash).Route;
