@@ -30,6 +30,8 @@ internal sealed class StartingExecutor : IOperationExecutor
     /// <inheritdoc/>
     public int FeatureLevel => _node?.FeatureLevel ?? Engine.State.FeatureLevel.First;
 
+    public bool SupportsChains => _node?.SupportsChains ?? false;
+
     /// <inheritdoc/>
     public bool IsDisposed => _isDisposed;
 
