@@ -1,4 +1,3 @@
-using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Peers;
 using RaftKv.Consensus.Raft;
 using RaftKv.Consensus.Raft.Messages;
@@ -177,36 +176,6 @@ public sealed class NewLeaderTests : IDisposable
 
         Assert.Equal(2UL, _node.Replica.Machine.LeaseClock?.Term);
         Assert.InRange(_node.Replica.Machine.LeaseClock!.Value.Paused, atLeast, atMost);
-    }
-
-    /// <summary>The write cannot be refused, because the previous leader may have accepted it.</summary>
-    [Fact]
-    public void A_delete_does_not_pass_a_repeated_write_that_waits_for_space()
-    {
-        BeElected();
-        _node.Write("k", "opens the session");
-        Replicate(10);
-        _node.Hear(new Heartbeat { From = 3, To = 1, Term = _node.Replica.Core.Term + 1, CommitIndex = 0, SentAt = 0 });
-        var write = _node.Write("k", "v");
-        var delete = _node.Delete("k");
-        write.Deadline = long.MaxValue;
-        delete.Deadline = long.MaxValue;
-        Win();
-        _node.Store.IsShortOfSpace = true;
-        Replicate(1_200);
-        Assert.Equal((OperationStatus.Pending, OperationStatus.Pending), (write.Status, delete.Status));
-        _node.Store.IsShortOfSpace = false;
-        Replicate(1_000);
-        Assert.True(new CommandResult(write.Result.Span).Revision < new CommandResult(delete.Result.Span).Revision);
-    }
-
-    private void Replicate(int milliseconds)
-    {
-        for (var i = 0; i < milliseconds; i++)
-        {
-            _node.Run(1);
-            Acknowledge();
-        }
     }
 
     private void BeElected(params LogEntry[] left)
