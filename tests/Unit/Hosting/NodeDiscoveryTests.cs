@@ -10,6 +10,7 @@ using RaftKv.Engine.Io;
 using RaftKv.Engine.State;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Node;
+using RaftKv.Hosting.Requests;
 using RaftKv.Tests.Harness;
 using Xunit;
 
