@@ -136,14 +136,10 @@ internal sealed class NodeParts
     }
 
     /// <summary>Ends the requests that wait for the start, and refuses later ones.</summary>
-    public void FailStart(string reason) => _starting.Fail($"the node could not start: {reason}");
+    public void FailStart(string reason) => EndWaiting($"the node could not start: {reason}");
 
     /// <summary>Ends the requests that wait for the start or for the initial restore.</summary>
-    public void MarkStopped()
-    {
-        _starting.Fail("this node has stopped");
-        Routers.Fail("this node has stopped");
-    }
+    public void MarkStopped() => EndWaiting("this node has stopped");
 
     /// <summary>Call it after the stop: requests during the stop get an answer that allows to repeat them at another node.</summary>
     public void MarkDisposed()
@@ -151,5 +147,11 @@ internal sealed class NodeParts
         _starting.MarkDisposed();
         DefaultTenant.Client.SetExecutor(_starting);
         _link.Level.Signal();
+    }
+
+    private void EndWaiting(string reason)
+    {
+        _starting.Fail(reason);
+        Routers.Fail(reason);
     }
 }

@@ -153,6 +153,21 @@ public sealed class InitialRestoreTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task Requests_that_wait_for_the_restore_learn_why_the_node_could_not_start()
+    {
+        var options = SmallNode.Options(_home);
+        options.RestoreFrom = Backups;
+        options.RequestTimeout = TimeSpan.FromSeconds(30);
+        await using var node = new RaftKvNode(options, starter: _ => throw new InvalidDataException("planted by the test"));
+        Tenant[] tenants = [node.DefaultTenant, node.Tenants.Open("orders"), node.Tenants.OpenOrCreate("new", null)];
+        var writes = tenants.Select(t => t.PutAsync("k", "early").AsTask()).ToList();
+        await Assert.ThrowsAsync<RaftKvStartException>(() => node.Lifecycle.OpenAsync(NullLoggerFactory.Instance, default));
+        writes.AddRange(tenants.Select(t => t.PutAsync("k", "late").AsTask()));
+        foreach (var write in writes)
+            Assert.Matches("could not start: planted by the test", (await Assert.ThrowsAsync<UnavailableException>(() => write)).Message);
+    }
+
+    [Fact]
     public async Task A_tenant_makes_room_only_if_all_its_databases_are_empty()
     {
         await using var cluster = await TestCluster.StartAsync();
@@ -177,7 +192,7 @@ public sealed class InitialRestoreTests : IAsyncLifetime
         var node = cluster.Nodes[0].Node;
         await node.Tenants.CreateAsync("orders");
         var route = (await node.Tenants.ReadLocalRecordAsync("orders", default))!.Partitions[0].Route;
-        var order = (await KeyRingStore.OpenCatalogue(cluster.Tenant).PutAsync("last-restore", "0")).Revision;
+        var order = await node.Parts.Catalogue.TryWriteAsync(new CatalogueUpdate().Put(CatalogueKeys.LastRestore, "0"), default);
         // The command succeeds when the new cluster has raised its feature level.
         await NodeWaits.UntilAsync(async () => await PendingOperation<bool>.SendAsync(
             node.Executor, route, OperationKind.Write, node.Options.RequestTimeout,
