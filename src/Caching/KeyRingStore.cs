@@ -1,8 +1,6 @@
 using System.Security.Cryptography;
 using System.Text;
 using System.Xml.Linq;
-using RaftKv.Consensus.Groups;
-using RaftKv.Engine.State;
 using RaftKv.Hosting;
 
 namespace RaftKv.Caching;
@@ -16,21 +14,20 @@ namespace RaftKv.Caching;
 /// A deletion marks the record as deleting, removes the copy, and marks the record as deleted. A copy that exists after that comes from a
 /// backup, whose data can need the key. So the key returns, and its revocation with it.
 /// </remarks>
-internal sealed class KeyRingStore(Tenant tenant, Tenant catalogue)
+internal sealed class KeyRingStore(Tenant tenant, Catalogue catalogue)
 {
     public const string CopyPrefix = "data-protection:";
 
     private const string Deleting = "deleting ", Deleted = "deleted ";
 
     private readonly string _prefix = $"key-ring/{tenant.Client.Name}/";
-    private readonly string _first = $"key-ring-first/{tenant.Client.Name}";
+    private readonly byte[] _first = Encoding.UTF8.GetBytes($"key-ring-first/{tenant.Client.Name}");
 
     /// <summary>Opens the catalogue of a tenant's cluster.</summary>
-    public static Tenant OpenCatalogue(Tenant tenant) =>
-        new(tenant.Client.Executor, new FixedRoute(PartitionRoute.Catalogue), CommandLimits.Default, tenant.Client.Timeout);
+    public static Catalogue OpenCatalogue(Tenant tenant) => new(tenant.Client.Executor, tenant.Client.Timeout);
 
     /// <summary>Returns the revision for <see cref="AddAsync"/> that the next first key of an empty ring changes.</summary>
-    public async Task<ulong> ReadTurnAsync() => (await catalogue.GetAsync(_first).ConfigureAwait(false))?.Revision ?? 0;
+    public Task<ulong> ReadTurnAsync() => catalogue.RevisionOfAsync(_first, default);
 
     /// <summary>Returns the texts of all elements. While the tenant is unavailable, as during a restore, the catalogue answers alone.</summary>
     public async Task<List<string>> ReadAsync()
@@ -38,7 +35,7 @@ internal sealed class KeyRingStore(Tenant tenant, Tenant catalogue)
         var reading = ReadCopiesAsync(default);
         await ((Task)reading).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         var copies = reading.Exception?.InnerException is UnavailableException ? [] : await reading.ConfigureAwait(false);
-        var texts = (await MergeAsync(copies, default).ConfigureAwait(false)).Values.Select(r => r.Text).Where(IsElement).ToList();
+        var texts = (await MergeAsync(copies, default).ConfigureAwait(false)).Values.Select(r => r.Record).Where(IsElement).ToList();
         // An unavailable tenant is not an empty ring.
         if (texts.Count == 0)
             await reading.ConfigureAwait(false);
@@ -48,14 +45,15 @@ internal sealed class KeyRingStore(Tenant tenant, Tenant catalogue)
     /// <summary>Stores an element in the catalogue. With a turn, it does so only if no other instance has stored a first key since.</summary>
     public async Task AddAsync(string text, ulong? turn)
     {
-        using var batch = catalogue.CreateBatch();
+        var update = new CatalogueUpdate();
         if (turn is { } revision)
-            batch.Require(_first, revision).Put(_first, "");
-        await catalogue.BatchAsync(batch.Put(_prefix + IdOf(text), text)).ConfigureAwait(false);
+            update.Require(_first, revision).Put(_first, "");
+        await catalogue.TryWriteAsync(update.Put(KeyOf(IdOf(text)), text), default).ConfigureAwait(false);
     }
 
     /// <summary>Takes an element out of the ring. <see cref="RepairAsync"/> removes its copy.</summary>
-    public Task DeleteAsync(string text) => catalogue.PutAsync(_prefix + IdOf(text), Deleting + (RevokedIdOf(text) is null ? "" : text)).AsTask();
+    public Task DeleteAsync(string text) =>
+        catalogue.TryWriteAsync(new CatalogueUpdate().Put(KeyOf(IdOf(text)), Deleting + (RevokedIdOf(text) is null ? "" : text)), default);
 
     /// <summary>Gives each element one record and one copy, and completes deletions.</summary>
     public async Task RepairAsync(CancellationToken cancellationToken)
@@ -64,20 +62,20 @@ internal sealed class KeyRingStore(Tenant tenant, Tenant catalogue)
         var copies = await ReadCopiesAsync(cancellationToken).ConfigureAwait(false);
         var records = await MergeAsync(copies, cancellationToken).ConfigureAwait(false);
         // The tenant never has a key without its revocation: revocations are written first, and deleted last.
-        foreach (var (id, record) in records.OrderBy(r => r.Key.StartsWith("key-", StringComparison.Ordinal) == IsElement(r.Value.Text)))
+        foreach (var (id, record) in records.OrderBy(r => r.Key.StartsWith("key-", StringComparison.Ordinal) == IsElement(r.Value.Record)))
         {
-            var (text, own) = (record.Text, copies.Where(c => c.Id == id).Select(c => c.Stored).ToList());
+            var (text, own) = (record.Record, copies.Where(c => c.Id == id).Select(c => c.Stored).ToList());
             if (text.StartsWith(Deleted, StringComparison.Ordinal))
                 continue;
             // An instance of 0.3 refuses a ring that has a key twice.
             foreach (var extra in own.Skip(IsElement(text) ? 1 : 0))
                 await tenant.CompareAndDeleteAsync(extra.Key, extra.Entry.Revision, cancellationToken: cancellationToken).ConfigureAwait(false);
             if (!IsElement(text))
-                await SetAsync(catalogue, _prefix + id, record.Revision, Deleted + text[Deleting.Length..], cancellationToken).ConfigureAwait(false);
+                await SetRecordAsync(id, record.Revision, Deleted + text[Deleting.Length..], cancellationToken).ConfigureAwait(false);
             else if (own is [])
-                await SetAsync(tenant, CopyPrefix + id, 0, text, cancellationToken).ConfigureAwait(false);
+                await SetCopyAsync(CopyPrefix + id, 0, text, cancellationToken).ConfigureAwait(false);
             else if (own[0].Entry.Text != text)
-                await SetAsync(tenant, own[0].Name, own[0].Entry.Revision, text, cancellationToken).ConfigureAwait(false);
+                await SetCopyAsync(own[0].Name, own[0].Entry.Revision, text, cancellationToken).ConfigureAwait(false);
         }
     }
 
@@ -94,8 +92,13 @@ internal sealed class KeyRingStore(Tenant tenant, Tenant catalogue)
     private static string? RevokedIdOf(string text) =>
         text.Length > 0 && XElement.Parse(text) is { Name.LocalName: "revocation" } revocation ? KeyIdOf(revocation.Element("key")) : null;
 
-    private static async Task SetAsync(Tenant target, string key, ulong revision, string text, CancellationToken cancellationToken) =>
-        await target.CompareAndSetAsync(key, revision, text, cancellationToken: cancellationToken).ConfigureAwait(false);
+    private byte[] KeyOf(string id) => Encoding.UTF8.GetBytes(_prefix + id);
+
+    private Task<ulong> SetRecordAsync(string id, ulong revision, string text, CancellationToken cancellationToken) =>
+        catalogue.CompareAndSetAsync(KeyOf(id), revision, Encoding.UTF8.GetBytes(text), cancellationToken);
+
+    private async Task SetCopyAsync(string key, ulong revision, string text, CancellationToken cancellationToken) =>
+        await tenant.CompareAndSetAsync(key, revision, text, cancellationToken: cancellationToken).ConfigureAwait(false);
 
     private async Task<List<(string Id, KeyEntry Stored)>> ReadCopiesAsync(CancellationToken cancellationToken)
     {
@@ -106,27 +109,28 @@ internal sealed class KeyRingStore(Tenant tenant, Tenant catalogue)
     }
 
     /// <summary>Adds the elements that only the tenant has to the catalogue. Returns all records by their ids.</summary>
-    private async Task<Dictionary<string, Entry>> MergeAsync(List<(string Id, KeyEntry Stored)> copies, CancellationToken cancellationToken)
+    private async Task<Dictionary<string, Stored<string>>> MergeAsync(
+        List<(string Id, KeyEntry Stored)> copies, CancellationToken cancellationToken)
     {
         while (true)
         {
-            var records = new Dictionary<string, Entry>(StringComparer.Ordinal);
-            await foreach (var record in catalogue.ScanAsync(_prefix, cancellationToken: cancellationToken).ConfigureAwait(false))
-                records[record.Name[_prefix.Length..]] = record.Entry;
+            var records = new Dictionary<string, Stored<string>>(StringComparer.Ordinal);
+            await foreach (var record in catalogue.ScanAsync(KeyOf(""), Catalogue.Text, cancellationToken).ConfigureAwait(false))
+                records[record.Name] = record;
             var missing = await FindMissingAsync(copies, records, cancellationToken).ConfigureAwait(false);
             if (missing.Count == 0)
                 return records;
             foreach (var (id, text) in missing)
-                await SetAsync(catalogue, _prefix + id, records.GetValueOrDefault(id).Revision, text, cancellationToken).ConfigureAwait(false);
+                await SetRecordAsync(id, records.GetValueOrDefault(id)?.Revision ?? 0, text, cancellationToken).ConfigureAwait(false);
         }
     }
 
     private async Task<List<(string Id, string Text)>> FindMissingAsync(
-        List<(string Id, KeyEntry Stored)> copies, Dictionary<string, Entry> records, CancellationToken cancellationToken)
+        List<(string Id, KeyEntry Stored)> copies, Dictionary<string, Stored<string>> records, CancellationToken cancellationToken)
     {
-        var deleted = records.Where(r => r.Value.Text.StartsWith(Deleted, StringComparison.Ordinal))
-            .ToDictionary(r => r.Key, r => r.Value.Text[Deleted.Length..]);
-        var missing = deleted.Where(d => RevokedIdOf(d.Value) is { } key && records.TryGetValue(key, out var revoked) && IsElement(revoked.Text))
+        var deleted = records.Where(r => r.Value.Record.StartsWith(Deleted, StringComparison.Ordinal))
+            .ToDictionary(r => r.Key, r => r.Value.Record[Deleted.Length..]);
+        var missing = deleted.Where(d => RevokedIdOf(d.Value) is { } key && records.TryGetValue(key, out var revoked) && IsElement(revoked.Record))
             .Select(d => (d.Key, d.Value)).ToList();
         foreach (var (id, copy) in copies)
         {

@@ -5,7 +5,6 @@ using Microsoft.AspNetCore.DataProtection.Repositories;
 using Microsoft.Extensions.DependencyInjection;
 using RaftKv.Caching;
 using RaftKv.Consensus.Groups;
-using RaftKv.Engine.State;
 using RaftKv.Hosting;
 using RaftKv.Testing;
 using RaftKv.Tests.Harness;
@@ -70,7 +69,7 @@ public sealed class DataProtectionKeysTests : IAsyncLifetime
     {
         using var group = new FakeExecutor();
         var executor = new HeldUpExecutor(group);
-        var keys = Open(new Tenant(executor, new FixedRoute(new PartitionRoute(1, 0)), CommandLimits.Default, TimeSpan.FromSeconds(5)));
+        var keys = Open(new Catalogue(executor, TimeSpan.FromSeconds(5)));
         foreach (var text in new[] { "a", "b", "c" })
             keys.StoreElement(new XElement("key", text), text);
         var writes = 0;
@@ -83,7 +82,8 @@ public sealed class DataProtectionKeysTests : IAsyncLifetime
         Assert.Equal(["a", "b"], Read(keys));
     }
 
-    private DataProtectionKeys Open(Tenant? catalogue = null) => new(new(_cluster.Tenant, catalogue ?? KeyRingStore.OpenCatalogue(_cluster.Tenant)));
+    private DataProtectionKeys Open(Catalogue? catalogue = null) =>
+        new(new(_cluster.Tenant, catalogue ?? KeyRingStore.OpenCatalogue(_cluster.Tenant)));
 
     private static IEnumerable<string> Read(DataProtectionKeys keys) => keys.GetAllElements().Select(e => e.Value).Order(StringComparer.Ordinal);
 }

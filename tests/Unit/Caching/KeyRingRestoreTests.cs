@@ -159,8 +159,8 @@ public sealed class KeyRingRestoreTests : IAsyncLifetime
         var (copy, catalogue) = (Assert.Single(await CopiesAsync(cluster)), KeyRingStore.OpenCatalogue(cluster.Tenant));
         await cluster.Tenant.PutAsync("data-protection:first", copy.Entry.Text);
         await cluster.Tenant.DeleteAsync(copy.Key);
-        await foreach (var record in catalogue.ScanAsync("key-ring"))
-            await catalogue.DeleteAsync(record.Key);
+        await foreach (var key in catalogue.ScanKeysAsync("key-ring"u8.ToArray(), default))
+            await catalogue.DeleteAsync(key, default);
     }
 
     private static async Task<List<KeyEntry>> CopiesAsync(TestCluster cluster) => await cluster.Tenant.ScanAsync("data-protection:").ToListAsync();
