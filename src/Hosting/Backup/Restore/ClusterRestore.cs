@@ -244,7 +244,9 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
             if (present != FeatureLevel.First || executor.Now >= until)
                 throw new RestoreException($"{reason} Nothing was restored.");
             reporter.ReportObstacle(reason);
-            await _clock.DelayAsync(RetryInterval, cancellationToken).ConfigureAwait(false);
+            // The wait is short, because listeners log only some of the reports. A simulation has no gate.
+            var raised = tenants.Clients.Context?.Level?.WaitAsync(() => executor.FeatureLevel != present, RetryInterval, cancellationToken);
+            await (raised ?? _clock.DelayAsync(RetryInterval, cancellationToken)).ConfigureAwait(false);
         }
     }
 
