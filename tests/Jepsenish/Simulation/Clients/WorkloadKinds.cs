@@ -51,6 +51,9 @@ internal enum WorkloadKinds
     /// <summary>Increments that are sent without waiting, while partitions move with slow hand-overs.</summary>
     Order = 16384,
 
+    /// <summary>Pipelines that mix reads, writes and transactions.</summary>
+    Pipelines = 32768,
+
     /// <summary>The workloads that share most runs. The others are chosen separately.</summary>
     All = Registers | Bank | Lists | Expiry | Locks,
 }
