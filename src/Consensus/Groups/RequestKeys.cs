@@ -18,9 +18,6 @@ public struct RequestKeys(IKeyRouter keys)
     /// <summary>The partition that holds the keys.</summary>
     public PartitionRoute Route { get; private set; }
 
-    /// <summary>The <see cref="IKeyRouter.Version"/> that gave the route.</summary>
-    public int Version { get; private set; }
-
     /// <summary>Adds a key; false if it is not in the partition of the first key.</summary>
     public bool TryAdd(ReadOnlySpan<byte> key) => TryAdd(keys.HashOf(key));
 
@@ -31,17 +28,11 @@ public struct RequestKeys(IKeyRouter keys)
         {
             HaveSingleHash &= hash == first;
             // While the route is unknown, only keys with equal hashes are certain to be in one partition.
-            // The group does not count, because the partition may move between two look-ups.
-            return hash == first || (Route != PartitionRoute.Unknown && keys.RouteOf(hash).Partition == Route.Partition);
+            return hash == first || (Route != PartitionRoute.Unknown && IsSamePartition(keys.RouteOf(hash)));
         }
 
         Hash = hash;
-        do
-        {
-            Version = keys.Version;
-            Route = keys.RouteOf(hash);
-        }
-        while (Version != keys.Version);
+        Route = keys.RouteOf(hash);
         return true;
     }
 
@@ -54,4 +45,7 @@ public struct RequestKeys(IKeyRouter keys)
         HaveSingleHash = false;
         return keys.Partitions == 1;
     }
+
+    /// <summary>A partition may move between two look-ups. Only partition 0 exists in several groups, and it never moves.</summary>
+    private readonly bool IsSamePartition(PartitionRoute other) => Route.Partition == 0 ? other == Route : other.Partition == Route.Partition;
 }

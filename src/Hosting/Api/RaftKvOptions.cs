@@ -6,9 +6,7 @@ using RaftKv.Engine;
 using RaftKv.Engine.Encryption;
 using RaftKv.Engine.State;
 using RaftKv.Engine.Wal;
-using RaftKv.Hosting.Cluster;
 using RaftKv.Hosting.Commands;
-using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Settings;
 
 namespace RaftKv.Hosting;
@@ -24,6 +22,12 @@ namespace RaftKv.Hosting;
 /// </remarks>
 public sealed class RaftKvOptions
 {
+    /// <inheritdoc cref="Cluster.MemberDirectory.MaxMembers"/>
+    internal const int MaxMembers = 31;
+
+    /// <inheritdoc cref="Backup.BackupOptions.MinBytesPerSecond"/>
+    internal const long MinBackupRate = 1_000_000;
+
     internal const string NameRule = "1 to 64 characters of A-Z a-z 0-9 _ . -, but not . or .. alone";
 
     /// <summary>Name of a node whose options have neither a name nor members.</summary>
@@ -136,7 +140,7 @@ public sealed class RaftKvOptions
     /// </remarks>
     [Setting(
         "Number of empty nodes that must find each other to create a cluster",
-        Minimum = 1, Maximum = MemberDirectory.MaxMembers, HasVariable = false)]
+        Minimum = 1, Maximum = MaxMembers, HasVariable = false)]
     public int ExpectedNodes { get; set => field = InRange(value); } = 3;
 
     /// <summary>
@@ -217,7 +221,7 @@ public sealed class RaftKvOptions
     /// <summary>Number of nodes that hold each group in a new cluster. Defaults to 3. Allowed: 1, 3 or 5.</summary>
     /// <remarks>
     /// 3 replicas survive the loss of one node, 5 the loss of two. A cluster with fewer nodes has a replica on each.
-    /// <see cref="GroupCatalogue.SetReplicationFactorAsync"/> changes the number of an existing cluster; this option does not.
+    /// <see cref="Cluster.GroupCatalogue.SetReplicationFactorAsync"/> changes the number of an existing cluster; this option does not.
     /// </remarks>
     [Setting("Number of nodes that hold each group in a new cluster", Allowed = "1, 3 or 5")]
     public int ReplicationFactor { get; set => field = Allowed.If(value is 1 or 3 or 5, value, "1, 3 or 5"); } = 3;
@@ -377,7 +381,7 @@ public sealed class RaftKvOptions
     /// version. Defaults to false.
     /// </summary>
     /// <remarks>
-    /// <see cref="MemberDirectory.UpgradeAsync"/> and <c>raftkv cluster upgrade</c> raise the level. Without the option,
+    /// <see cref="Cluster.MemberDirectory.UpgradeAsync"/> and <c>raftkv cluster upgrade</c> raise the level. Without the option,
     /// the cluster raises the level as soon as all nodes run the new version. One node with the option is enough to keep
     /// the level of the whole cluster.
     /// </remarks>
@@ -425,7 +429,7 @@ public sealed class RaftKvOptions
     /// <remarks>A full backup that takes longer than the interval delays the ones after it.</remarks>
     [Setting(
         "Maximum bytes of keys and values that the archive reads in a second, so that disks and network are left to clients",
-        Minimum = Backup.BackupOptions.MinBytesPerSecond, Unit = SettingUnit.Bytes, Allowed = "0, or 1 MB or more", Default = "no limit")]
+        Minimum = MinBackupRate, Unit = SettingUnit.Bytes, Allowed = "0, or 1 MB or more", Default = "no limit")]
     public long ArchiveRate { get; set => field = value == 0 ? 0 : InRange(value); }
 
     /// <summary>Backup, directory or archive that a new cluster restores before its nodes serve. Defaults to none.</summary>
@@ -543,8 +547,8 @@ public sealed class RaftKvOptions
     /// <summary>Checks the list of members. Its setter cannot: the caller can add members to the list later.</summary>
     private void CheckMembers()
     {
-        if (Members is not { Count: >= 1 and <= MemberDirectory.MaxMembers })
-            throw new ArgumentException(Allowed.Sentence(nameof(Members), Members?.Count, $"1 to {MemberDirectory.MaxMembers} members"));
+        if (Members is not { Count: >= 1 and <= MaxMembers })
+            throw new ArgumentException(Allowed.Sentence(nameof(Members), Members?.Count, $"1 to {MaxMembers} members"));
         Check(!Members.Contains(null!), nameof(Members), null, "no member that is null");
         var names = Members.Select(m => m.Name).ToList();
         Check(names.TrueForAll(IsName), nameof(Members), names.Find(n => !IsName(n)), $"names of {NameRule}");
