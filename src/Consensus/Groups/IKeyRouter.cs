@@ -12,16 +12,13 @@ public interface IKeyRouter
     int Partitions { get; }
 
     /// <summary>
-    /// Changes before and after each change of the routes. Unfinished requests with another version may be rerouted and
-    /// then run after later ones, so a caller that needs an order waits for them first.
-    /// </summary>
-    int Version => 0;
-
-    /// <summary>
     /// Division of the keys among the partitions. Scans use it to notice that a partition was divided. Null until the
     /// tenant is known.
     /// </summary>
     KeyLayout? Layout { get; }
+
+    /// <summary>True if the router leads to a later tenant of the same name. Keys that are apart now can be in one partition of that one.</summary>
+    bool FollowsName => false;
 
     /// <summary>
     /// True if another router belongs to the same tenant on the same node. Operations of one can then use the other.

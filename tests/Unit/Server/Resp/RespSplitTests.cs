@@ -1,4 +1,6 @@
 using RaftKv.Consensus.Placement;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Machine;
 using RaftKv.Redis.Execution;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Unit.Hosting;
@@ -18,6 +20,11 @@ public sealed class RespSplitTests
     [InlineData("SET @a 1", "RENAME @a @b / APPEND @b 2 / MGET @a @b", "+OK :2 *2 $-1 12")]
     [InlineData("SET @a 1", "RENAME @a @c / APPEND @c 2 / MGET @a @c", "+OK :2 *2 $-1 12")]
     [InlineData("HSET @a f v", "COPY @a @b / RENAMENX @a @b / HGET @b f", ":1 :0 v")]
+    [InlineData("MSET @a 1 @b 1 @c 1", "DEL @a @b @c @b / INCR @b / MGET @a @b", ":3 :1 *2 $-1 1")]
+    [InlineData("MSET @a 1 @b 1 @c 1", "MULTI / DEL @a @b @c / INCR @b / EXEC", "+OK +QUEUED +QUEUED *2 :3 :1")]
+    [InlineData("SET @a 1", "COPY @a @b / SET @c 3 / INCR @a / RENAME @b @c / MGET @a @b @c", ":1 +OK :2 +OK *3 2 $-1 1")]
+    [InlineData("SET @a 1", "RENAME @a @b / MULTI / INCR @b / EXEC / COPY @b @a / FLUSHDB / DBSIZE", "+OK +OK +QUEUED *1 :2 :1 +OK :0")]
+    [InlineData("SET @b 1", "DBSIZE / KEYS * / GET @b / DEL @b", ":1 *1 @b 1 :1")]
     [InlineData("SET @a 1", "MOVE @a 1 / DBSIZE / SELECT 1 / GET @a", ":1 :0 +OK 1")]
     [InlineData("SET @a 1", "WATCH @a @b / MULTI / INCR @b / DEL @a @b / EXEC", "+OK +OK +QUEUED +QUEUED *2 :1 :2")]
     [InlineData("SET @a 1", "WATCH @a @b / SET @a 2 / MULTI / INCR @b / EXEC", "+OK +OK +OK +QUEUED *-1")]
@@ -61,6 +68,58 @@ public sealed class RespSplitTests
             // The lease counts as a key.
             Assert.Matches(@" \*1 \*3 lease :\d+ :600000 # Keyspace db0:keys=61,\S+ :61 \+OK \*0$", replies);
         });
+
+    [Theory]
+    [InlineData("DEL @a {@b}/x")]
+    [InlineData("MULTI / DEL @a {@b}/x / EXEC")]
+    public Task A_delete_that_one_half_refuses_removes_nothing(string commands) => SplitBeforeEachStepAsync(1, 0,
+        "SET @a kept / LOCK.GUARD {@b}/ {@b}", commands + " / GET @a", replies => Assert.Matches("-STALETOKEN The key is guarded.* kept$", replies));
+
+    [Fact]
+    public async Task A_delete_in_one_partition_needs_no_space()
+    {
+        using var tenant = await SplittingTenant.CreateAsync();
+        var client = await tenant.ConnectAsync();
+        var needsNoSpace = false;
+        tenant.BeforeStep = () => needsNoSpace = CommandEnvelope.Kind(tenant.Step.Command.Span).NeedsNoSpace();
+        Assert.Equal(":0", await RunAsync(client, "DEL @a @b"));
+        Assert.True(needsNoSpace);
+    }
+
+    [Fact]
+    public Task An_exec_deletes_as_many_keys_as_in_the_default_tenant() => SplitBeforeEachStepAsync(1, 0, "MSET @a 1 @b 1",
+        "MULTI / " + string.Concat(Enumerable.Repeat("DEL" + string.Concat(Enumerable.Repeat(" @a @b", 2_500)) + " / ", 24)) + "EXEC",
+        replies => Assert.Contains("*24 :2 :0", replies, StringComparison.Ordinal));
+
+    [Theory]
+    [InlineData("RENAME k00 a / COPY k01 b / RENAMENX k02 c / SET d 1", 4)]
+    [InlineData("DBSIZE / SCAN 0 / RANDOMKEY / KEYS k* / LEASE.LIST / GET k00", 6)]
+    public async Task Commands_are_sent_together_although_a_split_could_meet_them(string commands, int count)
+    {
+        using var tenant = await SplittingTenant.CreateAsync();
+        var client = await tenant.ConnectAsync();
+        await RunAsync(client, Fill);
+        var together = 0;
+        tenant.BeforeStep = () =>
+        {
+            tenant.BeforeStep = null;
+            for (var step = tenant.Step; step is not null; step = step.Following)
+                together++;
+        };
+        await RunAsync(client, commands);
+        Assert.Equal(count, together);
+    }
+
+    [Fact]
+    public async Task A_waiting_client_does_not_take_the_drop_of_its_tenant_for_a_split()
+    {
+        using var tenant = await SplittingTenant.CreateAsync();
+        var other = await tenant.ConnectAsync();
+        var waiting = RunAsync(await tenant.ConnectAsync(), "BLMOVE @a @b LEFT LEFT 0");
+        await NodeWaits.UntilAsync(async () => (await RunAsync(other, "INFO clients")).Contains("blocked_clients:1", StringComparison.Ordinal));
+        await tenant.DropAsync();
+        Assert.Matches("^-ERR .*tenant", await waiting);
+    }
 
     [Fact]
     public async Task A_scan_returns_each_key_once_although_partitions_are_split_between_its_pages()
