@@ -49,7 +49,7 @@ public sealed class KeyApiTests : IAsyncLifetime
         _node.Executor.HasLease = false;
         // The router reports a defect below it as a shard does.
         _node.Executor.Fault = _ => throw new InvariantViolationException("planted by the test");
-        Assert.Equal(HttpStatusCode.GatewayTimeout, (await SendAsync("GET", $"{Keys}/a")).Status);
+        Assert.Equal(HttpStatusCode.ServiceUnavailable, (await SendAsync("GET", $"{Keys}/a")).Status);
         // An empty result makes the request's own code throw.
         _node.Executor.Fault = operation => operation.Kind == OperationKind.Read ? (OperationStatus.Completed, "") : null;
         Assert.Equal(HttpStatusCode.InternalServerError, (await SendAsync("GET", $"{Keys}/a")).Status);

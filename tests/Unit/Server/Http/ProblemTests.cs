@@ -84,7 +84,7 @@ public sealed class ProblemTests
         bool canRetry)
     {
         await using var node = await HttpNode.StartAsync();
-        node.Executor.Fault = _ => (fault, "a test stops it");
+        node.Executor.Fault = operation => operation.Kind == OperationKind.Write ? (fault, "a test stops it") : null;
         var problem = await ReadAsync(node, "PUT", "/v1/tenants/default/keys/a", "1");
         Assert.Equal((status, code, outcome, canRetry), Read(problem));
         Assert.Equal(outcome == "unknown", problem.TryGetProperty("request", out _));
