@@ -28,7 +28,11 @@ public struct RequestKeys(IKeyRouter keys)
         {
             HaveSingleHash &= hash == first;
             // While the route is unknown, only keys with equal hashes are certain to be in one partition.
-            return hash == first || (Route != PartitionRoute.Unknown && IsSamePartition(keys.RouteOf(hash)));
+            if (hash == first || Route == PartitionRoute.Unknown)
+                return hash == first;
+            // After a split between two look-ups, both keys can be in one half. The route stays outdated, so the router checks all keys.
+            var other = keys.RouteOf(hash);
+            return IsSamePartition(other) || other == keys.RouteOf(first);
         }
 
         Hash = hash;
