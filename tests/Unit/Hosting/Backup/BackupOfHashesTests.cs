@@ -174,7 +174,7 @@ public sealed class BackupOfHashesTests
         var transaction = PendingOperation<ResultStatus>.Rent();
         (transaction.Kind, transaction.Deadline) = (OperationKind.Write, node.Runtime.Now + (Patience.Ticks * TimeSpan.NanosecondsPerTick));
         batch(transaction.Command);
-        transaction.AddressTransaction(new TenantRouters(node.Runtime, TimeProvider.System).Of("shop"));
+        transaction.AddressTransaction(new TenantRouters(coordinator, TimeProvider.System).Of("shop"));
         var ended = transaction.RunAsync(coordinator, StatusOf, default).AsTask();
         await hasVoted.Task.WaitAsync(Patience);
         // The outcome is sent at the first read of the cut.
