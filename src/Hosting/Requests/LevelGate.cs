@@ -6,7 +6,9 @@ namespace RaftKv.Hosting.Requests;
 /// Tells callers which feature level the cluster has, and lets them wait until it can apply their commands. Sends no request. Thread-safe.
 /// </summary>
 /// <remarks>Invariant: a waiter checks its condition after each <see cref="Signal"/>, also one during a check (<c>LevelGateTests</c>).</remarks>
+#pragma warning disable CA1001 // the event has no handle, and each wait disposes its own timer
 internal abstract class LevelGate(TimeProvider clock)
+#pragma warning restore CA1001
 {
     /// <summary>A timeout can be longer than any timer.</summary>
     private static readonly TimeSpan LongestTimer = TimeSpan.FromDays(1);

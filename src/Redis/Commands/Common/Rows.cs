@@ -109,7 +109,7 @@ internal static class Rows
     };
 
     /// <summary>HELP of a command with subcommands: two lines for each, as in Redis.</summary>
-    private static void WriteHelp(RespSession session, string name, IReadOnlyList<RespCommand> subcommands)
+    private static void WriteHelp(RespSession session, string name, List<RespCommand> subcommands)
     {
         session.Writer.Array(1 + (2 * subcommands.Count));
         session.Writer.Simple(Encoding.ASCII.GetBytes($"{name.ToUpperInvariant()} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:"));
