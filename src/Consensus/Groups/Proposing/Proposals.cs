@@ -47,9 +47,6 @@ internal sealed class Proposals(
     public string? RefusalOf(ReadOnlySpan<byte> command) =>
         SkipEntryCommand.TryReadCommand(command, out _) ? null : Halt?.Reason ?? health.RefusalOfProposal(_group, command) ?? RefusalByLevel(command);
 
-    /// <summary>True if a command needs a higher feature level than the group has, and no halt keeps the group from rising.</summary>
-    public bool WaitsForLevel(ReadOnlySpan<byte> command) => Halt is null && CommandEnvelope.Level(command) > machine.Level;
-
     /// <summary>
     /// True if a command skips an entry at which this leader has not halted. It is refused, because replicas that have
     /// applied the entry could not skip it.

@@ -380,9 +380,10 @@ internal sealed partial class ClientWrites : IProposer
             return true;
         }
 
-        // The write waits until its deadline for the disk or for another leader. If it waits for a feature level, the order is kept.
+        // The write waits until its deadline for the disk, a feature level or another leader. A later delete must not pass it.
+        // A halted group accepts only the command that skips its entry.
         if (proposals.RefusalOf(command) is not null)
-            return !(proposals.WaitsForLevel(command) && CommandEnvelope.Kind(command).IsOrdered());
+            return proposals.Halt is not null || !CommandEnvelope.Kind(command).IsOrdered();
         switch (proposals.Gate.Check(command, operation.WaitsSince))
         {
             case GateDecision.Wait:
