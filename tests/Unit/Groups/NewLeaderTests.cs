@@ -1,3 +1,4 @@
+using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Peers;
 using RaftKv.Consensus.Raft;
 using RaftKv.Consensus.Raft.Messages;
@@ -123,7 +124,7 @@ public sealed class NewLeaderTests : IDisposable
     {
         Meet();
         _node.Hear(new Heartbeat { From = 3, To = 1, Term = 1, CommitIndex = 1, SentAt = 0, LogTime = 1_000_000 });
-        while (_node.Replica.Core.Role != RaftRole.PreCandidate)
+        for (var i = 0; i < 60_000 && _node.Replica.Core.Role != RaftRole.PreCandidate; i++)
             _node.Run(1);
         var term = _node.Replica.Core.Term + 1;
         _node.Hear(new PreVoteResponse { From = 2, To = 1, Term = term, IsGranted = true });
@@ -178,6 +179,38 @@ public sealed class NewLeaderTests : IDisposable
         Assert.InRange(_node.Replica.Machine.LeaseClock!.Value.Paused, atLeast, atMost);
     }
 
+    /// <summary>The write cannot be refused, because the previous leader may have accepted it.</summary>
+    [Fact]
+    public void A_delete_does_not_pass_a_repeated_write_that_waits_for_space()
+    {
+        BeElected();
+        _node.Write("k", "opens the session");
+        Replicate(10);
+        var core = _node.Replica.Core;
+        _node.Hear(new Heartbeat { From = 3, To = 1, Term = core.Term + 1, LastIndex = core.LastIndex + 1, CommitIndex = 0, SentAt = 0 });
+        var write = _node.Write("k", "v");
+        var delete = _node.Delete("k");
+        write.Deadline = long.MaxValue;
+        delete.Deadline = long.MaxValue;
+        _node.Run(1);
+        _node.Store.IsShortOfSpace = true;
+        Win();
+        Replicate(1_200);
+        Assert.Equal((OperationStatus.Pending, OperationStatus.Pending), (write.Status, delete.Status));
+        _node.Store.IsShortOfSpace = false;
+        Replicate(1_000);
+        Assert.True(new CommandResult(write.Result.Span).Revision < new CommandResult(delete.Result.Span).Revision);
+    }
+
+    private void Replicate(int milliseconds)
+    {
+        for (var i = 0; i < milliseconds; i++)
+        {
+            _node.Run(1);
+            Acknowledge();
+        }
+    }
+
     private void BeElected(params LogEntry[] left)
     {
         Meet(left);
@@ -201,7 +234,7 @@ public sealed class NewLeaderTests : IDisposable
 
     private void Win()
     {
-        while (_node.Replica.Core.Role != RaftRole.PreCandidate)
+        for (var i = 0; i < 60_000 && _node.Replica.Core.Role != RaftRole.PreCandidate; i++)
             _node.Run(1);
         var term = _node.Replica.Core.Term + 1;
         _node.Hear(new PreVoteResponse { From = 2, To = 1, Term = term, IsGranted = true });
