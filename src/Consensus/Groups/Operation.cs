@@ -224,6 +224,11 @@ public abstract class Operation
     /// <summary>True if <see cref="HasRoom"/> needs the length of a read's result. Finding it costs a look-up.</summary>
     protected internal virtual bool NeedsResultLength => false;
 
+    /// <summary>
+    /// True if the timeout does not include the time in which earlier operations run one after the other, as for the commands of a pipeline.
+    /// </summary>
+    protected internal virtual bool HasTimeoutPerTurn => false;
+
     private protected bool HasMoved => Result.Length > 0 && Result.Span[0] == (byte)ResultStatus.Moved;
 
     /// <summary>

@@ -146,6 +146,8 @@ internal sealed class RespOperation(PendingOperations pending) : Operation
         Result.Dispose();
     }
 
+    protected override bool HasTimeoutPerTurn => true;
+
     protected override bool NeedsResultLength => ReplyBudget.IsFull;
 
     protected override bool HasRoom(int resultBytes) => pending.HasRoom(this, resultBytes);

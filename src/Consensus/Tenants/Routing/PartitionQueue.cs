@@ -9,10 +9,14 @@ namespace RaftKv.Consensus.Tenants;
 /// </summary>
 internal sealed class PartitionQueue
 {
+    /// <summary>Nanoseconds. A wave that takes longer has met an outage, which must count against all deadlines.</summary>
+    private const long LongestWave = 1_000_000_000;
+
     private readonly List<WaitingOperation> _waiting = [];
 
     // Closed flights whose operations may still return to this queue.
     private readonly List<Flight> _earlier = [];
+    private long? _lastWaveAt;
 
     /// <summary>The partitions whose operations wait here.</summary>
     public List<PartitionSlot> Slots { get; } = [];
@@ -90,8 +94,9 @@ internal sealed class PartitionQueue
     /// Removes and returns the operations that can be in flight together after a split. A group keeps the order of the operations that it
     /// gets, but a transaction has no place in that order. So a transaction shares no key with another operation of its wave.
     /// </summary>
-    public List<WaitingOperation> TakeWave()
+    public List<WaitingOperation> TakeWave(long now)
     {
+        ProlongDeadlines(now);
         Sometimes.Reached(Sometimes.RequestMetDivision);
         // For each key of an earlier operation: the slot by which a later one can follow it; null if none can.
         var ahead = new Dictionary<ulong, PartitionSlot?>();
@@ -107,10 +112,19 @@ internal sealed class PartitionQueue
                 return ahead.Count == 0;
             }
 
-            var keys = waiting.Parts.SelectMany(static hashes => hashes).ToList();
+            var keys = waiting.Keys;
             var canGo = keys.TrueForAll(key => !ahead.TryGetValue(key, out var slot) || (slot is not null && slot == waiting.Slot));
             keys.ForEach(key => ahead[key] = canGo ? waiting.Slot : null);
             return canGo;
         });
+    }
+
+    /// <summary>A thousand batches on one key take a thousand waves. A pipeline would time out, although each of its commands is quick.</summary>
+    private void ProlongDeadlines(long now)
+    {
+        var duration = now - (_lastWaveAt ?? now);
+        _lastWaveAt = now;
+        foreach (var waiting in _waiting.Where(w => duration <= LongestWave && w.Operation.HasTimeoutPerTurn))
+            waiting.Operation.Deadline += duration;
     }
 }

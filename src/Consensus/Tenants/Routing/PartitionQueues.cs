@@ -125,7 +125,7 @@ internal sealed class PartitionQueues(RouterWork work, string tenant, Action onD
         else
         {
             var wave = new Flight(OnFlightChanged);
-            queue.TakeWave().ForEach(waiting => Send(waiting, wave));
+            queue.TakeWave(Now).ForEach(waiting => Send(waiting, wave));
             queue.WaitFor(wave, long.MaxValue);
         }
     }
@@ -273,7 +273,12 @@ internal sealed class PartitionQueues(RouterWork work, string tenant, Action onD
         _ => null,
     };
 
-    private string DescribeWait(PartitionSlot slot) => slot.IsAway ? DescribeAway(slot.Route) : work.Executor.DescribeSilence(slot.Route.Group);
+    private string DescribeWait(PartitionSlot slot) => slot switch
+    {
+        { IsAway: true } => DescribeAway(slot.Route),
+        { IsReadingTenure: true } => work.Executor.DescribeSilence(slot.Route.Group),
+        _ => $"the deadline of the request passed while it waited behind earlier requests for its partition of group {slot.Route.Group}",
+    };
 
     private string DescribeAway(PartitionRoute route) => route == PartitionRoute.Default ? FixedRoute.Restoring
         : $"keys of tenant {tenant} are on their way to another group, or it is being created";

@@ -18,6 +18,9 @@ internal sealed class WaitingOperation(Operation operation)
     /// <summary>Key hashes of each condition and command. A command that concerns the whole partition has none.</summary>
     public List<List<ulong>> Parts => field ??= ReadParts();
 
+    /// <summary>Hashes of all its keys.</summary>
+    public List<ulong> Keys => field ??= [.. Parts.SelectMany(static hashes => hashes)];
+
     /// <summary>Returns the slots of its keys; null if one of its commands concerns several partitions, which no transaction can run.</summary>
     public List<PartitionSlot>? FindSlots(RouteTable table) =>
         Parts.TrueForAll(hashes => hashes.Select(table.SlotOf).Distinct().Count() == 1)

@@ -138,6 +138,10 @@ internal sealed class RouterFixture : IOperationExecutor
 
         public int Tenure => CommandEnvelope.Tenure(Command.Span);
 
+        public bool IsInPipeline { get; set; }
+
+        protected internal override bool HasTimeoutPerTurn => IsInPipeline;
+
         protected internal override void OnCompleted() => HasEnded = true;
     }
 }

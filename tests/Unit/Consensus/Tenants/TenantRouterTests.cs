@@ -133,6 +133,26 @@ public sealed class TenantRouterTests
         Assert.Equal([sent[1]], sent.Where(write => write.IsTransaction));
     }
 
+    [Theory]
+    [InlineData(true, 1, OperationStatus.Completed)]
+    [InlineData(true, 2, OperationStatus.Unavailable)]
+    [InlineData(false, 1, OperationStatus.Unavailable)]
+    public void Quick_waves_do_not_count_against_the_timeout_of_a_pipeline(bool isPipeline, int secondsOfWave, OperationStatus last)
+    {
+        var sent = Send([.. Enumerable.Repeat($"{KeyIn(0)} {KeyIn(1)}", 20)]);
+        sent.ForEach(write => write.IsInPipeline = isPipeline);
+        _node.Publish(Split);
+        sent.ForEach(write => _node.Answer(write, ResultStatus.Moved));
+        _node.AnswerReads();
+        while (_node.Requests is [var running])
+        {
+            _node.Pass(secondsOfWave);
+            _node.Answer(running);
+        }
+
+        Assert.Equal(last, sent[^1].Status);
+    }
+
     [Fact]
     public void A_command_for_all_keys_reaches_no_half()
     {
