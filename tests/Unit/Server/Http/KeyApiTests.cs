@@ -50,8 +50,10 @@ public sealed class KeyApiTests : IAsyncLifetime
         // The router reports a defect below it as a shard does.
         _node.Executor.Fault = _ => throw new InvariantViolationException("planted by the test");
         Assert.Equal(HttpStatusCode.ServiceUnavailable, (await SendAsync("GET", $"{Keys}/a")).Status);
+        _node.Executor.Fault = _ => (OperationStatus.Completed, "");
+        Assert.Equal(HttpStatusCode.ServiceUnavailable, (await SendAsync("GET", $"{Keys}/a")).Status);
         // An empty result makes the request's own code throw.
-        _node.Executor.Fault = operation => operation.Kind == OperationKind.Read ? (OperationStatus.Completed, "") : null;
+        _node.Executor.Fault = operation => operation.HasRouter ? (OperationStatus.Completed, "") : null;
         Assert.Equal(HttpStatusCode.InternalServerError, (await SendAsync("GET", $"{Keys}/a")).Status);
         _node.Executor.Fault = null;
         Assert.Equal(HttpStatusCode.NotFound, (await SendAsync("GET", $"{Keys}/a")).Status);
