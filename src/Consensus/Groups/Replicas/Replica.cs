@@ -363,7 +363,9 @@ internal sealed class Replica : IReplicaAccess
     {
         Proposals.UpdateSpans();
         _leaderSearch.Update();
-        Writes.SendWaiting();
+        // A change of leader among the effects first returns the writes that the former leader has lost. New ones must not pass them.
+        if (Leader == _knownLeader || !Core.HasEffects)
+            Writes.SendWaiting();
         Reads.ServeOrRequestReadIndex(_context.Now);
         var appliesLater = _applier.ShouldPostpone();
         Core.Owner.IsApplyPaused |= appliesLater;

@@ -10,6 +10,10 @@ public sealed class OrderTests
     [Fact]
     public void The_writes_of_a_caller_take_effect_in_their_order() => AssertHeld(Run(from: 1, count: 8));
 
+    /// <summary>A new write arrives in the turn in which a leader with uncommitted writes hears of its successor.</summary>
+    [Fact]
+    public void A_deposed_leader_forwards_its_lost_writes_before_a_new_one() => AssertHeld(Run(from: 17984575702484, count: 1));
+
     [Fact]
     [Trait(Tier.Name, Tier.Gate)]
     public void The_writes_of_a_caller_keep_their_order_through_every_transition()
