@@ -1,5 +1,6 @@
 using RaftKv.Engine;
 using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Transactions;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Transactions;
@@ -32,16 +33,12 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
     /// <summary>Maximum number of passes of a read-only transaction without locks.</summary>
     private const int MaxPasses = 3;
 
-    /// <summary>Number of times that the routes are refreshed because they name a group that this node does not know.</summary>
-    private const int MaxMissingGroups = 3;
-
     private readonly Queue<IKeyRouter> _routersToRefresh = [];
     private List<TransactionPart> _parts = [];
     private List<Participant> _participants = [];
     private int _pendingAnswers;
     private long _retryPause;
     private int _passes;
-    private int _missingGroups;
     private string? _conflict;
     private bool _hasCheckedTenant;
 
@@ -167,6 +164,20 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
         RefreshNextRouter();
     }
 
+    /// <summary>A delayed read of this node's catalogue serves as the timer, so that a simulation can run it.</summary>
+    private void RefreshRoutesAfterPause()
+    {
+        _retryPause = Math.Clamp(2 * _retryPause, ShortestPause, LongestPause);
+        var pause = new Participant(NodeConfiguration.MetaGroup, _parts, ended =>
+        {
+            ended.Command.Dispose();
+            ended.Result.Dispose();
+            Run(static (coordinator, _) => coordinator.RefreshRoutes(), 0);
+        });
+        UsageCommand.Encode(pause.Command);
+        pause.Submit(executor, OperationKind.StaleRead, caller.Deadline, RetryTime());
+    }
+
     private void RefreshNextRouter()
     {
         if (_routersToRefresh.TryDequeue(out var router))
@@ -214,9 +225,9 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
     {
         if (votes is null)
         {
-            // The routes may be older than the group's removal. New routes that name an unknown group would not change soon.
-            if (refusal == TransactionSessions.NoGroup && ++_missingGroups <= MaxMissingGroups)
-                RefreshRoutes();
+            // The routes may be older than the group's removal, or newer than this node's list of groups.
+            if (refusal == TransactionSessions.NoGroup && caller.HasRouter && executor.Now < caller.Deadline)
+                RefreshRoutesAfterPause();
             else
                 Finish(OperationStatus.Unavailable, refusal);
             return;

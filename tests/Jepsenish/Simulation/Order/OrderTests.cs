@@ -15,6 +15,9 @@ public sealed class OrderTests
     public void A_deposed_leader_forwards_its_lost_writes_before_a_new_one() => AssertHeld(Run(from: 17984575702484, count: 1));
 
     [Fact]
+    public void A_separated_batch_waits_until_its_node_knows_all_its_groups() => AssertHeld(Run(from: 17984603001009, count: 1));
+
+    [Fact]
     [Trait(Tier.Name, Tier.Gate)]
     public void The_writes_of_a_caller_keep_their_order_through_every_transition()
     {
