@@ -3,7 +3,7 @@ namespace RaftKv.Redis.Execution;
 /// <summary>
 /// Base class of commands that may need several operations, one after the other. An object holds the state of one command. Each step reuses the
 /// <see cref="RespOperation"/> of the first: the command encodes and addresses it anew, and the connection submits it.
-/// Invariant: no later command of the connection changes what a step reads, or misses what it writes (RespSplitTests).
+/// Invariant: no later command of the connection changes the keys that a step reads, or misses the step's writes (RespSplitTests).
 /// </summary>
 internal abstract class SteppedCommand
 {

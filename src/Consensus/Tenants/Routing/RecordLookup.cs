@@ -6,7 +6,7 @@ using RaftKv.Engine.State.Encoding;
 
 namespace RaftKv.Consensus.Tenants;
 
-/// <summary>Reads a tenant's record from the catalogue for its router, once for all who wait. Under the router's lock.</summary>
+/// <summary>Reads a tenant's record from the catalogue for its router, once for all waiting callers. Under the router's lock.</summary>
 /// <remarks>
 /// Invariant: the routes never go back to an earlier record (TenantRouterTests).
 /// Invariant: a caller is told that the tenant does not exist only by a read that began after its call (TenantRouterTests).
@@ -22,7 +22,7 @@ internal sealed class RecordLookup(TenantRouter router, RouterWork work, Partiti
     // The reason for timeouts while the node creates the tenant; otherwise null.
     private volatile string? _creation;
 
-    /// <summary>True if the record may be outdated. It is then read, although nobody waits for it.</summary>
+    /// <summary>True if the record may be outdated. The router then reads the record, even if no caller waits.</summary>
     public bool IsInDoubt { get; set; }
 
     public bool HasRefreshes => _refreshes.Count > 0;
