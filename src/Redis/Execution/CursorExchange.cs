@@ -4,10 +4,9 @@ using System.Text;
 namespace RaftKv.Redis.Execution;
 
 /// <summary>
-/// Moves the position of a SCAN to the node that gets its cursor: a load balancer or a pool of connections may send each page to
+/// Copies the position of a SCAN to the node that gets its cursor: a load balancer or a pool of connections may send each page to
 /// another node. Question: <see cref="Mark"/>, cursor (8), database (1), tenant. Answer of the node that has the cursor: partition (4),
 /// <see cref="ScanPlace.Index"/> (4), key. The other nodes answer with no bytes.
-/// Invariant: a position is on one node at a time, so a scan over several nodes has at most two cursors, too (ClusterScanTests).
 /// </summary>
 internal static class CursorExchange
 {
@@ -29,7 +28,7 @@ internal static class CursorExchange
             if (question.Answers is [{ Length: >= AnswerHead } answer])
             {
                 server.Cursors.Put(cursor, new ScanPlace(tenant, database, BinaryPrimitives.ReadUInt32LittleEndian(answer),
-                    BinaryPrimitives.ReadInt32LittleEndian(answer.AsSpan(4)), answer[AnswerHead..], 0));
+                    BinaryPrimitives.ReadInt32LittleEndian(answer.AsSpan(4)), answer[AnswerHead..]));
             }
 
             fetched.SetResult();
@@ -37,14 +36,16 @@ internal static class CursorExchange
         return fetched.Task;
     }
 
-    /// <summary>Answers the question of another node, and removes the cursor from this node.</summary>
+    /// <summary>Answers the question of another node. The cursor stays here too, because other scans may share it.</summary>
     public static byte[] Answer(ScanCursors cursors, ReadOnlySpan<byte> question)
     {
         if (question.Length < QuestionHead)
             return [];
         var tenant = Encoding.ASCII.GetString(question[QuestionHead..]);
-        if (cursors.TakePlace(tenant, question[QuestionHead - 1], BinaryPrimitives.ReadUInt64LittleEndian(question[1..])) is not { } place)
+        var cursor = BinaryPrimitives.ReadUInt64LittleEndian(question[1..]);
+        if (cursors.FindPlace(tenant, question[QuestionHead - 1], cursor) is not { } place)
             return [];
+        cursors.MarkFinished(cursor);
         byte[] answer = [.. new byte[AnswerHead], .. place.Key];
         BinaryPrimitives.WriteUInt32LittleEndian(answer, place.Partition);
         BinaryPrimitives.WriteInt32LittleEndian(answer.AsSpan(4), place.Index);

@@ -1,13 +1,15 @@
+using RaftKv.Engine.Buffers;
+
 namespace RaftKv.Redis.Execution;
 
 /// <summary>
 /// Positions of SCANs. A cursor is a number; this table has its partition and the last key of the page. A full table
-/// drops a cursor of the tenant that has the most: one of a finished scan, else the oldest. A number that no node knows (dropped, invalid,
-/// or from before a restart) is refused, so a scan never skips keys silently. <see cref="CursorExchange"/> moves positions between nodes.
-/// Thread-safe.
+/// drops a cursor of the tenant that has the most: one that all scans have passed, else the oldest. A number that no node knows (dropped,
+/// invalid, or from before a restart) is refused, so a scan never skips keys silently. <see cref="CursorExchange"/> copies positions between
+/// nodes. Thread-safe.
 /// Invariant: a cursor always stands for the same key (ScanCursorTests).
-/// Invariant: a cursor is dropped when its successor is used. So a page whose reply was lost can be requested again,
-/// and a scan has at most two cursors (ScanCursorTests).
+/// Invariant: equal positions share a cursor, and a cursor stays until the table needs its room (ScanCursorTests).
+/// Invariant: a scan has passed a cursor only when it uses the next one, so a page whose reply was lost can be requested again (ScanCursorTests).
 /// Invariant: a cursor is valid only in its tenant and database. Numbers can be guessed, and a position reveals a key
 /// (ScanCursorTests).
 /// </summary>
@@ -18,8 +20,8 @@ internal sealed class ScanCursors(ulong first, int maxCursors = 4096, long maxBy
     private const int Cost = 1 << 10;
 
     private readonly Lock _lock = new();
-    private readonly Dictionary<ulong, (ScanPlace Place, long Order)> _places = [];
-
+    private readonly Dictionary<ulong, Entry> _places = [];
+    private readonly Dictionary<ScanPlace, Entry> _entriesByPlace = [];
     private readonly Dictionary<string, Owner> _owners = [];
     private long _bytes;
     private long _added;
@@ -32,45 +34,37 @@ internal sealed class ScanCursors(ulong first, int maxCursors = 4096, long maxBy
     /// </summary>
     public static ulong CreateFirst() => (ulong)Random.Shared.NextInt64(1, 1L << 46);
 
-    /// <summary>Adds a position. Returns its cursor, never 0.</summary>
-    public ulong Add(ScanPlace place)
+    /// <summary>Returns the cursor of a position, never 0.</summary>
+    /// <param name="previous">Cursor of the page that has led here; 0 for the first page.</param>
+    public ulong Add(ScanPlace place, ulong previous = 0)
     {
         lock (_lock)
         {
-            var cursor = _next++;
-            Put(cursor, place);
-            return cursor;
+            if (_places.TryGetValue(previous, out var left))
+                left.Leave();
+            var entry = _entriesByPlace.GetValueOrDefault(place) ?? Insert(_next++, place);
+            if (entry.Previous != previous)
+                MarkPassed(entry.Previous);
+            entry.Previous = previous;
+            Enter(entry);
+            return entry.Cursor;
         }
     }
 
-    /// <summary>Adds a position whose cursor is given.</summary>
+    /// <summary>Adds a position whose cursor another node has given out.</summary>
     public void Put(ulong cursor, ScanPlace place)
     {
         lock (_lock)
-        {
-            Remove(cursor);
-            _places.Add(cursor, (place, ++_added));
-            if (!_owners.TryGetValue(place.Tenant, out var owner))
-                _owners.Add(place.Tenant, owner = new Owner());
-            owner.Cursors.Add((_added, cursor));
-            owner.Cost += Cost + place.Key.Length;
-            _bytes += place.Key.Length;
-            while (_places.Count > maxCursors || (_bytes > maxBytes && _places.Count > 1))
-                Remove(_owners.Values.MaxBy(o => o.Cost)!.Cursors.Min.Cursor);
-        }
+            Enter(_places.GetValueOrDefault(cursor) ?? Insert(cursor, place));
     }
 
-    /// <summary>Records that the page of a cursor was the last. The page can be requested again until the table needs the room.</summary>
+    /// <summary>Records that a scan has ended with the page of a cursor, or continues at another node.</summary>
     public void MarkFinished(ulong cursor)
     {
         lock (_lock)
         {
-            if (!_places.TryGetValue(cursor, out var entry) || entry.Order < 0)
-                return;
-            var (cursors, order) = (_owners[entry.Place.Tenant].Cursors, long.MinValue + entry.Order);
-            cursors.Remove((entry.Order, cursor));
-            cursors.Add((order, cursor));
-            _places[cursor] = (entry.Place, order);
+            _places.GetValueOrDefault(cursor)?.Leave();
+            MarkPassed(cursor);
         }
     }
 
@@ -86,36 +80,80 @@ internal sealed class ScanCursors(ulong first, int maxCursors = 4096, long maxBy
     {
         lock (_lock)
         {
-            if (_places.GetValueOrDefault(cursor).Place is not { } place || place.Tenant != tenant || place.Database != database)
+            if (!_places.TryGetValue(cursor, out var entry) || entry.Place.Tenant != tenant || entry.Place.Database != database)
                 return null;
-            Remove(place.Previous);
-            return place;
+            MarkPassed(entry.Previous);
+            return entry.Place;
         }
     }
 
-    /// <summary>Like <see cref="FindPlace"/>, and removes the cursor.</summary>
-    public ScanPlace? TakePlace(string tenant, int database, ulong cursor)
+    private Entry Insert(ulong cursor, ScanPlace place)
     {
-        lock (_lock)
-        {
-            var place = FindPlace(tenant, database, cursor);
-            if (place is not null)
-                Remove(cursor);
-            return place;
-        }
+        var entry = new Entry(cursor, place);
+        _places.Add(cursor, entry);
+        // Another node can have given the position a second cursor.
+        _entriesByPlace.TryAdd(place, entry);
+        if (!_owners.TryGetValue(place.Tenant, out var owner))
+            _owners.Add(place.Tenant, owner = new Owner());
+        owner.Cost += Cost + place.Key.Length;
+        _bytes += place.Key.Length;
+        return entry;
     }
 
-    private void Remove(ulong cursor)
+    /// <summary>Counts a scan that has reached a position, and drops cursors beyond the limits.</summary>
+    private void Enter(Entry entry)
     {
-        if (!_places.Remove(cursor, out var removed))
-            return;
-        var place = removed.Place;
+        entry.Scans++;
+        SetOrder(entry, ++_added);
+        while (_places.Count > maxCursors || (_bytes > maxBytes && _places.Count > 1))
+            Remove(_places[_owners.Values.MaxBy(o => o.Cost)!.Cursors.Min.Cursor]);
+    }
+
+    /// <summary>Makes a cursor one of the first to be dropped, unless another scan is still at its position.</summary>
+    private void MarkPassed(ulong cursor)
+    {
+        if (_places.GetValueOrDefault(cursor) is { Scans: 0, Order: > 0 } entry)
+            SetOrder(entry, long.MinValue + entry.Order);
+    }
+
+    private void SetOrder(Entry entry, long order)
+    {
+        var cursors = _owners[entry.Place.Tenant].Cursors;
+        cursors.Remove((entry.Order, entry.Cursor));
+        cursors.Add((order, entry.Cursor));
+        entry.Order = order;
+    }
+
+    private void Remove(Entry entry)
+    {
+        var place = entry.Place;
+        _places.Remove(entry.Cursor);
+        if (_entriesByPlace.GetValueOrDefault(place) == entry)
+            _entriesByPlace.Remove(place);
         var owner = _owners[place.Tenant];
-        owner.Cursors.Remove((removed.Order, cursor));
+        owner.Cursors.Remove((entry.Order, entry.Cursor));
         owner.Cost -= Cost + place.Key.Length;
         _bytes -= place.Key.Length;
         if (owner.Cursors.Count == 0)
             _owners.Remove(place.Tenant);
+    }
+
+    private sealed class Entry(ulong cursor, ScanPlace place)
+    {
+        public ulong Cursor => cursor;
+
+        public ScanPlace Place => place;
+
+        public long Order { get; set; }
+
+        /// <summary>Cursor of the page that has led here last; 0 if there is none.</summary>
+        public ulong Previous { get; set; }
+
+        /// <summary>Number of scans that got this cursor and have not read its page.</summary>
+        public long Scans { get; set; }
+
+        /// <summary>Counts a read of the page. A client can read it more than once.</summary>
+        public void Leave() => Scans = Math.Max(0, Scans - 1);
     }
 
     /// <summary>
@@ -124,7 +162,7 @@ internal sealed class ScanCursors(ulong first, int maxCursors = 4096, long maxBy
     /// </summary>
     private sealed class Owner
     {
-        /// <summary>The cursors in the order in which they are dropped. Those of finished scans have a negative order.</summary>
+        /// <summary>The cursors in the order in which they are dropped. Those that all scans have passed have a negative order.</summary>
         public SortedSet<(long Order, ulong Cursor)> Cursors { get; } = [];
 
         public long Cost { get; set; }
@@ -135,8 +173,7 @@ internal sealed class ScanCursors(ulong first, int maxCursors = 4096, long maxBy
 /// <param name="Tenant">The tenant, as in <see cref="RespSession.ChannelScope"/>.</param>
 /// <param name="Index">Where the partition lies among the tenant's keys. SCAN defines the format.</param>
 /// <param name="Key">Last key of the previous page; empty for the beginning of the partition.</param>
-/// <param name="Previous">Cursor of the previous page; 0 for the first page, and for a position from another node.</param>
-internal sealed record ScanPlace(string Tenant, int Database, uint Partition, int Index, byte[] Key, ulong Previous)
+internal sealed record ScanPlace(string Tenant, int Database, uint Partition, int Index, byte[] Key)
 {
     /// <summary>
     /// True for a position in a collection. <see cref="Key"/> is then its key followed by the last name of the previous page, and
@@ -144,9 +181,14 @@ internal sealed record ScanPlace(string Tenant, int Database, uint Partition, in
     /// </summary>
     public bool IsOfElement => Index < 0;
 
-    public static ScanPlace OfElement(string tenant, int database, ReadOnlySpan<byte> key, ReadOnlySpan<byte> name, ulong previous) =>
-        new(tenant, database, 0, ~key.Length, [.. key, .. name], previous);
+    public static ScanPlace OfElement(string tenant, int database, ReadOnlySpan<byte> key, ReadOnlySpan<byte> name) =>
+        new(tenant, database, 0, ~key.Length, [.. key, .. name]);
 
     /// <summary>Returns the last name of the previous page; null if this is no position in the collection of the key.</summary>
     public byte[]? FindElement(ReadOnlySpan<byte> key) => Index == ~key.Length && Key.AsSpan().StartsWith(key) ? Key[key.Length..] : null;
+
+    public bool Equals(ScanPlace? other) => other is not null && Key.AsSpan().SequenceEqual(other.Key)
+        && (Tenant, Database, Partition, Index) == (other.Tenant, other.Database, other.Partition, other.Index);
+
+    public override int GetHashCode() => HashCode.Combine(Tenant, Database, Partition, Index, BytesComparer.Instance.GetHashCode(Key));
 }

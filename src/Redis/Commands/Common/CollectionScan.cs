@@ -61,7 +61,7 @@ internal sealed class CollectionScan(ValueKind kind, byte[] prefix, Action<RespW
         }
 
         var cursor = collection.HasMore
-            ? session.Server.Cursors.Add(ScanPlace.OfElement(session.ChannelScope, session.Database, state.Key, page.Name, state.Cursor)) : 0;
+            ? session.Server.Cursors.Add(ScanPlace.OfElement(session.ChannelScope, session.Database, state.Key, page.Name), state.Cursor) : 0;
         if (cursor == 0 && state is { Cursor: not 0, IsKnown: true })
             session.Server.Cursors.MarkFinished(state.Cursor);
         session.Writer.Array(2);

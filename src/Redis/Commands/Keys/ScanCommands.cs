@@ -114,7 +114,7 @@ internal static class ScanCommands
 
         protected override bool OnVisited(RespSession session, RespOperation operation, CommandResult result)
         {
-            var next = MoveBehindPage(result) ? session.Server.Cursors.Add(ScanPositions.ToPlace(session, Walk, cursor)) : 0;
+            var next = MoveBehindPage(result) ? session.Server.Cursors.Add(ScanPositions.ToPlace(session, Walk), cursor) : 0;
             if (next == 0 && cursor != 0)
                 session.Server.Cursors.MarkFinished(cursor);
             using var found = new PooledBuffer();

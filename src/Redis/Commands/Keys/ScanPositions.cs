@@ -15,13 +15,13 @@ internal static class ScanPositions
     private const int Packed = 1 << 30, WidthBits = 4, RangeHead = 8;
     private const uint NoPartition = uint.MaxValue;
 
-    public static ScanPlace ToPlace(RespSession session, PartitionWalk walk, ulong previous)
+    public static ScanPlace ToPlace(RespSession session, PartitionWalk walk)
     {
         var (start, started) = walk.Position;
         var index = walk.Layout.IndexAt(start);
         var end = walk.Layout.StartOf(index + 1);
         var packed = Packed | (start << WidthBits) | int.Log2(end - start);
-        var place = new ScanPlace(session.ChannelScope, session.Database, walk.Layout.Partitions[index].Number, packed, [], previous);
+        var place = new ScanPlace(session.ChannelScope, session.Database, walk.Layout.Partitions[index].Number, packed, []);
         return started switch
         {
             [] => place,

@@ -24,7 +24,7 @@ public sealed class ClusterScanTests : IDisposable
     public void Dispose() => _nodes.Dispose();
 
     [Fact]
-    public async Task Any_node_continues_a_scan_and_used_cursors_are_dropped()
+    public async Task Any_node_continues_a_scan_and_repeats_its_earlier_pages()
     {
         var (found, cursors) = (new List<string>(), new List<string>());
         for (var cursor = "0"; cursors.Count == 0 || cursor != "0";)
@@ -36,8 +36,8 @@ public sealed class ClusterScanTests : IDisposable
         }
 
         Assert.Equal(Keys, found);
-        foreach (var cursor in cursors[..^2])
-            Assert.Equal(Unknown, await DoAsync(1, $"SCAN {cursor}"));
+        foreach (var cursor in cursors[..^1])
+            Assert.StartsWith("*2\r\n", await DoAsync(1, $"SCAN {cursor}"), StringComparison.Ordinal);
     }
 
     [Fact]

@@ -30,14 +30,14 @@ public sealed class ScanCursorTests : IDisposable
 
     /// <summary>A client whose connection broke before the reply requests the page again.</summary>
     [Fact]
-    public void A_page_can_be_repeated_until_its_next_cursor_is_used()
+    public void A_page_can_be_repeated_also_after_its_next_cursor_is_used()
     {
         var client = Fill(40);
         var first = NextOf(client.Do("SCAN", "0"));
         var page = client.Do("SCAN", first);
         Assert.Equal(page.Split("\r\n")[3..], client.Do("SCAN", first).Split("\r\n")[3..]);
         client.Do("SCAN", NextOf(page));
-        Assert.Equal(Unknown, client.Do("SCAN", first));
+        Assert.Equal(page, client.Do("SCAN", first));
         Assert.StartsWith("*2\r\n", client.Do("SCAN", NextOf(page)), StringComparison.Ordinal);
     }
 
@@ -47,9 +47,19 @@ public sealed class ScanCursorTests : IDisposable
     {
         var client = Fill(5_000);
         var slow = NextOf(client.Do("SCAN", "0"));
+        // The fast scan passes the position of the slow one, so they share that cursor.
         for (var quick = NextOf(client.Do("SCAN", "0", "COUNT", "1")); quick != "0";)
             quick = NextOf(client.Do("SCAN", quick, "COUNT", "1"));
         Assert.StartsWith("*2\r\n", client.Do("SCAN", slow), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void A_scan_survives_clients_that_read_only_a_first_page()
+    {
+        var client = Fill(40);
+        var export = NextOf(client.Do("SCAN", "0", "COUNT", "20"));
+        Assert.Single(Enumerable.Range(0, 4_200).Select(_ => NextOf(client.Do("SCAN", "0"))).Distinct());
+        Assert.Contains("k0020", client.Do("SCAN", export), StringComparison.Ordinal);
     }
 
     [Fact]
@@ -68,9 +78,9 @@ public sealed class ScanCursorTests : IDisposable
     {
         var client = Fill(30);
         Assert.Equal(Unknown, client.Do("SCAN",
-            $"{_fixture.Server.Context.Cursors.Add(new ScanPlace("default:0", 0, 99, 0, "k0005"u8.ToArray(), 0))}"));
+            $"{_fixture.Server.Context.Cursors.Add(new ScanPlace("default:0", 0, 99, 0, "k0005"u8.ToArray()))}"));
         Assert.StartsWith("*2\r\n",
-            client.Do("SCAN", $"{_fixture.Server.Context.Cursors.Add(new ScanPlace("default:0", 0, 0, 0, "k0005"u8.ToArray(), 0))}"),
+            client.Do("SCAN", $"{_fixture.Server.Context.Cursors.Add(new ScanPlace("default:0", 0, 0, 0, "k0005"u8.ToArray()))}"),
             StringComparison.Ordinal);
     }
 
@@ -128,7 +138,7 @@ public sealed class ScanCursorTests : IDisposable
         small.Add(Place(new string('y', 60)));
         Assert.Null(small.FindPlace("t:1", 0, big));
 
-        static ScanPlace Place(string key) => new("t:1", 0, 1, 0, Encoding.ASCII.GetBytes(key), 0);
+        static ScanPlace Place(string key) => new("t:1", 0, 1, 0, Encoding.ASCII.GetBytes(key));
     }
 
     /// <summary>
