@@ -16,6 +16,9 @@ internal sealed class CollectionReader(CommandContext context, StagedState state
 {
     private const long NoPosition = -1;
 
+    /// <summary>Feature level from which a prepared transaction counts the same accesses as a batch in one partition.</summary>
+    private const int EqualCountLevel = 4;
+
     private readonly PooledBuffer _record = new();
     private readonly PooledBuffer _value = new();
     private PooledBuffer _key = new();
@@ -269,11 +272,15 @@ internal sealed class CollectionReader(CommandContext context, StagedState state
 
     private bool TryMoveNext(bool exclusive)
     {
-        var (staged, isRemoved) = (state.FindElements(context.PartitionNumber), false);
+        var staged = state.FindElements(context.PartitionNumber);
+        var isRemoved = false;
         for (; staged?.TryGetNext(_key.Span, exclusive, _next, out isRemoved) ?? state.TryGetNextKey(Elements, _key.Span, exclusive, _next);
             exclusive = true)
         {
             (_key, _next) = (_next, _key);
+            // One search passes any number of removed elements.
+            if (isRemoved && context.Level >= EqualCountLevel)
+                return staged!.TryGetAt(staged.CountBelow(_key.Span), _key) && CollectionHead.IdOf(_key.Span) == Head!.Value.Id;
             if (CollectionHead.IdOf(_key.Span) != Head!.Value.Id || (isRemoved && !(meter.CountAccess() && meter.CountRead(_key.Length))))
                 return false;
             if (!isRemoved)
@@ -316,7 +323,7 @@ internal sealed class CollectionReader(CommandContext context, StagedState state
         var staged = state.FindElements(context.PartitionNumber);
         var found = staged is null ? state.TryGetKeyAt(Elements, First + position, _key)
             : position > 0 && position == _position + 1 ? TryMoveNext(exclusive: true)
-            : meter.CountAccess(staged.SearchSteps) && staged.TryGetAt(First + position, _key);
+            : (context.Level >= EqualCountLevel || meter.CountAccess(staged.SearchSteps)) && staged.TryGetAt(First + position, _key);
         found = found && CollectionHead.IdOf(_key.Span) == Head!.Value.Id;
         _position = found ? position : NoPosition;
         return found;

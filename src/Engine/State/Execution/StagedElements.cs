@@ -12,7 +12,7 @@ internal sealed class StagedElements(IGroupState stored, Space space)
     private readonly KeyIndex _added = new();
     private readonly KeyIndex _removed = new();
 
-    /// <summary>Number of steps that <see cref="TryGetAt"/> needs at most.</summary>
+    /// <summary>Accesses that <see cref="TryGetAt"/> counts as below feature level 4.</summary>
     public int SearchSteps => BitOperations.Log2((ulong)_added.Count) + BitOperations.Log2((ulong)_removed.Count) + 2;
 
     public void Set(ReadOnlySpan<byte> key, bool exists)
@@ -50,7 +50,7 @@ internal sealed class StagedElements(IGroupState stored, Space space)
         var (added, high) = (0L, _added.Count);
         while (added < high)
         {
-            var middle = (added + high) / 2;
+            var middle = NextProbe(added, high, _added.Count);
             var found = CountBelow(KeyAt(_added, middle, key));
             if (found == position)
                 return true;
@@ -61,12 +61,15 @@ internal sealed class StagedElements(IGroupState stored, Space space)
         var (kept, removed) = (position - added, 0L);
         for (high = _removed.Count; removed < high;)
         {
-            var middle = (removed + high) / 2;
+            var middle = NextProbe(removed, high, _removed.Count);
             (removed, high) = stored.CountBelow(space, KeyAt(_removed, middle, key)) - middle <= kept ? (middle + 1, high) : (removed, middle);
         }
 
         return stored.TryGetKeyAt(space, kept + removed, key);
     }
+
+    /// <summary>A binary search that tries both ends first: lists and streams change there, so all changes lie on one side of the position.</summary>
+    private static long NextProbe(long low, long high, long count) => high == count ? high - 1 : low == 0 ? 0 : (low + high) / 2;
 
     private static ReadOnlySpan<byte> KeyAt(KeyIndex index, long position, PooledBuffer key)
     {
