@@ -95,6 +95,22 @@ public class OutboxTests
     }
 
     [Fact]
+    public void The_result_of_a_write_waits_for_room_with_the_answers_behind_it()
+    {
+        var transport = new RecordingTransport { Free = 5_000, Queued = 5_000, MaxFrameBytes = 1 << 20 };
+        var outbox = new PeerOutbox(transport, NullLogger.Instance);
+        outbox.AddWriteAnswer(2, 1, 1, ForwardAnswer.Done, new byte[6000]);
+        outbox.AddWriteAnswer(2, 1, 2, ForwardAnswer.Declined, []);
+        outbox.Flush();
+        Assert.Empty(transport.Sent);
+        Assert.Equal((true, false), (outbox.HasWaitingAnswersFor(2), outbox.HasWaitingAnswersFor(3)));
+        transport.Free = 10_000;
+        outbox.Flush();
+        Assert.Equal([(1UL, ForwardAnswer.Done, 6000), (2UL, ForwardAnswer.Declined, 0)], Answers(transport));
+        Assert.False(outbox.HasWaitingAnswers);
+    }
+
+    [Fact]
     public void A_result_without_room_is_dropped_and_its_caller_is_told()
     {
         var transport = new RecordingTransport { Free = 10_000 };
@@ -305,7 +321,7 @@ public class OutboxTests
 
         public int MaxFrameBytes { get; set; } = MaxFrame;
 
-        public long Free { get; init; } = long.MaxValue;
+        public long Free { get; set; } = long.MaxValue;
 
         public long Queued { get; init; }
 

@@ -51,6 +51,7 @@ internal enum FrameKind : byte
 /// Invariant: a full queue drops large Raft messages, which Raft repeats, before requests and answers, whose callers
 /// wait for them. If it drops a request nevertheless, it drops all later ones, and <see cref="TakeLost"/> reports the
 /// node (OutboxTests).
+/// Invariant: the result of a write is not dropped because the queue is full (OutboxTests).
 /// </remarks>
 internal sealed partial class PeerOutbox
 {
@@ -86,6 +87,9 @@ internal sealed partial class PeerOutbox
 
     /// <summary>Longest command that can be forwarded and replicated. Longer ones are refused.</summary>
     public int LargestCommand => LargestCommandIn(_transport.MaxFrameBytes);
+
+    /// <summary>True if answers wait for a later <see cref="Flush"/>.</summary>
+    public bool HasWaitingAnswers { get; private set; }
 
     /// <summary>Returns the longest command that fits into frames of a size.</summary>
     public static int LargestCommandIn(int maxFrameBytes) => maxFrameBytes - CommandOverhead;
@@ -138,6 +142,28 @@ internal sealed partial class PeerOutbox
     }
 
     /// <summary>
+    /// Answers a forwarded write. Its result may be the only copy of the data, so it waits here for room. Later answers wait behind it: a
+    /// peer that sees a later write declined would repeat this one, and no longer accept its answer.
+    /// </summary>
+    public void AddWriteAnswer(ulong peer, uint group, ulong request, ForwardAnswer answer, ReadOnlySpan<byte> result)
+    {
+        var length = ForwardCodec.Overhead + result.Length;
+        if (length >= _transport.MaxFrameBytes || (!HasWaitingAnswersFor(peer) && HasRoom(peer, length)))
+        {
+            AddAnswer(peer, group, request, answer, result);
+            return;
+        }
+
+        var frame = NewFrame(FrameKind.ForwardAnswer);
+        ForwardCodec.WriteAnswer(frame, group, request, answer, result);
+        Peer(peer).WaitingAnswers.Enqueue(frame);
+        HasWaitingAnswers = true;
+    }
+
+    /// <summary>True while answers to a peer wait for room. Its further writes must be declined, which limits these answers.</summary>
+    public bool HasWaitingAnswersFor(ulong peer) => HasWaitingAnswers && Peer(peer).WaitingAnswers.Count > 0;
+
+    /// <summary>
     /// Reports this node's wall clock (milliseconds since the Unix epoch) and the version of its list of groups.
     /// </summary>
     public void AddClock(ulong peer, long unixMilliseconds, ulong groups)
@@ -163,6 +189,7 @@ internal sealed partial class PeerOutbox
     /// <summary>Sends all collected frames. Frames that the transport cannot send are lost, as on any network.</summary>
     public void Flush()
     {
+        HasWaitingAnswers = false;
         foreach (var peer in _peers)
         {
             foreach (var (full, isBulk) in peer.Full)
@@ -178,6 +205,8 @@ internal sealed partial class PeerOutbox
                 else
                     frame.Return();
             }
+
+            SendWaitingAnswers(peer);
         }
     }
 
@@ -194,6 +223,14 @@ internal sealed partial class PeerOutbox
 
     /// <summary>Forgets a node that has left the cluster. Called between two turns, when no frame is open.</summary>
     public void Forget(ulong peer) => _peers.RemoveAll(p => p.Number == peer);
+
+    private void SendWaitingAnswers(PeerFrames peer)
+    {
+        // Without a connection the frames are lost, and the peer repeats its writes.
+        while (peer.WaitingAnswers.TryPeek(out var frame) && (!_transport.IsConnected(peer.Number) || HasRoom(peer.Number, 0, frame.Length, 0)))
+            Send(peer.Number, peer.WaitingAnswers.Dequeue(), isBulk: true);
+        HasWaitingAnswers |= peer.WaitingAnswers.Count > 0;
+    }
 
     private void AddForHost(ulong peer, FrameKind kind, ulong? id, ReadOnlySpan<byte> message)
     {
@@ -300,6 +337,8 @@ internal sealed partial class PeerOutbox
         public PooledBuffer?[] Open { get; } = new PooledBuffer?[BulkRaft + 1];
 
         public List<(PooledBuffer Frame, bool IsBulk)> Full { get; } = [];
+
+        public Queue<PooledBuffer> WaitingAnswers { get; } = new();
 
         /// <summary>Bytes that the transport has not received yet.</summary>
         public long Collected

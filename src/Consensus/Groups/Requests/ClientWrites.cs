@@ -220,8 +220,8 @@ internal sealed partial class ClientWrites : IProposer
             return;
         }
 
-        // The session retains a limited result, so such an operation is sent again.
-        if (answer == ForwardAnswer.ResultDropped && operation.Place.MaxResultBytes == 0)
+        // The result is longer than a frame, or the leader runs version 0.3 and its queue was full.
+        if (answer == ForwardAnswer.ResultDropped)
         {
             Remove(operation);
             const string dropped = "the leader has applied it, but its result did not fit among the answers to this node";

@@ -226,7 +226,7 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
     }
 
     /// <summary>Sends the result of a request to its peer.</summary>
-    public void AnswerCompleted(ulong peer, ulong request, ReadOnlySpan<byte> result)
+    public void AnswerCompleted(ulong peer, ulong request, ReadOnlySpan<byte> result, bool isWrite = false)
     {
         // Entries are stamped in whole milliseconds, so one hint for each millisecond is enough.
         if (_core.Role == RaftRole.Leader && replica.LogTime is var time && _sentLogTimes.GetValueOrDefault(peer) != time)
@@ -235,7 +235,7 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
             SendHint(peer);
         }
 
-        Answer(peer, request, ForwardAnswer.Done, result);
+        Answer(peer, request, ForwardAnswer.Done, result, isWrite);
     }
 
     /// <summary>A forwarded read has ended. A copy of it that arrives later is served again.</summary>
@@ -246,7 +246,7 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
         // After a single attempt, the peer takes these refusals as proof that the write had no effect. It does not know this node's attempts.
         var isInconclusive = write.Attempts > 1 && write.Result.Span is [(byte)ResultStatus.UnknownSession or (byte)ResultStatus.Conflict, ..];
         if (write.Status == OperationStatus.Completed && !isInconclusive)
-            AnswerCompleted(write.Peer, write.Number, write.Result.Span);
+            AnswerCompleted(write.Peer, write.Number, write.Result.Span, isWrite: true);
         else if (write.Status == OperationStatus.Unavailable)
             DeclineWrite(write.Peer, write.Number, write.Command.Span);
         else
@@ -256,7 +256,7 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
     void IProposer.OnApplied(in ProposalTag tag, ReadOnlySpan<byte> result)
     {
         ((PartitionFlow)tag.Subject!).End(tag.Cost);
-        AnswerCompleted(tag.Peer, tag.Number, result);
+        AnswerCompleted(tag.Peer, tag.Number, result, isWrite: true);
     }
 
     void IProposer.OnLost(in ProposalTag tag)
@@ -275,7 +275,7 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
     /// <summary>True if this node reaches the leader and the sender of the request does not.</summary>
     private bool CanRelay(ulong peer, ulong request, ReadOnlySpan<byte> command) =>
         _core.Role != RaftRole.Leader && Leader is not 0 and var leader && leader != peer
-        && context.IsConnected(leader) && _hintedTerms.GetValueOrDefault(peer) == _core.Term
+        && CanAnswer(peer, command) && context.IsConnected(leader) && _hintedTerms.GetValueOrDefault(peer) == _core.Term
         && command.Length >= CommandEnvelope.Size && IsInOrder(peer, request, command);
 
     private void Relay(ulong peer, ulong request, ReadOnlySpan<byte> command, in ActivityContext trace)
@@ -328,8 +328,12 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
 
     private bool CanPropose(ulong peer, ulong request, ReadOnlySpan<byte> command) =>
         _core.Role == RaftRole.Leader && command.Length >= CommandEnvelope.Size && command.Length <= context.Outbox.LargestCommand
-        && !replica.MustWaitForSpace(command) && _proposals.RefusalOf(command) is null
+        && !replica.MustWaitForSpace(command) && _proposals.RefusalOf(command) is null && CanAnswer(peer, command)
         && IsInOrder(peer, request, command);
+
+    /// <summary>False while earlier answers wait for room. Internal commands have short results, and other requests may wait for them.</summary>
+    private bool CanAnswer(ulong peer, ReadOnlySpan<byte> command) =>
+        !context.Outbox.HasWaitingAnswersFor(peer) || CommandEnvelope.Kind(command).IsInternal();
 
     /// <summary>False if the peer sends the write again, or an earlier one that has to come before it.</summary>
     private bool IsInOrder(ulong peer, ulong request, ReadOnlySpan<byte> command) =>
@@ -385,20 +389,25 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
     {
         if (command.Length >= CommandEnvelope.Size && CommandEnvelope.Kind(command).IsOrdered())
             Interrupt(peer, request);
-        Decline(peer, request);
+        Decline(peer, request, isWrite: true);
     }
 
     /// <summary>Declines a request, which then never takes effect, and sends a hint with the leader.</summary>
-    public void Decline(ulong peer, ulong request)
+    public void Decline(ulong peer, ulong request, bool isWrite = false)
     {
         if (Leader != 0)
             _hintedTerms[peer] = _core.Term;
         Span<byte> hint = stackalloc byte[LeaderHint.Size];
         var offset = replica.LogTimeOffset;
         new LeaderHint(Leader, _core.Term, offset == LogClock.Unknown ? offset : offset + (context.Now / 1000)).Write(hint);
-        Answer(peer, request, ForwardAnswer.Declined, hint);
+        Answer(peer, request, ForwardAnswer.Declined, hint, isWrite);
     }
 
-    private void Answer(ulong peer, ulong request, ForwardAnswer answer, ReadOnlySpan<byte> result) =>
-        context.Outbox.AddAnswer(peer, replica.Group, request, answer, result);
+    private void Answer(ulong peer, ulong request, ForwardAnswer answer, ReadOnlySpan<byte> result, bool isWrite = false)
+    {
+        if (isWrite)
+            context.Outbox.AddWriteAnswer(peer, replica.Group, request, answer, result);
+        else
+            context.Outbox.AddAnswer(peer, replica.Group, request, answer, result);
+    }
 }

@@ -227,6 +227,8 @@ internal sealed partial class Shard : IWalCompletion
         }
         while (Replicas.Scheduled.Count > 0);
         Context.Outbox.Flush();
+        if (Context.Outbox.HasWaitingAnswers)
+            SweepWithin(SweepInterval);
         // At once: a later request must not be sent before those that were lost.
         foreach (var peer in Context.Outbox.TakeLost())
         {
