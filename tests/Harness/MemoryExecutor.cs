@@ -30,6 +30,8 @@ public sealed class MemoryExecutor : IOperationExecutor, IDisposable
     private readonly long _createdAt = Environment.TickCount64;
     private volatile bool _stopping;
     private ulong _index;
+    private ulong _session;
+    private ulong _sequence;
 
     /// <summary>Creates an empty group.</summary>
     /// <param name="mode">Determines when operations are applied.</param>
@@ -92,6 +94,9 @@ public sealed class MemoryExecutor : IOperationExecutor, IDisposable
                 _machine.Apply(new AppliedPosition(++_index, 1, 0), _machine.Time, command.Span, result);
         }
     }
+
+    /// <summary>True if operations with a place get a session and a link, as at a node. Needs the feature level of links.</summary>
+    public bool SupportsChains { get; set; }
 
     /// <summary>What <see cref="IsLeaderReachable"/> answers for all groups.</summary>
     public bool HasLeaders { get; set; } = true;
@@ -224,6 +229,26 @@ public sealed class MemoryExecutor : IOperationExecutor, IDisposable
         }
     }
 
+    private OperationStatus ApplyLinked(Operation operation, long time)
+    {
+        using var result = new PooledBuffer();
+        if (_session == 0)
+        {
+            using var open = new PooledBuffer();
+            OpenSessionCommand.Encode(open);
+            _machine.Apply(new AppliedPosition(++_index, 1, 0), time, open.Span, result);
+            _session = _index;
+        }
+
+        operation.Request = new RequestId(operation.Group, _session, ++_sequence);
+        CommandEnvelope.SetIdentity(operation.Command.WritableSpan, _session, _sequence, _sequence);
+        if (!operation.TryLink())
+            return OperationStatus.Deferred;
+        _machine.Apply(new AppliedPosition(++_index, 1, 0), time, operation.Command.Span, result);
+        Applied++;
+        return operation.AcceptResult(result.Span);
+    }
+
     private int LengthOf(Operation operation)
     {
         using var result = new PooledBuffer();
@@ -261,14 +286,11 @@ public sealed class MemoryExecutor : IOperationExecutor, IDisposable
             return (OperationStatus.Deferred, null);
         }
         var time = Time == 0 ? DateTimeOffset.UtcNow.ToUnixTimeMilliseconds() : Time;
+        if (operation.Place != default)
+            return (ApplyLinked(operation, time), null);
         if (operation.Kind == OperationKind.Write)
         {
             _machine.Apply(new AppliedPosition(++_index, 1, 0), time, operation.Command.Span, operation.Result);
-            if (!operation.HasRoom(operation.Result.Length))
-            {
-                operation.Result.Clear();
-                return (OperationStatus.OutcomeUnknown, "its result was not taken");
-            }
         }
         else
         {

@@ -23,6 +23,8 @@ public sealed class SeparateGroups(int groups) : IOperationExecutor, IDisposable
 
     public int FeatureLevel => _groups[0].FeatureLevel;
 
+    public bool SupportsChains => _groups[0].SupportsChains;
+
     private NodeTransactions Transactions => field ??= new NodeTransactions(this);
 
     /// <summary>Returns a group.</summary>

@@ -46,9 +46,9 @@ public enum OperationStatus : byte
     OutcomeUnknown,
 
     /// <summary>
-    /// The read did not run, because the caller had no room for the result (<see cref="Operation.HasRoom"/>). Submit it
-    /// again. Only operations that override <see cref="Operation.HasRoom"/> get this outcome, and reads and writes that have a
-    /// predecessor in an <see cref="OperationChain"/>.
+    /// The operation had no effect; submit it again. The caller had no room for the result of a read (<see cref="Operation.HasRoom"/>),
+    /// the result of a write would have exceeded the limit in its <see cref="Operation.Place"/>, or its predecessor in an
+    /// <see cref="OperationChain"/> has not run.
     /// </summary>
     Deferred,
 }
@@ -146,6 +146,9 @@ public abstract class Operation
     /// <summary>The encoded result, if <see cref="Status"/> is Completed.</summary>
     public PooledBuffer Result { get; } = new();
 
+    /// <summary>For an operation that is Deferred because of the limit in its <see cref="Place"/>: the length of its result. Otherwise 0.</summary>
+    public int NeededBytes { get; internal set; }
+
     /// <summary>The reason for Unavailable or OutcomeUnknown, in a sentence; null if completed.</summary>
     public string? Reason { get; internal set; }
 
@@ -229,12 +232,14 @@ public abstract class Operation
     /// </summary>
     protected internal virtual bool HasTimeoutPerTurn => false;
 
+    /// <summary>Bytes of all results of a transaction above which it is refused, if it only reads or its place has a limit.</summary>
+    protected internal virtual int MaxTransactionResultBytes => int.MaxValue;
+
     private protected bool HasMoved => Result.Length > 0 && Result.Span[0] == (byte)ResultStatus.Moved;
 
     /// <summary>
-    /// True if the caller has room for a result of this length. Without room, a read ends as Deferred and does not run;
-    /// a write that was applied ends as OutcomeUnknown, without its result. Called on the same threads as
-    /// <see cref="OnCompleted"/>.
+    /// True if the caller has room for a read's result of this length. Without room, the read ends as Deferred. The result of a write is
+    /// always delivered, so a caller limits it beforehand, by <see cref="Place"/>. Called on the same threads as <see cref="OnCompleted"/>.
     /// </summary>
     /// <param name="resultBytes">Length of the result; 0 if it is unknown or <see cref="NeedsResultLength"/> is false.</param>
     protected internal virtual bool HasRoom(int resultBytes) => true;
@@ -326,7 +331,27 @@ public abstract class Operation
         Reason = null;
         (IsPartitionDivided, IsTenantMissing, IsHeld, Defect) = (false, false, false, null);
         WaitsSinceIndex = 0;
+        NeededBytes = 0;
         Result.Clear();
+    }
+
+    /// <summary>Writes the place into a command that has just got its identity. False if the operation has to be deferred.</summary>
+    internal bool TryLink()
+    {
+        if (Place is { HasPredecessor: false, MaxResultBytes: > 0 })
+            CommandLink.First(Place.MaxResultBytes).WriteTo(Command.WritableSpan);
+        return Place.Chain?.TryLink(this) is not false;
+    }
+
+    /// <summary>Takes the result of a write. Returns the status with which to complete the operation.</summary>
+    internal OperationStatus AcceptResult(ReadOnlySpan<byte> result)
+    {
+        Result.Clear();
+        NeededBytes = Place.MaxResultBytes == 0 ? 0 : CommandLink.NeededBytes(result);
+        if (NeededBytes > 0 || (Place.HasPredecessor && result is [(byte)ResultStatus.Cancelled, ..]))
+            return OperationStatus.Deferred;
+        Result.Write(result);
+        return OperationStatus.Completed;
     }
 
     /// <summary>Converts the dates in the command to a log time. This replaces an earlier conversion.</summary>

@@ -4,7 +4,7 @@ namespace RaftKv.Consensus.Groups;
 
 /// <summary>
 /// Reads and writes of one caller and partition that are in flight together and run strictly in their order, each as a log entry. The first
-/// one is an ordinary write. Each other one runs only if its predecessor has run. Otherwise it ends as <see cref="OperationStatus.Deferred"/>.
+/// one is a write. Each other one runs only if its predecessor has run. Otherwise it ends as <see cref="OperationStatus.Deferred"/>.
 /// </summary>
 /// <remarks>
 /// Invariant: no operation runs after one of its chain that has not run. So the caller can submit the rest again, and a repeated read sees
@@ -22,11 +22,11 @@ public sealed class OperationChain
     private long _length;
 
     /// <summary>Begins the chain anew and returns its first place. No operation of the chain may be in flight.</summary>
-    public ChainPlace Begin()
+    public ChainPlace Begin(uint maxResultBytes = 0)
     {
         _lastRequest = default;
         _length = 1;
-        return new ChainPlace(this, 0, 0, IsRead: false);
+        return new ChainPlace(this, 0, maxResultBytes, IsRead: false);
     }
 
     /// <summary>Returns the next place. For the caller's thread.</summary>

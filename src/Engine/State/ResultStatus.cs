@@ -33,7 +33,9 @@ public enum ResultStatus : byte
     /// </summary>
     Forgotten = 8,
 
-    /// <summary>The request was cancelled before it was applied.</summary>
+    /// <summary>
+    /// The request was cancelled before it was applied. Body, if the limit in its link was the reason: the length of its result (8).
+    /// </summary>
     Cancelled = 9,
 
     /// <summary>The bytes are not a valid command; nothing changed.</summary>

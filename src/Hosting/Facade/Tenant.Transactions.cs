@@ -95,7 +95,7 @@ public sealed partial class Tenant
     /// before the second batch was applied.</exception>
     public async Task<TransactionResult> TransactAsync(
         TenantBatch batch, TenantBatch? otherwise = null, RequestOptions options = default, CancellationToken cancellationToken = default) =>
-        (await Client.TryTransactAsync(batch, otherwise, options, null, cancellationToken).ConfigureAwait(false))!;
+        (await Client.TryTransactAsync(batch, otherwise, options, null, 0, cancellationToken).ConfigureAwait(false))!;
 
     /// <summary>
     /// Returns the outcome of a write that ended with <see cref="OutcomeUnknownException"/>. A write that was not applied

@@ -66,6 +66,7 @@ internal sealed class PendingOperation<T> : Operation, IValueTaskSource<T>, IThr
 
     /// <summary>
     /// Returns whether the caller has room for a result of this length; null for always. Without room, a read ends as Deferred.
+    /// For a write it only learns the length that the result has, or would have had without its limit.
     /// </summary>
     public Func<int, bool>? HasRoomFor { get; set; }
 
@@ -90,6 +91,7 @@ internal sealed class PendingOperation<T> : Operation, IValueTaskSource<T>, IThr
             operation = new PendingOperation<T>();
         operation._owners = 1;
         operation.HasDates = false;
+        operation.Place = default;
         return operation;
     }
 
@@ -246,6 +248,8 @@ internal sealed class PendingOperation<T> : Operation, IValueTaskSource<T>, IThr
     /// <inheritdoc/>
     protected internal override void OnCompleted()
     {
+        if (Kind == OperationKind.Write)
+            HasRoomFor?.Invoke(Math.Max(NeededBytes, Result.Length));
         // The length of changes, and of a result from another node, is known only now. The caller's thread may come much later.
         if (Status == Consensus.Groups.OperationStatus.Completed && Kind != OperationKind.Write && !HasRoom(Result.Length))
         {

@@ -70,7 +70,7 @@ internal sealed class TenantClient(
     public static bool HasFailedCommand(CommandResult batch) =>
         batch is { Status: not (ResultStatus.Ok or ResultStatus.Conflict), Body.Length: > CommandResult.HeadSize, FailedOnCondition: false };
 
-    /// <summary>True if the caller has no room for the result of a read.</summary>
+    /// <summary>True if the caller has no room for the result. Nothing was changed then.</summary>
     public static bool LacksRoom(Operation operation) => operation.Status == OperationStatus.Deferred;
 
     /// <summary>Sends later operations to another executor.</summary>

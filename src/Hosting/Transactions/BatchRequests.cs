@@ -23,8 +23,7 @@ internal static class BatchRequests
 
     /// <summary>
     /// Applies one of two batches. A batch without writes runs only if the caller has room for its result, see <see cref="KeyReads.TryGetAsync"/>.
-    /// A batch with writes runs in any case, and ends as unknown if the caller has no room for its result.
-    /// <paramref name="roomOf"/> returns the check for each kind of batch.
+    /// A batch with writes takes effect only if its result fits <paramref name="maxResultBytes"/>: a power of two, or 0 for no limit.
     /// </summary>
     /// <returns>Null without room. Nothing was changed then.</returns>
     public static async Task<TransactionResult?> TryTransactAsync(
@@ -32,7 +31,8 @@ internal static class BatchRequests
         TenantBatch batch,
         TenantBatch? otherwise,
         RequestOptions options,
-        Func<OperationKind, Func<int, bool>>? roomOf,
+        Func<int, bool>? hasRoomFor,
+        uint maxResultBytes,
         CancellationToken cancellationToken)
     {
         ArgumentNullException.ThrowIfNull(batch);
@@ -58,7 +58,7 @@ internal static class BatchRequests
         }
 
         ValueTask<(BatchOutcome, TransactionItem[]?)> SendBatchAsync(TenantBatch next) => client.SendAsync<(BatchOutcome, TransactionItem[]?)>(
-            next, next.Kind, retry.Left, ReadItems, cancellationToken, roomOf?.Invoke(next.Kind));
+            next, next.Kind, retry.Left, ReadItems, cancellationToken, hasRoomFor, maxResultBytes);
     }
 
     public static ValueTask<T> SendAsync<T>(
@@ -68,7 +68,8 @@ internal static class BatchRequests
         TimeSpan? timeout,
         Func<PendingOperation<T>, T> read,
         CancellationToken cancellationToken,
-        Func<int, bool>? hasRoomFor = null)
+        Func<int, bool>? hasRoomFor = null,
+        uint maxResultBytes = 0)
     {
         if (!batch.IsFor(client.Keys))
             throw new ArgumentException(
@@ -76,6 +77,8 @@ internal static class BatchRequests
         var isAnnounced = client.FindObstacle(batch.CustomCommands) is null;
         var operation = client.Rent<T>(kind, timeout);
         operation.HasRoomFor = hasRoomFor;
+        if (kind == OperationKind.Write && client.Executor.SupportsChains)
+            operation.Place = ChainPlace.Alone(maxResultBytes);
         try
         {
             batch.CopyTo(operation.Command);

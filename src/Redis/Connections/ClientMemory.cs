@@ -2,11 +2,12 @@ namespace RaftKv.Redis.Connections;
 
 /// <summary>
 /// Memory of all connections together: received commands, operations in flight, replies that wait for clients, queues
-/// of MULTI. Above the limit the connection with the most memory is disconnected, like maxmemory-clients in Redis.
-/// Thread-safe.
+/// of MULTI. Above the limit the tenant with the most memory loses its largest connection, like maxmemory-clients in Redis.
+/// Results in the <see cref="Execution.ResultRoom"/> are not counted here. Thread-safe.
 /// </summary>
 /// <remarks>
 /// Invariant: a connection below <see cref="ReportStep"/> is not counted and never disconnected (RespMemoryTests).
+/// Invariant: a connection with results of writes is the last of its tenant to be disconnected (ResultRoomTests).
 /// </remarks>
 internal sealed partial class ClientMemory(long limit, Func<ICollection<ConnectedClient>> clients, ILogger logger)
 {
@@ -57,7 +58,7 @@ internal sealed partial class ClientMemory(long limit, Func<ICollection<Connecte
             return;
         try
         {
-            while (Used - EvictedBytes() > limit && clients().Where(c => !c.IsEvicted && c.HeldBytes > 0).MaxBy(WeightOf) is { } largest)
+            while (Used - EvictedBytes() > limit && FindLargest() is { } largest)
             {
                 LogEvicted(largest.Session.Id, largest.Session.RemoteAddress, largest.HeldBytes, limit);
                 largest.Disconnect();
@@ -68,6 +69,9 @@ internal sealed partial class ClientMemory(long limit, Func<ICollection<Connecte
             Volatile.Write(ref _isDisconnecting, 0);
         }
     }
+
+    private ConnectedClient? FindLargest() => clients().Where(c => !c.IsEvicted && c.HeldBytes > 0).GroupBy(c => c.Session.Tenant)
+        .MaxBy(tenant => tenant.Sum(WeightOf))?.MaxBy(c => (!c.HasWriteResults, WeightOf(c)));
 
     private static long WeightOf(ConnectedClient client) =>
         client.ReplyStartedAt is not null || client.Session.Subscriber.HeldBytes >= ReportStep ? WeightOfSlow * client.HeldBytes : client.HeldBytes;

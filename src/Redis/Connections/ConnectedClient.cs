@@ -19,8 +19,14 @@ internal sealed class ConnectedClient
 
     public RespSession Session { get; }
 
-    /// <summary>Reported memory of the connection, bytes.</summary>
+    /// <summary>Reported memory of the connection beside <see cref="ReservedBytes"/>, bytes.</summary>
     public long HeldBytes { get; set; }
+
+    /// <summary>Bytes of the <see cref="ResultRoom"/> that the connection has reserved.</summary>
+    public long ReservedBytes { get; set; }
+
+    /// <summary>True if closing the connection could lose the results of writes, such as popped elements.</summary>
+    public bool HasWriteResults { get; set; }
 
     /// <summary>Start of the incomplete command, by the server's monotonic clock; null if there is none.</summary>
     public long? CommandStartedAt

@@ -74,6 +74,7 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
     private readonly CommandInput _input;
     private readonly CommandExecutor _executor;
     private readonly PendingOperations _pending;
+    private readonly ResultLimits _results;
     private readonly ReplyOutput _output;
     private readonly TaskCompletionSource _closed = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly Action _onResume;
@@ -98,7 +99,8 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
         _pump = pump;
         _client = client;
         _input = new CommandInput(transport.Input, context.Limits, client, context.Clock, () => SignalAndRun(Signals.Received));
-        _pending = new PendingOperations(context.Executor, context.RequestTimeoutNanoseconds, context.Limits, OnOperationsCompleted);
+        _results = new ResultLimits(server.Results, OnOperationsCompleted);
+        _pending = new PendingOperations(context.Executor, context.RequestTimeoutNanoseconds, context.Limits, _results, OnOperationsCompleted);
         _executor = new CommandExecutor(context, CommandTable.Index, session, _pending);
         _output = new ReplyOutput(transport.Output, session, context.Logger, OnFlushed);
         session.Channel.Connect(transport.Output);
@@ -184,6 +186,7 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
         _input.Dispose();
         _executor.Dispose();
         _pending.Dispose();
+        _results.Dispose();
         _client.Session.Dispose();
     }
 
@@ -229,6 +232,7 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
             Abandon();
         if ((signals & Signals.Flushed) != 0)
             _output.CompleteFlush();
+        ReleaseSentResults();
         if ((signals & Signals.Stop) != 0)
             _client.Session.IsServerStopping = true;
         // Replies first, because they make room for further commands. All commands of a run are submitted together, and
@@ -249,9 +253,9 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
         }
         while (_nextRun == NextRun.AtSignal && !IsClosing && !IsStopping && !_executor.HasPendingError && _input.TryRead());
         // One read in each run, so that a client that sends for a long time does not occupy the thread.
-        // A client that waits for data is read too: the end of its connection may be behind further commands.
+        // A client that waits for data or memory is read too: the end of its connection may be behind further commands.
         var blocked = _client.Session.Blocked;
-        if ((_output.IsFlushing || blocked is not null) && !IsClosing && !IsStopping && _input.ReadAhead())
+        if ((_output.IsFlushing || blocked is not null || _results.IsWaiting) && !IsClosing && !IsStopping && _input.ReadAhead())
             YieldToOthers();
         blocked?.SetAway(_output.IsFlushing);
         IsBlocked = _pending.IsBlocked || blocked is not null;
@@ -280,6 +284,7 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
             {
                 if (ExecReplies.MessagesOf(operation).Length > 0 && TryDeferToPool(operation, isPoolThread))
                     return;
+                _results.CancelWait();
                 // The client is gone, and a flush in progress may never end. The results must not wait for it.
                 _executor.DropResult(operation);
                 continue;
@@ -290,8 +295,8 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
             if (operation.IsDeferred)
             {
                 // Resubmit only when all operations are back, so that a later read is not served before an earlier one.
-                if (_pending.AreAllDone && (operation.IsHeldBack || !IsWaitingForBudget(operation.ReplyBudget)))
-                    _pending.ResubmitDeferred();
+                if (_pending.AreAllDone)
+                    ResumeDeferred(operation);
                 return;
             }
             if (TryDeferToPool(operation, isPoolThread) || !_executor.WriteReply(operation))
@@ -299,6 +304,32 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
             if (_output.UnflushedBytes > _server.Context.Limits.OutputHighWater)
                 _output.Flush();
         }
+    }
+
+    /// <summary>Submits the deferred operations again if the result of the first one has room.</summary>
+    private void ResumeDeferred(RespOperation first)
+    {
+        var session = _client.Session;
+        if (!first.ReturnsValue)
+        {
+            if (first.IsHeldBack || !IsWaitingForBudget(first.ReplyBudget))
+                _pending.ResubmitDeferred();
+        }
+        else if (session.Blocked is not { HasEnded: true } && _results.TryReserveNeeded(first))
+        {
+            _pending.ResubmitDeferred();
+        }
+        else if (session.IsDisconnecting || session.Blocked is { HasEnded: true })
+        {
+            // A client that has given up waiting would not read the element.
+            _pending.RefuseFirst("the node had no memory for the reply; nothing was changed");
+        }
+    }
+
+    private void ReleaseSentResults()
+    {
+        if (_results.ReservedBytes > 0 && (_output.IsBroken || _output.HeldBytes == 0))
+            _results.OnSent();
     }
 
     /// <summary>True if an operation is too slow for this thread. The connection then continues on the thread pool.</summary>
@@ -427,7 +458,7 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
     private void CountReplies()
     {
         // While the server stops, it waits for each client, even for small replies.
-        var replies = _output.HeldBytes is var held && held >= (IsStopping ? 1 : ClientMemory.ReportStep) ? held : 0;
+        var replies = _output.HeldBytes is var held && held >= (IsStopping || _client.ReservedBytes > 0 ? 1 : ClientMemory.ReportStep) ? held : 0;
         // Each flush begins anew: a client that has received the one before is reading.
         if (replies == 0)
             _client.ReplyStartedAt = null;
@@ -445,8 +476,13 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
     /// <summary>Reports the memory of this connection if it has changed by a step.</summary>
     private void ReportHeldBytes()
     {
+        ReleaseSentResults();
+        _client.ReservedBytes = _results.ReservedBytes;
+        _client.HasWriteResults = _pending.HasValueWrites || _client.ReservedBytes > 0;
         CountReplies();
         var held = _input.HeldBytes + _pending.HeldBytes + _client.Session.MultiExec.Bytes + _client.Session.Subscriber.HeldBytes + _output.HeldBytes;
+        // Reserved results have their own limit, and are no reason to disconnect a client.
+        held -= _client.ReservedBytes;
         if (held < ClientMemory.ReportStep)
             held = 0;
         if (Math.Abs(held - _client.HeldBytes) >= ClientMemory.ReportStep)

@@ -8,7 +8,8 @@ namespace RaftKv.Redis.Connections;
 /// and clients that show no valid token to a server that requires one.
 /// </summary>
 /// <remarks>
-/// A client that does not read is disconnected after a minute if its tenant's <c>ReplyBudget</c> is used up.
+/// A client that does not read is disconnected after a minute if its tenant's <c>ReplyBudget</c> is used up, or if writes wait for
+/// its part of the <c>ResultRoom</c>.
 /// </remarks>
 internal sealed partial class SlowClientMonitor(RespServer server) : PeriodicCheck(TimeSpan.FromSeconds(1), server.Context.Logger)
 {
@@ -41,8 +42,8 @@ internal sealed partial class SlowClientMonitor(RespServer server) : PeriodicChe
                 continue;
             }
 
-            if (client.ReplyStartedAt is { } sent && client.Session.ReplyBudget.IsFull
-                && server.Context.Clock.GetElapsedTime(sent, now) > server.Context.Limits.CommandTimeout)
+            if (client.ReplyStartedAt is { } sent && server.Context.Clock.GetElapsedTime(sent, now) > server.Context.Limits.CommandTimeout
+                && (client.Session.ReplyBudget.IsFull || (client.ReservedBytes > 0 && server.Results.IsAwaitedFrom(client.Session.ReplyBudget))))
             {
                 LogClientNotReading(server.Context.Logger, client.Session.Id, client.Session.RemoteAddress,
                     (long)server.Context.Limits.CommandTimeout.TotalSeconds);
@@ -69,8 +70,7 @@ internal sealed partial class SlowClientMonitor(RespServer server) : PeriodicChe
     }
 
     [LoggerMessage(20, LogLevel.Warning,
-        "disconnected client {id} at {address}: it has not read its replies for {seconds} s, and other clients of its tenant "
-        + "wait for the memory")]
+        "disconnected client {id} at {address}: it has not read its replies for {seconds} s, and other clients wait for the memory")]
     private static partial void LogClientNotReading(ILogger logger, long id, string address, long seconds);
 
     [LoggerMessage(24, LogLevel.Debug, "disconnected client {id} at {address}: it has shown no valid token for {seconds} s")]

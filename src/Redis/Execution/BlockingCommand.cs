@@ -45,7 +45,10 @@ internal abstract class BlockingCommand(WaitRule rule) : SteppedCommand
 
     public bool IsResting { get; private set; }
 
-    public bool CanContinue => _isOver || _session.IsDisconnecting || _waiter!.Turn is not null;
+    /// <summary>True if no further attempt may begin.</summary>
+    public bool HasEnded => _isOver || _session.IsDisconnecting;
+
+    public bool CanContinue => HasEnded || _waiter!.Turn is not null;
 
     public override long Bytes => _bytes;
 
@@ -180,7 +183,7 @@ internal abstract class BlockingCommand(WaitRule rule) : SteppedCommand
     /// <summary>Prepares the next attempt. Returns false if the wait is over; the reply is written then.</summary>
     private bool TryAttempt(RespOperation operation)
     {
-        if (_isOver || _session.IsDisconnecting)
+        if (HasEnded)
         {
             WriteEnd();
             return false;

@@ -59,6 +59,9 @@ internal sealed class ExecReplies
     /// <summary><see cref="Routers"/>, or null if there are none.</summary>
     public IReadOnlyList<IKeyRouter>? RoutersOfParts => Routers.Count > 0 ? Routers : null;
 
+    /// <summary>Number of queued commands.</summary>
+    public int Count => _answers.Count;
+
     public bool IsSlow => _answers.Exists(static a => a.Plan.IsSlow);
 
     /// <summary>Memory that is kept until the reply, bytes.</summary>

@@ -16,13 +16,18 @@ namespace RaftKv.Redis.Execution;
 /// lost, in whatever order operations complete (RespConnectionTests, PendingOperationsTests).
 /// Invariant: unwritten results above <see cref="RespOperation.UncountedResultBytes"/> are counted. Over the limit no
 /// operation begins, and submitted reads return without a result (RespMemoryTests).
+/// Invariant: the result of a write is never dropped. <see cref="ResultLimits"/> limits it beforehand (ResultRoomTests).
 /// Invariant: deferred operations are submitted again in their order and before any later one, so replies never go back in
 /// time (RespMemoryTests, simulation with slow readers).
 /// Invariant: a pipeline to a group without a leader takes one timeout, not one for each command (RespRoutingTests).
 /// </remarks>
-internal sealed class PendingOperations(IOperationExecutor executor, long timeoutNanoseconds, RespLimits limits, Action wake) : IDisposable
+internal sealed class PendingOperations(IOperationExecutor executor, long timeoutNanoseconds, RespLimits limits, ResultLimits results, Action wake)
+    : IDisposable
 {
     private const int KeptOperations = 64;
+
+    /// <summary>Writes in flight that return values while groups cannot limit results, as during an upgrade from version 0.3.</summary>
+    private const int MaxUnlimitedWrites = 4;
 
     /// <summary>
     /// Free operations that keep the buffers of long commands and results. More of them would cost an idle connection
@@ -48,7 +53,6 @@ internal sealed class PendingOperations(IOperationExecutor executor, long timeou
     private long _commandBytes;
     private int _arguments;
     private int _valueWrites;
-    private long _expectedValueBytes = MaxResultBytes(limits);
     private bool _hasDeferred;
     private int _answeredSinceDeferral;
 
@@ -66,6 +70,9 @@ internal sealed class PendingOperations(IOperationExecutor executor, long timeou
 
     public bool HasLargeResults => Interlocked.Read(ref _resultBytes) > LargeResultBytes;
 
+    /// <summary>True if an unanswered write may return a value.</summary>
+    public bool HasValueWrites => _valueWrites > 0;
+
     public int Count { get; private set; }
 
     /// <summary>The operation whose reply is next; null if there is none.</summary>
@@ -73,7 +80,7 @@ internal sealed class PendingOperations(IOperationExecutor executor, long timeou
 
     public bool AreAllDone => _prepared == 0 && Volatile.Read(ref _inFlight) == 0;
 
-    public PipelineOrder Order { get; } = new(executor);
+    public PipelineOrder Order { get; } = new(executor, results);
 
     public long CommandBytes => _commandBytes;
 
@@ -92,7 +99,7 @@ internal sealed class PendingOperations(IOperationExecutor executor, long timeou
         First is null
         || (Count < limits.MaxPendingOperations && _arguments < limits.MaxPendingArguments && (_prepared == Count || !IsSlow(First))
             && _commandBytes < limits.MaxPendingBytes && !_hasDeferred && !_defers && Interlocked.Read(ref _resultBytes) <= limits.MaxReplyBytes
-            && (_valueWrites == 0 || (_valueWrites + 1) * _expectedValueBytes <= limits.MaxWriteReplyBytes));
+            && (_valueWrites < MaxUnlimitedWrites || executor.SupportsChains));
 
     /// <summary>Returns an operation to fill, which is then passed to <see cref="Add"/> or <see cref="Return"/>.</summary>
     public RespOperation Rent() => _free.TryPop(out var operation) ? operation : new RespOperation(this);
@@ -100,8 +107,8 @@ internal sealed class PendingOperations(IOperationExecutor executor, long timeou
     /// <summary>Appends a filled operation. A local one is done at once. One that cannot join those in flight is held back.</summary>
     public void Add(RespOperation operation)
     {
-        operation.ReturnsValue = operation.Kind == OperationKind.Write
-            && (operation.Plan.ReturnsValue || operation.Plan.Write == Replies.Value || operation.Plan.Write == Replies.OldValue);
+        operation.ReturnsValue = operation.Kind == OperationKind.Write && !operation.Plan.IsLocal
+            && (operation.IsExec || operation.Plan.ReturnsValue || operation.Plan.Write == Replies.Value || operation.Plan.Write == Replies.OldValue);
         if (operation.ReturnsValue)
             _valueWrites++;
         _commandBytes += operation.Command.Length + operation.ReplyBytes;
@@ -195,9 +202,6 @@ internal sealed class PendingOperations(IOperationExecutor executor, long timeou
     /// <summary>Called on a shard's thread: true if there is room for the result. See <see cref="Operation.HasRoom"/>.</summary>
     public bool HasRoom(RespOperation operation, int resultBytes)
     {
-        if (operation.Kind == OperationKind.Write)
-            return operation.IsNext || resultBytes <= RespOperation.UncountedResultBytes || resultBytes <= operation.Place.MaxResultBytes
-                || Interlocked.Read(ref _resultBytes) + resultBytes <= limits.MaxWriteReplyBytes;
         var isOthersTurn = operation.ReplyBudget.IsFull && resultBytes > RespOperation.UncountedResultBytes;
         if (!isOthersTurn && (operation.IsNext || (!_defers && Interlocked.Read(ref _resultBytes) <= limits.MaxReplyBytes)))
             return true;
@@ -208,7 +212,7 @@ internal sealed class PendingOperations(IOperationExecutor executor, long timeou
     /// <summary>Called on a shard's thread: the result waits to be written.</summary>
     public void OnCompleted(RespOperation operation)
     {
-        if (operation.Place.HasPredecessor)
+        if (operation.Place.Chain is not null)
             OnChainedCompleted(operation);
         CountResult(operation, operation.CountedBytes);
         EndFlight(operation, operation.WakesConnection);
@@ -234,7 +238,24 @@ internal sealed class PendingOperations(IOperationExecutor executor, long timeou
         if (operation.HasWaited)
             return;
         CountResult(operation, -operation.CountedBytes);
+        // Such a command with several steps is the connection's only one.
+        if (operation.ReturnsValue)
+        {
+            results.Leave(operation);
+            results.OnWritten(operation);
+            Order.Begin(operation);
+        }
+
         Prepare(operation);
+    }
+
+    /// <summary>Ends the first operation, which is deferred, as Unavailable.</summary>
+    public void RefuseFirst(string reason)
+    {
+        results.CancelWait();
+        First!.IsHeldBack = false;
+        Interlocked.Increment(ref _inFlight);
+        First.Refuse(reason);
     }
 
     /// <summary>Removes the first operation, which is answered.</summary>
@@ -243,9 +264,15 @@ internal sealed class PendingOperations(IOperationExecutor executor, long timeou
         var operation = First!;
         (First, operation.Following) = (operation.Following, null);
         if (--Count == 0)
+        {
             _last = null;
+            _defers = false;
+            _hasDeferred = false;
+        }
+
         _answeredSinceDeferral++;
-        Order.Leave(operation);
+        results.Leave(operation);
+        results.OnWritten(operation);
         if (operation.Status is OperationStatus.Unavailable or OperationStatus.OutcomeUnknown && executor.Now >= operation.Deadline)
             _refusesUntil = operation.Deadline + timeoutNanoseconds;
         _commandBytes -= commandBytes + operation.ReplyBytes;
@@ -254,11 +281,7 @@ internal sealed class PendingOperations(IOperationExecutor executor, long timeou
             ExpectsLargeResult = operation.CountedBytes > LargeResultBytes;
         CountResult(operation, -operation.CountedBytes);
         if (operation.ReturnsValue)
-        {
             _valueWrites--;
-            _expectedValueBytes = Math.Max(operation.Status == OperationStatus.Completed ? operation.Result.Length : MaxResultBytes(limits),
-                _expectedValueBytes / 2);
-        }
         Return(operation);
     }
 
@@ -322,11 +345,11 @@ internal sealed class PendingOperations(IOperationExecutor executor, long timeou
 
     public void Dispose()
     {
+        for (var unanswered = First; unanswered is not null; unanswered = unanswered.Following)
+            results.OnWritten(unanswered);
         while (_free.TryPop(out var operation))
             operation.Release();
     }
-
-    private static long MaxResultBytes(RespLimits limits) => limits.MaxValueBytes + 1024L;
 
     private bool IsSlow(RespOperation operation) => executor.Now > operation.Deadline - operation.Plan.ExtraTimeout - timeoutNanoseconds + SlowAfter;
 
@@ -337,6 +360,7 @@ internal sealed class PendingOperations(IOperationExecutor executor, long timeou
     /// <summary>Called on a shard's thread. A read that was refused as a log entry, for example by a full disk, is repeated as a read.</summary>
     private void OnChainedCompleted(RespOperation operation)
     {
+        results.OnCompleted(operation);
         if (operation.Place.IsRead)
             operation.Kind = OperationKind.Read;
         if (operation.Status == OperationStatus.Deferred || (operation.Place.IsRead && operation.Status == OperationStatus.Unavailable))
@@ -360,7 +384,7 @@ internal sealed class PendingOperations(IOperationExecutor executor, long timeou
             CommandEnvelope.SetIdentity(operation.Command.WritableSpan, 0, 0, 0);
         }
 
-        Order.Leave(operation);
+        results.Leave(operation);
     }
 
     /// <summary>Marks an operation for the next <see cref="Submit"/>. Must be called in the order of the list.</summary>

@@ -1,4 +1,3 @@
-using System.Numerics;
 using RaftKv.Consensus.Groups;
 
 namespace RaftKv.Redis.Execution;
@@ -10,8 +9,9 @@ namespace RaftKv.Redis.Execution;
 /// <remarks>
 /// Invariant: a read and a write take effect in the order of their commands, whatever their keys. So do two operations with a command between
 /// them that the node answers itself, such as MULTI (MixedPipelineTests).
+/// Invariant: no write on its keys passes a write that its limit has undone, see <see cref="PartitionChains"/> (ResultRoomTests).
 /// </remarks>
-internal sealed class PipelineOrder(IOperationExecutor executor)
+internal sealed class PipelineOrder(IOperationExecutor executor, ResultLimits limits)
 {
     private enum Mode
     {
@@ -33,26 +33,15 @@ internal sealed class PipelineOrder(IOperationExecutor executor)
     /// <summary>Number of writes that are chained after the connection last needed a chain.</summary>
     private const int ChainedWrites = 1024;
 
-    /// <summary>Range of the limit for one result in a chain, bytes.</summary>
-    private const int MinResultLimit = 1 << 10, MaxResultLimit = 256 << 10;
-
-    /// <summary>Sum of the limits of all unanswered operations, bytes.</summary>
-    private const long MaxReservedBytes = 4 << 20;
-
+    private readonly PartitionChains _partitionChains = new(limits);
     private OperationChain? _chain;
     private Mode _mode;
     private PartitionRoute _lastRoute;
     private bool _followsLocalCommand;
     private int _readsInRow;
     private int _writesToChain;
-    private long _reservedBytes;
-
-    // The longest recent result. It decreases with each reply.
-    private int _expectedBytes;
 
     public bool AreQuestions => _mode == Mode.Questions;
-
-    private uint ResultLimit => BitOperations.RoundUpToPowerOf2((uint)Math.Max(MinResultLimit, 2 * _expectedBytes));
 
     /// <summary>Records an operation that begins while no other is in flight.</summary>
     public void Begin(RespOperation operation)
@@ -63,11 +52,17 @@ internal sealed class PipelineOrder(IOperationExecutor executor)
         _lastRoute = operation.Route;
         _followsLocalCommand = false;
         _readsInRow = 0;
-        if (_mode != Mode.Writes || _writesToChain == 0 || !operation.CanBeChained || !executor.SupportsChains)
+        _partitionChains.Clear();
+        var beginsChain = _mode == Mode.Writes && _writesToChain > 0 && operation.CanBeChained;
+        if (!(beginsChain || operation.ReturnsValue) || !executor.SupportsChains)
+            return;
+        operation.Place = (_chain ??= new OperationChain()).Begin(operation.ReturnsValue ? limits.ChooseFirst(operation) : 0);
+        if (operation.ReturnsValue)
+            _partitionChains.AddFirst(operation);
+        if (!beginsChain)
             return;
         _mode = Mode.ChainStart;
         _writesToChain--;
-        operation.Place = (_chain ??= new OperationChain()).Begin();
     }
 
     /// <summary>The node has answered a command itself while operations were in flight.</summary>
@@ -90,19 +85,12 @@ internal sealed class PipelineOrder(IOperationExecutor executor)
             return true;
         if (!NeedsNoOrder(operation.Kind))
             return false;
+        if ((operation.ReturnsValue || !_partitionChains.IsEmpty) && executor.SupportsChains && !_partitionChains.TryAdd(operation))
+            return false;
         if (_mode == Mode.ChainStart)
             _mode = Mode.Writes;
         _lastRoute = operation.Route;
         return true;
-    }
-
-    /// <summary>Takes a completed operation out of its chain, and learns the length of its result.</summary>
-    public void Leave(RespOperation operation)
-    {
-        if (operation.Result.Length > 0)
-            _expectedBytes = Math.Max(Math.Min(operation.Result.Length, MaxResultLimit), _expectedBytes - (_expectedBytes >> 8));
-        _reservedBytes -= operation.Place.MaxResultBytes;
-        operation.Place = default;
     }
 
     private bool NeedsNoOrder(OperationKind kind) =>
@@ -129,15 +117,11 @@ internal sealed class PipelineOrder(IOperationExecutor executor)
     private bool TryAppend(RespOperation operation)
     {
         var isRead = operation.Kind != OperationKind.Write;
-        var limit = isRead || operation.ReturnsValue || operation.IsExec ? ResultLimit : 0;
-        if (limit > RespOperation.UncountedResultBytes && operation.ReplyBudget.IsFull)
-            limit = RespOperation.UncountedResultBytes;
-        if (limit > MaxResultLimit || _reservedBytes + limit > MaxReservedBytes)
+        if (!limits.TryChoose(operation, isRead, out var limit))
             return false;
         operation.Place = _chain!.Append(limit, isRead);
         operation.Kind = OperationKind.Write;
         _mode = Mode.Chain;
-        _reservedBytes += limit;
         _followsLocalCommand = false;
         _readsInRow = isRead ? _readsInRow + 1 : 0;
         _writesToChain -= isRead ? 0 : 1;

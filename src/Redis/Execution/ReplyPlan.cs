@@ -51,7 +51,7 @@ internal readonly struct ReplyPlan
     /// <summary>True if writing the reply may take long, see <see cref="RespCommand.IsSlow"/>.</summary>
     public bool IsSlow { get; init; }
 
-    /// <summary>True for a write whose result may be long, such as a pop. Only as many begin as their results are expected to fit.</summary>
+    /// <summary>True for a write whose result may be long, such as a pop. It takes effect only if its result has room.</summary>
     public bool ReturnsValue { get; init; }
 
     /// <summary>Nanoseconds that are added to the request timeout.</summary>

@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State;
 using RaftKv.Hosting.Audit;
 using RaftKv.Redis.Channels;
 
@@ -70,6 +71,9 @@ internal sealed class RespOperation(PendingOperations pending) : Operation
 
     /// <summary>True for a write whose reply may contain a value.</summary>
     public bool ReturnsValue { get; set; }
+
+    /// <summary>Bytes of the <see cref="ResultRoom"/> that are reserved for the result.</summary>
+    public long RoomBytes { get; set; }
 
     /// <summary>True if the reply has waited for other nodes. The command has no further step then.</summary>
     public bool HasWaited { get; private set; }
@@ -147,6 +151,8 @@ internal sealed class RespOperation(PendingOperations pending) : Operation
     }
 
     protected override bool HasTimeoutPerTurn => true;
+
+    protected override int MaxTransactionResultBytes => 2 * CommandLimits.ResultCeiling;
 
     protected override bool NeedsResultLength => ReplyBudget.IsFull;
 

@@ -59,13 +59,6 @@ internal sealed record RespLimits
     public long MaxReplyBytes { get; init; } = 16 << 20;
 
     /// <summary>
-    /// The same limit for results of writes, which cannot be deferred once they are applied. Above the limit the result
-    /// is dropped and the outcome is reported as unknown. The connection begins only as many writes as are expected to
-    /// fit.
-    /// </summary>
-    public long MaxWriteReplyBytes { get; init; } = 64 << 20;
-
-    /// <summary>
     /// Bytes of replies within one EXEC that the node produces itself, like those of COMMAND. Later commands of this
     /// kind are not executed.
     /// </summary>

@@ -39,7 +39,7 @@ public class RespMemoryFuzzTests
     {
         MaxKeyBytes = 1024, MaxValueBytes = Value, MaxCommandBytes = 2 * Value, MaxArguments = 4096, MaxPendingOperations = 1024,
         OutputHighWater = 8 << 10, MaxQueuedBytes = 2 * Value,
-        MaxPendingBytes = 4 * Value, MaxReplyBytes = 4 * Value, MaxWriteReplyBytes = 8 * Value, MaxLocalReplyBytes = 8 * Value, MaxWatchedKeys = 200,
+        MaxPendingBytes = 4 * Value, MaxReplyBytes = 4 * Value, MaxLocalReplyBytes = 8 * Value, MaxWatchedKeys = 200,
         MaxWatchedBytes = 16 << 10,
     };
 
@@ -68,6 +68,9 @@ public class RespMemoryFuzzTests
     {
         var random = new SeededRandom(seed);
         using var executor = new MemoryExecutor(MemoryExecutorMode.Manual) { Time = 1_000_000, HasLease = random.Below(2) == 0 };
+        executor.SupportsChains = seed % 2 == 0;
+        if (executor.SupportsChains)
+            executor.FeatureLevel = Engine.State.FeatureLevel.Current;
         var cluster = new ClusterDescription([new("n1", "a:1", true)], 1, [new(1, "n1", 3, 10, 10, ["n1"], [])]);
         var server = new RespServer(
             new ServerContext(executor, new FixedRoute(new PartitionRoute(1, 0)), () => cluster, NullLogger.Instance) { Limits = Limits },
@@ -103,7 +106,7 @@ public class RespMemoryFuzzTests
         foreach (var client in clients)
             client.Finish();
         Assert.All(clients, c => Assert.True(c.IsClosed, "a connection is still open after its client has gone and has been answered"));
-        Assert.Equal(0, server.Memory.Used);
+        Assert.Equal(0, server.HeldBytes);
         foreach (var client in clients)
             client.Dispose();
         return (most, wanted);

@@ -38,6 +38,27 @@ public sealed class OperationChainTests : IDisposable
     }
 
     [Fact]
+    public void A_write_without_a_predecessor_is_undone_too_and_learns_the_length_of_its_result()
+    {
+        Store(1100);
+        var take = _node.Ask(static into => GetDeleteCommand.Encode(into, "k"u8));
+        take.Place = ChainPlace.Alone(1024);
+        _node.Run(10);
+        Assert.Equal((Deferred, 1118, 1100), (take.Status, take.NeededBytes, StoredLength()));
+    }
+
+    [Fact]
+    public void A_write_waits_until_the_session_can_retain_its_result_and_delays_no_short_one()
+    {
+        Operation[] writes = [_node.Write("a", "1"), _node.Write("b", "1"), _node.Write("c", "1")];
+        writes[0].Place = ChainPlace.Alone(8 << 20);
+        writes[1].Place = ChainPlace.Alone(32 << 20);
+        writes[2].Place = ChainPlace.Alone(1024);
+        _node.Run(10);
+        Assert.Equal([writes[0], writes[2], writes[1]], writes.OrderBy(static write => new CommandResult(write.Result.Span).Revision));
+    }
+
+    [Fact]
     public void Nothing_runs_behind_an_operation_that_has_not_reached_the_group()
     {
         var chain = new OperationChain();

@@ -4,6 +4,7 @@ using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Batches;
 using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Commands.Keys;
+using RaftKv.Engine.State.Commands.Lists;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Commands.Transactions;
 using RaftKv.Engine.State.Commands.Transfers;
@@ -37,6 +38,28 @@ public sealed class TransactionCommandTests : IDisposable
     }
 
     public void Dispose() => _group.Dispose();
+
+    [Theory]
+    [InlineData(3, ResultStatus.LimitExceeded)]
+    [InlineData(4, ResultStatus.Ok)]
+    public void A_vote_takes_as_many_pops_as_a_batch_from_level_4(int level, ResultStatus status)
+    {
+        _group.Apply(into => SetFeatureLevelCommand.Encode(into, level));
+        _group.Apply(into =>
+        {
+            ListPushCommand.Encode(into, "l"u8, ListEnd.Last, "v"u8);
+            for (var i = 0; i < 20_000; i++)
+                ListPushCommand.AddValue(into, "v"u8);
+        });
+        using var pop = new PooledBuffer();
+        ListPopCommand.Encode(pop, "l"u8, ListEnd.First);
+        var vote = Prepare(batch =>
+        {
+            for (var i = 0; i < 10_000; i++)
+                batch.Add(pop.Span);
+        });
+        Assert.Equal(status, vote.Status);
+    }
 
     [Theory]
     [InlineData(true)]

@@ -45,14 +45,10 @@ internal sealed partial class ClientWrites : IProposer
     /// </summary>
     private const long DeclinedRelayPause = 100_000_000;
 
-    /// <summary>
-    /// Sum of the result limits of outstanding chained operations. The session has to retain these results for the case that the leader is lost.
-    /// </summary>
-    private const long MaxReservedBytes = SessionLimits.MaxRetainedBytes / 2;
-
     private IGroupAccess _group;
     private readonly LinkedList<Operation> _outstanding = new();
     private readonly ForwardedWrites _forwarded = new();
+    private readonly SessionRoom _room = new();
     private readonly SessionOpening _opening;
     private ulong _session;
     private ulong _lastSequence;
@@ -64,7 +60,6 @@ internal sealed partial class ClientWrites : IProposer
     private int _heldCount;
     private int _newIdentityCount;
     private long _retryAt;
-    private long _reservedBytes;
 
     public ClientWrites(IGroupAccess group)
     {
@@ -145,16 +140,12 @@ internal sealed partial class ClientWrites : IProposer
             return;
         }
 
-        if (_reservedBytes + operation.Place.MaxResultBytes > MaxReservedBytes)
-        {
+        if (_room.TryReserve(operation))
+            Append(operation);
+        else if (operation.Place.HasPredecessor)
             operation.Complete(OperationStatus.Deferred, null);
-            return;
-        }
-
-        _reservedBytes += operation.Place.MaxResultBytes;
-        _outstanding.AddLast(operation.ListNode);
-        if (_waitingCount++ == 0)
-            _firstWaiting = operation.ListNode;
+        else
+            _room.Enqueue(operation);
     }
 
     /// <summary>Sends the waiting writes to the leader, in order, until one has to wait.</summary>
@@ -303,6 +294,13 @@ internal sealed partial class ClientWrites : IProposer
     /// <summary>Callers reuse operations: when the entry is applied, the object may already stand for another write.</summary>
     private static bool IsSameRequest(Operation operation, in ProposalTag tag) => (uint)operation.Generation == tag.Number;
 
+    private void Append(Operation operation)
+    {
+        _outstanding.AddLast(operation.ListNode);
+        if (_waitingCount++ == 0)
+            _firstWaiting = operation.ListNode;
+    }
+
     private bool TryServeWithoutLog(Operation operation)
     {
         if (!operation.Place.IsRead || operation.Attempts == 0 || _group is not IReplicaAccess replica || !replica.Reads.TryServeUnapplied(operation))
@@ -441,7 +439,7 @@ internal sealed partial class ClientWrites : IProposer
         var oldest = OldestWithIdentity();
         var acknowledgedBelow = _newIdentityCount == 0 && oldest.Request.Session == _session ? oldest.Sequence : 1;
         CommandEnvelope.SetIdentity(operation.Command.WritableSpan, _session, operation.Sequence, acknowledgedBelow);
-        if (operation.Place.Chain?.TryLink(operation) is not false)
+        if (operation.TryLink())
             return true;
         Remove(operation);
         operation.Complete(OperationStatus.Deferred, null);
@@ -525,8 +523,12 @@ internal sealed partial class ClientWrites : IProposer
         operation.HasNewIdentity = false;
         if (_firstWaiting == operation.ListNode)
             _firstWaiting = operation.ListNode.Next;
-        _reservedBytes -= operation.Place.MaxResultBytes;
         _outstanding.Remove(operation.ListNode);
+        if (operation.Place.MaxResultBytes == 0)
+            return;
+        _room.Release(operation);
+        while (_room.AdmitAfter(operation) is { } admitted)
+            Append(admitted);
     }
 
     private void CompleteWithResult(Operation operation, ReadOnlySpan<byte> result)
@@ -557,21 +559,6 @@ internal sealed partial class ClientWrites : IProposer
             return;
         }
 
-        if (status == ResultStatus.Cancelled && operation.Place.HasPredecessor)
-        {
-            operation.Complete(OperationStatus.Deferred, null);
-            return;
-        }
-
-        if (!operation.HasRoom(result.Length))
-        {
-            operation.Complete(OperationStatus.OutcomeUnknown,
-                $"it was applied, but its result of {result.Length} bytes was dropped: the caller had no room for it");
-            return;
-        }
-
-        operation.Result.Clear();
-        operation.Result.Write(result);
-        operation.Complete(OperationStatus.Completed, null);
+        operation.Complete(operation.AcceptResult(result), null);
     }
 }

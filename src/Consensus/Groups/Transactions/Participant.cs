@@ -1,5 +1,6 @@
 using System.Text;
 using RaftKv.Engine.State;
+using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Machine;
 using RaftKv.Engine.State.Transactions;
 
@@ -37,9 +38,12 @@ internal sealed class Participant(uint group, IReadOnlyList<TransactionPart> par
     /// applied. A leader that refuses a command before proposing it speaks only for itself, so after a second attempt
     /// its refusal is not conclusive either.
     /// </remarks>
-    public bool HasRejected => Status == OperationStatus.Unavailable
+    public bool HasRejected => Status is OperationStatus.Unavailable or OperationStatus.Deferred
         || (Status == OperationStatus.Completed && ReplyStatus is not (ResultStatus.Ok or ResultStatus.Forgotten)
             && (Attempts <= 1 || ReplyStatus is not (ResultStatus.UnknownSession or ResultStatus.Conflict)));
+
+    /// <summary>Length of the result, if the group has rejected its part because that exceeds its limit; otherwise 0.</summary>
+    public int OversizedBytes => Math.Max(NeededBytes, CommandLink.NeededBytes(Result.Span));
 
     /// <summary>Explains an outcome that is neither accepted nor rejected.</summary>
     public string UnknownReason => Reason ?? $"group {group} was asked more than once and has forgotten its earlier answer";

@@ -22,6 +22,7 @@ namespace RaftKv.Consensus.Groups.Transactions;
 /// Invariant: a read-only transaction returns values that were all current at one moment. When one group has changed,
 /// all groups are asked again (ReadOnlyTransactionProperties). After <see cref="MaxPasses"/> passes it locks its keys,
 /// so it ends after a bounded number of steps (TransactionWaitTests).
+/// Invariant: a group whose result exceeds its share of the caller's limit votes against the transaction (TransactionApiTests).
 /// Invariant: an exception ends the transaction as OutcomeUnknown. It does not reach the shard whose thread brought the
 /// last answer. Groups that have voted end the transaction themselves after its deadline (CommandDefectTests).
 /// </remarks>
@@ -33,6 +34,9 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
     /// <summary>Maximum number of passes of a read-only transaction without locks.</summary>
     private const int MaxPasses = 3;
 
+    /// <summary>A limit for results up to this length applies to each group. The groups share a higher one.</summary>
+    private const uint UnsharedLimit = 16 << 10;
+
     private readonly Queue<IKeyRouter> _routersToRefresh = [];
     private List<TransactionPart> _parts = [];
     private List<Participant> _participants = [];
@@ -41,6 +45,9 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
     private int _passes;
     private string? _conflict;
     private bool _hasCheckedTenant;
+
+    // Length of the result of each group, after one has exceeded its limit.
+    private Dictionary<uint, int>? _resultBytes;
 
     // After a conflict the groups are asked one after the other, in the order of their numbers. Each group lets the
     // transaction wait for its keys.
@@ -204,6 +211,7 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
         var group = _participants[0];
         _pendingAnswers = 1;
         GroupBatchCommand.Encode(group.Command, group.Batches);
+        group.Place = ChainPlace.Alone(ResultLimitOf(group));
         group.Submit(executor, OperationKind.Write, caller.Deadline, RetryTime());
     }
 
@@ -245,6 +253,8 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
                 participant.Batches);
             var acknowledgedBelow = node.Sessions.AcknowledgedBelow(vote);
             CommandEnvelope.SetIdentity(participant.Command.WritableSpan, vote.Session, vote.Sequence, acknowledgedBelow);
+            if (ResultLimitOf(participant) is > 0 and var limit)
+                CommandLink.First(limit).WriteTo(participant.Command.WritableSpan);
         }
 
         _participants.ForEach(p => node.Endings.SendNow(p.Vote.Group));
@@ -253,6 +263,14 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
             _participants[0].Submit(executor, OperationKind.Write, caller.Deadline, RetryTime());
         else
             _participants.ForEach(p => p.Submit(executor, OperationKind.Write, caller.Deadline, RetryTime()));
+    }
+
+    /// <summary>Returns the share of a group in the caller's limit for the result; 0 for no limit.</summary>
+    private uint ResultLimitOf(Participant participant)
+    {
+        var limit = caller.Place.MaxResultBytes;
+        var known = _resultBytes?.GetValueOrDefault(participant.Parts[0].Route.Group) ?? 0;
+        return limit <= UnsharedLimit ? limit : CommandLink.LimitFor(Math.Max(UnsharedLimit, known > 0 ? known : limit / _participants.Count));
     }
 
     private void OnAnswered(Participant participant)
@@ -293,8 +311,39 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
         RequestAbort(asked);
         if (against.Status == OperationStatus.Unavailable)
             Finish(OperationStatus.Unavailable, against.Reason);
+        else if (against.OversizedBytes > 0)
+            OnResultTooLong(asked);
         else
             OnRejected(against);
+    }
+
+    /// <summary>Nothing was changed. Tries again with other shares if the caller's limit suffices for all results.</summary>
+    private void OnResultTooLong(List<Participant> asked)
+    {
+        _resultBytes ??= [];
+        foreach (var participant in asked)
+            _resultBytes[participant.Group] = Math.Max(participant.OversizedBytes, participant.Result.Length);
+        var needed = _participants.Sum(p => (long)_resultBytes.GetValueOrDefault(p.Parts[0].Route.Group));
+        if (needed > caller.MaxTransactionResultBytes)
+        {
+            RefuseResult();
+        }
+        else if (needed <= caller.Place.MaxResultBytes)
+        {
+            SplitByPartition();
+        }
+        else
+        {
+            caller.NeededBytes = (int)needed;
+            Finish(OperationStatus.Deferred, null);
+        }
+    }
+
+    private void RefuseResult()
+    {
+        CommandResult.Write(caller.Result, ResultStatus.LimitExceeded);
+        caller.Result.Write([(byte)CeilingKind.Result]);
+        Finish(OperationStatus.Completed, null);
     }
 
     /// <summary>
@@ -426,14 +475,15 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
 
     private void CompleteWithResults()
     {
+        if (_parts.TrueForAll(p => p.IsReadOnly) && _parts.Sum(p => (long)p.Result.Length) > caller.MaxTransactionResultBytes)
+        {
+            RefuseResult();
+            return;
+        }
+
         TransactionPart.MergeResults(_parts, caller);
-        if (caller.HasRoom(caller.Result.Length))
-            Finish(OperationStatus.Completed, null);
-        else if (caller.Kind != OperationKind.Write)
-            Finish(OperationStatus.Deferred, null);
-        else
-            Finish(OperationStatus.OutcomeUnknown,
-                $"it was applied, but its result of {caller.Result.Length} bytes was dropped: the caller had no room for it");
+        var hasRoom = caller.Kind == OperationKind.Write || caller.HasRoom(caller.Result.Length);
+        Finish(hasRoom ? OperationStatus.Completed : OperationStatus.Deferred, null);
     }
 
     private long RetryTime() => _retryPause > 0 ? executor.Now + _retryPause : 0;

@@ -449,9 +449,10 @@ public sealed partial class StateMachine : IDisposable
     {
         var kind = CommandEnvelope.Kind(command);
         var sequence = CommandEnvelope.Sequence(command);
-        if (!kind.CanBeLinked() || link.Distance >= sequence)
+        var isVoteOrGroupBatch = kind is CommandKind.PrepareTransaction or CommandKind.GroupBatch;
+        if (!(kind.CanBeLinked() || (link.IsFirst && isVoteOrGroupBatch)) || link.Distance >= sequence)
             _context.Reply.Write(ResultStatus.Malformed);
-        else if (!session.HasRun(sequence - link.Distance))
+        else if (!link.IsFirst && !session.HasRun(sequence - link.Distance))
             _context.Reply.Write(ResultStatus.Cancelled);
         else if (TrySelectPartition(command))
             ApplyToRecords(kind, command[CommandEnvelope.Size..], link.MaxResultBytes);
@@ -481,8 +482,11 @@ public sealed partial class StateMachine : IDisposable
         {
             if (_context.Records.HasUndo)
                 _context.Records.RollBack();
+            _context.Prepared.RollBack();
+            var length = _context.Reply.Buffer.Length;
             _context.Reply.Buffer.Clear();
             _context.Reply.Write(ResultStatus.Cancelled);
+            _context.Reply.Buffer.WriteInt64(length);
         }
 
         _context.Records.EndUndo();

@@ -5,7 +5,7 @@ namespace RaftKv.Server.Http;
 /// refused.
 /// Invariant: a tenant has at most half of the memory, and all requests together have at most the limit. Exception: the
 /// only request of a tenant gets its memory while all together stay below twice the limit, because waiting would free
-/// no memory of its tenant (BodyMemoryTests). So does a request that cannot wait (TransactionApiTests).
+/// no memory of its tenant (BodyMemoryTests).
 /// Thread-safe.
 /// </summary>
 /// <param name="limit">Bytes, compared with estimates of what requests need.</param>
@@ -33,10 +33,10 @@ internal sealed class BodyMemory(long limit)
     /// <summary>Returns the share of one request, which is empty at first.</summary>
     public Share Begin(string tenant) => new(this, tenant);
 
-    private bool TryReserve(string tenant, long held, long bytes, bool isUrgent = false)
+    private bool TryReserve(string tenant, long held, long bytes)
     {
         var used = _used.GetValueOrDefault(tenant);
-        if (!isUrgent && used > held && (used + bytes > limit / 2 || _usedByAll + bytes > limit))
+        if (used > held && (used + bytes > limit / 2 || _usedByAll + bytes > limit))
             return false;
         // Many tenants with one request each also need a limit.
         if (_usedByAll > held && _usedByAll + bytes > 2 * limit)
@@ -109,12 +109,11 @@ internal sealed class BodyMemory(long limit)
         public long Bytes => _held;
 
         /// <summary>Enlarges the share to a size, without waiting. False if there is no such memory, or the request has ended.</summary>
-        /// <remarks>An urgent request cannot wait for the memory instead, so it may exceed the limit.</remarks>
-        public bool TryGrow(long bytes, bool isUrgent = false)
+        public bool TryGrow(long bytes)
         {
             lock (memory._gate)
             {
-                if (_isDisposed || (bytes > _held && !memory.TryReserve(tenant, _held, bytes - _held, isUrgent)))
+                if (_isDisposed || (bytes > _held && !memory.TryReserve(tenant, _held, bytes - _held)))
                     return false;
                 _held = Math.Max(_held, bytes);
                 return true;

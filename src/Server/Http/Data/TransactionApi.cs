@@ -1,5 +1,7 @@
 using System.Text;
 using RaftKv.Consensus.Groups;
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Encoding;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Hosting.Transactions;
@@ -25,6 +27,9 @@ internal static class TransactionApi
 
     /// <summary>Estimated memory for each JSON object, which may have only a few bytes of text.</summary>
     private const long CostOfObject = 128;
+
+    /// <summary>The first limit for the result of a batch with writes, and its part for each operation, bytes.</summary>
+    private const long FirstResultLimit = 16 << 10, ResultOfOperation = 32;
 
     /// <summary>Minimum estimate for a value that will be read.</summary>
     private const long MinValueEstimate = 256 << 10;
@@ -72,9 +77,12 @@ internal static class TransactionApi
             Add(batch, conditions[i], $"conditions[{i}]", request.Base64);
         AddAll(batch, success, "success", request.Base64);
         AddAll(otherwise, failure, "failure", request.Base64);
-        // In a batch with writes, the length of values is known only when they are already in memory.
+        // In a batch over several partitions, the length of values is known only when they are already in memory.
         var reads = Math.Max(success.Count(o => o?.Get is not null), failure.Count(o => o?.Get is not null));
         var reserved = Math.Min(reads * Volatile.Read(ref s_expectedValue), MaxValuesEstimate);
+        // Until the cluster is upgraded, the result of a write has no limit.
+        if (reads > 0 && !tenant.Client.Executor.SupportsChains && (batch.Kind == OperationKind.Write || otherwise.Kind == OperationKind.Write))
+            reserved = Math.Max(reserved, CommandLimits.ValueCeiling);
         await HoldAsync(held + reserved);
         var result = await ExecuteAsync(tenant, batch, otherwise, memory, held, context.RequestAborted);
         if (reads > 0)
@@ -88,23 +96,26 @@ internal static class TransactionApi
         ValueTask HoldAsync(long bytes) => ResizeAsync(memory, bytes, context.RequestAborted);
     }
 
-    /// <summary>Executes a transaction. A batch without writes waits for the memory of its values, and does not hold them meanwhile.</summary>
+    /// <summary>Executes a transaction. It waits for the memory of its values, and has no effect until then.</summary>
     /// <param name="held">Part of the share that the request itself needs, in bytes.</param>
     internal static async Task<TransactionResult> ExecuteAsync(
         Tenant tenant, TenantBatch batch, TenantBatch otherwise, BodyMemory.Share memory, long held, CancellationToken cancellationToken)
     {
+        var limit = CommandLink.LimitFor(Math.Max(FirstResultLimit, ResultOfOperation * Math.Max(batch.Count, otherwise.Count)));
         while (true)
         {
             var needed = held;
-            if (await tenant.Client.TryTransactAsync(batch, otherwise, default, RoomOf, cancellationToken) is { } result)
+            if (await tenant.Client.TryTransactAsync(batch, otherwise, default, HasRoomFor, limit, cancellationToken) is { } result)
                 return result;
             // Otherwise the estimates of all waiting requests could keep each of them from its memory.
             await ResizeAsync(memory, held, cancellationToken);
             await ResizeAsync(memory, needed, cancellationToken);
 
-            // The result of a write cannot wait.
-            Func<int, bool> RoomOf(OperationKind kind) => bytes => bytes <= ApiResponse.MaxBody
-                || memory.TryGrow(needed = held + (CostOfResultByte * (long)bytes), isUrgent: kind == OperationKind.Write);
+            bool HasRoomFor(int bytes)
+            {
+                limit = Math.Max(limit, CommandLink.LimitFor(bytes));
+                return bytes <= ApiResponse.MaxBody || memory.TryGrow(needed = held + (CostOfResultByte * (long)bytes));
+            }
         }
     }
 

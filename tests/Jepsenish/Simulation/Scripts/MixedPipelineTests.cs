@@ -51,6 +51,7 @@ public sealed class MixedPipelineTests(ITestOutputHelper output)
     [InlineData("SET k v|GET k")]
     [InlineData("GET a|SET b v")]
     [InlineData("HSET h f v|HGETALL h|PING")]
+    [InlineData("RPUSH l v|LPOP l")]
     [InlineData("MULTI|INCR n|GET n|EXEC")]
     public void Two_hundred_repetitions_take_a_few_commits_at_any_node(string commands) => Stage.Play(Upgraded, stage =>
     {
@@ -86,6 +87,22 @@ public sealed class MixedPipelineTests(ITestOutputHelper output)
         var client = stage.Connect(stage.Others(stage.AwaitLeader())[0]);
         var replies = Await(stage, client.AskAllAsync(Repeat("SET k v|GET k|SETRANGE k 40000 x|GET k|GET k|GETDEL k|GET k", 3)));
         Assert.All(replies.Chunk(7), round => Assert.Equal([2, 1, 5, 40_001, 40_001, 40_001, 0], round.Select(reply => reply.Text?.Length ?? 0)));
+    });
+
+    /// <summary>The queue between two nodes has room for three elements.</summary>
+    [Theory]
+    [InlineData(0)]
+    [InlineData(long.MaxValue)]
+    public void Long_results_of_writes_reach_a_follower_through_a_short_queue(long upgradedAt) =>
+    Stage.Play(Upgraded with { UpgradedAt = upgradedAt, QueuedBytes = 64 << 10 }, stage =>
+    {
+        stage.Pass(Second);
+        var client = stage.Connect(stage.Others(stage.AwaitLeader())[0]);
+        var numbers = Enumerable.Range(20_000, 20).ToList();
+        numbers.ForEach(i => stage.Ask(client, "SETRANGE", $"k{i}", $"{i - 1}", "x"));
+        Await(stage, client.AskAllAsync(Repeat("GETDEL absent", 50)));
+        var replies = Await(stage, client.AskAllAsync(numbers.ConvertAll<string[]>(i => ["GETDEL", $"k{i}"])));
+        Assert.Equal(numbers, replies.Select(reply => reply.Text!.Length));
     });
 
     /// <summary>LONG stands for a value above the first limit for results, so the first command that returns it is undone and repeated.</summary>

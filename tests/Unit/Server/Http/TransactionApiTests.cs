@@ -66,17 +66,20 @@ public sealed class TransactionApiTests : IAsyncLifetime, IDisposable
         using var second = memory.Begin("orders");
         Assert.Equal(8, (await TransactionApi.ExecuteAsync(tenant, batch, otherwise, first, 0, default)).Items.Count);
         await Assert.ThrowsAsync<UnavailableException>(() => TransactionApi.ExecuteAsync(tenant, batch, otherwise, second, 0, default));
-        // The result of a write cannot wait.
-        using var write = tenant.CreateBatch().Put("long 0", "v").Get("long 1");
-        Assert.True((await TransactionApi.ExecuteAsync(tenant, write, otherwise, second, 0, default)).Succeeded);
         first.Dispose();
         Assert.Equal(8, (await TransactionApi.ExecuteAsync(tenant, batch, otherwise, second, 0, default)).Items.Count);
     }
 
     [Fact]
-    public async Task The_results_of_transactions_with_writes_stay_below_twice_the_limit()
+    public async Task A_transaction_has_no_effect_until_its_result_has_memory()
     {
         using var groups = new SeparateGroups(3);
+        for (var group = 0u; group <= 3; group++)
+        {
+            groups[group].FeatureLevel = RaftKv.Engine.State.FeatureLevel.Current;
+            groups[group].SupportsChains = true;
+        }
+
         var tenants = new RaftKv.Hosting.Tenants.TenantDirectory(groups, () => Resp.RespFixture.Ring, new(), TimeSpan.FromSeconds(30));
         await tenants.CreateAsync("orders", new() { Partitions = 5 });
         var tenant = tenants.Open("orders");
@@ -89,13 +92,15 @@ public sealed class TransactionApiTests : IAsyncLifetime, IDisposable
         }
 
         // Each result needs a little more than 2 MiB.
-        var memory = new BodyMemory(3 << 20);
+        var memory = new BodyMemory(3 << 20) { WaitTimeout = TimeSpan.Zero };
         using var first = memory.Begin("orders");
         using var second = memory.Begin("orders");
-        using var third = memory.Begin("orders");
-        Assert.True((await TransactionApi.ExecuteAsync(tenant, batch, otherwise, first, 0, default)).Succeeded);
-        Assert.True((await TransactionApi.ExecuteAsync(tenant, batch, otherwise, second, 0, default)).Succeeded);
-        await Assert.ThrowsAsync<OutcomeUnknownException>(() => TransactionApi.ExecuteAsync(tenant, batch, otherwise, third, 0, default));
+        Assert.True(first.TryGrow(1 << 20));
+        await Assert.ThrowsAsync<UnavailableException>(() => TransactionApi.ExecuteAsync(tenant, batch, otherwise, second, 0, default));
+        Assert.Null(await tenant.GetAsync("short"));
+        first.Dispose();
+        Assert.Equal(9, (await TransactionApi.ExecuteAsync(tenant, batch, otherwise, second, 0, default)).Items.Count);
+        Assert.NotNull(await tenant.GetAsync("short"));
     }
 
     /// <summary>Editors and shells on Windows write it at the beginning of a file.</summary>

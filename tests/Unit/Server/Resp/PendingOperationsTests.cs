@@ -19,7 +19,8 @@ public class PendingOperationsTests
     {
         using var shards = new FakeExecutor { Hold = true };
         var woken = 0;
-        using var pending = new PendingOperations(new ThirdRefused(shards), 1_000_000_000, new RespLimits(), () => woken++);
+        using var results = new ResultLimits(new ResultRoom(static () => 1 << 20), static () => { });
+        using var pending = new PendingOperations(new ThirdRefused(shards), 1_000_000_000, new RespLimits(), results, () => woken++);
         var operations = Enumerable.Range(0, 4).Select(_ => AddRead(pending)).ToList();
 
         Assert.Throws<InsufficientMemoryException>(pending.Submit);
@@ -36,7 +37,8 @@ public class PendingOperationsTests
     public void A_next_step_and_a_new_command_are_submitted_without_the_operations_between_them()
     {
         using var shards = new FakeExecutor();
-        using var pending = new PendingOperations(shards, 1_000_000_000, new RespLimits(), static () => { });
+        using var results = new ResultLimits(new ResultRoom(static () => 1 << 20), static () => { });
+        using var pending = new PendingOperations(shards, 1_000_000_000, new RespLimits(), results, static () => { });
         List<RespOperation> operations = [AddRead(pending), AddRead(pending)];
         pending.Submit();
         shards.Hold = true;

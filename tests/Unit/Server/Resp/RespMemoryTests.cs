@@ -16,7 +16,7 @@ public sealed class RespMemoryTests
 
     private static readonly RespLimits Limits = new()
     {
-        MaxKeyBytes = 64, MaxValueBytes = Large, MaxCommandBytes = 2 * Large, MaxReplyBytes = 4 * Large, MaxWriteReplyBytes = 8 * Large,
+        MaxKeyBytes = 64, MaxValueBytes = Large, MaxCommandBytes = 2 * Large, MaxReplyBytes = 4 * Large,
         MaxPendingBytes = 4 * Large, MaxQueuedBytes = 2 * Large,
         MaxWatchedKeys = 10, MaxWatchedBytes = 100,
     };
@@ -69,7 +69,7 @@ public sealed class RespMemoryTests
     [InlineData("SPOP s")]
     [InlineData("XCLAIM s g c 0 1-1")]
     [InlineData("XAUTOCLAIM s g c 0 0")]
-    public void A_pipeline_of_pops_begins_with_a_few_and_is_whole_once_their_results_are_short(string command)
+    public void A_pipeline_of_pops_is_whole_once_groups_can_limit_their_results(string command)
     {
         using var fixture = NewFixture();
         fixture.Executor.FeatureLevel = FeatureLevel.Current;
@@ -77,26 +77,9 @@ public sealed class RespMemoryTests
         client.Write(Commands(100, _ => command.Split(' ')));
         Assert.InRange(fixture.Executor.Waiting, 1, 8);
         ReceiveAll(fixture, client);
+        fixture.Executor.SupportsChains = true;
         client.Write(Commands(100, _ => command.Split(' ')));
         Assert.Equal(100, fixture.Executor.Waiting);
-    }
-
-    [Fact]
-    public void Writes_whose_results_do_not_fit_are_reported_as_unknown()
-    {
-        using var fixture = NewFixture();
-        var client = fixture.Connect();
-        SetAll(fixture, client);
-        // Short values first, so that many reads begin at once.
-        client.Write(Commands(100, i => ["GETEX", "short", "PERSIST"]));
-        ReceiveAll(fixture, client);
-        client.Write(Commands(100, i => ["GETEX", $"k{i % 10}", "PERSIST"]));
-        Assert.Equal(100, fixture.Executor.Waiting);
-        var replies = ReceiveAll(fixture, client);
-        Assert.StartsWith($"${Large}\r\n{Value(0)}\r\n", replies, StringComparison.Ordinal);
-        Assert.Contains("-UNKNOWN", replies, StringComparison.Ordinal);
-        Assert.InRange(replies.Length, 4 * Large, 12 * Large);
-        Assert.Equal("+PONG\r\n", client.Do("PING"));
     }
 
     [Fact]
