@@ -35,12 +35,14 @@ public sealed record RaftOptions
 
     /// <summary>
     /// Maximum time for which the leader delays a message that only carries the commit index; 0 for no delay. With a
-    /// client that writes without a pause, the next entries carry it.
+    /// client that writes without a pause, the next entries carry it. While entries are uncommitted,
+    /// <see cref="SpareDelay"/> applies if it is longer.
     /// </summary>
     public long CommitDelay { get; init => field = Allowed.AtLeast(value, 0); }
 
     /// <summary>
-    /// Maximum time for which the leader delays entries to a follower that is not needed for a quorum; 0 for no delay.
+    /// Time for which the leader delays entries to a follower that is not needed for a quorum; 0 for no delay. A busy group
+    /// delays them up to four times as long, while it commits entries without that follower.
     /// Under load this follower gets larger batches and its disk syncs less often: see <see cref="Replicator"/>.
     /// </summary>
     public long SpareDelay { get; init => field = Allowed.AtLeast(value, 0); }

@@ -101,7 +101,8 @@ internal sealed class PendingOperations(IOperationExecutor executor, long timeou
     public void Add(RespOperation operation)
     {
         operation.ReturnsValue = operation.Kind == OperationKind.Write
-            && (operation.Plan.ReturnsValue || operation.Plan.Write == Replies.Value || operation.Plan.Write == Replies.OldValue);
+            && (operation.Plan.ReturnsValue || ReferenceEquals(operation.Plan.Write, Replies.Value)
+                || ReferenceEquals(operation.Plan.Write, Replies.OldValue));
         if (operation.ReturnsValue)
             _valueWrites++;
         _commandBytes += operation.Command.Length + operation.ReplyBytes;

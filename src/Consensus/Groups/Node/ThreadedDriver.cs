@@ -20,7 +20,7 @@ internal sealed class ThreadedDriver : INodeDriver
     private static readonly TimeSpan StartTime = TimeSpan.FromSeconds(5);
 
     private readonly IClock _clock;
-    private readonly ManualResetEventSlim _isStopping = new();
+    private readonly ManualResetEventSlim _isStopping = new(initialState: false, spinCount: 0);
     private readonly ShardThread[] _threads;
     private IReadOnlyList<Shard> _shards = [];
     private WalWriter? _log;

@@ -31,6 +31,12 @@ internal sealed class Replicator(RaftState state, ReadIndexRounds reads)
     /// </summary>
     private const int MaxProbeBytes = 64 << 10;
 
+    /// <summary>Numbers of waiting entries between which a spare follower's batch grows for longer than one delay.</summary>
+    private const ulong BusyEntries = 32, FullBatchEntries = 1024;
+
+    /// <summary>Number of delays for which such a batch can grow.</summary>
+    private const int BusyDelays = 4;
+
     private readonly List<FollowerProgress> _peers = [];
 
     // Append messages of the current effects, followed by earlier ones for reuse.
@@ -40,6 +46,12 @@ internal sealed class Replicator(RaftState state, ReadIndexRounds reads)
     // Deadlines for sending the commit index, and entries to spare followers.
     private long _commitDueAt = long.MaxValue;
     private long _entriesDueAt = long.MaxValue;
+
+    // Time since which a follower lacks the commit index; null if all have it.
+    private long? _commitDelayedSince;
+
+    // The latest commit index, and the time at which it was reached.
+    private (ulong Index, long At) _committed;
 
     // Set when a reader on a follower waits, with the commit index at that time.
     private bool _isUndelayed;
@@ -101,6 +113,10 @@ internal sealed class Replicator(RaftState state, ReadIndexRounds reads)
     private ulong AnnouncedCommit =>
         state.Owner.StateRequest == StateRequest.Lost && state.Log.CommitIndex == state.Log.StartIndex ? 0 : state.Log.CommitIndex;
 
+    /// <summary>The commit index waits longer while further entries are being committed, because it is about to change again.</summary>
+    private long CommitDelay =>
+        Math.Max(state.Options.CommitDelay, state.Log.LastIndex > state.Log.CommitIndex ? state.Options.SpareDelay : 0);
+
     public FollowerProgress? ProgressOf(ulong replica)
     {
         foreach (var progress in _peers)
@@ -156,7 +172,9 @@ internal sealed class Replicator(RaftState state, ReadIndexRounds reads)
         var heartbeat = HeartbeatDue || reads.HasUnsent;
         HasWork = HeartbeatDue = false;
         reads.BeginRound();
-        var sendsCommit = _isUndelayed || state.Options.CommitDelay == 0 || state.Now >= _commitDueAt;
+        if (_committed.Index != state.Log.CommitIndex)
+            _committed = (state.Log.CommitIndex, state.Now);
+        var sendsCommit = _isUndelayed || state.Options.CommitDelay == 0 || state.Now >= _commitDelayedSince + CommitDelay;
         var isCommitDelayed = false;
         // A joint configuration needs two quorums and exists only for a short time: entries go to all members.
         var isThrifty = !_isUndelayed && state.Options.SpareDelay > 0 && !state.Configuration.IsJoint && state.Configuration.IsVoter(state.Self);
@@ -173,7 +191,7 @@ internal sealed class Replicator(RaftState state, ReadIndexRounds reads)
             var isSpare = isThrifty && (missing == 0 || !state.Configuration.IsVoter(progress.Id) || IsSlow(progress, needed));
             if (isSpare && CanWait(progress))
             {
-                _entriesDueAt = Math.Min(_entriesDueAt, progress.LastAppendAt + state.Options.SpareDelay);
+                _entriesDueAt = Math.Min(_entriesDueAt, EntriesDueAt(progress));
                 continue;
             }
 
@@ -191,7 +209,8 @@ internal sealed class Replicator(RaftState state, ReadIndexRounds reads)
                 isCommitDelayed = true;
         }
 
-        _commitDueAt = isCommitDelayed ? Math.Min(_commitDueAt, state.Now + state.Options.CommitDelay) : long.MaxValue;
+        _commitDelayedSince = isCommitDelayed ? _commitDelayedSince ?? state.Now : null;
+        _commitDueAt = _commitDelayedSince + CommitDelay ?? long.MaxValue;
     }
 
     /// <summary>
@@ -235,7 +254,18 @@ internal sealed class Replicator(RaftState state, ReadIndexRounds reads)
         progress is { State: ProgressState.Replicate, IsLossSuspected: false }
         && progress.CommitSent >= _requestedCommit
         && progress.NextIndex <= state.Log.LastIndex
-        && state.Now < progress.LastAppendAt + state.Options.SpareDelay;
+        && state.Now < EntriesDueAt(progress);
+
+    /// <summary>
+    /// Returns the time at which a spare follower gets its entries. In a busy group they wait longer, but only while the
+    /// other followers commit entries: the spare one may be needed otherwise.
+    /// </summary>
+    private long EntriesDueAt(FollowerProgress progress)
+    {
+        var delay = state.Options.SpareDelay;
+        var delays = state.Log.LastIndex + 1 - progress.NextIndex is >= BusyEntries and < FullBatchEntries ? BusyDelays : 1;
+        return Math.Clamp(_committed.At + delay, progress.LastAppendAt + delay, progress.LastAppendAt + (delays * delay));
+    }
 
     private void SendHeartbeat(FollowerProgress progress)
     {

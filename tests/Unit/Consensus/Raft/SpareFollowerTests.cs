@@ -49,6 +49,28 @@ public class SpareFollowerTests : CoreFixture
         Assert.Equal((1UL, 4UL), Assert.Single(_sent, s => s.To == 1));
     }
 
+    [Theory]
+    [InlineData(1, 30, 5)]
+    [InlineData(20, 30, 20)]
+    [InlineData(128, 30, 8)]
+    [InlineData(20, 7, 12)]
+    public void A_spare_follower_waits_longer_only_while_a_busy_group_commits(int entriesInMillisecond, int busyMilliseconds, int expected)
+    {
+        _sent.Clear();
+        var milliseconds = 0;
+        while (milliseconds < 30 && _sent.All(sent => sent.To != 1))
+        {
+            Tick(Now + Millisecond);
+            if (++milliseconds > busyMilliseconds)
+                continue;
+            for (var i = 0; i < entriesInMillisecond; i++)
+                Propose();
+            Acknowledge(3);
+        }
+
+        Assert.Equal(expected, milliseconds);
+    }
+
     [Fact]
     public void A_spare_follower_replaces_a_disconnected_one()
     {
