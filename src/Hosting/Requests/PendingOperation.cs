@@ -260,6 +260,8 @@ internal sealed class PendingOperation<T> : Operation, IValueTaskSource<T>, IThr
 
     private T ReadResult()
     {
+        if (IsTenantMissing && Client?.Creation is { IsCompletedSuccessfully: true, Result: { } failure })
+            throw new UnavailableException(failure);
         try
         {
             return _read!(this);

@@ -37,6 +37,9 @@ internal sealed class TenantClient(
     /// <summary>Keeps the tenant's limits up to date while this object is in use.</summary>
     public object? LimiterUser { get; init; }
 
+    /// <summary>Set if this client was opened to create its tenant. The task returns null, or the reason for a failure.</summary>
+    public Task<string?>? Creation { get; init; }
+
     /// <summary>Name of the tenant whose quota applies; null for the library's own requests.</summary>
     public string? Name => limiter?.Name;
 
@@ -146,7 +149,7 @@ internal sealed class TenantClient(
         CancellationToken cancellationToken,
         bool keepsOrder = false)
     {
-        var turn = new TaskCompletionSource();
+        var turn = new Turn();
         var earlier = keepsOrder ? Interlocked.Exchange(ref _delayedWrites, turn.Task) : Task.CompletedTask;
         try
         {
@@ -177,7 +180,8 @@ internal sealed class TenantClient(
 
         return await answer.ConfigureAwait(false);
 
-        void EndTurn() => _ = earlier.ContinueWith(_ => turn.SetResult(), TaskScheduler.Default);
+        void EndTurn() => _ = earlier.ContinueWith(
+            _ => Clock.Continue(turn), CancellationToken.None, TaskContinuationOptions.ExecuteSynchronously, TaskScheduler.Default);
 
         bool IsDecided() => _executor.IsDisposed || findObstacle() is null || !isTemporary();
     }
@@ -218,5 +222,11 @@ internal sealed class TenantClient(
         };
         return $"{feature} need feature level {level}, which the cluster does not have: "
             + $"{Level?.DescribeObstacle(level) ?? "upgrade all nodes"}. Nothing was changed.";
+    }
+
+    /// <summary>Completes when the next delayed write may be submitted.</summary>
+    private sealed class Turn : TaskCompletionSource, IThreadPoolWorkItem
+    {
+        public void Execute() => SetResult();
     }
 }

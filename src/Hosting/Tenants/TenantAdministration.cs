@@ -32,8 +32,10 @@ internal sealed class TenantAdministration(
     /// <exception cref="ArgumentException">The name is not allowed, or is that of the default tenant.</exception>
     public TenantClient OpenOrCreate(string name, TenantSettings? settings)
     {
-        _creations[TenantRules.CheckNotDefault(name)] = Task.Run(() => CreateIfMissingAsync(name, settings));
-        return clients.Open(name);
+        TenantRules.CheckNotDefault(name);
+        var creation = Task.Run(() => CreateIfMissingAsync(name, settings));
+        _creations[name] = creation;
+        return clients.Open(name, creation);
     }
 
     /// <inheritdoc cref="TenantRouters.OnMissing"/>
@@ -55,9 +57,9 @@ internal sealed class TenantAdministration(
             return (restore ?? $"there is no tenant {name}", restore is null);
         if (restore is not null)
             explainWait(restore);
-        if (await creation.ConfigureAwait(false) is { } failure)
+        if (await creation.ConfigureAwait(false) is { } failure && clients.Stopping.IsCancellationRequested)
             return (failure, false);
-        // If the router misses the tenant once more, it was dropped.
+        // If the router misses the tenant once more, it was dropped or could not be created.
         _creations.TryRemove(new(name, creation));
         return null;
     }

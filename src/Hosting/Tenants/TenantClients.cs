@@ -20,13 +20,13 @@ internal sealed class TenantClients(Catalogue catalogue, CommandLimits limits, T
     public TenantRouters Routers { get; init; } = new(catalogue.Executor, catalogue.Clock);
 
     /// <inheritdoc cref="TenantDirectory.Open"/>
-    public TenantClient Open(string name)
+    public TenantClient Open(string name, Task<string?>? creation = null)
     {
         var keys = RoutesOf(name);
         TenantLimiter? limiter = null;
         // Callers can open any number of names, so an unused limiter must be collected.
         var user = limiters?.AcquireUntilCollected(name, out limiter);
-        return new(catalogue.Executor, keys, limits, catalogue.Timeout, limiter, Context) { LimiterUser = user };
+        return new(catalogue.Executor, keys, limits, catalogue.Timeout, limiter, Context) { LimiterUser = user, Creation = creation };
     }
 
     /// <summary>Returns a tenant for the node's own reads, which its quota neither counts nor refuses.</summary>

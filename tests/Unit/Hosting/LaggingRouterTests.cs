@@ -30,6 +30,21 @@ public sealed class LaggingRouterTests : IDisposable
 
     public void Dispose() => _groups.Dispose();
 
+    [Fact]
+    public async Task Only_the_client_that_could_not_create_a_tenant_is_told_why()
+    {
+        var creator = _tenants.OpenOrCreate("refused", new TenantSettings { Partitions = 2, MaxKeys = 1 });
+        for (var i = 0; i < 2; i++)
+        {
+            await Assert.ThrowsAsync<UnknownTenantException>(() => _tenants.Open("refused").GetAsync("k").AsTask());
+            var failure = await Assert.ThrowsAsync<UnavailableException>(() => creator.PutAsync("k", "v").AsTask());
+            Assert.Matches("refused could not be created", failure.Message);
+        }
+
+        await _tenants.CreateAsync("refused");
+        await creator.PutAsync("k", "v");
+    }
+
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
