@@ -4,7 +4,7 @@ using RaftKv.Hosting.Requests;
 namespace RaftKv.Hosting.Node;
 
 /// <summary>The feature level of the cluster, as a node knows it from its peers and its data directory. Thread-safe.</summary>
-internal sealed class ClusterLevel(NodeLink link) : LevelGate(ClientClock.Default)
+internal sealed class ClusterLevel(NodeLink link, ClientClock clock) : LevelGate(clock)
 {
     public override int Current => link.FindNode()?.Runtime.FeatureLevel ?? FeatureLevel.First;
 

@@ -1,4 +1,5 @@
 using RaftKv.Consensus.Placement;
+using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting.Node;
 
@@ -10,7 +11,7 @@ internal sealed class NodeLink
 {
     private volatile OpenNode? _node;
 
-    public NodeLink() => Level = new ClusterLevel(this);
+    public NodeLink(ClientClock? clock = null) => Level = new ClusterLevel(this, clock ?? ClientClock.Default);
 
     /// <summary>The feature level as the node knows it.</summary>
     public ClusterLevel Level { get; }

@@ -8,7 +8,7 @@ namespace RaftKv.Hosting.Requests;
 /// </summary>
 /// <remarks>
 /// Code that a simulation runs must not reach the pool in another way: no <c>Task.Run</c>, <c>Task.Delay</c>, <c>Parallel</c>,
-/// <c>SemaphoreSlim</c>, <c>CancelAsync</c> or event of DotNext.
+/// <c>SemaphoreSlim</c> or <c>CancelAsync</c> of the runtime. Events of DotNext are awaited through <see cref="WaitAsync"/>.
 /// </remarks>
 /// <param name="application">The time of a test cluster; null if the application has no time of its own.</param>
 internal class ClientClock(TimeProvider? application = null) : TimeProvider
@@ -22,6 +22,12 @@ internal class ClientClock(TimeProvider? application = null) : TimeProvider
     public static ClientClock Of(IOperationExecutor executor) => executor.CallerClock as ClientClock ?? Default;
 
     public virtual Task DelayAsync(TimeSpan time, CancellationToken cancellationToken) => Task.Delay(time, this, cancellationToken);
+
+    /// <summary>Returns the task for a wait on an asynchronous event.</summary>
+    public virtual Task WaitAsync(ValueTask signal) => signal.AsTask();
+
+    /// <summary>Cancels the waits of other tasks.</summary>
+    public virtual Task CancelAsync(CancellationTokenSource source) => source.CancelAsync();
 
     /// <summary>Returns a random time below a bound, so that competing callers do not meet again.</summary>
     public virtual TimeSpan Jitter(TimeSpan bound) => TimeSpan.FromTicks(Random.Shared.NextInt64(bound.Ticks));

@@ -7,7 +7,7 @@ namespace RaftKv.Hosting.Requests;
 /// </summary>
 /// <remarks>Invariant: a waiter checks its condition after each <see cref="Signal"/>, also one during a check (<c>LevelGateTests</c>).</remarks>
 #pragma warning disable CA1001 // the event has no handle, and each wait disposes its own timer
-internal abstract class LevelGate(TimeProvider clock)
+internal abstract class LevelGate(ClientClock clock)
 #pragma warning restore CA1001
 {
     /// <summary>A timeout can be longer than any timer.</summary>
@@ -45,7 +45,7 @@ internal abstract class LevelGate(TimeProvider clock)
             var time = left < LongestTimer ? TimeSpan.FromMilliseconds(Math.Ceiling(left.TotalMilliseconds)) : LongestTimer;
             using var timer = new CancellationTokenSource(time, clock);
             using var either = CancellationTokenSource.CreateLinkedTokenSource(timer.Token, cancellationToken);
-            await changed.WaitAsync(either.Token).AsTask().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await clock.WaitAsync(changed.WaitAsync(either.Token)).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             cancellationToken.ThrowIfCancellationRequested();
         }
     }

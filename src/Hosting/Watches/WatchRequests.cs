@@ -51,7 +51,7 @@ internal static class WatchRequests
         }
         finally
         {
-            await stop.CancelAsync().ConfigureAwait(false);
+            await client.Clock.CancelAsync(stop).ConfigureAwait(false);
         }
     }
 }

@@ -30,4 +30,29 @@ internal sealed class ProcessTimers(Process process) : ClientClock
     public override TimeSpan Jitter(TimeSpan bound) => bound * _random.Below(1_000) / 1_000;
 
     public override void Continue(IThreadPoolWorkItem caller) => process.After(SimulatedTime.Microsecond, caller.Execute);
+
+    /// <summary>An event posts its continuation to the context of the await, instead of the thread pool.</summary>
+    public override Task WaitAsync(ValueTask signal)
+    {
+        var outer = SynchronizationContext.Current;
+        SynchronizationContext.SetSynchronizationContext(new ProcessContext(process));
+        var waiting = AwaitAsync();
+        SynchronizationContext.SetSynchronizationContext(outer);
+        return waiting;
+
+        async Task AwaitAsync() => await signal.ConfigureAwait(true);
+    }
+
+    public override Task CancelAsync(CancellationTokenSource source)
+    {
+#pragma warning disable CA1849 // the callbacks have to run on the simulation's thread
+        source.Cancel();
+#pragma warning restore CA1849
+        return Task.CompletedTask;
+    }
+
+    private sealed class ProcessContext(Process process) : SynchronizationContext
+    {
+        public override void Post(SendOrPostCallback d, object? state) => process.After(SimulatedTime.Microsecond, () => d(state));
+    }
 }
