@@ -113,6 +113,9 @@ public static class Sometimes
     public const string CutMade = "all groups stand still for a consistent cut";
     public const string CutRepeated = "a cut is repeated because a group did not stand still";
     public const string LocalReadDisturbed = "a read on a caller's thread meets an entry that is being applied";
+    public const string AttemptUndone = "an entry is too long for the shard's thread, and is undone";
+    public const string CommandContinuesLater = "a long command continues in a later slice";
+    public const string CheckpointAwaitsCommand = "a checkpoint waits for the end of a long command";
     public const string LogClockBegan = "a leader starts the log time of its group";
     public const string LogTimeFromVoter = "a restarted node learns the log time from a voter";
     public const string MessageForRemovedReplica = "a message for a removed replica reaches its successor on the same node";
@@ -128,6 +131,9 @@ public static class Sometimes
     public static IReadOnlyList<string> All { get; } =
         [.. typeof(Sometimes).GetFields(BindingFlags.Public | BindingFlags.Static).Where(f => f.IsLiteral)
             .Select(f => (string)f.GetRawConstantValue()!)];
+
+    /// <summary>The listener of this thread, for a thread that works in its place; null if there is none.</summary>
+    public static Action<string>? Listener => _listener;
 
     /// <summary>Reports an event.</summary>
     public static void Reached(string marker) => _listener?.Invoke(marker);

@@ -93,6 +93,12 @@ public sealed record NodeConfiguration
     /// </summary>
     public long ChangeHistoryBytes { get; init => field = Allowed.AtLeast(value, 1); } = 64 << 20;
 
+    /// <summary>
+    /// Work of a command after which the shard's other groups go on. A lookup counts as 1, a write as 4, and each 512 bytes as 1 more.
+    /// The default takes a few hundred microseconds.
+    /// </summary>
+    public int SliceWork { get; init => field = Allowed.AtLeast(value, 1); } = 1024;
+
     public int SnapshotChunkBytes { get; init => field = Allowed.AtLeast(value, 1); } = 256 << 10;
 
     /// <summary>

@@ -69,6 +69,13 @@ public sealed class PooledBuffer : IBufferWriter<byte>, IDisposable
         _length += bytes.Length;
     }
 
+    /// <summary>Exchanges the contents of two buffers without copying them.</summary>
+    public void Swap(PooledBuffer other)
+    {
+        (_array, other._array) = (other._array, _array);
+        (_length, other._length) = (other._length, _length);
+    }
+
     public void Advance(int count)
     {
         Invariant.That((uint)count <= (uint)(_array.Length - _length), "advanced past the buffer's end");

@@ -111,6 +111,9 @@ public interface IGroupState
             Remove(space, key);
     }
 
+    /// <summary>Announces a command that runs in slices. Returns null if the store need not know.</summary>
+    IOpenCommand? OpenCommand() => null;
+
     /// <summary>Completes an entry. Checkpoints and snapshots contain whole entries only.</summary>
     void CompleteEntry(AppliedPosition position);
 

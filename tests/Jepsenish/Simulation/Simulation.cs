@@ -57,13 +57,21 @@ internal sealed class Simulation
             var simulation = new Simulation(options, story, null);
             started?.Invoke(simulation._cluster.Scheduler);
             result = simulation.Run();
+            simulation.StopCommands();
             if (result.Failure is not null || simulation._workloads.OfType<RestoreWorkload>().FirstOrDefault()?.Latest is not { } backup)
                 return;
             var other = new Simulation(options.ForRestore(), story, backup);
             started?.Invoke(other._cluster.Scheduler);
             result = result.With(other.Run());
+            other.StopCommands();
         });
         return result!;
+    }
+
+    private void StopCommands()
+    {
+        foreach (var process in _cluster.Running)
+            process.StopCommands();
     }
 
     private SimulationResult Run()

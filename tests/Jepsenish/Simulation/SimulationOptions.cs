@@ -81,6 +81,9 @@ internal sealed record SimulationOptions
     /// <summary>Memory for a node's change history.</summary>
     public int HistoryBytes { get; init; } = 64 << 20;
 
+    /// <summary>Work of a slice on the first node. It differs between nodes, which therefore interrupt a command at different points.</summary>
+    public int SliceWork { get; init; } = 1024;
+
     /// <summary>Size of a snapshot chunk.</summary>
     public int ChunkBytes { get; init; } = 4 << 10;
 
@@ -225,6 +228,7 @@ internal sealed record SimulationOptions
             RewriteAboveBytes = random.Pick([0, 0, 64 << 10, 256 << 20]),
             CheckpointBytes = random.Pick([1 << 10, 4 << 10, 16 << 10, 1 << 20]),
             RetainedLogBytes = random.Pick([0, 0, 1 << 10, 16 << 10, 1 << 20]),
+            SliceWork = Randomness.Fork(seed, "slices").Pick([8, 24, 64, 1024, 1024]),
             ChunkBytes = random.Pick([64, 512, 64 << 10]),
             AppendBytes = random.Pick([1, 256, 1 << 20, 1 << 20]),
             CachedBytes = random.Pick([0, 1 << 10, 1 << 20]),

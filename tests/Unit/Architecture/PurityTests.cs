@@ -29,6 +29,7 @@ public partial class PurityTests
         ["src/Consensus/Groups/Transactions/TransactionEndings.cs"] = ["Interlocked", "Lock"],
         ["src/Consensus/Groups/Transactions/TransactionSessions.cs"] = ["Lock"],
         ["src/Consensus/Groups/Node/ShardThread.cs"] = ["Thread"],
+        ["src/Consensus/Groups/Turns/CommandThread.cs"] = ["Thread", "Monitor", "Stopwatch"],
         ["src/Consensus/Groups/Turns/ShardInbox.cs"] = ["Interlocked"],
         ["src/Consensus/Groups/Node/FileLocks.cs"] = ["FileStream"],
         ["src/Engine/Wal/Log/WalWriter.cs"] = ["Thread", "Interlocked"],
@@ -43,6 +44,7 @@ public partial class PurityTests
         ["src/Engine/Store/Faster/FasterFrozenState.cs"] = ["Lock"],
         ["src/Engine/Store/Faster/PublishedPosition.cs"] = ["Interlocked", "Thread"],
         ["src/Engine/Store/Faster/ReaderPool.cs"] = ["Interlocked"],
+        ["src/Engine/Store/Faster/FasterOpenCommand.cs"] = ["Interlocked"],
         ["src/Engine/Store/Faster/SnapshotTickets.cs"] = ["Lock"],
     };
 

@@ -34,6 +34,8 @@ internal sealed class ShardHost(NodeRuntime runtime, ulong self, WalWriter write
 
     public int FeatureLevel => runtime.FeatureLevel;
 
+    public bool IsRealTime { get; } = driver is ThreadedDriver;
+
     public long LogProgress => writer.Progress;
 
     public bool IsLogDamaged => runtime.IsLogDamaged;

@@ -12,7 +12,8 @@ namespace RaftKv.Consensus.Groups.Proposing;
 /// not count it, because no client could renew a lock meanwhile. Used by the shard's thread only.
 /// </summary>
 /// <remarks>
-/// A leader whose process stood still (SIGSTOP, a suspended machine) reports that time as well.
+/// A leader whose process stood still (SIGSTOP, a suspended machine) reports that time as well, and so does one whose group waited
+/// for a long command.
 /// Invariant: in a group with locks, this entry is the first command of each term. If one leader could not report an
 /// outage, the next report includes it (LockOutageTests).
 /// Invariant: a leader reports as soon as it can, also in an idle group. The time until the report counts as time
@@ -34,6 +35,9 @@ internal sealed class LeaderlessTime(RaftCore core, StateMachine machine, Replic
 
     // The shard's standstill time when the leader gave its last sign.
     private long _standstillAtSign;
+
+    // Nanoseconds for which the group has waited for long commands since the last report.
+    private long _waited;
 
     /// <summary>Monotonic time of the leader's last sign before the present event.</summary>
     public long LeaderSeenAt { get; private set; } = long.MinValue;
@@ -73,18 +77,22 @@ internal sealed class LeaderlessTime(RaftCore core, StateMachine machine, Replic
             _ledUntil = Math.Max(_ledUntil, time);
     }
 
+    /// <summary>Adds nanoseconds in which a long command has kept the group from renewing locks.</summary>
+    public void AddWait(long time) => _waited += time;
+
     /// <summary>Proposes the report if one is due. Returns false if the core does not accept it now.</summary>
     public bool TryReport(long now, bool isHalted)
     {
-        if (_reportedInTerm == core.Term && _reportedStandstill == shardTime.StandstillTime)
+        if (_reportedInTerm == core.Term && _reportedStandstill == shardTime.StandstillTime && _waited == 0)
             return true;
         // An entry of an earlier term may create a lock. A halted group must still accept an operator's command.
         if (!isHalted && core.AppliedIndex < core.LastIndex && core.TermOf(core.AppliedIndex + 1) < core.Term)
             return false;
-        var time = _reportedInTerm == core.Term ? (shardTime.StandstillTime - _reportedStandstill) / 1_000_000 : TimeWithoutLeader();
+        var time = _reportedInTerm == core.Term ? (shardTime.StandstillTime - _reportedStandstill + _waited) / 1_000_000 : TimeWithoutLeader();
         if (machine.LeaseClock is not null && !Propose(time, now))
             return false;
         (_reportedInTerm, _reportedStandstill) = (core.Term, shardTime.StandstillTime);
+        _waited = 0;
         return true;
     }
 

@@ -9,7 +9,7 @@ namespace RaftKv.Consensus.Groups.Proposing;
 /// Keeps slow reads from running as log entries, where every replica would run them and wait for its disk. The leader tries each linked read
 /// on its present state. Used by the shard's thread only.
 /// </summary>
-internal sealed class LinkedReadCheck(StateMachine machine)
+internal sealed class LinkedReadCheck(StateMachine machine, int maxWork)
 {
     /// <summary>Bytes that a read may touch although its result has to be shorter.</summary>
     private const long CheapBytes = 16 << 10;
@@ -33,17 +33,17 @@ internal sealed class LinkedReadCheck(StateMachine machine)
         return scratch.Span;
     }
 
-    /// <summary>Runs a read on the present state. False if it needs the disk or touches too many bytes.</summary>
+    /// <summary>Runs a read on the present state. False if it needs the disk or slices, or touches too many bytes.</summary>
     public bool TryRun(ReadOnlySpan<byte> command, uint maxResultBytes, PooledBuffer result, long now)
     {
         var maxBytes = Math.Max(CheapBytes, maxResultBytes);
         try
         {
-            if (now == _expensiveAt || machine.EstimateResult(command, _noRecords) > maxBytes)
+            if (now == _expensiveAt || machine.IsInSlices || (machine.AttemptEstimate(command, _noRecords, maxWork) ?? long.MaxValue) > maxBytes)
                 return false;
-            var isInMemory = machine.TryQuery(command, result, _noRecords);
-            if (machine.TouchedBytes <= maxBytes)
-                return isInMemory;
+            var progress = machine.AttemptQuery(command, result, _noRecords, maxWork);
+            if (progress != QueryProgress.NeedsSlices && machine.TouchedBytes <= maxBytes)
+                return progress == QueryProgress.Done;
             _expensiveAt = now;
             return false;
         }

@@ -47,7 +47,7 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
     private ulong _skippedIndex;
     private bool _hasPostponed;
 
-    /// <summary>The entry at which the turn's budget was used up or the store had no room; 0 if none.</summary>
+    /// <summary>The entry at which the turn's budget was used up, the store had no room, or slices began; 0 if none.</summary>
     private ulong _stoppedAt;
 
     /// <summary>Set while an entry that cannot be applied stops this replica.</summary>
@@ -115,10 +115,13 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
             }
 
             Apply(entry);
+            if (replica.IsBusy)
+            {
+                _stoppedAt = entry.Index;
+                break;
+            }
+
             touched += Machine.TouchedBytes;
-            // The next entry may prepare another transaction with the keys that this one has released.
-            if (EndsTransactions(entry))
-                replica.Reads.RetryHeld();
         }
     }
 
@@ -198,9 +201,10 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
         var granted = Machine.GrantedClaims.Count;
         long? unsent = entry.Kind == EntryKind.Command && ForgetChangesCommand.EndsRound(entry.Payload.Span)
             ? context.Queue.CountChanges(replica.Group, CommandEnvelope.Partition(entry.Payload.Span)) : null;
+        bool isApplied;
         try
         {
-            Apply(entry, result);
+            isApplied = TryApply(entry, result);
         }
         catch (Exception e) when (e is ApplyDefectException || StateMachine.IsDefect(e))
         {
@@ -208,6 +212,30 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
             return;
         }
 
+        if (isApplied)
+            OnApplied(entry, result, granted, unsent);
+        else
+            ApplyInSlices(entry, granted, unsent);
+    }
+
+    private void ApplyInSlices(LogEntry entry, int granted, long? unsent) => replica.RunInSlices(new LongCommand(Machine, entry.Payload.Span)
+    {
+        IsEntry = true,
+        Run = command => Machine.Apply(new AppliedPosition(entry.Index, entry.Term, 0), entry.Timestamp, command.Command.Span, command.Result),
+        OnEnded = command =>
+        {
+            var copy = entry with { Payload = command.Command.Memory };
+            if (command.Failure is { } defect)
+                OnDefect(copy, defect);
+            else
+                OnApplied(copy, command.Result, granted, unsent);
+        },
+    });
+
+    /// <param name="granted">Number of granted claims before the entry.</param>
+    /// <param name="unsent">See <see cref="ReportMove"/>.</param>
+    private void OnApplied(in LogEntry entry, PooledBuffer result, int granted, long? unsent)
+    {
         _retention.OnApplied(entry.Index, entry.Payload.Length);
         var touched = entry.Kind == EntryKind.Command ? Machine.TouchedBytes : 0;
         context.Budget.OnApplied(entry.Payload.Length, touched + (entry.Kind == EntryKind.Command ? result.Length : 0));
@@ -230,6 +258,9 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
         if (replica.Proposals.OnApplied(entry.Index, entry.Term, result.Span) is { } proposedAt
             && context.Instruments is { CommitDuration.Enabled: true } instruments)
             instruments.CommitDuration.Record((context.Now - proposedAt) / 1e9, _groupTag);
+        // The next entry may prepare another transaction with the keys that this one has released.
+        if (EndsTransactions(entry))
+            replica.Reads.RetryHeld();
     }
 
     /// <summary>Tells the fair queue the progress of a move.</summary>
@@ -246,7 +277,8 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
             context.Queue.OnMoveCopied(replica.Group, CommandEnvelope.Partition(command), last);
     }
 
-    private void Apply(in LogEntry entry, PooledBuffer result)
+    /// <summary>Returns false if the entry needs slices.</summary>
+    private bool TryApply(in LogEntry entry, PooledBuffer result)
     {
         var position = new AppliedPosition(entry.Index, entry.Term, 0);
         switch (entry.Kind)
@@ -257,8 +289,7 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
                 context.Checkpoints.Request();
                 break;
             case EntryKind.Command:
-                Machine.Apply(position, entry.Timestamp, entry.Payload.Span, result);
-                break;
+                return Machine.TryApply(position, entry.Timestamp, entry.Payload.Span, result, context.Configuration.SliceWork);
             case EntryKind.Configuration:
                 // The state contains the configuration of its position, so that snapshots and restarts know it.
                 GroupConfigurationRecord.Write(Machine.State, entry.Index, entry.Payload.Span);
@@ -268,6 +299,8 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
                 Machine.ApplyEmpty(position, entry.Timestamp);
                 break;
         }
+
+        return true;
     }
 
     /// <summary>

@@ -41,6 +41,8 @@ internal sealed class Replica : IReplicaAccess
 
     // Schedule as a delegate, so that posting it to the inbox allocates nothing.
     private readonly Action _schedule;
+    private LongCommand? _longCommand;
+    private Action? _whenNotBusy;
     private ulong _knownLeader;
 
     // Term of the last entry when this node started; 0 for a new group, and after the first commit that this node has seen.
@@ -136,6 +138,8 @@ internal sealed class Replica : IReplicaAccess
     /// <summary>Set while an entry that cannot be applied stops this replica.</summary>
     public ApplyHalt? Halt => _applier.Halt;
 
+    public bool IsBusy => _longCommand is not null;
+
     /// <summary>True while the store has no room for the next committed entry. No entry is applied then.</summary>
     public bool IsWaitingForRoom { get; set { field = value; UpdateApplyPaused(); } }
 
@@ -158,9 +162,9 @@ internal sealed class Replica : IReplicaAccess
     {
         get
         {
-            var next = Math.Min(Math.Min(Core.NextDeadline, Transactions.NextDeadline), _snapshotSender.NextDeadline);
+            var next = Math.Min(Math.Min(Core.NextDeadline, IsBusy ? long.MaxValue : Transactions.NextDeadline), _snapshotSender.NextDeadline);
             next = Math.Min(next, Math.Min(Gate.NextDeadline, Cuts.NextDeadline));
-            if (Halt is not null)
+            if (Halt is not null || IsBusy)
                 return next;
             next = Math.Min(next, _expiryProposer.NextDeadline(_context.Now));
             return Math.Min(next, Math.Min(_levelProposer.NextDeadline, _stateComparer.NextDeadline));
@@ -319,18 +323,9 @@ internal sealed class Replica : IReplicaAccess
         if (Core.NextDeadline <= now)
             Core.Tick(now);
         if (Time.EnsureLeaderTime())
-        {
             Time.FollowWallClocks();
-            if (Halt is null)
-            {
-                _leaderlessTime.TryReport(now, isHalted: false);
-                _expiryProposer.ProposeIfDue(now);
-                _levelProposer.ProposeIfDue(now);
-                _stateComparer.ProposeIfDue(now);
-            }
-        }
-
-        Transactions.Tick(now);
+        if (!IsBusy)
+            TickState(now);
         Cuts.Tick(now);
         if (Gate.NextDeadline <= now)
         {
@@ -409,9 +404,34 @@ internal sealed class Replica : IReplicaAccess
         if (appliesLater || (Core.Owner.IsApplyPaused && _applier.OnPaused()))
             _context.Inbox.Post(_schedule);
         _replicaChanges.CompleteIfCommitted();
-        Reads.OnApplied(Machine.GrantedClaims);
         ServeReads();
         Publish();
+    }
+
+    public void RunInSlices(LongCommand command)
+    {
+        if (_context.LongCommands.Add(command))
+            return;
+        var complete = command.OnEnded;
+        var since = Now;
+        command.OnEnded = ended => OnLongCommandEnded(ended, complete, since);
+        _longCommand = command;
+        UpdateApplyPaused();
+        // The gate cannot read transactions while they change. In a group with locks, the report of a long wait must precede later
+        // entries: their time would end locks whose owners still wait for the last renewal.
+        if (command.Kind.ChangesTransactions())
+            Gate.CloseAt(since);
+        else if (Machine.LeaseClock is not null)
+            Gate.CloseAt(since + Configuration.Raft.ElectionTimeout);
+    }
+
+    /// <summary>Runs an action now, or when the long command has ended.</summary>
+    public void WhenNotBusy(Action action)
+    {
+        if (IsBusy)
+            _whenNotBusy += action;
+        else
+            action();
     }
 
     /// <summary>A checkpoint contains this group up to a position, so the log can be truncated before it.</summary>
@@ -479,6 +499,8 @@ internal sealed class Replica : IReplicaAccess
     /// </summary>
     public void Close(string reason)
     {
+        if (_longCommand is not null)
+            _context.LongCommands.Cancel(_longCommand);
         Proposals.LoseAll();
         _replicaChanges.EndAll(reason);
         _snapshotSender.Stop();
@@ -547,7 +569,7 @@ internal sealed class Replica : IReplicaAccess
 
     private static bool IsSkip(ReadOnlySpan<byte> command) => SkipEntryCommand.TryReadCommand(command, out _);
 
-    private void UpdateApplyPaused() => Core.Owner.IsApplyPaused = IsWaitingForRoom || Halt is not null;
+    private void UpdateApplyPaused() => Core.Owner.IsApplyPaused = IsWaitingForRoom || IsBusy || Halt is not null;
 
     private void Persist(RaftEffects effects)
     {
@@ -560,12 +582,54 @@ internal sealed class Replica : IReplicaAccess
             _context.Batch.Defer(this, token, effects.MessagesAfterDurable);
     }
 
+    /// <summary>Runs the timers that use the state.</summary>
+    private void TickState(long now)
+    {
+        if (Halt is null && Time.EnsureLeaderTime())
+        {
+            _leaderlessTime.TryReport(now, isHalted: false);
+            _expiryProposer.ProposeIfDue(now);
+            _levelProposer.ProposeIfDue(now);
+            _stateComparer.ProposeIfDue(now);
+        }
+
+        Transactions.Tick(now);
+    }
+
+    /// <summary>Runs all that has waited for a long command, before the next one can begin.</summary>
+    private void OnLongCommandEnded(LongCommand command, Action<LongCommand> complete, long since)
+    {
+        _longCommand = null;
+        UpdateApplyPaused();
+        Gate.Open();
+        if (Now - since >= Configuration.Raft.ElectionTimeout)
+            _leaderlessTime.AddWait(Now - since);
+        Proposals.LoseIfTermEnded();
+        complete(command);
+        if (command.IsEntry)
+            Core.OnApplied(Machine.Applied.Index);
+        var waiting = _whenNotBusy;
+        _whenNotBusy = null;
+        waiting?.Invoke();
+        PeerRequests.UpdateTerm();
+        Transactions.RetryWaiting();
+        TickState(Now);
+        _snapshotSender.Tick(Now);
+        // Entries and reads alternate. After a query, Process applies the entries first.
+        if (command.IsEntry)
+            ServeReads();
+        Schedule();
+    }
+
     private void ServeReads()
     {
+        if (!IsBusy)
+            Reads.OnApplied(Machine.GrantedClaims);
         if (!Reads.HasReads)
             return;
         Reads.ServeApplied(_context.Now);
         Reads.ServeOrRequestReadIndex(_context.Now);
+        Reads.StartLongRead();
         if (Reads.HasLeftOver)
             _context.Inbox.Post(_schedule);
     }

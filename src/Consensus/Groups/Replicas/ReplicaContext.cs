@@ -28,6 +28,9 @@ internal sealed class ReplicaContext : ShardContext
 
     public required ICheckpointer Checkpoints { get; init; }
 
+    /// <summary>Entries and queries that run in slices. The shard sets it once.</summary>
+    public LongCommands LongCommands { get; set; } = null!;
+
     public required IStoreSpace Space { get; init; }
 
     /// <summary>Log entries of this turn, and the actions that wait until they are durable.</summary>

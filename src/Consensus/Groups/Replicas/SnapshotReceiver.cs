@@ -100,12 +100,12 @@ internal sealed class SnapshotReceiver(Replica replica, ReplicaContext context)
     {
         IsInstalling = true;
         var snapshot = _snapshot!;
-        context.Batch.Defer(replica, () =>
+        context.Batch.Defer(replica, () => replica.WhenNotBusy(() =>
         {
             // False if the node is stopping.
             if (_snapshot == snapshot)
                 install(snapshot);
-        });
+        }));
     }
 
     /// <summary>A checkpoint has completed. If it contains the snapshot, the log's new start is written next.</summary>

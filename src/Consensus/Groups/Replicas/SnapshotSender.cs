@@ -156,11 +156,11 @@ internal sealed class SnapshotSender(Replica replica, ShardContext context)
 
     /// <summary>
     /// Starts the next transfer. None starts while the store is full, because the sessions are saved into the store
-    /// first. A tick tries again.
+    /// first, or during a long command. A tick tries again.
     /// </summary>
     private void StartNext()
     {
-        while (_reader is null && !_isReading && !replica.IsStoreFull && _waiting.TryDequeue(out var peer))
+        while (_reader is null && !_isReading && !replica.IsStoreFull && !replica.IsBusy && _waiting.TryDequeue(out var peer))
         {
             // A state that contains part of an entry is never sent, and neither is a wrong one.
             // A follower whose state differs asks again, so no snapshot is open while it waits for a quorum.

@@ -60,6 +60,10 @@ internal sealed class ClientReads
     // Reads that may be served from the present state: stale ones, and those with a confirmed read index.
     private readonly List<Operation> _readyReads = [];
 
+    // Reads like these that need slices, and the one that has them.
+    private readonly List<Operation> _longReads = [];
+    private Operation? _runningRead;
+
     // For the next query that meets a record on disk.
     private FetchedRecords _noRecords = new();
 
@@ -90,7 +94,9 @@ internal sealed class ClientReads
     /// <summary>True if any read waits for something other than a change of keys. Only such reads need frequent checks.</summary>
     public bool HasReadsBesideWatches =>
         _newReads.Count > 0 || _readyReads.Count > 0 || _rounds.Count > 0 || _forwarded.HasReads || _parked.HasLockWaits || _heldReads.Count > 0
-        || _fetches.HasAny;
+        || _fetches.HasAny || _longReads.Count > 0 || _runningRead is not null;
+
+    private int SliceWork => _context.Configuration.SliceWork;
 
     /// <summary>Number of the node that leads the group, as this node's replica knows it; 0 if unknown.</summary>
     private ulong Leader => ReplicaId.NodeOf(_core.LeaderId);
@@ -115,7 +121,7 @@ internal sealed class ClientReads
     {
         var command = read.Command.Span;
         var isCurrent = _core.QuorumContactAt > read.WaitsSince && _machine.Applied.Term == _core.Term && _machine.Applied.Index >= _core.CommitIndex;
-        if (_replica.IsHalted || !isCurrent || !_machine.IsUnapplied(command) || _gate.IsHidden(command))
+        if (_replica.IsHalted || _replica.IsBusy || !isCurrent || !_machine.IsUnapplied(command) || _gate.IsHidden(command))
             return false;
         if (_replica.Proposals!.LinkedReads.TryRun(command, read.Place.MaxResultBytes, read.Result, _context.Now))
             return true;
@@ -244,11 +250,36 @@ internal sealed class ClientReads
         }
     }
 
+    /// <summary>Starts the next read that needs slices. Call it after the short reads were served, which then wait for one long read only.</summary>
+    public void StartLongRead()
+    {
+        for (var i = 0; i < _longReads.Count && !_replica.IsBusy; i++)
+        {
+            var operation = _longReads[i];
+            if (!_context.Queue.CanServe(operation))
+                continue;
+            _longReads.RemoveAt(i--);
+            if (_view.IsNew)
+                _newReads.Add(operation);
+            else
+                Serve(operation, isLong: true);
+        }
+
+        HasLeftOver |= _longReads.Count > 0 && !_replica.IsBusy;
+    }
+
     /// <summary>Completes the reads with an expired deadline.</summary>
     public void Expire(long now)
     {
         Expire(_newReads, now);
         Expire(_readyReads, now);
+        Expire(_longReads, now);
+        if (_runningRead is { } running && running.Deadline <= now)
+        {
+            _runningRead = null;
+            running.Complete(OperationStatus.Unavailable, "the read's deadline passed while it was running");
+        }
+
         foreach (var operation in _fetches.Take(deadline: now))
             operation.Complete(OperationStatus.Unavailable, "the read's deadline passed before this node's disk had returned the records");
         var held = _heldReads.Count;
@@ -326,6 +357,11 @@ internal sealed class ClientReads
         reads.AddRange(_heldReads);
         reads.AddRange(_readyReads);
         reads.AddRange(_fetches.Take());
+        reads.AddRange(_longReads);
+        if (_runningRead is not null)
+            reads.Add(_runningRead);
+        _runningRead = null;
+        _longReads.Clear();
         _newReads.Clear();
         _readyReads.Clear();
         _heldReads.Clear();
@@ -336,7 +372,8 @@ internal sealed class ClientReads
     /// Serves a read that may be served now. If it needs records on disk, other threads read them, and the read is served
     /// again.
     /// </summary>
-    private void Serve(Operation operation)
+    /// <param name="isLong">True if an attempt has shown that the read needs slices.</param>
+    private void Serve(Operation operation, bool isLong = false)
     {
         _context.Watch.Enter(TurnStep.ServingRead, operation.Group, CommandEnvelope.Kind(operation.Command.Span));
         // A stale read needs no leader, so it cannot wait for a transaction that only a leader ends.
@@ -357,36 +394,86 @@ internal sealed class ClientReads
             return;
         }
 
+        if (isLong)
+        {
+            RunInSlices(operation, estimate);
+            return;
+        }
+
+        QueryProgress progress;
         try
         {
-            if (StateMachine.IsLongQuery(operation.Command.Span))
-            {
-                _machine.PrepareLongQuery(operation.Command.Span, operation.Result);
-                _disk.Add(operation);
-                return;
-            }
-
-            if (!_machine.TryQuery(operation.Command.Span, operation.Result, operation.Fetched ?? _noRecords))
-            {
-                if (operation.Fetched is null)
-                    (operation.Fetched, _noRecords) = (_noRecords, new FetchedRecords());
-                _context.Budget.OnServed(operation.Command.Length, 0);
-                _fetches.Add(operation);
-                return;
-            }
-        }
-        catch (UnreadableRecordException e)
-        {
-            _context.Host.OnDamage(_replica.Group, e.Message);
-            operation.Complete(OperationStatus.Unavailable, DiskReads.Describe(e));
-            return;
+            progress = _machine.AttemptQuery(operation.Command.Span, operation.Result, operation.Fetched ?? _noRecords, SliceWork);
         }
         catch (Exception e) when (StateMachine.IsDefect(e))
         {
-            // A read changes nothing, so only this read fails.
-            _context.Defects.OnQuery(_replica.Group, e);
-            operation.Complete(OperationStatus.Unavailable, $"the read failed because of a defect ({e.Message})");
+            OnDefect(operation, e);
             return;
+        }
+
+        if (progress is QueryProgress.NeedsRecords or QueryProgress.NeedsSlices && operation.Fetched is null)
+            (operation.Fetched, _noRecords) = (_noRecords, new FetchedRecords());
+        OnRun(operation, progress, estimate);
+    }
+
+    /// <summary>The command takes the fetched records, because the read may end at its deadline meanwhile.</summary>
+    private void RunInSlices(Operation operation, int estimate)
+    {
+        var fetched = operation.Fetched!;
+        var progress = QueryProgress.Done;
+        operation.Fetched = null;
+        _runningRead = operation;
+        _replica.RunInSlices(new LongCommand(_machine, operation.Command.Span)
+        {
+            IsEntry = false,
+            Run = command => progress = _machine.RunQuery(command.Command.Span, command.Result, fetched),
+            OnEnded = command =>
+            {
+                if (_runningRead is null)
+                {
+                    fetched.Release();
+                    return;
+                }
+
+                _runningRead = null;
+                operation.Fetched = fetched;
+                operation.Result.Swap(command.Result);
+                if (command.Failure is { } defect)
+                    OnDefect(operation, defect);
+                else
+                    OnRun(operation, progress, estimate);
+            },
+        });
+    }
+
+    /// <summary>A read changes nothing, so only this read fails.</summary>
+    private void OnDefect(Operation operation, Exception defect)
+    {
+        if (defect is UnreadableRecordException damage)
+        {
+            _context.Host.OnDamage(_replica.Group, damage.Message);
+            operation.Complete(OperationStatus.Unavailable, DiskReads.Describe(damage));
+            return;
+        }
+
+        _context.Defects.OnQuery(_replica.Group, defect);
+        operation.Complete(OperationStatus.Unavailable, $"the read failed because of a defect ({defect.Message})");
+    }
+
+    private void OnRun(Operation operation, QueryProgress progress, int estimate)
+    {
+        switch (progress)
+        {
+            case QueryProgress.NeedsSlices:
+                _longReads.Add(operation);
+                return;
+            case QueryProgress.HasListedKeys:
+                _disk.Add(operation);
+                return;
+            case QueryProgress.NeedsRecords:
+                _context.Budget.OnServed(operation.Command.Length, 0);
+                _fetches.Add(operation);
+                return;
         }
 
         _context.Budget.OnServed(operation.Command.Length, operation.Result.Length);
@@ -416,8 +503,9 @@ internal sealed class ClientReads
         _parked.Add(operation, _context.Now);
     }
 
+    /// <summary>Returns 0 if the estimate would take long. The room is checked again for the result.</summary>
     private int ResultLengthOf(Operation operation) =>
-        (int)Math.Min(_machine.EstimateResult(operation.Command.Span, operation.Fetched ?? _noRecords), int.MaxValue);
+        (int)Math.Min(_machine.AttemptEstimate(operation.Command.Span, operation.Fetched ?? _noRecords, SliceWork) ?? 0, int.MaxValue);
 
     /// <summary>
     /// True if the leader may remember changes that a read needs and this node lacks: a node remembers only changes
@@ -458,6 +546,16 @@ internal sealed class ClientReads
     /// </summary>
     private void ServeForThisTurn(List<Operation> operations)
     {
+        if (_replica.IsBusy)
+        {
+            if (operations == _readyReads)
+                return;
+            // They may be served from any later state, too.
+            _readyReads.AddRange(operations);
+            operations.Clear();
+            return;
+        }
+
         var (next, served, kept) = (0, 0, 0);
         try
         {
@@ -507,7 +605,7 @@ internal sealed class ClientReads
     }
 
     /// <summary>Completes the reads with an expired deadline.</summary>
-    private static void Expire(List<Operation> operations, long now)
+    private void Expire(List<Operation> operations, long now)
     {
         var kept = 0;
         for (var i = 0; i < operations.Count; i++)
@@ -519,7 +617,8 @@ internal sealed class ClientReads
                 continue;
             }
 
-            var reason = $"the read's deadline passed before the leader of group {operation.Group} confirmed it";
+            var reason = _replica.IsBusy ? $"the read's deadline passed while group {operation.Group} was running a long command"
+                : $"the read's deadline passed before the leader of group {operation.Group} confirmed it";
             operation.Complete(OperationStatus.Unavailable, reason);
         }
 

@@ -1,4 +1,5 @@
 using RaftKv.Consensus.Groups.Status;
+using RaftKv.Consensus.Groups.Turns;
 using RaftKv.Consensus.Raft;
 using RaftKv.Engine.State.Machine;
 
@@ -27,6 +28,12 @@ internal interface IReplicaAccess : IGroupAccess
 
     /// <summary>See <see cref="Clock.LogClock.Offset"/>.</summary>
     long LogTimeOffset { get; }
+
+    /// <summary>True while the state waits for a long command. Raft goes on, but no entry is applied and no read is served.</summary>
+    bool IsBusy { get; }
+
+    /// <summary>Runs a command in slices, and takes ownership of it. The replica must not be busy.</summary>
+    void RunInSlices(LongCommand command);
 
     /// <summary>Makes the shard process the replica in the current turn.</summary>
     void Schedule();

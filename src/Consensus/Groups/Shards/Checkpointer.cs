@@ -1,6 +1,7 @@
 using Microsoft.Extensions.Logging;
 using RaftKv.Consensus.Groups.Clock;
 using RaftKv.Consensus.Groups.Replicas;
+using RaftKv.Consensus.Groups.Turns;
 using RaftKv.Engine;
 using RaftKv.Engine.Io;
 using RaftKv.Engine.Store;
@@ -51,8 +52,8 @@ internal sealed partial class Checkpointer(ReplicaTable replicas, ShardTime time
     /// Returns when <see cref="Poll"/> must be called next; <see cref="long.MaxValue"/> if no checkpoint is under way
     /// or due.
     /// </summary>
-    public long NextDeadline(long now, long pollInterval) =>
-        _isUnderWay ? now + pollInterval : IsDue && CanBegin ? Math.Max(now, _notBefore) : long.MaxValue;
+    public long NextDeadline(long now, long pollInterval, LongCommands commands) =>
+        _isUnderWay ? now + pollInterval : IsDue && CanBegin && !commands.IsAnyRunning ? Math.Max(now, _notBefore) : long.MaxValue;
 
     /// <summary>True if the state of a group contains part of an entry, because a defect interrupted it.</summary>
     private bool HasTaintedGroup
@@ -97,11 +98,11 @@ internal sealed partial class Checkpointer(ReplicaTable replicas, ShardTime time
 
     public void OnApplied(long bytes) => _appliedBytes += bytes;
 
-    public void Poll()
+    public void Poll(LongCommands commands)
     {
         if (_isUnderWay)
             Finish();
-        if (!_isUnderWay && IsDue && time.Now >= _notBefore && CanBegin)
+        if (commands.TryPause(!_isUnderWay && IsDue && time.Now >= _notBefore && CanBegin))
             Begin();
         else if (!_isUnderWay && _appliedBytes >= checkpointBytes / 4 * 3 && !store.IsDiskFull)
             SaveSessionsAhead();

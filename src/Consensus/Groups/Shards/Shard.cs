@@ -105,6 +105,7 @@ internal sealed partial class Shard : IWalCompletion
             Checkpoints = Checkpoints,
             Space = _space,
         };
+        Context.LongCommands = new LongCommands(Context, store, clock);
         Remotes = new RemoteGroups(Context);
         Balancer = new LeaderBalancer(Context);
         Clocks = new ClockExchange(number, Context);
@@ -148,7 +149,8 @@ internal sealed partial class Shard : IWalCompletion
         {
             var next = Math.Min(Math.Min(_nextTick, _nextSweep), Math.Min(_delayed.NextDeadline, _log.NextDeadline));
             next = Math.Min(next, Math.Min(Context.Leadership.NextDeadline, _space.NextDeadline));
-            return Math.Min(next, Checkpoints.NextDeadline(Now, CheckpointPollInterval));
+            next = Math.Min(next, Context.LongCommands.NextDeadline);
+            return Math.Min(next, Checkpoints.NextDeadline(Now, CheckpointPollInterval, Context.LongCommands));
         }
     }
 
@@ -190,7 +192,7 @@ internal sealed partial class Shard : IWalCompletion
     /// <summary>Runs one turn. Must not be called again after it has thrown.</summary>
     /// <remarks>
     /// 1. Receive events: requests, frames from peers, results of the log.
-    /// 2. Run what is due by the clock.
+    /// 2. Run what is due by the clock, and slices of long commands.
     /// 3. Process each group that has something to do (<see cref="Replica.Process"/>): add messages to the outbox and
     /// entries to the log's batch, apply committed entries, publish the view.
     /// 4. Submit the batch to the log, then send the messages.
@@ -203,6 +205,7 @@ internal sealed partial class Shard : IWalCompletion
             return;
         Context.Watch.BeginTurn();
         BeginTurn();
+        var hasEvents = !Inbox.IsEmpty;
         ReceiveEvents();
         Context.Watch.Enter(TurnStep.RunningTimers);
         Context.Budget.BeginPhase();
@@ -216,7 +219,9 @@ internal sealed partial class Shard : IWalCompletion
         if (Now >= _nextSweep)
             Sweep();
         _space.ReleaseGarbage();
-        Checkpoints.Poll();
+        Context.LongCommands.RunSlices(hasEvents);
+        Context.Watch.Enter(TurnStep.RunningTimers);
+        Checkpoints.Poll(Context.LongCommands);
         Context.Leadership.Tick(Now);
         do
         {
@@ -266,6 +271,7 @@ internal sealed partial class Shard : IWalCompletion
         _delayed.EndAll(reason);
         Remotes.EndAll(reason);
         Inbox.EndRemaining();
+        Context.LongCommands.Stop();
     }
 
     /// <summary>Sends a message to all connected peers, in a turn.</summary>

@@ -62,6 +62,7 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
     private ulong _lastPreparing;
 
     private int _maxPreparing = FewPreparing;
+    private long _closesAt = long.MaxValue;
 
     // By key hash: number of transactions that hold the key and whose ending entry is proposed but not applied. They no
     // longer delay a command, which follows that entry in the log.
@@ -94,6 +95,8 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
     public GateDecision Check(ReadOnlySpan<byte> command, long since)
     {
         ResetOnNewTerm();
+        if (time.Now >= _closesAt)
+            return GateDecision.Wait;
         if (_cut.IsActive && core.Role == RaftRole.Leader && CutPause.Concerns(command))
             return GateDecision.Wait;
         if (core.Role == RaftRole.Leader && _pause.TryHold(command))
@@ -240,6 +243,16 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
     {
         ResetOnNewTerm();
         ShouldRetryWaiting = true;
+    }
+
+    /// <summary>Makes all commands wait from a time on, until <see cref="Open"/>.</summary>
+    public void CloseAt(long at) => _closesAt = at;
+
+    /// <summary>The waiting commands must be retried before the next one is checked.</summary>
+    public void Open()
+    {
+        ShouldRetryWaiting |= time.Now >= _closesAt;
+        _closesAt = long.MaxValue;
     }
 
     /// <summary>Ends a cut that has held commands for long enough.</summary>

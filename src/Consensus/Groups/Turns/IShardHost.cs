@@ -43,6 +43,9 @@ internal interface IShardHost
     /// <summary>True if a node uses a list of groups that is at least as new as this node's. From any thread.</summary>
     bool HasReadGroups(ulong node) => true;
 
+    /// <summary>False if turns run step by step, as in a simulation. Nothing may depend on the speed of a thread then.</summary>
+    bool IsRealTime => false;
+
     /// <summary>Submits a request for any group.</summary>
     void Submit(Operation operation);
 

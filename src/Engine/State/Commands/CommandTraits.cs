@@ -56,4 +56,9 @@ internal enum CommandTraits
     /// Commands without this trait wait during a cut.
     /// </summary>
     KeepsData = 2048,
+
+    /// <summary>
+    /// Never runs in slices. It accesses few records, and uses memory that the shard's thread shares or that no undo log restores.
+    /// </summary>
+    RunsAtOnce = 1 << 15,
 }

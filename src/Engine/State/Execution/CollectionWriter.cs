@@ -131,6 +131,7 @@ internal sealed class CollectionWriter(CommandContext context, CollectionReader 
             return !context.Reply.Write(ResultStatus.TooLarge);
         if (!meter.IsExceeded && context.Keys.GuardsAllow(key))
         {
+            context.Work.Expect((long)SlicedState.ChangeWork * _changes.Count);
             _changes.Sort();
             if (opened.Head is { } head)
                 SaveLarge(key, expiry, before, head);

@@ -19,10 +19,13 @@ internal sealed class CommandContext : IDisposable
     private readonly PartitionTable _partitions;
     private readonly CommandRunner _runPart;
 
-    public CommandContext(IGroupState state, PartitionTable partitions, ChangeHistory history, CommandRunner runPart)
+    public CommandContext(IGroupState stored, PartitionTable partitions, ChangeHistory history, CommandRunner runPart)
     {
         _runPart = runPart;
         _partitions = partitions;
+        var state = new SlicedState(stored, CanUndo);
+        Work = state;
+        Meter = new CommandMeter(state);
         Staged = new StagedState(state);
         Keys = new UserKeys(this, Staged, Meter);
         Reply = new CommandReply(this);
@@ -56,7 +59,10 @@ internal sealed class CommandContext : IDisposable
 
     public CollectionGarbage Garbage { get; }
 
-    public CommandMeter Meter { get; } = new();
+    public CommandMeter Meter { get; }
+
+    /// <summary>Limits the work that the command does at once.</summary>
+    public SlicedState Work { get; }
 
     public QuotaCheck Quota { get; }
 
@@ -219,6 +225,9 @@ internal sealed class CommandContext : IDisposable
         NextKey.Dispose();
         ValueScratch.Dispose();
     }
+
+    // An estimate has fetched records, and runs without a call of Begin.
+    private bool CanUndo() => !MayWrite || Staged.Fetched is not null || !Records.HasIrreversibleChange;
 
     private static void Trim(PooledBuffer buffer)
     {

@@ -4,7 +4,7 @@ namespace RaftKv.Engine.State.Execution;
 /// Counts what a command reads and writes, and compares it with the ceilings of <see cref="CommandLimits"/>. After the first exceeded
 /// ceiling every further access is denied.
 /// </summary>
-internal sealed class CommandMeter
+internal sealed class CommandMeter(SlicedState work)
 {
     private int _accesses;
 
@@ -44,6 +44,8 @@ internal sealed class CommandMeter
     {
         if (!IsExceeded && (_accesses += accesses) > CommandLimits.AccessCeiling)
             Exceed(CeilingKind.Accesses);
+        // Elements of small collections and staged records take time too, but never reach the store.
+        work.Expect(_accesses + (TouchedBytes / SlicedState.BytesPerWork));
         return !IsExceeded;
     }
 

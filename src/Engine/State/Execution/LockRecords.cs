@@ -66,6 +66,13 @@ internal sealed class LockRecords(CommandContext context, IGroupState state) : I
         LedUntil = time;
     }
 
+    /// <summary>Restores the clock, and the number of granted claims, from before an entry that runs again.</summary>
+    public void UndoAttempt(LeaseClock? clock, int granted)
+    {
+        Clock = clock;
+        Granted.RemoveRange(granted, Granted.Count - granted);
+    }
+
     /// <summary>Records that an entry of a term was applied.</summary>
     public void OnApplied(ulong term, long time)
     {

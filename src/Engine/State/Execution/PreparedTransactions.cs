@@ -161,6 +161,7 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
     {
         if (!_prepared.TryGetValue((vote.Session, vote.Sequence), out var held))
             return;
+        context.Work.Expect(held.Transaction.Keys.Count + ((long)SlicedState.ChangeWork * (held.Changes?.Count ?? 0)));
         Remove(_prepared, held);
         _writtenElements.Clear();
         foreach (var change in isCommitted ? held.Changes ?? [] : [])

@@ -274,6 +274,13 @@ internal sealed class RecordWriter(StagedState state, PartitionTable partitions,
             EndTransfer(partition);
     }
 
+    /// <summary>Undoes the changes of an entry that runs again. Unlike <see cref="RollBack"/>, it leaves no trace for a move.</summary>
+    public void UndoAttempt()
+    {
+        _undo?.Restore(state);
+        collections.Forget();
+    }
+
     /// <summary>Returns the keyspaces whose records end with all records of another one.</summary>
     private static Keyspace[] DependentsOf(Keyspace keyspace) => keyspace switch
     {

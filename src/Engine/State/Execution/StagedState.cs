@@ -12,7 +12,7 @@ namespace RaftKv.Engine.State.Execution;
 /// </summary>
 /// <remarks>Operations on all keys of a partition ignore staged writes. A transaction that uses them is refused: see
 /// <see cref="KeyTracker.IsPartitionWide"/>.</remarks>
-internal sealed class StagedState(IGroupState state) : IGroupState
+internal sealed class StagedState(SlicedState state) : IGroupState
 {
     private static readonly Comparer<byte[]> ByteOrder = Comparer<byte[]>.Create(static (a, b) => a.AsSpan().SequenceCompareTo(b));
 
@@ -29,6 +29,9 @@ internal sealed class StagedState(IGroupState state) : IGroupState
 
     /// <summary>Records on disk that a query has read before; null if the present entry or query waits for the disk.</summary>
     public FetchedRecords? Fetched { get; set; }
+
+    /// <inheritdoc cref="SlicedState.IsAttempt"/>
+    public bool IsAttempt => state.IsAttempt;
 
     public uint Group => state.Group;
 
@@ -92,11 +95,10 @@ internal sealed class StagedState(IGroupState state) : IGroupState
     }
 
     /// <summary>True if a query has fetched records before, and this one is on disk and not among them.</summary>
-    public bool IsLeftOnDisk(Space space, ReadOnlySpan<byte> key) => Fetched is { HasAny: true } && IsPlaceholder(space, key);
+    public bool IsLeftOnDisk(Space space, ReadOnlySpan<byte> key) => Fetched is { HasAny: true } && IsUnfetched(space, key);
 
-    /// <summary>True if a query sees a placeholder for this record.</summary>
-    public bool IsPlaceholder(Space space, ReadOnlySpan<byte> key) =>
-        Fetched is not null && state.MustReadDisk(space, key, out var record) && !Fetched.Contains(record);
+    /// <summary>True if a query has read a placeholder for this record. A record that has left the memory since it was read is none.</summary>
+    public bool IsPlaceholder(Space space, ReadOnlySpan<byte> key) => Fetched is { HasMissing: true } && IsUnfetched(space, key);
 
     public int GetValueLength(Space space, ReadOnlySpan<byte> key) =>
         FindStaged(space, key) is { } change ? change.Value?.Length ?? -1 : state.GetValueLength(space, key);
@@ -173,6 +175,8 @@ internal sealed class StagedState(IGroupState state) : IGroupState
     public ISnapshotReader OpenSnapshot(int level = int.MaxValue) => state.OpenSnapshot(level);
 
     public ISnapshotWriter BeginInstall() => state.BeginInstall();
+
+    private bool IsUnfetched(Space space, ReadOnlySpan<byte> key) => state.MustReadDisk(space, key, out var record) && !Fetched!.Contains(record);
 
     private void Stage(Space space, ReadOnlySpan<byte> key, RecordHeader header, byte[]? value)
     {

@@ -20,7 +20,7 @@ internal sealed class UndoLog : IDisposable
 
     public void Clear()
     {
-        if (_saved.Count == 0)
+        if (_saved.Count == 0 && _bytes.Length == 0)
             return;
         foreach (var saved in _saved)
             saved.Large?.Dispose();
@@ -34,13 +34,14 @@ internal sealed class UndoLog : IDisposable
     /// Saves the current version of a record. Call it before the change; <paramref name="revision"/> is the revision of the entry's own
     /// records in this space.
     /// </summary>
-    public void Remember(IGroupState state, Space space, ReadOnlySpan<byte> key, ulong revision)
+    public void Remember(StagedState state, Space space, ReadOnlySpan<byte> key, ulong revision)
     {
         var start = _bytes.Length;
         _bytes.Write(key);
         var captured = state.CaptureRecord(space, key, _bytes);
         var length = _bytes.Length - start - key.Length;
-        if (captured is { Existed: true, Address: 0 } && captured.Header.Revision == revision)
+        // An imported record can have this revision too. An attempt must restore it, and is short enough to save every version.
+        if (captured is { Existed: true, Address: 0 } && captured.Header.Revision == revision && !state.IsAttempt)
         {
             // The entry wrote this version itself, so the original is already saved.
             _bytes.SetLength(start);

@@ -92,8 +92,14 @@ public sealed partial class StateMachine
     public void PrepareLongQuery(ReadOnlySpan<byte> command, PooledBuffer result)
     {
         _context.DefersDiskReads = true;
-        Query(command, result);
-        _context.DefersDiskReads = false;
+        try
+        {
+            Query(command, result);
+        }
+        finally
+        {
+            _context.DefersDiskReads = false;
+        }
     }
 
     /// <summary>Runs the second step: reads the records of these keys.</summary>

@@ -115,7 +115,7 @@ public sealed partial class StateMachine : IDisposable
             : State.TryMoveToNextExpiry(long.MaxValue, _context.Expired.Cursor) ? _context.Expired.Cursor.ExpireAt : long.MaxValue;
 
     /// <summary>Clock by which locks end; null if the group never had a lock.</summary>
-    public LeaseClock? LeaseClock => _context.Locks.Clock;
+    public LeaseClock? LeaseClock => IsInSlices ? _clockBeforeSlices : _context.Locks.Clock;
 
     /// <summary>
     /// Hashes of the lock claims that were granted since the list was last cleared: <see cref="AwaitLockCommand.HashOfClaim"/>.
@@ -260,6 +260,7 @@ public sealed partial class StateMachine : IDisposable
     /// </summary>
     public void Save()
     {
+        CheckNotInSlices();
         _context.Prepared.Save();
         _sessions.Save(State);
         if (Level > FeatureLevel.First)
@@ -270,13 +271,14 @@ public sealed partial class StateMachine : IDisposable
     /// Writes up to a number of session pages in advance, so that <see cref="Save"/> takes less time. Returns the number of
     /// written pages.
     /// </summary>
-    public int SaveSessionPages(int pages) => _sessions.SaveFullPages(State, pages);
+    public int SaveSessionPages(int pages) => IsInSlices ? 0 : _sessions.SaveFullPages(State, pages);
 
     /// <summary>
     /// Replaces the state by a snapshot. Readers on other threads see the old or the new state, never a mixture.
     /// </summary>
     public void ReplaceState(Action install)
     {
+        CheckNotInSlices();
         Reader.BeginChange();
         install();
         Reload();
@@ -328,6 +330,7 @@ public sealed partial class StateMachine : IDisposable
             ApplyLinked(command, link, session!);
         else if (shouldApply && !concernsSessions && TrySelectPartition(command))
             ApplyToRecords(CommandEnvelope.Kind(command), command[CommandEnvelope.Size..]);
+        _context.Work.BeginLastSlice();
         ReloadPartitions();
         // Loaded from the state, because the change may have been rolled back.
         if (_context.Records.HasChangedSystemRecord)
@@ -507,6 +510,8 @@ public sealed partial class StateMachine : IDisposable
     private ApplyDefectException RollBack(Exception defect)
     {
         var isRolledBack = !_context.Records.HasIrreversibleChange;
+        if (_context.Work.IsAttempt)
+            _context.Work.End();
         try
         {
             if (_context.Staged.IsActive)
@@ -523,6 +528,7 @@ public sealed partial class StateMachine : IDisposable
             isRolledBack = false;
         }
 
+        _context.Work.BeginLastSlice();
         _context.GroupLevel.Load();
         _context.Cuts.Load();
         _context.Locks.Load();

@@ -26,6 +26,7 @@ internal sealed class FasterGroupState : IGroupState, IDisposable
 
     // By Space.Order. The shard's thread writes, any thread reads.
     private ConcurrentDictionary<ulong, StoreSpace> _spaces;
+    private FasterOpenCommand? _command;
 
     public FasterGroupState(FasterStateStore store, uint group, AppliedPosition applied, IEnumerable<StoreSpace> spaces)
     {
@@ -80,7 +81,9 @@ internal sealed class FasterGroupState : IGroupState, IDisposable
         return true;
     }
 
-    public IPinnedRecords PinRecords() => _store.PinRecords();
+    public IPinnedRecords PinRecords() => _command?.Pin() ?? _store.PinRecords();
+
+    public IOpenCommand OpenCommand() => _command = new FasterOpenCommand(_store, () => _command = null);
 
     public int GetValueLength(Space space, ReadOnlySpan<byte> key)
     {
@@ -131,6 +134,7 @@ internal sealed class FasterGroupState : IGroupState, IDisposable
     {
         if (GetSpace(space) is not { } cleared)
             return static () => { };
+        _command?.HoldCompaction();
         RemoveSpace(cleared);
         return () =>
         {

@@ -159,6 +159,9 @@ public sealed class FasterStateStore : IStateStore
     /// <summary>End of the part of the log that takes no disk space any more.</summary>
     internal long ReclaimedEnd => _device.ReclaimedEnd;
 
+    /// <summary>Number of commands for which compaction waits: see <see cref="FasterOpenCommand"/>.</summary>
+    internal int CompactionHolds { get; set; }
+
     internal bool IsCheckpointRunning => _checkpointer.IsRunning;
 
     /// <summary>All spaces whose records are live, including those of snapshots that are being received.</summary>
@@ -254,7 +257,7 @@ public sealed class FasterStateStore : IStateStore
     {
         ThrowIfFailed();
         MeasureSpace();
-        return _compactor.StepWithoutEntries();
+        return CompactionHolds == 0 && _compactor.StepWithoutEntries();
     }
 
     public void Dispose()
@@ -428,7 +431,8 @@ public sealed class FasterStateStore : IStateStore
         }
 
         _pages?.OnGrown(tail);
-        _compactor.StepAfterEntry();
+        if (CompactionHolds == 0)
+            _compactor.StepAfterEntry();
     }
 
     /// <summary>Opens a snapshot of the current state of some spaces.</summary>

@@ -88,6 +88,7 @@ internal sealed class Process
                     CheckpointBytes = options.CheckpointBytes,
                     RetainedLogBytes = options.RetainedLogBytes,
                     ChangeHistoryBytes = options.HistoryBytes,
+                    SliceWork = options.SliceWork + (3 * ((int)machine.Number - 1)),
                     SnapshotChunkBytes = options.ChunkBytes,
                     MaxForwardedBytes = options.ForwardedBytes,
                     MaxTenantTurnBytes = options.ForwardedBytes,
@@ -230,8 +231,11 @@ internal sealed class Process
             // The process may have ended while the turn was suspended.
             if (!IsAlive || Replica(group) is not { Halt: null } replica)
                 return;
-            _stores[Node.Directory.StorePath(number)].ChangeAlone(group);
-            replica.Machine.ChangeHash(Machine.Number);
+            replica.WhenNotBusy(() =>
+            {
+                _stores[Node.Directory.StorePath(number)].ChangeAlone(group);
+                replica.Machine.ChangeHash(Machine.Number);
+            });
         });
     });
 
@@ -334,10 +338,18 @@ internal sealed class Process
     /// <summary>Registers a client connection, which breaks when the process ends.</summary>
     public void Attach(RespLink link) => _links.Add(link);
 
+    /// <summary>Ends the threads of long commands, which would otherwise wait for a slice for ever.</summary>
+    public void StopCommands()
+    {
+        foreach (var shard in Node.Runtime.Shards)
+            shard.Context.LongCommands.Stop();
+    }
+
     /// <summary>Ends the process. Peers and clients notice unless the machine ended with it.</summary>
     public void End(bool silently)
     {
         IsAlive = false;
+        StopCommands();
         _disk.End();
         Transport.End(silently);
         if (silently)

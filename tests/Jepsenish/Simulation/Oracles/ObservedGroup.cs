@@ -27,8 +27,8 @@ internal sealed class ObservedGroup : IGroupState
     private readonly Action _onEntry;
     private ulong _chain;
 
-    // Hash of the current entry's changes so far.
-    private ulong _entry;
+    // Hashes of the current entry's changes so far.
+    private readonly List<ulong> _changes = [];
 
     public ObservedGroup(IGroupState state, Machine machine, StateChains chains, WorkLimit work, Action onEntry)
     {
@@ -130,8 +130,10 @@ internal sealed class ObservedGroup : IGroupState
     {
         _onEntry();
         _state.CompleteEntry(position);
-        _chain = Mix(Mix(Mix(_chain, _entry), position.Index), position.Term);
-        _entry = 0;
+        // An entry that runs again in slices repeats the changes of its attempt. So only the last of equal changes counts.
+        _changes.Reverse();
+        _chain = Mix(Mix(_changes.Distinct().Aggregate(_chain, Mix), position.Index), position.Term);
+        _changes.Clear();
         // The chain shows that later replicas have made the same changes.
         if (!IsWrong && position.Index > _chains.LastApplied(Group))
         {
@@ -190,7 +192,7 @@ internal sealed class ObservedGroup : IGroupState
     public ISnapshotWriter BeginInstall() => new Installation(this, _state.BeginInstall());
 
     /// <summary>Handles a simulated defect: the entry is undone and has no effect.</summary>
-    private void OnDefect() => _entry = 0;
+    private void OnDefect() => _changes.Clear();
 
     private ulong HashOfUsers()
     {
@@ -230,7 +232,7 @@ internal sealed class ObservedGroup : IGroupState
         if (!OfEntries.Contains(space.Keyspace))
             return;
         _changedPartitions.Add(space.Partition);
-        _entry = Mix(Mix(Mix(Mix(_entry ^ space.Partition, what), Crc32C.Compute(key)), header), Crc32C.Compute(value));
+        _changes.Add(Mix(Mix(Mix(Mix(Mix(0, space.Order), what), Crc32C.Compute(key)), header), Crc32C.Compute(value)));
     }
 
     private sealed class Installation(ObservedGroup group, ISnapshotWriter writer) : ISnapshotWriter

@@ -28,6 +28,8 @@ internal sealed class ObservedStore(IStateStore store, Machine machine, StateCha
         return hasRoom;
     }
 
+    public bool WouldBlock(long bytes) => !HasRoomFor(bytes);
+
     public IGroupState Open(uint group)
     {
         if (_groups.TryGetValue(group, out var known))

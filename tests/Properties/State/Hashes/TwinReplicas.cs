@@ -44,7 +44,10 @@ internal sealed class TwinReplicas : IDisposable
         Encode(partition, encode);
         CommandEnvelope.SetIdentity(_command.WritableSpan, session, sequence, acknowledgedBelow);
         var result = InMemory.ApplyRaw(_command.Span);
-        _faster.Apply(new AppliedPosition(InMemory.Index, InMemory.Term, 0), InMemory.Time, _command.Span, _result);
+        var position = new AppliedPosition(InMemory.Index, InMemory.Term, 0);
+        // Most entries are first interrupted at some point, and undone.
+        if (!_faster.TryApply(position, InMemory.Time, _command.Span, _result, maxWork: 1 + (int)(position.Index * 37 % 101)))
+            _faster.Apply(position, InMemory.Time, _command.Span, _result);
         Assert.True(_result.Span.SequenceEqual(result), $"the stores give different results for entry {InMemory.Index}");
         Assert.Equal(InMemory.Machine.PresentState, _faster.PresentState);
         return result;

@@ -123,6 +123,7 @@ public readonly ref struct BatchCommand : ICommand<BatchCommand>
 
     internal void Apply(CommandContext context)
     {
+        context.Work.Expect(ConditionCount + ((long)CommandCount * (context.MayWrite ? SlicedState.ChangeWork : 1)));
         var parts = Parts;
         for (var i = 0u; i < ConditionCount; i++)
         {

@@ -13,8 +13,10 @@ namespace RaftKv.Engine.State.Commands.Control;
 /// </summary>
 public static class CompareStatesCommand
 {
-    internal static CommandDefinition Definition { get; } =
-        new(CommandKind.CompareStates, CommandTraits.NeedsNoSpace | CommandTraits.IgnoresTransactions | CommandTraits.KeepsData, TryApply);
+    internal static CommandDefinition Definition { get; } = new(
+        CommandKind.CompareStates,
+        CommandTraits.NeedsNoSpace | CommandTraits.IgnoresTransactions | CommandTraits.KeepsData | CommandTraits.RunsAtOnce,
+        TryApply);
 
     public static void Encode(PooledBuffer into, StateMark agreed)
     {

@@ -14,8 +14,10 @@ namespace RaftKv.Engine.State.Commands.Control;
 /// </summary>
 public static class SetFeatureLevelCommand
 {
-    internal static CommandDefinition Definition { get; } =
-        new(CommandKind.SetFeatureLevel, CommandTraits.NeedsNoSpace | CommandTraits.IgnoresTransactions | CommandTraits.KeepsData, TryApply);
+    internal static CommandDefinition Definition { get; } = new(
+        CommandKind.SetFeatureLevel,
+        CommandTraits.NeedsNoSpace | CommandTraits.IgnoresTransactions | CommandTraits.KeepsData | CommandTraits.RunsAtOnce,
+        TryApply);
 
     public static void Encode(PooledBuffer into, int level)
     {

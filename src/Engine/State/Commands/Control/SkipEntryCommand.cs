@@ -18,8 +18,10 @@ namespace RaftKv.Engine.State.Commands.Control;
 /// </summary>
 public static class SkipEntryCommand
 {
-    internal static CommandDefinition Definition { get; } =
-        new(CommandKind.SkipEntry, CommandTraits.IgnoresTransactions | CommandTraits.Internal, null);
+    internal static CommandDefinition Definition { get; } = new(
+        CommandKind.SkipEntry,
+        CommandTraits.IgnoresTransactions | CommandTraits.Internal | CommandTraits.RunsAtOnce,
+        null);
 
     private static ReadOnlySpan<byte> Prefix => "raft/skipped/"u8;
 

@@ -15,7 +15,7 @@ public static class CutCommand
 {
     internal static CommandDefinition Definition { get; } = new(
         CommandKind.Cut,
-        CommandTraits.IgnoresTransactions | CommandTraits.Internal | CommandTraits.Urgent | CommandTraits.KeepsData,
+        CommandTraits.IgnoresTransactions | CommandTraits.Internal | CommandTraits.Urgent | CommandTraits.KeepsData | CommandTraits.RunsAtOnce,
         TryApply);
 
     public static void Encode(PooledBuffer into, ulong node, uint holdMilliseconds)

@@ -13,7 +13,8 @@ public static class ResumeCutCommand
 {
     internal static CommandDefinition Definition { get; } = new(
         CommandKind.ResumeCut,
-        CommandTraits.IgnoresTransactions | CommandTraits.Internal | CommandTraits.Urgent | CommandTraits.NeedsNoSpace | CommandTraits.KeepsData,
+        CommandTraits.IgnoresTransactions | CommandTraits.Internal | CommandTraits.Urgent | CommandTraits.NeedsNoSpace | CommandTraits.KeepsData
+        | CommandTraits.RunsAtOnce,
         TryApply);
 
     public static void Encode(PooledBuffer into, ulong index)

@@ -18,7 +18,8 @@ public static class ReadHistoryCommand
 {
     internal static CommandDefinition Definition { get; } = new(
         CommandKind.ReadHistory,
-        CommandTraits.ReadOnly | CommandTraits.Query | CommandTraits.ForAnyPartition | CommandTraits.IgnoresTransactions,
+        CommandTraits.ReadOnly | CommandTraits.Query | CommandTraits.ForAnyPartition | CommandTraits.IgnoresTransactions
+        | CommandTraits.RunsAtOnce,
         TryApply);
 
     public static void Encode(PooledBuffer into, uint maxBytes)

@@ -14,8 +14,10 @@ namespace RaftKv.Engine.State.Commands.Transfers;
 public static class ReplaceCommand
 {
     // No transaction holds keys of a paused partition.
-    internal static CommandDefinition Definition { get; } =
-        new(CommandKind.Replace, PauseCommand.Traits | CommandTraits.IgnoresTransactions, TryApply);
+    internal static CommandDefinition Definition { get; } = new(
+        CommandKind.Replace,
+        PauseCommand.Traits | CommandTraits.IgnoresTransactions | CommandTraits.RunsAtOnce,
+        TryApply);
 
     public static void Encode(PooledBuffer into, ulong order)
     {

@@ -18,8 +18,10 @@ namespace RaftKv.Engine.State.Commands.Watches;
 /// </summary>
 public static class WatchCommand
 {
-    internal static CommandDefinition Definition { get; } =
-        new(CommandKind.Watch, CommandTraits.ReadOnly | CommandTraits.Query | CommandTraits.IgnoresTransactions, TryApply);
+    internal static CommandDefinition Definition { get; } = new(
+        CommandKind.Watch,
+        CommandTraits.ReadOnly | CommandTraits.Query | CommandTraits.IgnoresTransactions | CommandTraits.RunsAtOnce,
+        TryApply);
 
     /// <summary>Upper limit for the bytes of a page, unless one entry is longer.</summary>
     public const uint PageCeiling = 4 << 20;

@@ -1,0 +1,241 @@
+using System.Diagnostics;
+using System.Globalization;
+using RaftKv.Engine;
+using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State.Execution;
+using RaftKv.Engine.Store;
+
+namespace RaftKv.Consensus.Groups.Turns;
+
+/// <summary>
+/// Runs one long command at a time, as a coroutine of the shard's thread. A command that sorts, runs an application's code or reads the disk
+/// needs no store: the shard then stops waiting, and the command continues beside it until its next access.
+/// </summary>
+/// <remarks>
+/// Invariant: the command uses the store only while the shard's thread waits in <see cref="RunSlice"/> (CommandThreadTests).
+/// Invariant: without real time the two threads alternate strictly, and only counted work ends a slice (simulation).
+/// </remarks>
+/// <param name="isRealTime">False in a simulation.</param>
+/// <param name="wake">Makes the shard run a turn. From any thread.</param>
+internal sealed class CommandThread(bool isRealTime, Action wake) : ISlices
+{
+    /// <summary>Nanoseconds after which a slice ends even if its work is not done.</summary>
+    public const long SliceTime = 300_000;
+
+    private const int AccessesBetweenLooks = 16;
+
+    /// <summary>Milliseconds for which the shard waits for a command that makes no access. The runtime has no shorter timeout.</summary>
+    private const int Patience = 1;
+
+    /// <summary>Milliseconds without a command after which the thread ends.</summary>
+    private const int IdleTime = 1_000;
+
+    // Guards the phase. The command holds it during each access.
+    private readonly object _gate = new();
+    private volatile Phase _phase = Phase.Ended;
+    private volatile bool _isCancelled;
+    private Thread? _thread;
+    private Action? _command;
+    private Action<string>? _listener;
+    private long _sliceBegan;
+    private int _accessesToLook;
+    private bool _isDiskSlow;
+
+    private enum Phase
+    {
+        /// <summary>The command waits for a slice.</summary>
+        Ready,
+
+        /// <summary>The shard waits, and the command has not woken yet.</summary>
+        Granted,
+
+        /// <summary>The shard waits, but may stop waiting between two accesses.</summary>
+        InSlice,
+
+        /// <summary>The shard waits for the end of the command.</summary>
+        InLastSlice,
+
+        /// <summary>Both threads run. The store belongs to the shard.</summary>
+        Away,
+
+        Ended,
+    }
+
+    /// <summary>True if the command waits for a slice.</summary>
+    public bool IsReady => _phase == Phase.Ready;
+
+    public bool HasEnded => _phase == Phase.Ended;
+
+    /// <summary>Bytes that the next slice writes with its first access.</summary>
+    public int NextWrittenBytes { get; private set; }
+
+    /// <summary>The exception with which the command has ended; null if it has returned.</summary>
+    public Exception? Failure { get; private set; }
+
+    /// <summary>Sets the next command. It starts with its first slice.</summary>
+    public void Begin(Action command)
+    {
+        _command = command;
+        _listener = Sometimes.Listener;
+        _isCancelled = false;
+        NextWrittenBytes = 0;
+        Failure = null;
+        _phase = Phase.Ready;
+    }
+
+    /// <summary>Lends the store to the command if it is ready, and returns when the shard has the store back.</summary>
+    public void RunSlice()
+    {
+        lock (_gate)
+        {
+            if (!IsReady)
+                return;
+            _thread ??= StartThread();
+            _phase = Phase.Granted;
+            Monitor.Pulse(_gate);
+            while (_phase is Phase.Granted or Phase.InSlice or Phase.InLastSlice)
+            {
+                Monitor.Wait(_gate, isRealTime ? Patience : Timeout.Infinite);
+                if (isRealTime && _phase == Phase.InSlice && IsOver(_sliceBegan))
+                    _phase = Phase.Away;
+            }
+        }
+    }
+
+    /// <summary>Makes the command throw in its next slice, before any further access.</summary>
+    public void Cancel() => _isCancelled = true;
+
+    /// <summary>Cancels the command and waits for its end.</summary>
+    public void Stop()
+    {
+        Cancel();
+        lock (_gate)
+        {
+            while (!HasEnded)
+            {
+                if (IsReady)
+                    RunSlice();
+                else
+                    Monitor.Wait(_gate);
+            }
+        }
+    }
+
+    public bool BeginAccess(bool isUsedUp, int writtenBytes)
+    {
+        Monitor.Enter(_gate);
+        var mustWait = isUsedUp || _phase == Phase.Away || IsLate();
+        if (mustWait)
+        {
+            NextWrittenBytes = writtenBytes;
+            EndSlice(Phase.Ready);
+            while (_phase != Phase.Granted)
+                Monitor.Wait(_gate);
+            BeginSlice();
+        }
+
+        if (!_isCancelled)
+            return mustWait;
+        Monitor.Exit(_gate);
+        throw new CommandInterruptedException();
+    }
+
+    public void EndAccess() => Monitor.Exit(_gate);
+
+    public void BeginLastSlice()
+    {
+        BeginAccess(isUsedUp: false, 0);
+        _phase = Phase.InLastSlice;
+        EndAccess();
+    }
+
+    public RecordHeader ReadDisk(IPinnedRecords records, long address, PooledBuffer? value)
+    {
+        // A read from the page cache takes less time than a change of threads.
+        if (_isDiskSlow)
+        {
+            lock (_gate)
+                EndSlice(Phase.Away);
+        }
+
+        var began = Stopwatch.GetTimestamp();
+        var header = records.Read(address, value);
+        _isDiskSlow = isRealTime && IsOver(began);
+        _accessesToLook = 0;
+        return header;
+    }
+
+    private static bool IsOver(long began) => Stopwatch.GetElapsedTime(began).TotalNanoseconds >= SliceTime;
+
+    private bool IsLate()
+    {
+        if (!isRealTime || --_accessesToLook > 0)
+            return false;
+        _accessesToLook = AccessesBetweenLooks;
+        return IsOver(_sliceBegan);
+    }
+
+    private void BeginSlice()
+    {
+        _phase = Phase.InSlice;
+        _sliceBegan = Stopwatch.GetTimestamp();
+    }
+
+    private void EndSlice(Phase next)
+    {
+        var wasAway = _phase == Phase.Away;
+        _phase = next;
+        Monitor.Pulse(_gate);
+        if (wasAway)
+            wake();
+    }
+
+    private Thread StartThread()
+    {
+        var thread = new Thread(Run) { Name = "raftkv-command", IsBackground = true };
+        thread.UnsafeStart();
+        return thread;
+    }
+
+    private void Run()
+    {
+        // Custom commands must format numbers and texts as they do on the shard's thread.
+        CultureInfo.CurrentCulture = CultureInfo.InvariantCulture;
+        CultureInfo.CurrentUICulture = CultureInfo.InvariantCulture;
+        while (TryAwaitCommand())
+        {
+            try
+            {
+                using var listening = _listener is null ? null : Sometimes.Listen(_listener);
+                _command!();
+            }
+#pragma warning disable CA1031 // the shard's thread receives it
+            catch (Exception e)
+#pragma warning restore CA1031
+            {
+                Failure = e;
+            }
+
+            _command = null;
+            lock (_gate)
+                EndSlice(Phase.Ended);
+        }
+    }
+
+    private bool TryAwaitCommand()
+    {
+        lock (_gate)
+        {
+            if (_phase != Phase.Granted)
+                Monitor.Wait(_gate, IdleTime);
+            if (_phase != Phase.Granted)
+            {
+                _thread = null;
+                return false;
+            }
+
+            BeginSlice();
+            return true;
+        }
+    }
+}

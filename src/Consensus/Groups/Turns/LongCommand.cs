@@ -1,0 +1,48 @@
+using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Machine;
+
+namespace RaftKv.Consensus.Groups.Turns;
+
+/// <summary>
+/// An entry or a query that runs in slices. It has its own buffers, because the log's cache and the request may release theirs meanwhile.
+/// </summary>
+internal sealed class LongCommand : IDisposable
+{
+    public LongCommand(StateMachine machine, ReadOnlySpan<byte> command)
+    {
+        Machine = machine;
+        Command.Write(command);
+    }
+
+    public StateMachine Machine { get; }
+
+    public PooledBuffer Command { get; } = new();
+
+    public PooledBuffer Result { get; } = new();
+
+    /// <summary>False for a query.</summary>
+    public required bool IsEntry { get; init; }
+
+    /// <summary>Runs the command, on another thread.</summary>
+    public required Action<LongCommand> Run { get; init; }
+
+    /// <summary>Called on the shard's thread when <see cref="Run"/> has ended, unless the command was cancelled.</summary>
+    public required Action<LongCommand> OnEnded { get; set; }
+
+    /// <summary>The exception that <see cref="Run"/> has thrown, or null.</summary>
+    public Exception? Failure { get; set; }
+
+    public uint Group => Machine.State.Group;
+
+    public uint Partition => CommandEnvelope.Partition(Command.Span);
+
+    public CommandKind Kind => CommandEnvelope.Kind(Command.Span);
+
+    public void Dispose()
+    {
+        Command.Dispose();
+        Result.Dispose();
+    }
+}
