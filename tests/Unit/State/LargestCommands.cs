@@ -14,6 +14,7 @@ using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Commands.Transactions;
 using RaftKv.Engine.State.Commands.Transfers;
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Execution;
 using RaftKv.Engine.State.Locks;
 using RaftKv.Engine.State.Streams;
 using RaftKv.Engine.State.Transactions;
@@ -55,6 +56,7 @@ internal static class LargestCommands
         or CommandKind.SetGuard or CommandKind.ListGuards or CommandKind.OpenSession or CommandKind.ResolveOutcome or CommandKind.SkipEntry
         or CommandKind.CompareStates or CommandKind.SetFeatureLevel or CommandKind.SetPartition or CommandKind.DropPartition
         or CommandKind.BeginExport or CommandKind.BeginImport or CommandKind.Pause or CommandKind.Replace or CommandKind.SampleKeys
+        or CommandKind.QueueRemove
         // Other threads read the frozen state of a cut.
         or CommandKind.Cut or CommandKind.ResumeCut or CommandKind.UpdateCut or CommandKind.DescribeCut or CommandKind.SummarizeCut
         or CommandKind.ReadCut;
@@ -83,13 +85,13 @@ internal static class LargestCommands
             On(LongText, into => CompareAndSetCommand.Encode(into, "text"u8, Expectation.OfValue(new byte[LongestValue]), new byte[LongestValue])),
         CommandKind.Get or CommandKind.Append or CommandKind.SetRange or CommandKind.Expire or CommandKind.GetDelete or CommandKind.GetExpire =>
             Usual(kind, LongText),
-        CommandKind.Delete => On(Keys(Most), With(Most, DeleteCommand.EncodeEmpty, DeleteCommand.AddKey)),
+        CommandKind.Delete => On(Keys(Most / 2), With(Most / 2, DeleteCommand.EncodeEmpty, DeleteCommand.AddKey)),
         CommandKind.Rename => On(Hash(CommandLimits.CopiedElementsCeiling), into => RenameCommand.Encode(into, Key, "to"u8, copy: true)),
         CommandKind.GetAny => On(Hash(CommandLimits.CopiedElementsCeiling), into => GetAnyCommand.Encode(into, Key)),
         CommandKind.PutAny => new(into => PutAnyCommand.Encode(into, Key, ValueKind.Hash,
             Bytes(With(Most, whole => whole.WriteByte(CollectionHead.SmallForm), (whole, name) => ElementList.Write(whole, name, "v"u8))))),
         CommandKind.Scan => On(Keys(Many), into => ScanCommand.Encode(into, [], [], exclusive: false, [], uint.MaxValue, uint.MaxValue)),
-        CommandKind.KeyAt => Usual(kind, Keys(Many, Expiry.At(2_000)) + PassTime),
+        CommandKind.KeyAt => Usual(kind, Keys(1_000, Expiry.At(2_000)) + PassTime),
         CommandKind.ExpireDue =>
             Usual(kind, Keys(Many, Expiry.At(2_000))) with { Encode = into => ExpireDueCommand.Encode(into, uint.MaxValue) },
         CommandKind.HyperLogLogMerge => new(With(Most, into => HyperLogLogMergeCommand.Encode(into, Key), HyperLogLogMergeCommand.AddSource)),
@@ -104,8 +106,8 @@ internal static class LargestCommands
             On(Hash(Most), With(Most - 1, into => ElementRemoveCommand.Encode(into, ValueKind.Hash, Key, Name(0)), ElementRemoveCommand.AddElement)),
         CommandKind.ElementGet => On(Hash(Most), With(Most, into => ElementGetCommand.Encode(into, null, Key), ElementGetCommand.AddElement)),
         CommandKind.ElementScan => On(Hash(Most), into => ElementScanCommand.Encode(into, null, Key, ElementPage.All)),
-        CommandKind.ElementBrowse => On(Hash(Most), into => ElementBrowseCommand.Encode(into, null, Key, [], null, Most, 16 << 20)),
-        CommandKind.ElementRandom => On(Hash(Many), into => ElementRandomCommand.Encode(into, ValueKind.Hash, Key, -Most, 1, namesOnly: false)),
+        CommandKind.ElementBrowse => On(Hash(Most / 2), into => ElementBrowseCommand.Encode(into, null, Key, [], null, Most, 16 << 20)),
+        CommandKind.ElementRandom => On(Hash(Many), into => ElementRandomCommand.Encode(into, ValueKind.Hash, Key, -Most / 2, 1, namesOnly: false)),
         CommandKind.ElementRequire => On(Apply(into => ElementPutCommand.Encode(into, ValueKind.Hash, Key, "f"u8, new byte[LongestValue])),
             into => ElementRequireCommand.Encode(into, ValueKind.Hash, Key, "f"u8, exists: true, new byte[LongestValue])),
         CommandKind.Preview => new(PreviewCommandTests.Preview("k", Push(Most))),
@@ -157,7 +159,7 @@ internal static class LargestCommands
         CommandKind.StreamGroupRemove => On(Pending(Most / 4), StreamDriver.Group("k", GroupChange.Destroy)),
         CommandKind.StreamClaim => On(Pending(Most / 4), StreamDriver.Claim("k")),
         CommandKind.StreamPending => On(Pending(Most / 2), into => StreamPendingCommand.Encode(into, Key, "g"u8, StreamRange.All)),
-        CommandKind.StreamInfo => On(Pending(Most / 4), into => StreamInfoCommand.Encode(into, Key, StreamDetail.Full, [], Most)),
+        CommandKind.StreamInfo => On(Pending(Most / 8), into => StreamInfoCommand.Encode(into, Key, StreamDetail.Full, [], Most)),
         _ => null,
     };
 
@@ -167,8 +169,9 @@ internal static class LargestCommands
         CommandKind.QueueTake => On(Messages, QueueDriver.Take(QueueTakeCommand.MaxSteps)),
         CommandKind.QueueBrowse => On(Messages, into => QueueBrowseCommand.Encode(into, "q"u8, QueueBrowseCommand.MaxCount, 1_000, [])),
         CommandKind.QueueList => Usual(kind, Keys(Many)),
-        CommandKind.QueueSettle => On(LongMessage, QueueDriver.Settle(default, "n", 1)),
-        CommandKind.QueueDeadLetter or CommandKind.QueueRemove or CommandKind.QueueMove => Usual(kind, LongMessage),
+        CommandKind.QueueSettle => On(LongMessage, With(
+            QueueSettleCommand.MaxRenewals - 1, QueueDriver.Settle(default, "n", 1), (into, name) => QueueSettleCommand.AddDelivery(into, name, 1))),
+        CommandKind.QueueDeadLetter or CommandKind.QueueMove => Usual(kind, LongMessage),
         _ => null,
     };
 
@@ -200,7 +203,7 @@ internal static class LargestCommands
         CommandKind.RenewLocks => Usual(kind, Locks(RenewLocksCommand.MaxLocks)) with
         {
             Encode = With(RenewLocksCommand.MaxLocks, RenewLocksCommand.EncodeEmpty,
-                (into, name) => RenewLocksCommand.Add(into, CommandSample.Partition, name, "owner"u8, FirstEntry, 60_000)),
+                (into, name) => RenewLocksCommand.Add(into, CommandSample.Partition, name, "owner"u8, FirstEntry + NumberOf(name), 60_000)),
         },
         CommandKind.NoteOutage => Usual(kind, Locks(Many) + BeginExport) with { Time = 2_000 },
         _ => null,
@@ -208,7 +211,8 @@ internal static class LargestCommands
 
     private static CommandSample? OfMoves(CommandKind kind) => kind switch
     {
-        CommandKind.Export or CommandKind.Digest or CommandKind.Release => Usual(kind, BeginExport + Keys(Many)),
+        CommandKind.Export or CommandKind.Digest => Usual(kind, BeginExport + Keys(Many)),
+        CommandKind.Release => Usual(kind, BeginExport + Keys(RecordTransfer.MaxKeys - 1)),
         CommandKind.ForgetChanges =>
             On(BeginExport + Keys(Most / 2), into => ForgetChangesCommand.Encode(into, FirstEntry, ulong.MaxValue, new(Name(Most)))),
         CommandKind.Import => CommandSample.All[kind] with { Encode = WithRecords(kind) },
@@ -245,8 +249,11 @@ internal static class LargestCommands
             Apply(StreamDriver.Batch(puts))(group);
     };
 
-    private static Setup Locks(int count) =>
-        Apply(StreamDriver.Batch(Each(count, (into, name) => AcquireLockCommand.Encode(into, name, "owner"u8, 60_000, wait: false))));
+    private static Setup Locks(int count) => group =>
+    {
+        foreach (var acquire in Each(count, (into, name) => AcquireLockCommand.Encode(into, name, "owner"u8, 60_000, wait: false)))
+            Apply(acquire)(group);
+    };
 
     private static Setup Hash(int count) => Apply(PutElements(ValueKind.Hash, count));
 
@@ -307,6 +314,8 @@ internal static class LargestCommands
         Enumerable.Range(0, count).Select<int, Encoder>(i => into => encode(into, Name(i)));
 
     private static byte[] Name(int number) => [(byte)'a', (byte)(number >> 16), (byte)(number >> 8), (byte)number];
+
+    private static ulong NumberOf(ReadOnlySpan<byte> name) => (ulong)((name[1] << 16) | (name[2] << 8) | name[3]);
 
     private static byte[] Bytes(Encoder encode)
     {

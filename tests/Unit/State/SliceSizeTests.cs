@@ -4,6 +4,7 @@ using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Machine;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Unit.Groups;
+using RaftKv.Tests.Unit.Store;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.State;
@@ -40,8 +41,10 @@ public sealed class SliceSizeTests
     {
         using var shard = new ShardFixture();
         var turn = shard.Shard.Context.Configuration.SliceWork;
+        // The store in memory takes linear time for a removal.
+        using var fixture = new StoreFixture(new() { IsSynchronous = true, ReserveBytes = 1 << 20 });
         CountedState counted = null!;
-        using var group = CommandSample.CreateGroup(state => counted = new CountedState(state));
+        using var group = CommandSample.CreateGroup(state => counted = new CountedState(fixture.Store.Open(state.Group)));
         sample.Before?.Invoke(group);
         counted.TakeWork();
         counted.TotalWork = 0;
