@@ -41,7 +41,7 @@ internal static class WalGroupsFile
                 || !WalSegmentHeader.Check(content, identity, segment.Number, segment.Path, keys, out var cipher))
                 return null;
             (segment.Cipher, segment.Size) = (cipher, content.Length);
-            var scanner = new WalScanner(segment, content);
+            var scanner = new WalScanner(segment, new WalReadBuffer(segment, content));
             if (!scanner.TryReadFrame(out var frame))
                 return null;
             var records = new List<WalRecord>();

@@ -28,7 +28,7 @@ internal sealed class WalReplay(IFileSystem files, string directory, WalOptions 
     private readonly List<(ulong Segment, string Description, ulong Through)> _damage = [];
     private readonly List<WalScanner> _tail = [];
     private readonly List<string> _obsolete = [];
-    private readonly WalSegmentLoader _loader = new(identity, options.Keys);
+    private readonly WalSegmentLoader _loader = new(identity, options.Keys, options.StepBytes);
 
     /// <summary>Segments whose damaged header can be written again.</summary>
     private readonly List<WalSegment> _withNewHeader = [];
@@ -122,7 +122,7 @@ internal sealed class WalReplay(IFileSystem files, string directory, WalOptions 
     public void Repair()
     {
         if (_lastFrame.Length > 0)
-            _tail[0].Segment.File.Write(_lastFrame.Offset, _tail[0].Content.Slice((int)_lastFrame.Offset, _lastFrame.Length));
+            _tail[0].RewriteFrame(_lastFrame.Offset, _lastFrame.Length);
         WriteHeaders();
         ZeroTornTail();
         foreach (var scanner in _tail)
@@ -189,7 +189,7 @@ internal sealed class WalReplay(IFileSystem files, string directory, WalOptions 
         var isMarked = files.FileExists(mark);
         foreach (var scanner in _tail)
         {
-            var end = isMarked ? scanner.Segment.Size : scanner.GetTornEnd();
+            var end = isMarked ? scanner.Segment.Size : scanner.TornEnd;
             if (end <= scanner.Position)
                 continue;
             Sometimes.Reached(Sometimes.TornTailDropped);
@@ -347,11 +347,7 @@ internal sealed class WalReplay(IFileSystem files, string directory, WalOptions 
 
             // A frame proves everything before it.
             if (inSegment > 0)
-            {
-                _tail.ForEach(_loader.Release);
                 _tail.Clear();
-            }
-
             if (scanner is null)
                 continue;
             _tail.Add(scanner);
@@ -362,13 +358,9 @@ internal sealed class WalReplay(IFileSystem files, string directory, WalOptions 
                 segment.End = segment.Size;
             }
 
-            isSpare = inSegment == 0 && scanner.GetTornEnd() == scanner.Position;
-            // Its zeros need not stay in memory.
-            if (isSpare)
-                _loader.Release(scanner);
+            isSpare = inSegment == 0 && scanner.TornEnd == scanner.Position;
         }
 
-        _loader.Clear();
         FinishTail(segments, last, doubt);
     }
 

@@ -1,19 +1,18 @@
-using System.Numerics;
 using RaftKv.Engine.Io;
 using RaftKv.Engine.Wal.Format;
 using RaftKv.Engine.Wal.Index;
 
 namespace RaftKv.Engine.Wal.Recovery;
 
-/// <summary>Reads the frames of a segment from memory. Returns only frames whose header, body and position are right.</summary>
-internal sealed class WalScanner(WalSegment segment, byte[] content)
+/// <summary>Reads the frames of a segment. Returns only frames whose header, body and position are right.</summary>
+internal sealed class WalScanner(WalSegment segment, WalReadBuffer buffer)
 {
-    private byte[] _content = content;
+    private int _bodyLength;
 
     public WalSegment Segment { get; } = segment;
 
-    /// <summary>Content of the segment as it was read.</summary>
-    public ReadOnlySpan<byte> Content => _content;
+    /// <summary>Offset from which the segment is known to be unwritten.</summary>
+    public long SearchEnd { get; init; } = segment.Size;
 
     /// <summary>True if the segment's header is damaged, and <see cref="WalSegment.Header"/> must replace it.</summary>
     public bool HasNewHeader { get; init; }
@@ -24,17 +23,17 @@ internal sealed class WalScanner(WalSegment segment, byte[] content)
     /// <summary>Offset at which the next frame should begin.</summary>
     public long Position { get; private set; } = WalSegmentHeader.Size;
 
-    /// <summary>Records of the frame that <see cref="TryReadFrame"/> has returned.</summary>
-    public ReadOnlySpan<byte> Body => Segment.Cipher is null ? _content.AsSpan((int)_bodyOffset, _bodyLength) : _decrypted.AsSpan(0, _bodyLength);
+    /// <summary>Records of the frame that <see cref="TryReadFrame"/> has returned, until any scanner of the buffer reads again.</summary>
+    public ReadOnlySpan<byte> Body => Segment.Cipher is null ? buffer.Read(Segment, BodyOffset, _bodyLength) : buffer.GetDecrypted(_bodyLength);
 
     /// <summary>Offset of <see cref="Body"/> in the file.</summary>
-    public long BodyOffset => _bodyOffset;
+    public long BodyOffset { get; private set; }
 
-    /// <summary>Records of an encrypted frame. <see cref="Content"/> stays as it was read, because recovery writes a part of it again.</summary>
-    private byte[] _decrypted = [];
-
-    private long _bodyOffset;
-    private int _bodyLength;
+    /// <summary>
+    /// End of the last sector behind <see cref="Position"/> that is not zero, or <see cref="Position"/>. Valid after
+    /// <see cref="SkipToNextFrame"/> has returned false.
+    /// </summary>
+    public long TornEnd { get; private set; }
 
     /// <summary>
     /// Reads the frame at <see cref="Position"/> and moves behind it. False if there is no intact frame; the position stays.
@@ -43,7 +42,7 @@ internal sealed class WalScanner(WalSegment segment, byte[] content)
     {
         if (!TryReadHeader(Position, out header) || header.FrameSize > Segment.Size - Position)
             return false;
-        var body = _content.AsSpan((int)Position + WalFrameHeader.Size, header.BodyLength);
+        var body = buffer.Read(Segment, Position, header.FrameSize).Slice(WalFrameHeader.Size, header.BodyLength);
         var seals = 0;
         if (IsKeyLost)
         {
@@ -52,9 +51,7 @@ internal sealed class WalScanner(WalSegment segment, byte[] content)
         else if (Segment.Cipher is { } cipher)
         {
             seals = WalEncryptedBody.SealsIn(body.Length);
-            if (_decrypted.Length < body.Length)
-                _decrypted = GC.AllocateUninitializedArray<byte>((int)BitOperations.RoundUpToPowerOf2((uint)body.Length));
-            if (!WalEncryptedBody.TryOpen(cipher, header, body, _decrypted))
+            if (!WalEncryptedBody.TryOpen(cipher, header, body, buffer.GetDecrypted(body.Length)))
                 return false;
         }
         else if (Crc32C.Compute(body) != header.BodyChecksum)
@@ -62,7 +59,8 @@ internal sealed class WalScanner(WalSegment segment, byte[] content)
             return false;
         }
 
-        (_bodyOffset, _bodyLength) = (Position + WalFrameHeader.Size + seals, header.BodyLength - seals);
+        BodyOffset = Position + WalFrameHeader.Size + seals;
+        _bodyLength = header.BodyLength - seals;
         Position += header.FrameSize;
         return true;
     }
@@ -71,14 +69,13 @@ internal sealed class WalScanner(WalSegment segment, byte[] content)
     public bool SkipToNextFrame()
     {
         var from = Position;
-        for (Position += WalFrameHeader.Sector; Position < Segment.Size; Position += WalFrameHeader.Sector)
+        TornEnd = from;
+        // A frame never begins with zeros, and most of a segment may be zero.
+        while (buffer.SkipZeros(Segment, TornEnd, SearchEnd) is var found && found < SearchEnd)
         {
-            // A frame never begins with zeros, and most of a segment may be zero.
-            var zeros = _content.AsSpan((int)Position, (int)(Segment.Size - Position)).IndexOfAnyExcept((byte)0);
-            if (zeros < 0)
-                break;
-            Position += zeros & ~(WalFrameHeader.Sector - 1);
-            var at = Position;
+            var at = found & -WalFrameHeader.Sector;
+            Position = at;
+            TornEnd = at + WalFrameHeader.Sector;
             if (!TryReadFrame(out _))
                 continue;
             Position = at;
@@ -97,30 +94,21 @@ internal sealed class WalScanner(WalSegment segment, byte[] content)
     /// </summary>
     public bool IsCertainlyDamaged()
     {
-        if (Position >= Segment.Size || _content.AsSpan((int)Position, WalFrameHeader.Sector).Count((byte)0) >= WalFrameHeader.Sector - 1)
+        if (Position >= Segment.Size || buffer.Read(Segment, Position, WalFrameHeader.Sector).Count((byte)0) >= WalFrameHeader.Sector - 1)
             return false;
         if (!TryReadHeader(Position, out var header) || header.FrameSize > Segment.Size - Position)
             return true;
-        return WalFrameHeader.CountZeroSectors(_content.AsSpan((int)Position, (int)header.FrameSize)) <= header.ZeroSectors;
+        return WalFrameHeader.CountZeroSectors(buffer.Read(Segment, Position, header.FrameSize)) <= header.ZeroSectors;
     }
 
-    /// <summary>
-    /// Returns the end of the last sector behind <see cref="Position"/> that is not zero, or <see cref="Position"/>.
-    /// </summary>
-    public long GetTornEnd()
+    /// <summary>Writes an intact frame again. Checks it once more, because the kernel may have dropped pages that never reached the disk.</summary>
+    /// <exception cref="IOException">The frame has changed, or the disk failed.</exception>
+    public void RewriteFrame(long offset, int length)
     {
-        if (_content.Length == 0 || Position >= Segment.Size)
-            return Position;
-        var last = _content.AsSpan((int)Position, (int)(Segment.Size - Position)).LastIndexOfAnyExcept((byte)0);
-        return last < 0 ? Position : Math.Min(Position + (last & ~(WalFrameHeader.Sector - 1L)) + WalFrameHeader.Sector, Segment.Size);
-    }
-
-    /// <summary>Returns the buffer for reuse. No frame can be read afterwards.</summary>
-    public byte[] ReleaseContent()
-    {
-        var released = _content;
-        _content = [];
-        return released;
+        var again = new WalScanner(Segment, buffer) { Position = offset, IsKeyLost = IsKeyLost };
+        if (!again.TryReadFrame(out _))
+            throw new IOException($"The frame at offset {offset} of {Segment.Path} changed while the log was read.");
+        Segment.File.Write(offset, buffer.Read(Segment, offset, length));
     }
 
     /// <summary>Overwrites the file with zeros from <see cref="Position"/> to <paramref name="end"/>.</summary>
@@ -135,6 +123,6 @@ internal sealed class WalScanner(WalSegment segment, byte[] content)
     {
         header = default;
         return position + WalFrameHeader.Size <= Segment.Size
-            && WalFrameHeader.TryDecode(_content.AsSpan((int)position, WalFrameHeader.Size), Segment.Seed, Segment.Number, out header);
+            && WalFrameHeader.TryDecode(buffer.Read(Segment, position, WalFrameHeader.Size), Segment.Seed, Segment.Number, out header);
     }
 }
