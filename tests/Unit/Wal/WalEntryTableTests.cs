@@ -16,7 +16,7 @@ public sealed class WalEntryTableTests
     public void Behaves_like_a_sorted_list(ulong seed)
     {
         var random = new SeededRandom(seed);
-        var (table, model) = (new WalEntryTable(), new SortedDictionary<ulong, WalEntryLocation>());
+        var (table, model) = (new WalEntryTable(new WalEntryBlocks()), new SortedDictionary<ulong, WalEntryLocation>());
         // The dictionary finds its last key only by reading all of them.
         var indexes = new SortedSet<ulong>();
         for (var step = 0; step < 3000; step++)

@@ -11,14 +11,12 @@ namespace RaftKv.Engine.Wal.Index;
 /// Invariant: the ring has room for one more block than its entries need, so its end never reaches the block of its head
 /// (WalEntryTableTests).
 /// </remarks>
-internal sealed class WalEntryTable
+internal sealed class WalEntryTable(WalEntryBlocks pool)
 {
-    /// <summary>Blocks have at most 2^10 = 1,024 entries.</summary>
-    private const int MaxBlockBits = 10;
+    private const int MinBlockBits = 2;
 
-    private readonly Stack<WalEntryLocation[]> _free = new();
     private WalEntryLocation[]?[] _blocks = new WalEntryLocation[2][];
-    private int _blockBits = 2;
+    private int _blockBits = MinBlockBits;
     private int _head;
 
     /// <summary>Index of the first entry. Undefined if the table is empty.</summary>
@@ -29,6 +27,9 @@ internal sealed class WalEntryTable
 
     /// <summary>Index of the last entry. Undefined if the table is empty.</summary>
     public ulong Last => First + (ulong)Count - 1;
+
+    /// <summary>Memory of the blocks.</summary>
+    public long Bytes => WalEntryBlocks.BytesOf(_blocks.Count(static block => block is not null), _blockBits);
 
     public bool Contains(ulong index) => Count > 0 && index >= First && index <= Last;
 
@@ -95,6 +96,8 @@ internal sealed class WalEntryTable
             bytes += place.Size;
         }
 
+        if (Count == 0 && _blockBits > MinBlockBits)
+            ReleaseBlocks();
         return (segment, records, bytes);
     }
 
@@ -112,19 +115,27 @@ internal sealed class WalEntryTable
     {
         slot = Wrapped(slot);
         ref var block = ref _blocks[slot >> _blockBits];
-        block ??= _free.TryPop(out var free) ? free : GC.AllocateUninitializedArray<WalEntryLocation>(1 << _blockBits);
+        block ??= pool.Rent(_blockBits);
         return ref block[slot & ((1 << _blockBits) - 1)];
     }
 
-    /// <summary>Removes the first entry. Frees its block if the block has no other entry.</summary>
+    /// <summary>Removes the first entry. Frees its block if the block is large and has no other entry.</summary>
     private void MoveHead()
     {
         var left = _head >> _blockBits;
         _head = Wrapped(_head + 1);
-        if (_head >> _blockBits == left || _blocks[left] is not { } block)
+        if (_head >> _blockBits == left || _blockBits < WalEntryBlocks.MaxBits)
             return;
-        _free.Push(block);
+        pool.Return(_blocks[left]);
         _blocks[left] = null;
+    }
+
+    private void ReleaseBlocks()
+    {
+        foreach (var block in _blocks)
+            pool.Return(block);
+        _blocks = new WalEntryLocation[2][];
+        _blockBits = MinBlockBits;
     }
 
     private void Reserve(ulong more)
@@ -135,7 +146,7 @@ internal sealed class WalEntryTable
         var places = Count + (int)more;
         if (BlocksFor(places) <= _blocks.Length)
             return;
-        if (_blockBits < MaxBlockBits)
+        if (_blockBits < WalEntryBlocks.MaxBits)
         {
             UseLargerBlocks(places);
             return;
@@ -158,9 +169,8 @@ internal sealed class WalEntryTable
         var all = new WalEntryLocation[Count];
         for (var i = 0; i < all.Length; i++)
             all[i] = At(_head + i);
-        _blockBits = Math.Min(MaxBlockBits, System.Numerics.BitOperations.Log2((uint)places) + 1);
+        _blockBits = Math.Min(WalEntryBlocks.MaxBits, System.Numerics.BitOperations.Log2((uint)places) + 1);
         _blocks = new WalEntryLocation[System.Numerics.BitOperations.RoundUpToPowerOf2((uint)BlocksFor(places))][];
-        _free.Clear();
         _head = 0;
         for (var i = 0; i < all.Length; i++)
             At(i) = all[i];

@@ -4,7 +4,7 @@ namespace RaftKv.Engine.Wal.Index;
 /// State of one group's log after the last durable frame. The staged values describe the log after the frame that is
 /// being checked.
 /// </summary>
-internal sealed class WalGroupLog(uint group)
+internal sealed class WalGroupLog(uint group, WalEntryBlocks blocks)
 {
     public uint Group { get; } = group;
 
@@ -28,7 +28,7 @@ internal sealed class WalGroupLog(uint group)
     /// <summary>Segment of the latest start record; 0 for none.</summary>
     public ulong StartSegment { get; set; }
 
-    public WalEntryTable Entries { get; } = new();
+    public WalEntryTable Entries { get; } = new(blocks);
 
     public ulong Last => Entries.Count == 0 ? Start : Entries.Last;
 

@@ -18,6 +18,7 @@ internal sealed class WalIndex
 {
     private readonly Dictionary<uint, WalGroupLog> _groups = [];
     private readonly List<WalSegment> _segments = [];
+    private readonly WalEntryBlocks _blocks = new();
 
     /// <summary>New groups of the frame that is being written.</summary>
     private readonly Dictionary<uint, WalGroupLog> _staged = [];
@@ -35,6 +36,9 @@ internal sealed class WalIndex
     public long LiveBytes { get; private set; }
 
     public long SegmentBytes { get; private set; }
+
+    /// <summary>Memory for the locations of entries.</summary>
+    public long MemoryBytes => _blocks.Bytes + _groups.Values.Sum(static group => group.Entries.Bytes);
 
     /// <summary>Sequence number of the last frame in the index.</summary>
     public ulong Sequence { get; set; }
@@ -100,7 +104,7 @@ internal sealed class WalIndex
     public WalGroupLog StageGroup(uint group, ulong check)
     {
         if (!_groups.TryGetValue(group, out var log) && !_staged.TryGetValue(group, out log))
-            _staged.Add(group, log = new WalGroupLog(group));
+            _staged.Add(group, log = new WalGroupLog(group, _blocks));
         if (log.StagedFor != check)
             (log.StagedFor, log.StagedStart, log.StagedLast) = (check, log.Start, log.Last);
         return log;
@@ -166,7 +170,7 @@ internal sealed class WalIndex
         if (!_groups.TryGetValue(record.Group, out var group))
         {
             if (!_staged.Remove(record.Group, out group))
-                group = new WalGroupLog(record.Group);
+                group = new WalGroupLog(record.Group, _blocks);
             group.OldestSegment = segment.Number;
             _groups.Add(record.Group, group);
         }

@@ -81,6 +81,16 @@ public sealed class WriteAheadLog : IDisposable
     /// <summary>The groups that <see cref="Open"/> found.</summary>
     public WalRecovery Recovery { get; private set; }
 
+    /// <summary>Memory for the locations of entries, and for building frames. Checkpoints lower it. Any thread.</summary>
+    public long MemoryBytes
+    {
+        get
+        {
+            lock (_index.Gate)
+                return _index.MemoryBytes + _encoder.MemoryBytes;
+        }
+    }
+
     /// <summary>True if <see cref="Compact"/> has work. For the writing thread.</summary>
     public bool NeedsCompaction => !_mustRestore && _compactor.IsNeeded(IsDiskTight);
 

@@ -15,7 +15,7 @@ namespace RaftKv.Engine.Wal.Write;
 public sealed class WalBatch
 {
     /// <summary>Larger buffers return to the shared pool: the pages of new memory cost more than copying into them.</summary>
-    private const int MaxKeptBytes = 4 << 20;
+    internal const int MaxKeptBytes = 4 << 20;
 
     private byte[] _buffer = new byte[1024];
     private int _length = WalFrameHeader.Size;

@@ -1,4 +1,5 @@
 using System.Numerics;
+using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Encryption;
 using RaftKv.Engine.Wal.Format;
 using RaftKv.Engine.Wal.Index;
@@ -10,6 +11,9 @@ internal sealed class WalFrameEncoder(WalIndex index, int maxFrameBytes)
 {
     private byte[] _buffer = [];
     private ulong _checks;
+
+    /// <summary>Memory of the buffer. Any thread.</summary>
+    public long MemoryBytes => _buffer.Length;
 
     /// <summary>
     /// Returns the number of batches, from the first on, that fit into the next frame. The frame must fit into the rest of
@@ -49,6 +53,12 @@ internal sealed class WalFrameEncoder(WalIndex index, int maxFrameBytes)
     /// <inheritdoc cref="Encode"/>
     public Span<byte> EncodeUnchecked(ReadOnlySpan<WalBatch> batches, int bodyLength, ulong sequence, WalSegment segment, ulong firstNeeded)
     {
+        if (_buffer.Length > WalBatch.MaxKeptBytes)
+        {
+            PooledArrays.Return(_buffer);
+            _buffer = [];
+        }
+
         var records = 0;
         foreach (var batch in batches)
         {
@@ -82,7 +92,9 @@ internal sealed class WalFrameEncoder(WalIndex index, int maxFrameBytes)
     private Span<byte> Gather(ReadOnlySpan<WalBatch> batches, int seals, int bodyLength)
     {
         var size = (int)WalFrameHeader.FrameSizeOf(bodyLength);
-        if (_buffer.Length < size)
+        if (size > WalBatch.MaxKeptBytes)
+            _buffer = PooledArrays.Rent(size);
+        else if (_buffer.Length < size)
             _buffer = GC.AllocateUninitializedArray<byte>((int)BitOperations.RoundUpToPowerOf2((uint)size));
         var position = WalFrameHeader.Size + seals;
         foreach (var batch in batches)
