@@ -36,6 +36,17 @@ public sealed record NodeConfiguration
     public required long CheckpointBytes { get; init => field = Allowed.AtLeast(value, 1); }
 
     /// <summary>
+    /// If set, checkpoints follow the cost of a replay, for which entries and accesses to records count as bytes too. The interval is the size
+    /// of the shard's state, from this value to <see cref="CheckpointBytes"/>. It is shorter for an idle shard.
+    /// </summary>
+    public long? MinCheckpointCost { get; init; }
+
+    /// <summary>
+    /// If set, a group keeps as much log as its state is large, from this value to <see cref="RetainedLogBytes"/>, and none without followers.
+    /// </summary>
+    public long? MinRetainedLogBytes { get; init; }
+
+    /// <summary>
     /// Bytes of entries that a group keeps in its log behind a checkpoint. A follower that was away for a moment then
     /// needs no snapshot.
     /// </summary>

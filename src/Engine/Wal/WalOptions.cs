@@ -1,3 +1,4 @@
+using System.Numerics;
 using System.Runtime.CompilerServices;
 using RaftKv.Engine.Encryption;
 
@@ -8,6 +9,12 @@ public sealed record WalOptions
 {
     /// <summary>Bytes of a segment: a multiple of 4,096, from 8 KiB to 1 GiB. Defaults to 64 MiB.</summary>
     public int SegmentSize { get; init => field = Size(value); } = 64 << 20;
+
+    /// <summary>
+    /// If set, the files follow the live records. A segment has about an eighth of their bytes, from this size to <see cref="SegmentSize"/>,
+    /// and compaction does not wait for <see cref="RewriteAboveBytes"/>. Defaults to null.
+    /// </summary>
+    public int? MinSegmentSize { get; init => field = value is { } size ? Size(size) : null; }
 
     /// <summary>
     /// Bytes of segment 1. Each following segment is twice as large, up to <see cref="SegmentSize"/>, so that a new
@@ -31,7 +38,7 @@ public sealed record WalOptions
     public long RewriteAboveBytes { get; init => field = Allowed.AtLeast(value, 0); } = 256 << 20;
 
     /// <summary>
-    /// Bytes that compaction copies in one step, and that are zeroed or synced at once.
+    /// Bytes that compaction copies in one step, and that are zeroed, synced or read by recovery at once.
     /// Limits how long a batch waits. Defaults to 1 MiB.
     /// </summary>
     public int StepBytes { get; init => field = Allowed.AtLeast(value, 1); } = 1 << 20;
@@ -55,6 +62,10 @@ public sealed record WalOptions
             size *= 2;
         return Math.Min(size, SegmentSize);
     }
+
+    /// <summary>Returns the size to which segments grow in a log with this many bytes of live records.</summary>
+    internal long FullSizeFor(long liveBytes) =>
+        Math.Min(SegmentSize, Math.Max(MinSegmentSize ?? SegmentSize, 1L << BitOperations.Log2((ulong)liveBytes / 8)));
 
     private static int Size(int value, [CallerMemberName] string option = "") =>
         Allowed.If(value is >= 8192 and <= 1 << 30 && value % 4096 == 0, value, $"a multiple of 4096 from 8192 to {1 << 30}", option);

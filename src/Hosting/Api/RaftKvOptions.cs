@@ -313,25 +313,41 @@ public sealed class RaftKvOptions
         Minimum = 128 << 20, Maximum = 1L << 40, Unit = SettingUnit.Bytes, Default = "256 MiB, 128 MiB below 1 GiB of memory")]
     public long StoreMemoryBytes { get; set => field = InRange(value); } = MemoryBudget.StoreBytes(MemoryBudget.Available);
 
-    /// <summary>Size of a segment of the write-ahead log. Defaults to 64 MiB. Allowed: 1 MiB to 1 GiB.</summary>
-    [Setting("Size of a segment of the write-ahead log", Minimum = 1 << 20, Maximum = 1 << 30, Unit = SettingUnit.Bytes)]
-    public long LogSegmentBytes { get; set => field = InRange(value); } = new WalOptions().SegmentSize;
-
-    /// <summary>Log bytes that are applied between two checkpoints. Defaults to 256 MiB. Allowed: 1 MiB or more.</summary>
-    /// <remarks>A restart replays at most about this many bytes.</remarks>
-    [Setting("Log bytes that are applied between two checkpoints", Minimum = 1 << 20, Unit = SettingUnit.Bytes)]
-    public long CheckpointBytes { get; set => field = InRange(value); } = 256L << 20;
+    /// <summary>Size of a segment of the write-ahead log. Defaults to 8 to 64 MiB, by the size of the log. Allowed: 1 MiB to 1 GiB.</summary>
+    [Setting(
+        "Size of a segment of the write-ahead log",
+        Minimum = 1 << 20, Maximum = 1 << 30, Unit = SettingUnit.Bytes, Default = "8 to 64 MiB, by the size of the log")]
+    public long LogSegmentBytes { get => FixedLogSegmentBytes ?? new WalOptions().SegmentSize; set => FixedLogSegmentBytes = InRange(value); }
 
     /// <summary>
-    /// Log bytes that each group keeps after a checkpoint, for followers that were away. Defaults to 64 MiB. Allowed: 0 or more.
+    /// Log bytes that are applied between two checkpoints. Defaults to at most 256 MiB, by the cost of a restart. Allowed: 1 MiB or more.
+    /// </summary>
+    /// <remarks>A restart replays at most about this many bytes.</remarks>
+    [Setting(
+        "Log bytes that are applied between two checkpoints",
+        Minimum = 1 << 20, Unit = SettingUnit.Bytes, Default = "at most 256 MiB, by the cost of a restart")]
+    public long CheckpointBytes { get => FixedCheckpointBytes ?? (256L << 20); set => FixedCheckpointBytes = InRange(value); }
+
+    /// <summary>
+    /// Log bytes that each group keeps after a checkpoint, for followers that were away. Defaults to at most 64 MiB, by the size of the group.
+    /// Allowed: 0 or more.
     /// </summary>
     /// <remarks>
     /// A follower that misses more than this needs a snapshot. More than 16 groups share the space of 16.
     /// </remarks>
     [Setting(
         "Log bytes that each group keeps after a checkpoint, for followers that were away",
-        Minimum = 0, Unit = SettingUnit.Bytes)]
-    public long RetainedLogBytes { get; set => field = InRange(value); } = 64L << 20;
+        Minimum = 0, Unit = SettingUnit.Bytes, Default = "at most 64 MiB, by the size of the group")]
+    public long RetainedLogBytes { get => FixedRetainedLogBytes ?? (64L << 20); set => FixedRetainedLogBytes = InRange(value); }
+
+    /// <summary><see cref="LogSegmentBytes"/> if it was set; null if the node chooses.</summary>
+    internal long? FixedLogSegmentBytes { get; private set; }
+
+    /// <summary><see cref="CheckpointBytes"/> if it was set; null if the node chooses.</summary>
+    internal long? FixedCheckpointBytes { get; private set; }
+
+    /// <summary><see cref="RetainedLogBytes"/> if it was set; null if the node chooses.</summary>
+    internal long? FixedRetainedLogBytes { get; private set; }
 
     /// <summary>
     /// Bytes per second at which the node reads its data again, to find damage on the disk. Defaults to 10 MB. Allowed: 0 or more.

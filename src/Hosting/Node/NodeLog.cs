@@ -27,7 +27,8 @@ internal static partial class NodeLog
         + $"election timeout {o.ElectionTimeout.TotalMilliseconds} ms, heartbeat {o.HeartbeatInterval.TotalMilliseconds} ms, "
         + $"lease {o.LeaderLeaseDuration.TotalMilliseconds} ms, request timeout {o.RequestTimeout.TotalMilliseconds} ms, "
         + $"keys up to {o.MaxKeyBytes} bytes, values up to {o.MaxValueBytes} bytes, store memory {o.StoreMemoryBytes >> 20} MiB per shard, "
-        + $"log segments {o.LogSegmentBytes >> 20} MiB, a checkpoint every {o.CheckpointBytes >> 20} MiB");
+        + $"log segments {(o.FixedLogSegmentBytes is null ? "up to " : "")}{o.LogSegmentBytes >> 20} MiB, "
+        + $"a checkpoint {(o.FixedCheckpointBytes is null ? "at least " : "")}every {o.CheckpointBytes >> 20} MiB");
 
     [LoggerMessage(1, LogLevel.Information, "RaftKv {version} starts node {node} in {directory}: members {members}; listens on {listen}; {settings}")]
     private static partial void Starting(

@@ -78,6 +78,9 @@ internal sealed record SimulationOptions
     /// <summary>Log bytes retained before a checkpoint for slow followers.</summary>
     public int RetainedLogBytes { get; init; } = 64 << 10;
 
+    /// <summary>True if segments, checkpoints and the retained log follow the size of the data, as with default settings.</summary>
+    public bool FollowsData { get; init; }
+
     /// <summary>Memory for a node's change history.</summary>
     public int HistoryBytes { get; init; } = 64 << 20;
 
@@ -225,6 +228,7 @@ internal sealed record SimulationOptions
             RewriteAboveBytes = random.Pick([0, 0, 64 << 10, 256 << 20]),
             CheckpointBytes = random.Pick([1 << 10, 4 << 10, 16 << 10, 1 << 20]),
             RetainedLogBytes = random.Pick([0, 0, 1 << 10, 16 << 10, 1 << 20]),
+            FollowsData = seed % 3 == 0,
             ChunkBytes = random.Pick([64, 512, 64 << 10]),
             AppendBytes = random.Pick([1, 256, 1 << 20, 1 << 20]),
             CachedBytes = random.Pick([0, 1 << 10, 1 << 20]),
@@ -508,6 +512,7 @@ internal sealed record SimulationOptions
             // The results retained by a session form one record of a snapshot, which would exceed these small frames. So all followers
             // catch up from the log.
             RetainedLogBytes = 1 << 30,
+            FollowsData = false,
             SlowReadsPerMille = random.Pick([0, 20, 200]),
             ReplyBytes = random.Pick([1, 16 << 10, 16 << 20]),
         };

@@ -43,7 +43,8 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
     private const ulong BacklogEntries = 64;
 
     private readonly KeyValuePair<string, object?> _groupTag = NodeInstruments.TagOf(replica.Group);
-    private readonly LogRetention _retention = new(context.Configuration.RetainedLogBytes, replica.Machine.Applied.Index);
+    private readonly LogRetention _retention =
+        new(context.Configuration.RetainedLogBytes, replica.Machine.Applied.Index, context.Configuration.MinRetainedLogBytes);
     private ulong _skippedIndex;
     private bool _hasPostponed;
 
@@ -126,7 +127,8 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
     /// Returns the index above which entries are retained for followers. The slowest connected follower needs the
     /// entries above <paramref name="wanted"/>.
     /// </summary>
-    public ulong OldestRetained(ulong wanted) => _retention.OldestRetained(wanted, Machine.Applied.Index, replica.View.Bytes);
+    public ulong OldestRetained(ulong wanted) => _retention.OldestRetained(
+        wanted, Machine.Applied.Index, replica.View.MeasureBytes(), isAlone: replica.Core.Configuration.Members().Count == 1);
 
     /// <summary>
     /// Reports to the core which of its committed entries are applied. After a snapshot the state may be further ahead,
@@ -226,7 +228,7 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
                 replica.Core.SendWithoutDelay();
         }
 
-        context.Checkpoints.OnApplied(Math.Max(entry.Payload.Length, touched));
+        context.Checkpoints.OnApplied(Math.Max(entry.Payload.Length, touched), entry.Kind == EntryKind.Command ? Machine.Accesses : 0);
         if (replica.Proposals.OnApplied(entry.Index, entry.Term, result.Span) is { } proposedAt
             && context.Instruments is { CommitDuration.Enabled: true } instruments)
             instruments.CommitDuration.Record((context.Now - proposedAt) / 1e9, _groupTag);

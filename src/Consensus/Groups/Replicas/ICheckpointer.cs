@@ -6,6 +6,6 @@ internal interface ICheckpointer
     /// <summary>Requests a checkpoint that contains the present state.</summary>
     void Request();
 
-    /// <summary>Counts bytes that were applied: a restart would replay them.</summary>
-    void OnApplied(long bytes);
+    /// <summary>Counts an applied entry with its bytes and its accesses to records: a restart would replay it.</summary>
+    void OnApplied(long bytes, int accesses);
 }

@@ -21,7 +21,7 @@ namespace RaftKv.Consensus.Groups.Shards;
 /// Invariant: full pages of sessions are saved in the turns before, so a checkpoint begins with little to write
 /// (SessionTests).
 /// </remarks>
-internal sealed partial class Checkpointer(ReplicaTable replicas, ShardTime time, IStateStore store, long checkpointBytes, ILogger logger)
+internal sealed partial class Checkpointer(ReplicaTable replicas, ShardTime time, IStateStore store, CheckpointSchedule schedule, ILogger logger)
     : ICheckpointer
 {
     /// <summary>Nanoseconds between two attempts on a full disk.</summary>
@@ -37,7 +37,7 @@ internal sealed partial class Checkpointer(ReplicaTable replicas, ShardTime time
     private readonly List<Action<bool>> _covered = [];
     private bool _isRequested;
     private bool _isUnderWay;
-    private long _appliedBytes;
+    private bool _isStateMeasured;
     private int _nextReplica;
     private long _notBefore = long.MinValue;
 
@@ -52,7 +52,7 @@ internal sealed partial class Checkpointer(ReplicaTable replicas, ShardTime time
     /// or due.
     /// </summary>
     public long NextDeadline(long now, long pollInterval) =>
-        _isUnderWay ? now + pollInterval : IsDue && CanBegin ? Math.Max(now, _notBefore) : long.MaxValue;
+        _isUnderWay ? now + pollInterval : DueAt > now ? DueAt : CanBegin ? now : long.MaxValue;
 
     /// <summary>True if the state of a group contains part of an entry, because a defect interrupted it.</summary>
     private bool HasTaintedGroup
@@ -69,7 +69,7 @@ internal sealed partial class Checkpointer(ReplicaTable replicas, ShardTime time
         }
     }
 
-    private bool IsDue => _isRequested || _appliedBytes >= checkpointBytes;
+    private long DueAt => _isRequested ? _notBefore : Math.Max(_notBefore, schedule.DueAt);
 
     /// <summary>
     /// A checkpoint begins only while the disk has space, because the sessions are written into the store first, and
@@ -85,7 +85,7 @@ internal sealed partial class Checkpointer(ReplicaTable replicas, ShardTime time
     /// </summary>
     public void WhenSaved(Action<bool> ended)
     {
-        if (!_isUnderWay && !_isRequested && _appliedBytes == 0)
+        if (!_isUnderWay && !_isRequested && !schedule.HasReplay)
         {
             ended(true);
             return;
@@ -95,15 +95,17 @@ internal sealed partial class Checkpointer(ReplicaTable replicas, ShardTime time
         _waiting.Add(ended);
     }
 
-    public void OnApplied(long bytes) => _appliedBytes += bytes;
+    public void OnApplied(long bytes, int accesses) => schedule.OnApplied(bytes, accesses, time.Now);
 
     public void Poll()
     {
+        if (!_isStateMeasured)
+            MeasureState();
         if (_isUnderWay)
             Finish();
-        if (!_isUnderWay && IsDue && time.Now >= _notBefore && CanBegin)
+        if (!_isUnderWay && time.Now >= DueAt && CanBegin)
             Begin();
-        else if (!_isUnderWay && _appliedBytes >= checkpointBytes / 4 * 3 && !store.IsDiskFull)
+        else if (!_isUnderWay && schedule.IsNearlyDue && !store.IsDiskFull)
             SaveSessionsAhead();
     }
 
@@ -163,9 +165,24 @@ internal sealed partial class Checkpointer(ReplicaTable replicas, ShardTime time
             replica.IsInCheckpoint = true;
         _isUnderWay = true;
         _isRequested = false;
-        _appliedBytes = 0;
+        schedule.OnCheckpointBegun();
+        MeasureState();
         _covered.AddRange(_waiting);
         _waiting.Clear();
+    }
+
+    private void MeasureState()
+    {
+        var bytes = 0L;
+        var partitions = 0L;
+        foreach (var replica in replicas)
+        {
+            bytes += replica.View.MeasureBytes();
+            partitions += replica.Machine.State.Partitions.Count;
+        }
+
+        schedule.SetState(bytes, partitions);
+        _isStateMeasured = true;
     }
 
     private void CallBack(bool isSaved)

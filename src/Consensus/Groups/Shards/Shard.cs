@@ -74,7 +74,8 @@ internal sealed partial class Shard : IWalCompletion
         var replicas = new ReplicaTable();
         var inbox = new ShardInbox(wake, configuration.MaxInboxBytes);
         var health = new DiskHealth(refuses => host.OnLogRefuses(number, refuses), OnMayLeadChanged);
-        Checkpoints = new Checkpointer(replicas, time, store, configuration.CheckpointBytes, logger);
+        var schedule = new CheckpointSchedule(configuration.CheckpointBytes, configuration.MinCheckpointCost);
+        Checkpoints = new Checkpointer(replicas, time, store, schedule, logger);
         _space = new SpaceKeeper(replicas, time, health, Checkpoints, store, host, logger);
         Context = new ReplicaContext
         {

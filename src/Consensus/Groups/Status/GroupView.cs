@@ -240,13 +240,15 @@ public sealed class GroupView(uint group, StateMachine? machine)
             IsNew = false;
     }
 
+    /// <summary>Returns the present value of <see cref="Bytes"/>. Called by the shard's thread.</summary>
+    internal long MeasureBytes() => Machine.State.Partitions.Sum(partition =>
+        Machine.State.DataBytes(new Space(partition, Keyspace.User)) + Machine.State.DataBytes(new Space(partition, Keyspace.Elements)));
+
     /// <summary>Called by the shard's thread. The more partitions, the more entries lie between two counts.</summary>
     private void CountBytes(ulong applied)
     {
-        var partitions = Machine.State.Partitions;
-        Volatile.Write(ref _bytes, partitions.Sum(partition =>
-            Machine.State.DataBytes(new Space(partition, Keyspace.User)) + Machine.State.DataBytes(new Space(partition, Keyspace.Elements))));
-        _countBytesAt = applied + 1024 + (16 * (ulong)partitions.Count);
+        Volatile.Write(ref _bytes, MeasureBytes());
+        _countBytesAt = applied + 1024 + (16 * (ulong)Machine.State.Partitions.Count);
     }
 
     internal void Publish(ulong leader, Configuration configuration, ulong term, ulong commit, ulong applied, long leaseUntil, long logOrigin,

@@ -228,6 +228,9 @@ public sealed partial class StateMachine : IDisposable
     /// <summary>Bytes of keys and values that the last command has read and written.</summary>
     public long TouchedBytes => _context.Meter.TouchedBytes;
 
+    /// <summary>Number of the last command's accesses to records.</summary>
+    public int Accesses => CommandLimits.AccessCeiling - _context.Meter.AccessesLeft;
+
     /// <summary>
     /// Applies a command entry that an operator skips, because no replica can apply it. It has no effect, and the state records
     /// that.

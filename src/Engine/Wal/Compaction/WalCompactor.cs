@@ -15,9 +15,9 @@ namespace RaftKv.Engine.Wal.Compaction;
 /// Invariant: compaction ends. A frame adds its size to the credit, and copies use it up. Without credit, the oldest
 /// segment is copied only if that frees more space than it takes (LogCompactionTests).
 /// </remarks>
-/// <param name="compactAbove">Size of the log in bytes above which compaction starts.</param>
+/// <param name="compactAbove">Size of the log in bytes above which compaction starts; null to keep the log as short as is cheap.</param>
 /// <param name="stepBytes">Bytes that are copied at once, approximately.</param>
-internal sealed class WalCompactor(WalIndex index, long compactAbove, int stepBytes)
+internal sealed class WalCompactor(WalIndex index, long? compactAbove, int stepBytes)
 {
     // The writing thread changes Idle to Asked and Ready to Idle. The reading thread changes Asked to Ready, or to Idle if an entry is damaged.
     private const int Idle = 0, Asked = 1, Ready = 2;
@@ -42,13 +42,19 @@ internal sealed class WalCompactor(WalIndex index, long compactAbove, int stepBy
     public bool IsNeeded(bool isDiskTight) =>
         index.Segments.Count > 1 && !IsBlocked
         && (((isDiskTight || index.IsDamaged) && index.Segments[0].LiveBytes <= index.Segments[0].Size / 2)
-            || (_credit > 0 && index.SegmentBytes > compactAbove && index.SegmentBytes > 2 * index.LiveBytes));
+            || (_credit > 0 && (IsMostlyGarbage || IsOldestNearlyEmpty)));
+
+    /// <summary>With fewer than four segments, compaction would copy its own copies.</summary>
+    private bool IsMostlyGarbage => index.SegmentBytes > Math.Max(compactAbove ?? (4 * index.Segments[^1].Size), 2 * index.LiveBytes);
+
+    /// <summary>True if only a few records, such as the votes of idle groups, keep the oldest segment.</summary>
+    private bool IsOldestNearlyEmpty => compactAbove is null && index.Segments[0].LiveBytes <= index.Segments[0].Size / 32;
 
     /// <summary>True if the oldest segment has a damaged entry. It is read again when some of its records are no longer needed.</summary>
     private bool IsBlocked => index.Segments[0] is var oldest && _reader.Blocked == (oldest.Number, oldest.LiveRecords);
 
-    /// <summary>Adds the size of a frame to the credit.</summary>
-    public void OnWritten(long bytes) => _credit += bytes;
+    /// <summary>Adds the size of a frame to the credit. The credit is at most enough to copy the whole log once.</summary>
+    public void OnWritten(long bytes) => _credit = Math.Min(_credit + bytes, 2 * index.SegmentBytes);
 
     /// <summary>Notes that the copies from <see cref="CollectCopies(ulong)"/> are durable.</summary>
     public void OnCopied(WalBatch copies)

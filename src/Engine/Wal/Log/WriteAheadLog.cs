@@ -74,7 +74,7 @@ public sealed class WriteAheadLog : IDisposable
         _encoder = new WalFrameEncoder(_index, options.MaxFrameBytes);
         _reader = new WalReader(_index);
         _compactAbove = Math.Max(Math.Min(options.RewriteAboveBytes, allocator.FreeBytes / 8), 4L * options.SegmentSize);
-        _compactor = new WalCompactor(_index, _compactAbove, options.StepBytes);
+        _compactor = new WalCompactor(_index, options.MinSegmentSize is null ? _compactAbove : null, options.StepBytes);
         Recovery = WalRecoveryReport.Describe(replay);
     }
 
@@ -176,7 +176,7 @@ public sealed class WriteAheadLog : IDisposable
             throw Missing(directory, "empty");
         replay.Repair();
         var next = replay.Index.Segments.Count == 0 ? 1 : replay.Index.Segments[^1].Number + 1;
-        var allocator = new WalSegmentAllocator(files, directory, options, identity, next, replay.Spares, replay.Index.Gate);
+        var allocator = new WalSegmentAllocator(files, directory, options, identity, next, replay.Spares, replay.Index);
         return new WriteAheadLog(files, directory, options, identity, replay, allocator);
     }
 

@@ -31,6 +31,7 @@ internal sealed class WalSegmentAllocator : IDisposable
     private readonly string _directory;
     private readonly WalOptions _options;
     private readonly WalIdentity _identity;
+    private readonly WalIndex _index;
     private readonly Memory<byte> _zeros;
     private readonly Queue<WalSegment> _ready = new();
     private readonly List<WalSegment> _retired = [];
@@ -52,10 +53,14 @@ internal sealed class WalSegmentAllocator : IDisposable
     private long _zeroedParts;
     private long _freeBytes;
 
+    /// <summary>Recent peak of the log's live bytes. It falls slowly, because files are reused only while the size of segments stays.</summary>
+    private long _peakLiveBytes;
+
     public WalSegmentAllocator(
-        IFileSystem files, string directory, WalOptions options, WalIdentity identity, ulong next, IEnumerable<WalSegment> ready, Lock indexGate)
+        IFileSystem files, string directory, WalOptions options, WalIdentity identity, ulong next, IEnumerable<WalSegment> ready, WalIndex index)
     {
-        (_files, _directory, _options, _identity, _next, _queues) = (files, directory, options, identity, next, indexGate);
+        (_files, _directory, _options, _identity, _next, _queues) = (files, directory, options, identity, next, index.Gate);
+        _index = index;
         _obsolete = new ObsoleteFiles(files);
         _freeBytes = files.FreeBytes(directory);
         _zeros = Aligned(Math.Max(WalSegmentHeader.Size, Math.Min(options.StepBytes, options.SegmentSize)));
@@ -88,6 +93,8 @@ internal sealed class WalSegmentAllocator : IDisposable
 
     /// <summary>True if the space of the kept segments is needed.</summary>
     private bool IsDiskTight => IsDiskFull || FreeBytes < 2L * MaxKept * _options.SegmentSize;
+
+    private long FullSize => _options.FullSizeFor(_peakLiveBytes);
 
     /// <summary>Number of zeroed parts of segments. Any thread.</summary>
     public long ZeroedParts => Volatile.Read(ref _zeroedParts);
@@ -328,7 +335,8 @@ internal sealed class WalSegmentAllocator : IDisposable
 
     private void Begin()
     {
-        var size = _options.SizeOf(_next);
+        UpdateFullSize();
+        var size = Math.Min(_options.SizeOf(_next), FullSize);
         var unfinished = Path.Combine(_directory, WalSegmentHeader.UnfinishedName(_next));
         IFile file;
         if ((TryTake(_kept, size) ?? TryTake(_retired, size)) is { } old)
@@ -372,6 +380,20 @@ internal sealed class WalSegmentAllocator : IDisposable
         _next++;
     }
 
+    /// <summary>Adapts the size of new segments to the log, and gives up kept files of another size.</summary>
+    private void UpdateFullSize()
+    {
+        lock (_queues)
+        {
+            var before = FullSize;
+            _peakLiveBytes = Math.Max(_index.LiveBytes, _peakLiveBytes - (before / 4));
+            if (FullSize == before)
+                return;
+            _retired.AddRange(_kept);
+            _kept.Clear();
+        }
+    }
+
     /// <summary>Removes and returns a segment of this size that no reader uses; any size if <paramref name="size"/> is 0.</summary>
     private WalSegment? TryTake(List<WalSegment> from, long size)
     {
@@ -391,10 +413,10 @@ internal sealed class WalSegmentAllocator : IDisposable
     /// </summary>
     private bool TryKeep()
     {
-        if (_kept.Count == MaxKept || IsDiskTight || TryTake(_retired, _options.SegmentSize) is not { } segment)
+        if (_kept.Count == MaxKept || IsDiskTight || TryTake(_retired, FullSize) is not { } segment)
             return false;
         var path = Path.Combine(_directory, WalSegmentHeader.KeptName(segment.Number));
-        if (!TryRecycle(segment, path))
+        if (segment.Path != path && !TryRecycle(segment, path))
             return true;
         var kept = new WalSegment(segment.Number, path, segment.File, segment.Size, segment.Seed);
         lock (_queues)

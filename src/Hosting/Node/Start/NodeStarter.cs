@@ -315,6 +315,8 @@ internal static class NodeStarter
         Groups = directory.Identity.Groups,
         Shards = directory.Stores,
         CheckpointBytes = options.CheckpointBytes,
+        MinCheckpointCost = options.FixedCheckpointBytes is null ? 32 << 20 : null,
+        MinRetainedLogBytes = options.FixedRetainedLogBytes is null ? ShareOf(4 << 20, directory.Identity.Groups) : null,
         RetainedLogBytes = ShareOf(options.RetainedLogBytes, directory.Identity.Groups),
         ChangeHistoryBytes = options.ChangeHistoryBytes,
         MaxBatchBytes = (int)Fit(64 << 20),
@@ -351,6 +353,7 @@ internal static class NodeStarter
         return environment.AdjustLog(new WalOptions
         {
             SegmentSize = (int)(options.LogSegmentBytes & ~4095L),
+            MinSegmentSize = options.FixedLogSegmentBytes is null ? 8 << 20 : null,
             CreateIfMissing = directory.IsNew || !hasPromised,
             Keys = directory.Keys,
             Clock = () => environment.Clock.Now,

@@ -458,7 +458,7 @@ internal sealed class FaultDriver(Cluster cluster)
     /// <summary>True if all nodes run, and all replicas of a group have a state and can get the following entries from the log.</summary>
     private bool AllKeepTheirStates(uint group)
     {
-        if (cluster.Options.RetainedLogBytes < 16 << 10
+        if (cluster.Options.RetainedLogBytes / (cluster.Options.FollowsData ? 16 : 1) < 16 << 10
             || cluster.Machines.Any(m => m.IsDamaged || m.HasBadState || m.Faults.HasFailed || m.Process is not { IsAlive: true }))
             return false;
         var replicas = cluster.Running.Where(p => p.Holds(group)).Select(p => p.Replica(group)).ToList();

@@ -82,10 +82,17 @@ internal sealed class Process
                 OpenStore = (path, _) => OpenStore(path),
                 Bind = Transport.Bind,
                 MakeDriver = shards => _driver = new SteppedDriver(this, random, clock, options, shards),
-                AdjustLog = o => o with { SegmentSize = options.SegmentBytes, RewriteAboveBytes = options.RewriteAboveBytes },
+                AdjustLog = o => o with
+                {
+                    SegmentSize = options.SegmentBytes,
+                    MinSegmentSize = options.FollowsData ? Math.Max(8 << 10, options.SegmentBytes / 8) : null,
+                    RewriteAboveBytes = options.RewriteAboveBytes,
+                },
                 Adjust = c => c with
                 {
                     CheckpointBytes = options.CheckpointBytes,
+                    MinCheckpointCost = options.FollowsData ? options.CheckpointBytes / 8 : null,
+                    MinRetainedLogBytes = options.FollowsData ? options.RetainedLogBytes / 16 : null,
                     RetainedLogBytes = options.RetainedLogBytes,
                     ChangeHistoryBytes = options.HistoryBytes,
                     SnapshotChunkBytes = options.ChunkBytes,

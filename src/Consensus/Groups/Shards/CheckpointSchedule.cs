@@ -1,0 +1,56 @@
+namespace RaftKv.Consensus.Groups.Shards;
+
+/// <summary>Decides when a shard's next checkpoint is due, by the work that a restart would have to repeat.</summary>
+/// <remarks>
+/// The cost of a replay is counted in bytes, with a fixed amount for each entry and each access to a record. It is not measured, so a
+/// simulation repeats it. The allowed cost grows with the state: a start loads the state anyway, and after each checkpoint the store
+/// writes changed records anew instead of overwriting them in memory.
+/// </remarks>
+/// <param name="maxCost">See <see cref="NodeConfiguration.CheckpointBytes"/>.</param>
+/// <param name="minCost">See <see cref="NodeConfiguration.MinCheckpointCost"/>.</param>
+internal sealed class CheckpointSchedule(long maxCost, long? minCost)
+{
+    private const int EntryCost = 128, AccessCost = 128;
+
+    /// <summary>Each checkpoint lists all partitions, also the unchanged ones.</summary>
+    private const int PartitionCost = 8 << 10;
+
+    /// <summary>Nanoseconds with hardly any entries after which a shard is idle.</summary>
+    private const long IdleAfter = 1_000_000_000;
+
+    private long _limit = maxCost;
+    private long _cost;
+    private long _costWhenBusy;
+    private long _busyAt;
+
+    /// <summary>True if a restart would repeat work.</summary>
+    public bool HasReplay => _cost > 0;
+
+    public bool IsNearlyDue => _cost >= _limit / 4 * 3;
+
+    /// <summary>When a checkpoint is due if no further entry is applied; <see cref="long.MaxValue"/> for never.</summary>
+    public long DueAt => _cost >= _limit ? long.MinValue : minCost is not null && _cost > _limit / 16 ? _busyAt + IdleAfter : long.MaxValue;
+
+    /// <summary>Counts an applied entry.</summary>
+    public void OnApplied(long bytes, int accesses, long now)
+    {
+        // The empty entry that begins a term is no reason for a checkpoint at a stop.
+        _cost += minCost is null || bytes == 0 ? bytes : bytes + EntryCost + ((long)accesses * AccessCost);
+        // A few entries, such as renewals of locks, do not make a shard busy.
+        if (_cost - _costWhenBusy < _limit / 256)
+            return;
+        _costWhenBusy = _cost;
+        _busyAt = now;
+    }
+
+    /// <summary>Adapts the interval to the size of the shard's state.</summary>
+    public void SetState(long bytes, long partitions) =>
+        _limit = Math.Min(maxCost, Math.Max(minCost ?? maxCost, bytes + (partitions * PartitionCost)));
+
+    /// <summary>Starts the next interval.</summary>
+    public void OnCheckpointBegun()
+    {
+        _cost = 0;
+        _costWhenBusy = 0;
+    }
+}
