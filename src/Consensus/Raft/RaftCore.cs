@@ -335,6 +335,15 @@ public sealed class RaftCore
     /// </summary>
     public void TrimCache() => _state.Log.TrimCache();
 
+    /// <summary>Bytes of the entries in memory.</summary>
+    public long CachedBytes => _state.Log.CachedBytes;
+
+    /// <summary>
+    /// Frees the memory of applied entries that were sent to all connected followers, and of further ones above <paramref name="maxBytes"/>.
+    /// Call it after the latest effects have been carried out.
+    /// </summary>
+    public void ReleaseApplied(long maxBytes) => _state.Log.ReleaseApplied(LowestSentIndex, maxBytes);
+
     /// <summary>
     /// Entries requested with <see cref="ILogStorage.TryPrefetch"/> have been read. A follower is waiting for them.
     /// </summary>

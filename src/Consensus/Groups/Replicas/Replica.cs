@@ -42,6 +42,7 @@ internal sealed class Replica : IReplicaAccess
     // Schedule as a delegate, so that posting it to the inbox allocates nothing.
     private readonly Action _schedule;
     private ulong _knownLeader;
+    private long _cachedBytes;
 
     // Term of the last entry when this node started; 0 for a new group, and after the first commit that this node has seen.
     private ulong _recoveredTerm;
@@ -408,6 +409,8 @@ internal sealed class Replica : IReplicaAccess
             UpdateApplyPaused();
         if (appliesLater || (Core.Owner.IsApplyPaused && _applier.OnPaused()))
             _context.Inbox.Post(_schedule);
+        if (!IsRemoved)
+            _context.CachedLog.Trim(Core, ref _cachedBytes);
         _replicaChanges.CompleteIfCommitted();
         Reads.OnApplied(Machine.GrantedClaims);
         ServeReads();
@@ -483,6 +486,7 @@ internal sealed class Replica : IReplicaAccess
         _replicaChanges.EndAll(reason);
         _snapshotSender.Stop();
         _snapshotReceiver.Abandon();
+        _context.CachedLog.Remove(ref _cachedBytes);
         Machine.History.Dispose();
         Cuts.EndAll();
     }

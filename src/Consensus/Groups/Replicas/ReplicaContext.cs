@@ -28,6 +28,8 @@ internal sealed class ReplicaContext : ShardContext
 
     public required ICheckpointer Checkpoints { get; init; }
 
+    public CachedLog CachedLog { get; } = new();
+
     public required IStoreSpace Space { get; init; }
 
     /// <summary>Log entries of this turn, and the actions that wait until they are durable.</summary>

@@ -21,6 +21,7 @@ internal sealed class EntryCache
 
     private const int SmallestChunk = 4 << 10;
     private const int LargestChunk = 1 << 20;
+    private const int KeptSlots = 4096;
 
     private readonly List<Chunk> _chunks = [];
     private LogEntry[] _ring = new LogEntry[16];
@@ -40,7 +41,7 @@ internal sealed class EntryCache
     public void Add(ulong term, EntryKind kind, long timestamp, ReadOnlySpan<byte> payload)
     {
         if (Next - First == (ulong)_ring.Length)
-            GrowRing();
+            ResizeRing(2 * _ring.Length);
         _ring[Next & (ulong)(_ring.Length - 1)] = new LogEntry(Next, term, kind, timestamp, Copy(payload));
         Bytes += payload.Length + EntryOverhead;
         Next++;
@@ -66,6 +67,24 @@ internal sealed class EntryCache
         while (free < _chunks.Count && _chunks[free].LastIndex < First)
             ArrayPool<byte>.Shared.Return(_chunks[free++].Array);
         _chunks.RemoveRange(0, free);
+    }
+
+    /// <summary>Removes the oldest entries, at most up to <paramref name="index"/>, while the cache has more than this many bytes.</summary>
+    public void Trim(ulong index, long maxBytes)
+    {
+        if (Bytes <= maxBytes)
+            return;
+        while (Bytes > maxBytes && First <= index && First < Next)
+            Release(First++);
+        RemoveUpTo(First - 1);
+    }
+
+    /// <summary>Frees the part of the ring that only a past backlog has needed.</summary>
+    public void ShrinkRing()
+    {
+        var enough = Math.Max(KeptSlots, 4 * (long)(Next - First));
+        if (_ring.Length >= 4 * enough)
+            ResizeRing((int)enough);
     }
 
     /// <summary>Clears the cache. The next entry gets index <paramref name="next"/>.</summary>
@@ -99,21 +118,21 @@ internal sealed class EntryCache
         return copy;
     }
 
-    // Chunk sizes double while the cache is busy: an idle group needs little memory, and a busy one rarely uses the
+    // Chunks grow with the cache: an idle group needs little memory, and a busy one rarely uses the
     // pool.
     private void AddChunk(int needed)
     {
-        var size = _chunks.Count == 0 ? SmallestChunk : Math.Min(_chunks[^1].Array.Length * 2, LargestChunk);
+        var size = (int)Math.Clamp(Bytes / 4, SmallestChunk, LargestChunk);
         _chunks.Add(new Chunk { Array = ArrayPool<byte>.Shared.Rent(Math.Max(size, needed)), LastIndex = Next });
     }
 
-    private void GrowRing()
+    private void ResizeRing(int entries)
     {
-        var larger = new LogEntry[BitOperations.RoundUpToPowerOf2((uint)_ring.Length + 1)];
+        var ring = new LogEntry[BitOperations.RoundUpToPowerOf2((uint)entries)];
         for (var index = First; index < Next; index++)
-            larger[index & (ulong)(larger.Length - 1)] = this[index];
-        _ring = larger;
-        Invariant.That(Next - First <= (ulong)_ring.Length, "the ring of entries is too small after it has grown");
+            ring[index & (ulong)(ring.Length - 1)] = this[index];
+        _ring = ring;
+        Invariant.That(Next - First <= (ulong)_ring.Length, "the ring is too small for its entries");
     }
 
     private struct Chunk

@@ -61,6 +61,9 @@ internal sealed class RaftLog
     /// <summary>True if there are entries for the state machine to apply.</summary>
     public bool HasEntriesToApply => AppliedIndex < ApplicableIndex;
 
+    /// <summary>Bytes of the entries in memory.</summary>
+    public long CachedBytes => _cache.Bytes;
+
     private ulong ApplicableIndex => Math.Min(CommitIndex, Disk.Index);
 
     /// <summary>
@@ -203,6 +206,15 @@ internal sealed class RaftLog
         TrimCacheUpTo(Math.Min(AppliedIndex, Disk.Index));
     }
 
+    /// <summary>See <see cref="RaftCore.ReleaseApplied"/>.</summary>
+    public void ReleaseApplied(ulong sentIndex, long maxBytes)
+    {
+        var applied = Math.Min(AppliedIndex, Disk.Index);
+        // The latest entries stay, so that a new leader can send them without reading its disk.
+        _cache.Trim(Math.Min(applied, sentIndex), _maxCachedBytes / 64);
+        _cache.Trim(applied, maxBytes);
+    }
+
     public void Compact(ulong index)
     {
         Invariant.That(index <= AppliedIndex, $"compaction up to {index}, but only {AppliedIndex} is applied");
@@ -210,6 +222,7 @@ internal sealed class RaftLog
             return;
         _terms.Compact(index);
         _cache.RemoveUpTo(index);
+        _cache.ShrinkRing();
         StartIndex = index;
     }
 
@@ -226,9 +239,5 @@ internal sealed class RaftLog
         LastTimestamp = timestamp;
     }
 
-    private void TrimCacheUpTo(ulong index)
-    {
-        while (_cache.Bytes > _maxCachedBytes && _cache.First < _cache.Next && _cache.First <= index)
-            _cache.RemoveUpTo(_cache.First);
-    }
+    private void TrimCacheUpTo(ulong index) => _cache.Trim(index, _maxCachedBytes);
 }
