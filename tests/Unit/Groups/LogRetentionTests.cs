@@ -43,6 +43,22 @@ public class LogRetentionTests
         Assert.Equal(expected, retention.OldestRetained(wanted, 10_000, stateBytes));
     }
 
+    [Theory]
+    [InlineData(10_000, 0, 9_872)]
+    [InlineData(10_000, 512 << 10, 9_488)]
+    [InlineData(10_000, 10 << 20, 8_976)]
+    // A connected follower catches up.
+    [InlineData(9_200, 0, 9_200)]
+    [InlineData(8_000, 0, 8_000)]
+    [InlineData(7_000, 0, 9_872)]
+    public void By_default_as_much_is_retained_as_the_state_is_large(ulong wanted, long stateBytes, ulong expected)
+    {
+        var retention = new LogRetention(1 << 20, 0, minBytes: 128 << 10);
+        for (ulong index = 1; index <= 10_000; index++)
+            retention.OnApplied(index, Entry);
+        Assert.InRange(retention.OldestRetained(wanted, 10_000, stateBytes), expected - 64, expected);
+    }
+
     [Fact]
     public void About_the_configured_number_of_bytes_is_retained()
     {

@@ -53,5 +53,41 @@ public sealed class CheckpointTests
         Stage.Assert(stage.Saw(Sometimes.SegmentDropped) > 0, "the log was never cut behind a checkpoint");
     });
 
+    [Theory]
+    [InlineData(1)]
+    [InlineData(3)]
+    public void An_idle_node_keeps_log_entries_only_for_followers(int nodes) =>
+    Stage.Play(Stage.Nodes(nodes) with { FollowsData = true, CheckpointBytes = 1 << 20 }, stage =>
+    {
+        var leader = stage.AwaitLeader();
+        for (var i = 0; i < 100; i++)
+            stage.AskUntilDone(leader, "INCR", "n");
+        var core = Stage.Replica(leader).Core;
+        var last = core.LastIndex;
+        Stage.Assert(core.FirstIndex == 1, "the log was cut while the node was busy");
+        stage.Until(() => core.FirstIndex > 1, "the idle node cuts its log");
+        Stage.Assert(nodes == 1 ? core.FirstIndex > last : core.FirstIndex < last - 20, $"the log has entries {core.FirstIndex} to {last}");
+    });
+
+    [Fact]
+    public void A_restarted_follower_catches_up_with_one_snapshot_while_checkpoints_cut_the_log() =>
+    Stage.Play(Stage.Nodes(3) with { FollowsData = true, CheckpointBytes = 1 << 10, RetainedLogBytes = 16 << 10, ChunkBytes = 64 }, stage =>
+    {
+        var leader = stage.AwaitLeader();
+        var away = stage.Others(leader)[0];
+        stage.Kill(away);
+        for (var i = 0; i < 200; i++)
+            stage.AskUntilDone(leader, "SET", $"key {i % 50}", "value");
+        var installed = stage.Saw(Sometimes.SnapshotInstalled);
+        stage.Start(away);
+        for (var i = 0; !Stage.Holds(away, 1) || Stage.Replica(away).Core.LastIndex + 5 < Stage.Replica(leader).Core.LastIndex; i++)
+        {
+            Stage.Assert(i < 2000, "the follower does not catch up");
+            stage.AskUntilDone(leader, "INCR", "n");
+        }
+
+        Stage.Assert(stage.Saw(Sometimes.SnapshotInstalled) == installed + 1, "the follower did not get exactly one snapshot");
+    });
+
     private static long Number(string? text) => long.Parse(text ?? "0", CultureInfo.InvariantCulture);
 }

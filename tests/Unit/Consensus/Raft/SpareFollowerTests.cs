@@ -115,6 +115,24 @@ public class SpareFollowerTests : CoreFixture
         Assert.False(Node.StatusOf(1).IsCaughtUp);
     }
 
+    [Fact]
+    public void Applied_entries_stay_in_memory_until_the_spare_follower_was_sent_them_or_memory_is_short()
+    {
+        for (var i = 0; i < 10; i++)
+        {
+            Propose(new byte[100_000], out _last);
+            Acknowledge(3);
+        }
+
+        Node.ReleaseApplied(long.MaxValue);
+        Assert.InRange(Node.CachedBytes, 1_000_000, 1_100_000);
+        Node.ReleaseApplied(650_000);
+        Assert.InRange(Node.CachedBytes, 600_000, 650_000);
+        Tick(Now + SpareDelay);
+        Node.ReleaseApplied(long.MaxValue);
+        Assert.InRange(Node.CachedBytes, 200_000, 256 << 10);
+    }
+
     /// <summary>Otherwise the reader would wait for entries that the leader is holding back.</summary>
     [Fact]
     public void A_reader_on_a_spare_follower_gets_all_entries_at_once()

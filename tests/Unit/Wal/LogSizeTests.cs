@@ -1,0 +1,106 @@
+using RaftKv.Engine.Wal;
+using RaftKv.Engine.Wal.Format;
+using RaftKv.Engine.Wal.Log;
+using RaftKv.Tests.Harness.Io;
+using Xunit;
+
+namespace RaftKv.Tests.Unit.Wal;
+
+/// <summary>The files, the memory and the start of a log follow its live records.</summary>
+public class LogSizeTests : WalFixture
+{
+    private const int Smallest = 16 << 10, Largest = 128 << 10;
+
+    private static readonly WalOptions Following = new() { MinSegmentSize = Smallest, SegmentSize = Largest, StepBytes = 4096 };
+    private static readonly WalOptions Large = new() { SegmentSize = 1 << 20, StepBytes = 16 << 10 };
+
+    private ulong _last;
+
+    [Fact]
+    public void The_vote_of_an_idle_group_does_not_keep_the_segments_of_a_busy_one()
+    {
+        var log = Open(Following);
+        log.Write(HardState(2, 5, 1));
+        WriteAndDrop(log, 100);
+        Assert.InRange(log.Statistics.Segments, 1, 2);
+        Assert.InRange(Files.Used, 0, 6 * Smallest);
+        Assert.Equal(5UL, Open(Following).Recovery.Groups[2].Term);
+    }
+
+    [Fact]
+    public void Segments_grow_and_shrink_with_the_live_records()
+    {
+        var log = Open(Following);
+        for (var i = 0; i < 300; i++)
+            Write(log, 5000);
+        Assert.Equal(Largest, log.Index.Segments[^1].Size);
+        WriteAndDrop(log, 1500);
+        Assert.InRange(Files.Used, 0, 8 * Smallest);
+    }
+
+    [Fact]
+    public void An_entry_that_is_longer_than_a_segment_is_recovered_and_leaves_no_long_file()
+    {
+        Write(Open(Following), 4 * Smallest);
+        var log = Open(Following);
+        Assert.Equal(Payload(1, 1, 1, 4 * Smallest), Read(log, 1, 1, 1)[0].Payload.ToArray());
+        WriteAndDrop(log, 20);
+        Assert.All(Files.List(Home), name => Assert.InRange(Files.ReadAll(Path.Combine(Home, name)).Length, 0, Smallest));
+    }
+
+    [Fact]
+    public void The_peaks_of_groups_do_not_add_up_in_memory()
+    {
+        var log = Open(Large);
+        for (uint group = 1; group <= 6; group++)
+        {
+            log.Write(Entries(group, 1, 10_000, size: 0));
+            Assert.InRange(log.MemoryBytes, 240_000, 400_000);
+            log.Write(Start(group, 9_999 + (group % 2), 1));
+        }
+    }
+
+    [Fact]
+    public void A_start_reads_in_small_parts_and_skips_the_zeros_of_the_last_spare_segment()
+    {
+        Write(Open(Large), 100);
+        var reads = new List<string>();
+        WriteAheadLog.Open(new InterposedFileSystem(Files) { BeforeRead = reads.Add }, Home, Large, Identity);
+        Assert.Equal(64, reads.Count(path => path == SegmentPath(2)));
+        Assert.Equal(2, reads.Count(path => path == SegmentPath(3)));
+    }
+
+    /// <summary>After a failed sync, the kernel can drop pages that never reached the disk.</summary>
+    [Fact]
+    public void A_start_fails_if_the_last_frame_vanishes_before_it_is_written_again()
+    {
+        Write(Open(Large), 100);
+        var files = new InterposedFileSystem(Files)
+        {
+            BeforeRead = path =>
+            {
+                if (path == SegmentPath(3))
+                    Files.Corrupt(SegmentPath(1), WalSegmentHeader.Size + 512, _ => 0);
+            },
+        };
+        Assert.Throws<IOException>(() => WriteAheadLog.Open(files, Home, Large, Identity));
+    }
+
+    private void WriteAndDrop(WriteAheadLog log, int entries)
+    {
+        for (var i = 0; i < entries; i++)
+        {
+            Write(log, 5000);
+            log.Write(Start(1, _last, 1));
+        }
+    }
+
+    private void Write(WriteAheadLog log, int size)
+    {
+        _last++;
+        log.Write(Entries(1, _last, _last, size: size));
+        while (log.RunBackgroundStep() || log.Compact() || log.Seal())
+        {
+        }
+    }
+}
