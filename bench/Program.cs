@@ -5,6 +5,7 @@ using RaftKv.Bench.Cuts;
 using RaftKv.Bench.Failover;
 using RaftKv.Bench.Load;
 using RaftKv.Bench.Locks;
+using RaftKv.Bench.Memory;
 using RaftKv.Bench.Micro;
 using RaftKv.Bench.Peers;
 using RaftKv.Bench.Peers.Embedded;
@@ -19,6 +20,7 @@ using RaftKv.Bench.Watch;
 
 var root = new RootCommand("RaftKv's measurements")
 {
+    MemoryCommand.Create(),
     LoadCommand.Create(), LocksCommand.Create(), FailoverCommand.Create(), CurvesCommand.Create(), PeersCommand.Create(), CompareCommand.Create(),
         EmbeddedWorker.Create(), MicroCommand.Create(), RestoreCommand.Create(), RingCommand.Create(), ScaleCommand.Create(),
         ScaleNode.Create(), SlowCommand.Create(), WatchCommand.Create(), CutsCommand.Create(), BackupCommand.Create(), QueueCommand.Create(),

@@ -20,6 +20,12 @@ public sealed partial class ServerProcess(string name, string log, string progra
     /// <summary>Resident memory in bytes.</summary>
     public long ResidentBytes => Refreshed.WorkingSet64;
 
+    /// <summary>Most resident memory since the start, in bytes.</summary>
+    public long PeakResidentBytes => Refreshed.PeakWorkingSet64;
+
+    /// <summary>Additional environment variables for the next start.</summary>
+    public Dictionary<string, string> Variables { get; } = [];
+
     /// <summary>Fields 16 and 17 of proc_pid_stat(5), in hundredths of a second. The name before field 3 can contain spaces.</summary>
     private double SecondsOfChildren => File.ReadAllText($"/proc/{Refreshed.Id}/stat").Split(')')[^1].Trim().Split(' ')[13..15]
         .Sum(ticks => double.Parse(ticks, CultureInfo.InvariantCulture)) / 100;
@@ -38,11 +44,14 @@ public sealed partial class ServerProcess(string name, string log, string progra
     public void Start()
     {
         var isLibrary = program.EndsWith(".dll", StringComparison.OrdinalIgnoreCase);
-        _process = Process.Start(new ProcessStartInfo(isLibrary ? "dotnet" : program, isLibrary ? $"\"{program}\" {arguments}" : arguments)
+        var start = new ProcessStartInfo(isLibrary ? "dotnet" : program, isLibrary ? $"\"{program}\" {arguments}" : arguments)
         {
             RedirectStandardOutput = true,
             RedirectStandardError = true,
-        }) ?? throw new InvalidOperationException($"{program} did not start");
+        };
+        foreach (var (variable, value) in Variables)
+            start.Environment[variable] = value;
+        _process = Process.Start(start) ?? throw new InvalidOperationException($"{program} did not start");
         _process.OutputDataReceived += (_, line) => Log(line.Data);
         _process.ErrorDataReceived += (_, line) => Log(line.Data);
         _process.BeginOutputReadLine();
