@@ -27,6 +27,9 @@ internal sealed record SimulationOptions
     /// <summary>The same for the order of writes.</summary>
     private const ulong OrderStream = 11142;
 
+    /// <summary>The same for <see cref="FollowsData"/>.</summary>
+    private const ulong SizesStream = 100737;
+
     /// <summary>Seed of all random choices.</summary>
     public required ulong Seed { get; init; }
 
@@ -228,7 +231,7 @@ internal sealed record SimulationOptions
             RewriteAboveBytes = random.Pick([0, 0, 64 << 10, 256 << 20]),
             CheckpointBytes = random.Pick([1 << 10, 4 << 10, 16 << 10, 1 << 20]),
             RetainedLogBytes = random.Pick([0, 0, 1 << 10, 16 << 10, 1 << 20]),
-            FollowsData = seed % 3 == 0,
+            FollowsData = Randomness.Fork(seed, "sizes", SizesStream).Chance(300),
             ChunkBytes = random.Pick([64, 512, 64 << 10]),
             AppendBytes = random.Pick([1, 256, 1 << 20, 1 << 20]),
             CachedBytes = random.Pick([0, 1 << 10, 1 << 20]),
