@@ -18,7 +18,7 @@ internal sealed class CheckpointSchedule(long maxCost, long? minCost)
     /// <summary>Nanoseconds with hardly any entries after which a shard is idle.</summary>
     private const long IdleAfter = 1_000_000_000;
 
-    private long _limit = maxCost;
+    private long _limit = long.MaxValue;
     private long _cost;
     private long _costWhenBusy;
     private long _busyAt;
