@@ -1,6 +1,7 @@
 using Microsoft.Extensions.Logging;
 using RaftKv.Consensus.Groups.Clock;
 using RaftKv.Consensus.Groups.Replicas;
+using RaftKv.Consensus.Groups.Turns;
 using RaftKv.Engine;
 using RaftKv.Engine.Io;
 using RaftKv.Engine.Store;
@@ -51,8 +52,8 @@ internal sealed partial class Checkpointer(ReplicaTable replicas, ShardTime time
     /// Returns when <see cref="Poll"/> must be called next; <see cref="long.MaxValue"/> if no checkpoint is under way
     /// or due.
     /// </summary>
-    public long NextDeadline(long now, long pollInterval) =>
-        _isUnderWay ? now + pollInterval : DueAt > now ? DueAt : CanBegin ? now : long.MaxValue;
+    public long NextDeadline(long now, long pollInterval, LongCommands commands) =>
+        _isUnderWay ? now + pollInterval : DueAt > now ? DueAt : CanBegin && !commands.IsAnyRunning ? now : long.MaxValue;
 
     /// <summary>True if the state of a group contains part of an entry, because a defect interrupted it.</summary>
     private bool HasTaintedGroup
@@ -97,13 +98,13 @@ internal sealed partial class Checkpointer(ReplicaTable replicas, ShardTime time
 
     public void OnApplied(long bytes, int accesses) => schedule.OnApplied(bytes, accesses, time.Now);
 
-    public void Poll()
+    public void Poll(LongCommands commands)
     {
         if (!_isStateMeasured)
             MeasureState();
         if (_isUnderWay)
             Finish();
-        if (!_isUnderWay && time.Now >= DueAt && CanBegin)
+        if (commands.TryPause(!_isUnderWay && time.Now >= DueAt && CanBegin))
             Begin();
         else if (!_isUnderWay && schedule.IsNearlyDue && !store.IsDiskFull)
             SaveSessionsAhead();
