@@ -67,7 +67,7 @@ public class LogSizeTests : WalFixture
         var reads = new List<string>();
         WriteAheadLog.Open(new InterposedFileSystem(Files) { BeforeRead = reads.Add }, Home, Large, Identity);
         Assert.Equal(64, reads.Count(path => path == SegmentPath(2)));
-        Assert.Equal(2, reads.Count(path => path == SegmentPath(3)));
+        Assert.Equal(3, reads.Count(path => path == SegmentPath(3)));
     }
 
     /// <summary>After a failed sync, the kernel can drop pages that never reached the disk.</summary>
