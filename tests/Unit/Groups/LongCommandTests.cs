@@ -50,6 +50,17 @@ public sealed class LongCommandTests : IDisposable
     }
 
     [Fact]
+    public void A_replica_counts_as_behind_only_while_its_long_entry_does_not_advance()
+    {
+        Begin();
+        _shard.Run(20);
+        Assert.InRange(_shard.Now - Replica.View.BehindSince, 0, 5_000_000);
+        _shard.Store.IsBehind = true;
+        _shard.Run(100);
+        Assert.InRange(_shard.Now - Replica.View.BehindSince, 100_000_000, 105_000_000);
+    }
+
+    [Fact]
     public void Short_requests_of_the_group_wait_for_one_long_read_only()
     {
         Await(Begin());

@@ -418,6 +418,13 @@ internal sealed class Replica : IReplicaAccess
         var complete = command.OnEnded;
         var since = Now;
         command.OnEnded = ended => OnLongCommandEnded(ended, complete, since);
+        var progressAt = Now;
+        command.OnProgress = () =>
+        {
+            _lag.Excuse(progressAt, Now);
+            progressAt = Now;
+            View.PublishProgress(View.IsLeaderReachable, _lag);
+        };
         _longCommand = command;
         UpdateApplyPaused();
         // The gate cannot read transactions while they change. In a group with locks, the report of a long wait must precede later

@@ -16,6 +16,9 @@ internal sealed class ApplyLag
 
     private ulong _mark;
     private long _markedAt;
+
+    // Nanoseconds since the mark that long commands have taken.
+    private long _excused;
     private ulong _leader, _leadersLast;
 
     /// <summary>Monotonic nanoseconds; <see cref="long.MaxValue"/> if the replica is not behind.</summary>
@@ -48,9 +51,19 @@ internal sealed class ApplyLag
             IsInStep = isKnown && (applied >= last || (_mark > 0 && now - _markedAt <= AllowedLag));
             HasCaughtUp |= isKnown && (_mark > 0 || applied >= last);
             (_mark, _markedAt) = (last, now);
+            _excused = 0;
         }
 
-        BehindSince = applied < _mark ? _markedAt : long.MaxValue;
+        BehindSince = applied < _mark ? _markedAt + _excused : long.MaxValue;
+    }
+
+    /// <summary>Leaves out a period in which a long command has advanced. Otherwise one tenant's command would make every node unready.</summary>
+    public void Excuse(long from, long now)
+    {
+        if (BehindSince == long.MaxValue)
+            return;
+        _excused += now - Math.Max(from, _markedAt);
+        BehindSince = _markedAt + _excused;
     }
 
     /// <summary>

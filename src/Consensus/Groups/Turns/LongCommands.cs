@@ -151,6 +151,8 @@ internal sealed class LongCommands(ShardContext context, IStateStore store, IClo
             running.Open?.OnSliceEnded();
         _lastSliceEnd = clock.Now;
         _running.Remove(running);
+        command.OnProgress?.Invoke();
+        _waiting.ForEach(static waiting => waiting.OnProgress?.Invoke());
         if (running.Runner.HasEnded)
         {
             End(running);
