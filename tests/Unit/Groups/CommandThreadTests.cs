@@ -64,7 +64,7 @@ public sealed class CommandThreadTests
         {
             Assert.True(thread.IsReady || woken.WaitOne(Patience));
             Volatile.Write(ref isLent, true);
-            thread.RunSlice();
+            thread.RunSlice(canJoin: true);
             Volatile.Write(ref isLent, false);
         }
 

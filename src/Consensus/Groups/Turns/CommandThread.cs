@@ -22,6 +22,18 @@ internal sealed class CommandThread(bool isRealTime, Action wake) : ISlices
     /// <summary>Nanoseconds after which a slice ends even if its work is not done.</summary>
     public const long SliceTime = 300_000;
 
+    /// <summary>Written bytes after which no further slice is joined, so that the shard checks the store's room again.</summary>
+    public const int MaxJoinedBytes = 512 << 10;
+
+    /// <summary>
+    /// Maximum number of slices that run as one. Without a free processor, each change of threads takes milliseconds. It delays the other
+    /// groups anyway, and with thousands of changes a command would take a hundred times as long.
+    /// </summary>
+    private const int MaxJoined = 32;
+
+    /// <summary>Bytes that a record takes in the store beside its key and value, at most.</summary>
+    private const int RecordBytes = 64;
+
     private const int AccessesBetweenLooks = 16;
 
     /// <summary>Milliseconds for which the shard waits for a command that makes no access. The runtime has no shorter timeout.</summary>
@@ -40,6 +52,13 @@ internal sealed class CommandThread(bool isRealTime, Action wake) : ISlices
     private long _sliceBegan;
     private int _accessesToLook;
     private bool _isDiskSlow;
+
+    // Moving average of the nanoseconds that a slice loses by changing threads.
+    private long _switchTime;
+    private long _wokenAt;
+    private long _sliceEnded;
+    private int _slicesLeft;
+    private long _joinedBytes;
 
     private enum Phase
     {
@@ -84,21 +103,32 @@ internal sealed class CommandThread(bool isRealTime, Action wake) : ISlices
     }
 
     /// <summary>Lends the store to the command if it is ready, and returns when the shard has the store back.</summary>
-    public void RunSlice()
+    /// <param name="canJoin">True if the store has room for <see cref="MaxJoinedBytes"/> beside the slice.</param>
+    public void RunSlice(bool canJoin = false)
     {
         lock (_gate)
         {
             if (!IsReady)
                 return;
             _thread ??= StartThread();
+            var grantedAt = Stopwatch.GetTimestamp();
+            var slices = isRealTime && canJoin ? (int)Math.Clamp(4 * _switchTime / SliceTime, 1, MaxJoined) : 1;
+            var patience = isRealTime ? Patience + (int)(slices * SliceTime / 1_000_000) : Timeout.Infinite;
+            _slicesLeft = slices;
+            _joinedBytes = 0;
             _phase = Phase.Granted;
             Monitor.Pulse(_gate);
             while (_phase is Phase.Granted or Phase.InSlice or Phase.InLastSlice)
             {
-                Monitor.Wait(_gate, isRealTime ? Patience : Timeout.Infinite);
+                Monitor.Wait(_gate, patience);
                 if (isRealTime && _phase == Phase.InSlice && IsOver(_sliceBegan))
                     _phase = Phase.Away;
             }
+
+            if (_phase != Phase.Ready)
+                return;
+            var lost = Stopwatch.GetElapsedTime(grantedAt, _wokenAt) + Stopwatch.GetElapsedTime(_sliceEnded);
+            _switchTime += (Math.Min((long)lost.TotalNanoseconds, MaxJoined * SliceTime) - _switchTime) / 16;
         }
     }
 
@@ -124,8 +154,13 @@ internal sealed class CommandThread(bool isRealTime, Action wake) : ISlices
     public bool BeginAccess(bool isUsedUp, int writtenBytes)
     {
         Monitor.Enter(_gate);
-        var mustWait = isUsedUp || _phase == Phase.Away || IsLate();
-        if (mustWait)
+        _joinedBytes += writtenBytes == 0 ? 0 : writtenBytes + RecordBytes;
+        var isOver = isUsedUp || _phase == Phase.Away || IsLate();
+        if (isOver && _phase == Phase.InSlice && _joinedBytes <= MaxJoinedBytes && --_slicesLeft > 0)
+        {
+            _sliceBegan = Stopwatch.GetTimestamp();
+        }
+        else if (isOver)
         {
             NextWrittenBytes = writtenBytes;
             EndSlice(Phase.Ready);
@@ -135,7 +170,7 @@ internal sealed class CommandThread(bool isRealTime, Action wake) : ISlices
         }
 
         if (!_isCancelled)
-            return mustWait;
+            return isOver;
         Monitor.Exit(_gate);
         throw new CommandInterruptedException();
     }
@@ -179,12 +214,14 @@ internal sealed class CommandThread(bool isRealTime, Action wake) : ISlices
     {
         _phase = Phase.InSlice;
         _sliceBegan = Stopwatch.GetTimestamp();
+        _wokenAt = _sliceBegan;
     }
 
     private void EndSlice(Phase next)
     {
         var wasAway = _phase == Phase.Away;
         _phase = next;
+        _sliceEnded = Stopwatch.GetTimestamp();
         Monitor.Pulse(_gate);
         if (wasAway)
             wake();

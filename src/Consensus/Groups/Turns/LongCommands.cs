@@ -138,15 +138,15 @@ internal sealed class LongCommands(ShardContext context, IStateStore store, IClo
     }
 
     /// <summary>Other groups may have used the room that the entry had at its start.</summary>
-    private bool HasRoom(Running running) => !running.Command.IsEntry
-        || !store.WouldBlock(running.Runner.NextWrittenBytes + ((long)context.Configuration.SliceWork * StateMachine.BytesPerWork));
+    private bool HasRoom(Running running, int moreBytes = 0) => !running.Command.IsEntry
+        || !store.WouldBlock(running.Runner.NextWrittenBytes + moreBytes + ((long)context.Configuration.SliceWork * StateMachine.BytesPerWork));
 
     /// <summary>Runs a slice. Returns true if the command has ended.</summary>
     private bool Continue(Running running)
     {
         var command = running.Command;
         context.Watch.Enter(command.IsEntry ? TurnStep.ApplyingEntry : TurnStep.ServingRead, command.Group, command.Kind);
-        running.Runner.RunSlice();
+        running.Runner.RunSlice(canJoin: HasRoom(running, CommandThread.MaxJoinedBytes));
         if (command.IsEntry)
             running.Open?.OnSliceEnded();
         _lastSliceEnd = clock.Now;

@@ -6,7 +6,7 @@ namespace RaftKv.Engine.State.Execution;
 /// <summary>Lends the store of a shard to a long command, for one slice at a time. Called by the thread that runs the command.</summary>
 public interface ISlices
 {
-    /// <summary>Begins an access to the store. Returns true if the command had to wait for a new slice.</summary>
+    /// <summary>Begins an access to the store. Returns true if a new slice has begun.</summary>
     /// <param name="isUsedUp">True if the work of the present slice is done.</param>
     /// <param name="writtenBytes">Bytes that the access writes.</param>
     /// <exception cref="CommandInterruptedException">The replica has stopped.</exception>
