@@ -311,7 +311,7 @@ public sealed class RaftKvOptions
     [Setting(
         "Memory of each shard for the latest part of its store",
         Minimum = 128 << 20, Maximum = 1L << 40, Unit = SettingUnit.Bytes, Default = "256 MiB, 128 MiB below 1 GiB of memory")]
-    public long StoreMemoryBytes { get; set => field = InRange(value); } = MemoryBudget.StoreBytes(MemoryBudget.Available);
+    public long StoreMemoryBytes { get; set => field = InRange(value); } = MemoryDefaults.StoreBytes(MemoryDefaults.Available);
 
     /// <summary>Size of a segment of the write-ahead log. Defaults to 64 MiB. Allowed: 1 MiB to 1 GiB.</summary>
     [Setting("Size of a segment of the write-ahead log", Minimum = 1 << 20, Maximum = 1 << 30, Unit = SettingUnit.Bytes)]
@@ -354,7 +354,7 @@ public sealed class RaftKvOptions
     [Setting(
         "Memory for the latest changes of all partitions, from which watches read",
         Minimum = 1 << 20, Unit = SettingUnit.Bytes, Default = "64 MiB, less below 1 GiB of memory")]
-    public long ChangeHistoryBytes { get; set => field = InRange(value); } = MemoryBudget.Fit(64L << 20, MemoryBudget.Available);
+    public long ChangeHistoryBytes { get; set => field = InRange(value); } = MemoryDefaults.Fit(64L << 20, MemoryDefaults.Available);
 
     /// <summary>
     /// File with the master key that encrypts this node's data. Defaults to none.

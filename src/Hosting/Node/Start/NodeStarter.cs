@@ -67,7 +67,7 @@ internal static class NodeStarter
         var files = new RetryingFileSystem(disk);
         options.Notes.Log(NodeLog.Create(loggers), hasMasterKey: (options.KeyFile ?? options.MasterKey) is not null);
         // An existing node may continue, as it could in earlier versions. The log has a warning of low memory then.
-        if ((MemoryBudget.Refuse(MemoryBudget.Available) ?? RefuseWithoutValue(options)) is { } problem
+        if ((MemoryDefaults.Refuse(MemoryDefaults.Available) ?? RefuseWithoutValue(options)) is { } problem
             && DataDirectory.Identify(files, options.DataDirectory) is null)
             throw new RaftKvStartException(problem);
         var self = options.Members.Single(m => m.Name == options.NodeName);
@@ -176,7 +176,7 @@ internal static class NodeStarter
                 ClusterName = options.ClusterName,
                 Groups = options.Groups == 0 ? null : options.Groups,
                 Join = environment.Join,
-                Stores = options.Shards == 0 ? MemoryBudget.Shards(Environment.ProcessorCount, MemoryBudget.Available) : options.Shards,
+                Stores = options.Shards == 0 ? MemoryDefaults.Shards(Environment.ProcessorCount, MemoryDefaults.Available) : options.Shards,
                 FreshIncarnation = environment.RandomNumber(),
                 MasterKey = options.ReadMasterKey(),
                 UnixMilliseconds = () => environment.Clock.UnixMilliseconds,
@@ -318,7 +318,7 @@ internal static class NodeStarter
         RetainedLogBytes = ShareOf(options.RetainedLogBytes, directory.Identity.Groups),
         ChangeHistoryBytes = options.ChangeHistoryBytes,
         MaxBatchBytes = (int)Fit(64 << 20),
-        MaxKeptCutBytes = MemoryBudget.Available / 4 / directory.Stores,
+        MaxKeptCutBytes = MemoryDefaults.Available / 4 / directory.Stores,
         // Two frames of the maximum length fit on every machine.
         MaxInboxBytes = Math.Max(2 * new TransportOptions { Listen = new IPEndPoint(IPAddress.Loopback, 0) }.MaxFrameBytes, Fit(256 << 20)),
         Seed = seed,
@@ -335,7 +335,7 @@ internal static class NodeStarter
         },
     };
 
-    private static long Fit(long bytes) => MemoryBudget.Fit(bytes, MemoryBudget.Available);
+    private static long Fit(long bytes) => MemoryDefaults.Fit(bytes, MemoryDefaults.Available);
 
     private static long ShareOf(long bytes, int groups) => groups <= GroupsThatKeepAll ? bytes : (long)(bytes * (GroupsThatKeepAll / groups));
 

@@ -4,7 +4,7 @@ using Xunit;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
-public class MemoryBudgetTests
+public class MemoryDefaultsTests
 {
     private const long Mebibyte = 1 << 20;
 
@@ -16,8 +16,8 @@ public class MemoryBudgetTests
     public void Sizes_shrink_with_the_memory_of_the_process(long available, long store, long history, long clients) => Assert.Equal(
         (store, history, clients),
         (
-            MemoryBudget.StoreBytes(available * Mebibyte) / Mebibyte,
-            MemoryBudget.Fit(64 * Mebibyte, available * Mebibyte) / Mebibyte,
+            MemoryDefaults.StoreBytes(available * Mebibyte) / Mebibyte,
+            MemoryDefaults.Fit(64 * Mebibyte, available * Mebibyte) / Mebibyte,
             ClientMemory.LimitOf(available * Mebibyte) / Mebibyte));
 
     [Theory]
@@ -26,12 +26,12 @@ public class MemoryBudgetTests
     [InlineData(8, 16 << 10, 4)]
     [InlineData(1, 16 << 10, 1)]
     public void The_stores_of_all_shards_take_half_of_the_memory_at_most(int cores, long available, int shards) =>
-        Assert.Equal(shards, MemoryBudget.Shards(cores, available * Mebibyte));
+        Assert.Equal(shards, MemoryDefaults.Shards(cores, available * Mebibyte));
 
     [Fact]
     public void Too_little_memory_is_refused_with_both_numbers()
     {
-        Assert.Null(MemoryBudget.Refuse(256 * Mebibyte));
-        Assert.Contains("may use 255 MiB of memory, and a node needs 256 MiB", MemoryBudget.Refuse(255 * Mebibyte), StringComparison.Ordinal);
+        Assert.Null(MemoryDefaults.Refuse(256 * Mebibyte));
+        Assert.Contains("may use 255 MiB of memory, and a node needs 256 MiB", MemoryDefaults.Refuse(255 * Mebibyte), StringComparison.Ordinal);
     }
 }

@@ -6,7 +6,7 @@ namespace RaftKv.Hosting.Settings;
 /// Adapts the memory of a node's parts to the limit of its process: the runtime's heap, the container, or the machine.
 /// From 1 GiB on, each part has its full size. Below, the parts shrink in proportion.
 /// </summary>
-internal static class MemoryBudget
+internal static class MemoryDefaults
 {
     /// <summary>
     /// Minimum memory of a process with a new node. With less, the process ends when the store has filled its pages,
