@@ -1,6 +1,5 @@
 using System.Buffers;
 using System.Buffers.Binary;
-using System.Numerics;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Encoding;
 
@@ -16,9 +15,7 @@ namespace RaftKv.Engine.State.Sessions;
 /// </summary>
 internal sealed class Session(ulong number)
 {
-    private const int SmallestRing = 16;
-
-    private SessionOutcome[] _ring = new SessionOutcome[SmallestRing];
+    private readonly OutcomeRing _ring = new();
     private Dictionary<ulong, Retained>? _retained;
     private readonly PageSet _dirty = new();
     private readonly PageSet _saved = new();
@@ -49,6 +46,9 @@ internal sealed class Session(ulong number)
     /// <summary>Bytes of retained result bodies.</summary>
     public long RetainedBytes { get; private set; }
 
+    /// <summary>Memory of the outcomes.</summary>
+    public long OutcomeBytes => _ring.Bytes;
+
     /// <summary>Neighbour in the table's order of use.</summary>
     public Session? Older { get; set; }
 
@@ -67,7 +67,7 @@ internal sealed class Session(ulong number)
     public bool TryFind(ulong sequence, out SessionOutcome outcome, out bool forgotten)
     {
         forgotten = sequence <= Floor;
-        outcome = forgotten ? default : _ring[Slot(sequence)];
+        outcome = forgotten ? default : _ring.Read(sequence);
         return !forgotten && outcome.Sequence == sequence;
     }
 
@@ -118,7 +118,7 @@ internal sealed class Session(ulong number)
             outcome.Body = head.Revision == revision ? OutcomeBody.Retained : OutcomeBody.RetainedWhole;
         if (outcome.Body is OutcomeBody.Retained or OutcomeBody.RetainedWhole)
             Retain(sequence, body);
-        _ring[Slot(sequence)] = outcome;
+        _ring.Change(sequence) = outcome;
         _dirty.Set(Page(sequence), true);
         if (RetainedBytes > SessionLimits.MaxRetainedBytes)
             DropOldest();
@@ -130,7 +130,7 @@ internal sealed class Session(ulong number)
         if (!TryFind(sequence, out _, out _))
             return;
         Drop(sequence);
-        ref var outcome = ref _ring[Slot(sequence)];
+        ref var outcome = ref _ring.Change(sequence);
         (outcome.Status, outcome.Body, outcome.Inline) = (ResultStatus.Cancelled, OutcomeBody.Empty, 0);
         _dirty.Set(Page(sequence), true);
     }
@@ -179,7 +179,7 @@ internal sealed class Session(ulong number)
         {
             LastTime = lastTime, LastIndex = lastIndex, Floor = floor, Highest = highest, DroppedBelow = droppedBelow,
         };
-        session.EnsureRing(session.Highest - session.Floor);
+        session._ring.EnsureRoom(highest - floor, floor);
         return session;
     }
 
@@ -240,7 +240,7 @@ internal sealed class Session(ulong number)
                 Invariant.That(reader.TryReadBytes(out var body), $"session {Number}: saved page {page} is damaged");
                 Retain(outcome.Sequence, body);
             }
-            _ring[Slot(outcome.Sequence)] = outcome;
+            _ring.Change(outcome.Sequence) = outcome;
         }
         _saved.Set(page, true);
     }
@@ -253,8 +253,6 @@ internal sealed class Session(ulong number)
     }
 
     private static int Page(ulong sequence) => (int)(sequence % SessionLimits.Window / SessionLimits.PageSize);
-
-    private int Slot(ulong sequence) => (int)(sequence & (ulong)(_ring.Length - 1));
 
     private void WriteRun(ulong first, PooledBuffer into)
     {
@@ -284,23 +282,9 @@ internal sealed class Session(ulong number)
             Drop(forgotten);
             _dirty.Set(Page(forgotten), true);
         }
-        EnsureRing(sequence - floor);
+        _ring.EnsureRoom(sequence - floor, Floor);
         Floor = floor;
         Highest = sequence;
-    }
-
-    private void EnsureRing(ulong span)
-    {
-        if (span <= (ulong)_ring.Length)
-            return;
-        Invariant.That(span <= SessionLimits.Window, $"session {Number}: a window of {span} sequences");
-        var old = _ring;
-        _ring = new SessionOutcome[(int)BitOperations.RoundUpToPowerOf2((uint)span)];
-        foreach (ref readonly var outcome in old.AsSpan())
-        {
-            if (outcome.Sequence > Floor)
-                _ring[Slot(outcome.Sequence)] = outcome;
-        }
     }
 
     private void Retain(ulong sequence, ReadOnlySpan<byte> body)
@@ -317,7 +301,7 @@ internal sealed class Session(ulong number)
             return;
         RetainedBytes -= retained.Length;
         ArrayPool<byte>.Shared.Return(retained.Array);
-        _ring[Slot(sequence)].Body = OutcomeBody.Dropped;
+        _ring.Change(sequence).Body = OutcomeBody.Dropped;
         _dirty.Set(Page(sequence), true);
     }
 

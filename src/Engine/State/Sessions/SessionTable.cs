@@ -37,6 +37,21 @@ internal sealed class SessionTable : IDisposable
 
     public int Count => _sessions.Count;
 
+    /// <summary>Bytes of the result bodies that clients have not acknowledged.</summary>
+    public long RetainedBytes => _retainedBytes;
+
+    /// <summary>Memory of the sessions' outcomes.</summary>
+    public long OutcomeBytes
+    {
+        get
+        {
+            var bytes = 0L;
+            for (var session = _oldest; session is not null; session = session.Newer)
+                bytes += session.OutcomeBytes;
+            return bytes;
+        }
+    }
+
     /// <summary>Opens a session. Evicts the longest idle one if there are too many.</summary>
     public void Open(ulong number, long time)
     {
