@@ -70,6 +70,13 @@ groups:
         annotations:
           summary: 'One in a hundred disk syncs of {{ $labels.instance }} takes {{ $value | humanizeDuration }} or longer'
 
+      - alert: RaftKvMemoryFillsUp
+        expr: raftkv_memory_headroom_bytes / raftkv_memory_budget_bytes < 0.1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The keys of {{ $labels.instance }} nearly fill its memory budget: writes that add data will be refused'
+
       - alert: RaftKvDiskFillsUp
         expr: 1 - raftkv_disk_free_bytes / raftkv_disk_size_bytes > 0.8
         for: 5m

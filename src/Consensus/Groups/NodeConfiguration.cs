@@ -1,5 +1,6 @@
 using RaftKv.Consensus.Raft;
 using RaftKv.Engine;
+using RaftKv.Engine.Budgets;
 using RaftKv.Engine.State.Execution;
 
 namespace RaftKv.Consensus.Groups;
@@ -92,6 +93,18 @@ public sealed record NodeConfiguration
     /// node, and most of a day of a quiet one.
     /// </summary>
     public long ChangeHistoryBytes { get; init => field = Allowed.AtLeast(value, 1); } = 64 << 20;
+
+    /// <summary>Limit of <see cref="ChangeHistoryBytes"/> for a shard on which no watch has read changes.</summary>
+    public long UnwatchedHistoryBytes { get; init; } = long.MaxValue;
+
+    /// <summary>Memory for the pages of each store, while the budget has room for them.</summary>
+    public long StorePageBytes { get; init; } = 256 << 20;
+
+    /// <summary>The node's memory budget. Defaults to one that is never short.</summary>
+    public NodeMemory Memory { get => field ??= new(new MemoryBudget(static () => long.MaxValue, Shards)); init; }
+
+    /// <summary>True if the budget limits the buffer pools of the process. A simulated node leaves them alone.</summary>
+    public bool LimitsPools { get; init; }
 
     public int SnapshotChunkBytes { get; init => field = Allowed.AtLeast(value, 1); } = 256 << 10;
 

@@ -186,6 +186,12 @@ public abstract class Operation
     /// <summary>True while the operation waits at the leader for a transaction.</summary>
     internal bool IsHeld { get; set; }
 
+    /// <summary>The tenant whose allowance counts a held write, and the counted bytes.</summary>
+    internal (uint Tenant, int Bytes) HeldFor { get; set; }
+
+    /// <summary>Approximate memory of the operation while it waits.</summary>
+    internal int MemoryBytes => Command.Length + 512;
+
     /// <summary>Number of sends that a leader may have accepted, including this node. While it is 0, the operation has had no effect.</summary>
     internal int Attempts { get; set; }
 

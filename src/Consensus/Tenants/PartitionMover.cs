@@ -1,6 +1,7 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Placement;
 using RaftKv.Engine;
+using RaftKv.Engine.Budgets;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Transfers;
@@ -78,6 +79,9 @@ public sealed class PartitionMover : Operation
 
     private const long StepTime = 5_000_000_000, RetryAfter = 20_000_000, LongestPause = 1_000_000_000;
 
+    /// <summary>Nanoseconds between two attempts for which a node has no memory: the first pause, which doubles up to the longest.</summary>
+    private const long FirstMemoryPause = 10_000_000_000, LongestMemoryPause = 600_000_000_000;
+
     private readonly IOperationExecutor _executor;
     private readonly PartitionMoveRecord _move;
     private readonly ulong _order;
@@ -102,6 +106,10 @@ public sealed class PartitionMover : Operation
 
     // Time at which the next page of the first copy may be read.
     private long _nextReadAt;
+
+    // Time before which no records are sent, because a node had no memory for them, and the length of the next such pause.
+    private long _pausedUntil = long.MinValue;
+    private long _memoryPause = FirstMemoryPause;
 
     // The partition is released when at most this many bytes have changed since the latest round.
     private uint _releaseBytes;
@@ -171,8 +179,8 @@ public sealed class PartitionMover : Operation
     public long SentBytes => Interlocked.Read(ref _sentBytes);
 
     /// <summary>
-    /// Group that the move waits for, because it did not answer; 0 if there is none. <see cref="uint.MaxValue"/> if a transaction
-    /// holds a key of the partition: that does not affect other partitions of the group. Thread-safe.
+    /// Group that the move waits for, because it did not answer or has no memory; 0 if there is none.
+    /// <see cref="uint.MaxValue"/> if a transaction holds a key of the partition: that does not affect other partitions of the group. Thread-safe.
     /// </summary>
     public uint UnresponsiveGroup => Volatile.Read(ref _unresponsiveGroup);
 
@@ -199,7 +207,14 @@ public sealed class PartitionMover : Operation
             return;
         }
 
-        Volatile.Write(ref _unresponsiveGroup, Status == OperationStatus.Completed ? 0 : _step == Step.Release ? uint.MaxValue : Route.Group);
+        if (Status == OperationStatus.Unavailable && MemoryShortage.IsReason(Reason))
+        {
+            PauseForMemory();
+            return;
+        }
+
+        if (_executor.Now >= _pausedUntil)
+            Volatile.Write(ref _unresponsiveGroup, Status == OperationStatus.Completed ? 0 : _step == Step.Release ? uint.MaxValue : Route.Group);
         // The step had no effect, or repeating it has none.
         if (Status != OperationStatus.Completed
             && !(_step == Step.ReadHistory && _history.ShouldGiveUp(_executor.Now, _executor.IsLeaderReachable(_move.From))))
@@ -225,6 +240,15 @@ public sealed class PartitionMover : Operation
             SubmitStep(Step.ReadChanges);
         else
             End(result.Status == ResultStatus.Moved && _step is Step.BeginExport or Step.Activate ? MoveOutcome.NotHeld : MoveOutcome.Interrupted);
+    }
+
+    /// <summary>Begins a new transfer, which drops the records that were sent. Otherwise they would keep the node short of memory.</summary>
+    private void PauseForMemory()
+    {
+        Volatile.Write(ref _unresponsiveGroup, Route.Group);
+        _pausedUntil = _executor.Now + _memoryPause;
+        _memoryPause = Math.Min(2 * _memoryPause, LongestMemoryPause);
+        SubmitStep(Step.BeginExport);
     }
 
     private void OnStepCompleted(in CommandResult result)
@@ -315,7 +339,12 @@ public sealed class PartitionMover : Operation
         }
 
         StoreShift(otherTime);
-        if (!SubmitForNextTarget(Step.AskTime))
+        if (SubmitForNextTarget(Step.AskTime))
+            return;
+        // During a pause the transfer begins again and again. So the old group collects few changes, and the move can be stopped.
+        if (_executor.Now < _pausedUntil)
+            SubmitStep(Step.BeginExport, _executor.Now + LongestPause);
+        else
             SubmitStep(Step.ReadRecords);
     }
 
@@ -476,9 +505,10 @@ public sealed class PartitionMover : Operation
         return true;
     }
 
-    private void SubmitStep(Step step)
+    private void SubmitStep(Step step) => SubmitStep(step, step is Step.ReadRecords ? NotBefore : 0);
+
+    private void SubmitStep(Step step, long notBefore)
     {
-        var notBefore = step is Step.ReadRecords ? NotBefore : 0;
         _step = step;
         Command.Clear();
         Encode(step, _targets[_targetIndex], Command);

@@ -21,6 +21,7 @@ public static class PooledArrays
     private static readonly Dictionary<int, Stack<byte[]>> Kept = [];
     private static readonly List<WeakReference<byte[]>> LeftToCollector = [];
     private static long _keptBytes;
+    private static long _limit = MaxKeptBytes;
 
     /// <summary>Number of bytes kept for reuse.</summary>
     public static long KeptBytes
@@ -29,6 +30,17 @@ public static class PooledArrays
         {
             lock (Gate)
                 return _keptBytes;
+        }
+    }
+
+    /// <summary>Sets the number of bytes kept for reuse, up to <see cref="MaxKeptBytes"/>.</summary>
+    public static void SetLimit(long bytes)
+    {
+        lock (Gate)
+        {
+            _limit = Math.Min(bytes, MaxKeptBytes);
+            if (_keptBytes > _limit)
+                LeaveToCollector();
         }
     }
 
@@ -81,7 +93,7 @@ public static class PooledArrays
             return;
         lock (Gate)
         {
-            if (_keptBytes + array.Length > MaxKeptBytes)
+            if (_keptBytes + array.Length > _limit)
             {
                 // The kept sizes may be outdated. The most recent sizes are the most likely to be requested again.
                 LeaveToCollector();
@@ -91,6 +103,8 @@ public static class PooledArrays
                 Kept.Add(array.Length, stack = new Stack<byte[]>());
             stack.Push(array);
             _keptBytes += array.Length;
+            if (_keptBytes > _limit)
+                LeaveToCollector();
         }
     }
 

@@ -133,6 +133,9 @@ public interface IGroupState
     /// </summary>
     long DataBytes(Space space);
 
+    /// <summary>Returns the memory that the keys of a space take. Differs between replicas.</summary>
+    long IndexBytesOf(Space space) => 64 * Count(space);
+
     /// <summary>Partitions with records, in ascending order.</summary>
     IReadOnlyList<uint> Partitions { get; }
 

@@ -36,6 +36,7 @@ public sealed class RaftKvOptions
     /// <summary>Where <see cref="MasterKey"/> comes from, in words for a message.</summary>
     internal string KeySource { get; set; } = "the option MasterKey";
 
+    private const string MemoryRule = "64 MiB or more, or 0 for the default";
     private const string AddressRule = "HOST:PORT";
     private const string AllowPlainPeers = "allow", PeerTlsRule = "allow or require";
 
@@ -43,6 +44,7 @@ public sealed class RaftKvOptions
     private static readonly RaftOptions Raft = new() { Self = 1 };
 
     private JoinAddresses? _join;
+    private long? _changeHistoryBytes;
 
     /// <summary>
     /// Name of this node, one of the members. Defaults to n1 for a single node. Allowed: 1 to 64 characters of A-Z a-z 0-9 _ . -,
@@ -305,6 +307,28 @@ public sealed class RaftKvOptions
     public TimeSpan RequestTimeout { get; set => field = InRange(value); } = TimeSpan.FromSeconds(5);
 
     /// <summary>
+    /// Memory for the node's indexes, requests and caches. Defaults to a share of the memory of the process. Allowed: 64 MiB or more, or 0
+    /// for the default.
+    /// </summary>
+    /// <remarks>
+    /// The default is three eighths of the memory that the process may use, so that the application keeps at least half. Several nodes of a
+    /// process share it. When the keys fill the budget, the caches shrink first. Then writes that add data fail with an
+    /// <see cref="UnavailableException"/>, those of the largest tenant first.
+    /// </remarks>
+    [Setting(
+        "Memory for the node's indexes, requests and caches",
+        Unit = SettingUnit.Bytes, Allowed = MemoryRule, Default = "a share of the memory of the process")]
+    public long MemoryBytes
+    {
+        get;
+        set
+        {
+            Check(value is 0 or >= MemoryDefaults.LeastBudget, nameof(MemoryBytes), value, MemoryRule);
+            field = value;
+        }
+    }
+
+    /// <summary>
     /// Memory of each shard for the latest part of its store. Defaults to 256 MiB, 128 MiB below 1 GiB of memory.
     /// Allowed: 128 MiB to 1 TiB.
     /// </summary>
@@ -349,12 +373,16 @@ public sealed class RaftKvOptions
     /// <remarks>
     /// 64 MiB hold some seconds of a busy node and hours of a calm one. A watch that falls further behind ends with a
     /// <see cref="Watches.HistoryCompactedException"/>. Partitions share the memory evenly: one with many writes cannot
-    /// displace the changes of others.
+    /// displace the changes of others. Unless this option is set, a node keeps at most 16 MiB until it serves its first watch.
     /// </remarks>
     [Setting(
         "Memory for the latest changes of all partitions, from which watches read",
         Minimum = 1 << 20, Unit = SettingUnit.Bytes, Default = "64 MiB, less below 1 GiB of memory")]
-    public long ChangeHistoryBytes { get; set => field = InRange(value); } = MemoryDefaults.Fit(64L << 20, MemoryDefaults.Available);
+    public long ChangeHistoryBytes
+    {
+        get => _changeHistoryBytes ?? MemoryDefaults.HistoryBytes(MemoryDefaults.Available);
+        set => _changeHistoryBytes = InRange(value);
+    }
 
     /// <summary>
     /// File with the master key that encrypts this node's data. Defaults to none.
@@ -462,6 +490,15 @@ public sealed class RaftKvOptions
 
     /// <summary>Findings of the code that has read these options from texts.</summary>
     internal SettingNotes Notes { get; } = new();
+
+    /// <summary>True if no application needs memory beside the nodes of this process.</summary>
+    internal bool OwnsProcess { get; init; }
+
+    /// <summary>Memory from which the default sizes of queues follow. A small <see cref="MemoryBytes"/> acts like a small process.</summary>
+    internal long SizingBytes => MemoryBytes > 0 && MemoryBytes < MemoryDefaults.Available / 2 ? 2 * MemoryBytes : MemoryDefaults.Available;
+
+    /// <summary>Memory for changes until a watch has read them.</summary>
+    internal long UnwatchedHistoryBytes => _changeHistoryBytes ?? MemoryDefaults.UnwatchedHistoryBytes;
 
     /// <summary>Changes settings of the transport that have no option. For tests.</summary>
     internal Func<TransportOptions, TransportOptions> AdjustTransport { get; init; } = static transport => transport;

@@ -101,7 +101,11 @@ internal sealed class NodeBackups(
             using var either = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, stopping);
             try
             {
-                var restore = new ClusterRestore(executor(), tenants, node.RequestTimeout) { Master = options.ReadMasterKey() ?? _master };
+                var restore = new ClusterRestore(executor(), tenants, node.RequestTimeout)
+                {
+                    Master = options.ReadMasterKey() ?? _master,
+                    Memory = link.FindNode()?.Runtime.Memory,
+                };
                 return await run(restore, either.Token).ConfigureAwait(false);
             }
             catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)

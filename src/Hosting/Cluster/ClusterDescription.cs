@@ -78,6 +78,10 @@ public sealed record ClusterDescription(IReadOnlyList<NodeDescription> Nodes, ui
     /// <summary>The check of the answering node's stored data; null if it is switched off.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public ScrubDescription? Scrub { get; init; }
+
+    /// <summary>The memory of the answering node; null from a version without a memory budget.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public MemoryDescription? Memory { get; init; }
 }
 
 /// <summary>How far a node has read its stored data again, to find damage on the disk.</summary>

@@ -185,7 +185,7 @@ internal sealed class NodeLifecycle : IAsyncDisposable, IDisposable
         NodeLog.Started(logger, Name, (long)Parts.Clock.GetElapsedTime(began).TotalMilliseconds, open.Recovered);
         if (choosesAddress && open.Directory.Members.Current.Members is [var single])
             NodeLog.SingleNode(logger, Name, open.Directory.FullPath, single.Address);
-        NodeLog.WarnOfLowMemory(logger, Name, Options, open.Directory.Stores);
+        NodeLog.WarnOfLowMemory(logger, Name, open.Runtime.Memory.Limit);
         if (Starter is null)
             NodeLog.WarnOfOpenAccess(logger, open.Directory, Options.KeyFile);
         if (open.Directory.Keys is { } keys)

@@ -1,6 +1,7 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Clock;
 using RaftKv.Consensus.Tenants;
+using RaftKv.Engine.Budgets;
 using RaftKv.Engine.Io;
 using RaftKv.Engine.State;
 using RaftKv.Hosting.Audit;
@@ -36,8 +37,9 @@ internal sealed class NodeParts
         Renewer = new LockRenewer(_starting);
         Commands = new AnnouncedCommands(Options.Commands, _link.Level);
         Metrics = new NodeMetrics(Options.NodeName);
+        var waitingBytes = MemoryBudget.WaitingBytesOf(ProcessMemory.Current.BudgetOf(Options));
         // A write before the initial restore would prevent it.
-        Routers = new TenantRouters(_starting, ClientClock.Default, Options.RestoreFrom is null ? null : "the cluster was restored");
+        Routers = new TenantRouters(_starting, ClientClock.Default, Options.RestoreFrom is null ? null : "the cluster was restored", waitingBytes);
         var context = new ClientContext(Clock)
         {
             Metrics = Metrics.Requests,

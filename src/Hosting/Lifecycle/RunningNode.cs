@@ -2,6 +2,7 @@ using Microsoft.Extensions.Logging;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Node;
 using RaftKv.Consensus.Raft;
+using RaftKv.Engine.Budgets;
 using RaftKv.Hosting.Backup;
 using RaftKv.Hosting.Cluster;
 using RaftKv.Hosting.Commands;
@@ -66,6 +67,8 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
         _membership = new MembershipKeeper(node.Members, open, node.Options, _logger);
         _keepers = new KeeperLoop(CreateKeepers(firstReady), CreateLeaderKeepers, Task.Run, LogDefect, stopping);
         node.Renewer.OnDefect = LogDefect;
+        Runtime.Memory.Track("routers", MemoryPart.Requests, () => node.Routers.Waiting.Used);
+        ProcessMemory.Current.OnNodeStarted(node.Options);
     }
 
     public OpenNode Open { get; }
@@ -139,6 +142,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
         {
             Meta = groups[true].FirstOrDefault(),
             FeatureLevel = runtime.FeatureLevel,
+            Memory = MemoryDescription.Of(runtime.Memory),
             Scrub = _scrubber is { BytesPerSecond: > 0 } scrubber
                 ? new ScrubDescription
                 {
@@ -174,6 +178,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
     public async ValueTask DisposeAsync()
     {
         _timer.Dispose();
+        ProcessMemory.Current.OnNodeStopped(_node.Options);
         await _archiving.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         var began = _node.Clock.GetTimestamp();
         var saved = false;
@@ -265,6 +270,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
         metrics.Observe(Runtime, Number, usage, _node.Files, _node.Options.DataDirectory);
         metrics.ObserveArchive(() => _archive is { } archive ? ((long)archive.Age.TotalSeconds, archive.State.Bytes, archive.State.Failures) : null);
         metrics.Observe(_scrubber);
+        metrics.Observe(Runtime.Memory);
     }
 
     private async Task RunArchiveAsync(ArchiveOptions options)

@@ -3,7 +3,9 @@ using System.Diagnostics.Metrics;
 using RaftKv.Consensus.Groups.Node;
 using RaftKv.Consensus.Groups.Status;
 using RaftKv.Consensus.Transport;
+using RaftKv.Engine.Budgets;
 using RaftKv.Engine.Io;
+using RaftKv.Hosting.Cluster;
 using RaftKv.Hosting.Node;
 using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Tenants;
@@ -105,6 +107,18 @@ internal sealed class NodeMetrics : IDisposable
 
         IEnumerable<Measurement<long>> Values(Func<(long Age, long Bytes, long Failures), long> select) =>
             read() is { } archive ? [new(select(archive))] : [];
+    }
+
+    /// <summary>Adds the instruments of the memory budget.</summary>
+    public void Observe(MemoryBudget budget)
+    {
+        Observe("raftkv.memory.budget", "By", "Size of the node's memory budget.", () => [new(budget.Limit)]);
+        Observe(
+            "raftkv.memory.used", "By", "Memory that this part of the node takes from the budget.",
+            () => MemoryDescription.Of(budget).Parts.Select(part => new Measurement<long>(part.Value, Tag("raftkv.part", part.Key))));
+        Observe(
+            "raftkv.memory.headroom", "By", "Memory for further keys and elements, before the writes of the largest tenant are refused.",
+            () => [new(MemoryDescription.Of(budget).HeadroomBytes)]);
     }
 
     /// <summary>Adds the instruments for the check of the stored data.</summary>

@@ -2,15 +2,13 @@ using Microsoft.Extensions.Logging;
 using RaftKv.Consensus.Groups.Node;
 using RaftKv.Consensus.Transport;
 using RaftKv.Engine.Io;
+using RaftKv.Hosting.Settings;
 
 namespace RaftKv.Hosting.Node;
 
 /// <summary>Log messages of a node as a whole.</summary>
 internal static partial class NodeLog
 {
-    /// <summary>Memory of a busy node outside its stores: log caches, the change history, and requests of clients.</summary>
-    private const long BesideStores = 256L << 20;
-
     /// <summary>Returns the logger of the node. Operators filter by its category, so the name never changes.</summary>
     public static ILogger Create(ILoggerFactory loggers) => loggers.CreateLogger("RaftKv.Hosting.RaftKvNode");
 
@@ -45,12 +43,16 @@ internal static partial class NodeLog
     /// Warns if the process may not use as much memory as the options allow the node. Without memory, the process ends
     /// without a message.
     /// </summary>
-    public static void WarnOfLowMemory(ILogger logger, string node, RaftKvOptions options, int stores)
+    public static void WarnOfLowMemory(ILogger logger, string node, long budget)
     {
-        var (needed, available) = ((stores * options.StoreMemoryBytes) + BesideStores, GC.GetGCMemoryInfo().TotalAvailableMemoryBytes);
-        if (available < needed)
-            LittleMemory(logger, node, available >> 20, needed >> 20, nameof(options.StoreMemoryBytes));
+        var needed = Math.Max(budget, MemoryDefaults.Least);
+        if (MemoryDefaults.Available < needed)
+            LittleMemory(logger, node, MemoryDefaults.Available >> 20, needed >> 20, nameof(RaftKvOptions.MemoryBytes));
     }
+
+    [LoggerMessage(414, LogLevel.Warning, "node {node} had too many keys for the default memory budget of {budget} MiB when it was upgraded, "
+        + "so it may use all memory of its process: set memoryBytes to limit it")]
+    public static partial void BudgetIsWholeProcess(ILogger logger, string node, long budget);
 
     [LoggerMessage(
         12,

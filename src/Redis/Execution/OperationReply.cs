@@ -1,5 +1,6 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine;
+using RaftKv.Engine.Budgets;
 using RaftKv.Engine.State;
 
 namespace RaftKv.Redis.Execution;
@@ -35,6 +36,9 @@ internal static class OperationReply
             // Clients retry after CLUSTERDOWN, and this error is permanent.
             case OperationStatus.Unavailable when operation.IsTenantMissing:
                 session.Writer.Error($"ERR {operation.Reason}");
+                break;
+            case OperationStatus.Unavailable when MemoryShortage.IsReason(operation.Reason):
+                session.Writer.Error($"OOM {operation.Reason}");
                 break;
             case OperationStatus.Unavailable:
                 session.Writer.Error($"CLUSTERDOWN {operation.Reason}");

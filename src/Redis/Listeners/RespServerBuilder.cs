@@ -1,3 +1,4 @@
+using RaftKv.Engine.Budgets;
 using RaftKv.Hosting;
 using RaftKv.Redis.Access;
 using RaftKv.Redis.Audit;
@@ -64,6 +65,12 @@ internal sealed class RespServerBuilder(RaftKvNode node, ILogger logger, Adminis
         runtime.Messages.BroadcastReceived = message => channels.Receive(message);
         runtime.Messages.QuestionReceived = context.AnswerNode;
         runtime.Messages.AnswerReceived = channels.Nodes.OnAnswer;
-        return new RespServer(context, maxMemory: MaxMemory, reactors: runtime.Reactors, reactorOf: runtime.ReactorOf) { MaxClients = MaxClients };
+        var maxMemory = MaxMemory ?? ClientMemory.LimitOf(options.SizingBytes);
+        var server = new RespServer(context, maxMemory: maxMemory, reactors: runtime.Reactors, reactorOf: runtime.ReactorOf)
+        {
+            MaxClients = MaxClients,
+        };
+        runtime.Memory.Track("Redis connections", MemoryPart.Requests, () => server.HeldBytes);
+        return server;
     }
 }

@@ -45,10 +45,37 @@ public sealed class SmallMachineTests : IDisposable
     }
 
     [SkippableFact]
+    public async Task A_node_with_the_heap_of_the_smallest_container_refuses_more_keys_and_starts_again()
+    {
+        var name = new string('k', 1000);
+        var batches = 0;
+        using (var first = Start(192))
+        {
+            Assert.NotNull(await first.Ready.WaitAsync(Patience));
+            await Bench.AwaitWritesAsync(_node);
+            using var writer = await Bench.ConnectAsync(_node, Patience);
+            Assert.Equal("OOM", (await writer.AskAsync("SET", "long", new string('x', 15 << 20))).ErrorCode);
+            while (batches < 2000 && (await writer.AskAsync(Batch(batches))).Text == "OK")
+                batches++;
+            Assert.InRange(batches, 100, 1000);
+            Assert.Equal("OOM", (await writer.AskAsync("SET", "k", "v")).ErrorCode);
+        }
+
+        using var second = Start(192);
+        Assert.NotNull(await second.Ready.WaitAsync(Patience));
+        using var client = await Bench.ConnectAsync(_node, Patience);
+        Assert.Equal(100L * batches, (await client.AskAsync("DBSIZE")).Integer);
+        Assert.Equal("OK", (await client.AskAsync("FLUSHDB")).Text);
+        await Bench.AwaitWritesAsync(_node);
+
+        string[] Batch(int number) => ["MSET", .. Enumerable.Range(100 * number, 100).SelectMany(i => new[] { $"{i}{name}", "v" })];
+    }
+
+    [SkippableFact]
     public async Task A_new_node_with_too_little_memory_is_refused_in_one_sentence()
     {
-        using var process = Start(192);
-        await AssertRefusedAsync(process, "may use 192 MiB of memory, and a node needs 256 MiB");
+        using var process = Start(160);
+        await AssertRefusedAsync(process, "may use 160 MiB of memory, and a node needs 192 MiB");
     }
 
     [SkippableFact]

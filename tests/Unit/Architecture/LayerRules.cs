@@ -38,6 +38,7 @@ internal static class LayerRules
     [
         ("src/Engine", []),
         ("src/Engine/Buffers", [Engine]),
+        ("src/Engine/Budgets", []),
         ("src/Engine/Kernel", [Engine]),
         ("src/Engine/Sockets", [Engine, $"{Engine}/Kernel"]),
         ("src/Engine/Io", [Engine, Buffers, $"{Engine}/Kernel", $"{Engine}/Sockets"]),
@@ -199,7 +200,7 @@ internal static class LayerRules
         ("src/Redis/Listeners", [$"{Engine}*", $"{Hosting}/Api", $"{Hosting}/Metrics", $"{Hosting}/Facade", $"{Redis}*"]),
         ("src/Redis", [$"{Engine}/Sockets", $"{Hosting}*", $"{Redis}/Audit", $"{Redis}/Channels", $"{Redis}/Listeners"]),
         ("src/Server/Telemetry", [Engine, $"{Hosting}/Metrics"]),
-        ("src/Server/Http/Bodies", [.. Library]),
+        ("src/Server/Http/Bodies", [.. Library, $"{Engine}/Budgets"]),
         ("src/Server/Http/Routes", [.. Library]),
         ("src/Server/Http/Responses", [.. Library, $"{Http}/Bodies", $"{Http}/Routes"]),
         ("src/Server/Http/Data", [.. Handler]),

@@ -31,7 +31,7 @@ public class MemoryDefaultsTests
     [Fact]
     public void Too_little_memory_is_refused_with_both_numbers()
     {
-        Assert.Null(MemoryDefaults.Refuse(256 * Mebibyte));
-        Assert.Contains("may use 255 MiB of memory, and a node needs 256 MiB", MemoryDefaults.Refuse(255 * Mebibyte), StringComparison.Ordinal);
+        Assert.Null(MemoryDefaults.Refuse(192 * Mebibyte));
+        Assert.Contains("may use 191 MiB of memory, and a node needs 192 MiB", MemoryDefaults.Refuse(191 * Mebibyte), StringComparison.Ordinal);
     }
 }

@@ -9,6 +9,7 @@ using RaftKv.Consensus.Groups.Transactions;
 using RaftKv.Consensus.Raft;
 using RaftKv.Consensus.Transport;
 using RaftKv.Engine;
+using RaftKv.Engine.Budgets;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Sockets;
 using RaftKv.Engine.State.Encoding;
@@ -92,6 +93,8 @@ public sealed class NodeRuntime : IOperationExecutor, IAsyncDisposable
             Raft = configuration.Raft with { MaxAppendBytes = Math.Min(configuration.Raft.MaxAppendBytes, share) },
         };
         _configuration = configuration;
+        Memory.Track("log", MemoryPart.Log, () => log.MemoryBytes);
+        Memory.Track("pools", MemoryPart.Pools, static () => PooledArrays.KeptBytes);
         var clockKeeper = new ClockKeeper(clocks, _wallClocks.Memory);
         _host = new ShardHost(this, configuration.Self, writer, driver, clockKeeper, logger) { Instruments = instruments };
         _replicas = new ReplicaSet(configuration, groups, _shards, stores, log);
@@ -182,6 +185,8 @@ public sealed class NodeRuntime : IOperationExecutor, IAsyncDisposable
     /// <summary>Readiness of the node. The owner must call <see cref="NodeReadiness.Sample"/>.</summary>
     public NodeReadiness Readiness { get; }
 
+    public MemoryBudget Memory => _configuration.Memory.Budget;
+
     public TenantWeights Weights { get; set; } = TenantWeights.Equal;
 
     /// <summary>Feature levels and program versions of the cluster, this node and its peers.</summary>
@@ -191,10 +196,19 @@ public sealed class NodeRuntime : IOperationExecutor, IAsyncDisposable
     public string? ProgramOf(ulong node) => node == _configuration.Self ? PeerVersions.Program : Versions.ProgramOf(node);
 
     /// <summary>
-    /// Returns the reason why a node accepts no writes or no leadership; null if none is known. For another node it is
+    /// Returns the reason why a node accepts no writes or no leadership; null if none is known. A problem of another node's disk is
     /// known only while this node leads groups in which that node votes.
     /// </summary>
-    public string? ProblemOf(ulong node)
+    public string? ProblemOf(ulong node) => LeadershipProblemOf(node) ?? ShortageOf(node) switch
+    {
+        null => null,
+        { IsFull: true } => $"{MemoryShortage.ReasonPrefix}its budget is used up, so its groups accept no more data",
+        _ => $"{MemoryShortage.ReasonPrefix}its budget is nearly used up, so its groups accept no more data of its largest tenants",
+    };
+
+    private MemoryShortage? ShortageOf(ulong node) => node == _configuration.Self ? Memory.Shortage : _configuration.Memory.ShortageOfPeer(node);
+
+    private string? LeadershipProblemOf(ulong node)
     {
         if (node == _configuration.Self)
             return StopReason ?? _shards.Select(s => s.Context.Health.RefusalOfProposals).FirstOrDefault(r => r is not null);

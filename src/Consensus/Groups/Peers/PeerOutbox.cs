@@ -23,7 +23,7 @@ internal enum FrameKind : byte
 
     /// <summary>
     /// Clock report, one item for group 0: wall clock in milliseconds since the Unix epoch (8), version of the group
-    /// map that the sender uses (8). Later versions may add fields.
+    /// map that the sender uses (8). From feature level 4 on, a <see cref="Engine.Budgets.MemoryShortage"/> follows if the sender has one.
     /// </summary>
     Clock = 3,
 
@@ -140,15 +140,16 @@ internal sealed partial class PeerOutbox
     /// <summary>
     /// Reports this node's wall clock (milliseconds since the Unix epoch) and the version of its list of groups.
     /// </summary>
-    public void AddClock(ulong peer, long unixMilliseconds, ulong groups)
+    public void AddClock(ulong peer, long unixMilliseconds, ulong groups, ReadOnlySpan<byte> shortage)
     {
         var frame = Frame(peer, FrameKind.Clock);
         var item = frame.GetSpan(24);
-        BinaryPrimitives.WriteUInt32LittleEndian(item, 20);
+        BinaryPrimitives.WriteUInt32LittleEndian(item, 20 + (uint)shortage.Length);
         BinaryPrimitives.WriteUInt32LittleEndian(item[4..], 0);
         BinaryPrimitives.WriteInt64LittleEndian(item[8..], unixMilliseconds);
         BinaryPrimitives.WriteUInt64LittleEndian(item[16..], groups);
         frame.Advance(24);
+        frame.Write(shortage);
     }
 
     /// <summary>Sends a broadcast to a peer, or drops it if there is no room.</summary>

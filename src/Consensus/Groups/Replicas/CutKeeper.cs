@@ -33,6 +33,9 @@ internal sealed partial class CutKeeper(Replica replica, ReplicaContext context)
     private long _keptBytes;
     private long _nextMeasurement = long.MinValue;
 
+    /// <summary>Memory of the changes since earlier cuts, at the last measurement.</summary>
+    public long KeptBytes => _keptBytes;
+
     /// <summary>Monotonic time of the next <see cref="Tick"/>.</summary>
     public long NextDeadline { get; private set; } = long.MaxValue;
 

@@ -1,3 +1,4 @@
+using Microsoft.Extensions.Logging;
 using RaftKv.Consensus.Groups.Status;
 using RaftKv.Consensus.Raft;
 using RaftKv.Consensus.Raft.Messages;
@@ -25,9 +26,13 @@ namespace RaftKv.Consensus.Groups.Replicas;
 /// 3. After a crash before the next checkpoint, it finds its state missing or wrong again, because the log keeps the
 /// entries that show it (StateRepairTests).
 /// </remarks>
-internal sealed class SnapshotReceiver(Replica replica, ReplicaContext context)
+internal sealed partial class SnapshotReceiver(Replica replica, ReplicaContext context)
 {
+    /// <summary>Nanoseconds for which no snapshot is accepted after one did not fit into the memory.</summary>
+    private const long MemoryPause = 30_000_000_000;
+
     private ISnapshotWriter? _writer;
+    private long _pausedUntil = long.MinValue;
     private SnapshotChunk? _snapshot;
     private long _nextOffset;
     private long _snapshotLength;
@@ -42,6 +47,8 @@ internal sealed class SnapshotReceiver(Replica replica, ReplicaContext context)
     {
         // The leader sends the chunk again later. Delayed acknowledgements usually keep memory free, but not for the first chunks.
         if (IsInstalling || context.Health.IsStoreFull || context.Space.WouldBlock(chunk.Data.Length))
+            return;
+        if (context.Now < _pausedUntil || TryRefuseForMemory(chunk))
             return;
         // Without a state, the first entry of the log has to follow the snapshot.
         if (chunk.SnapshotIndex <= replica.Machine.Applied.Index || chunk.SnapshotIndex < replica.Core.AppliedIndex)
@@ -158,6 +165,22 @@ internal sealed class SnapshotReceiver(Replica replica, ReplicaContext context)
         _snapshotLength = _nextOffset;
         _nextOffset = 0;
     }
+
+    /// <summary>A snapshot may exceed the budget, because the group needs the replica. It is given up before it would end the process.</summary>
+    private bool TryRefuseForMemory(SnapshotChunk chunk)
+    {
+        var budget = context.Configuration.Memory.Budget;
+        if (budget.DataBytes <= budget.Ceiling || replica.Group == NodeConfiguration.MetaGroup)
+            return false;
+        _pausedUntil = context.Now + MemoryPause;
+        LogNoMemory(context.Logger, replica.Group);
+        Refuse(chunk);
+        return true;
+    }
+
+    [LoggerMessage(413, LogLevel.Error, "a snapshot of group {group} does not fit into the memory of this process, so this replica stays behind. "
+        + "Remove data, or give the process more memory")]
+    private static partial void LogNoMemory(ILogger logger, uint group);
 
     private void Refuse(SnapshotChunk chunk)
     {

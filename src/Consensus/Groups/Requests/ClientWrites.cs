@@ -54,6 +54,7 @@ internal sealed partial class ClientWrites : IProposer
     private readonly LinkedList<Operation> _outstanding = new();
     private readonly ForwardedWrites _forwarded = new();
     private readonly SessionOpening _opening;
+    private readonly HeldWrites _held;
     private ulong _session;
     private ulong _lastSequence;
     private ulong _lastRequest;
@@ -70,6 +71,7 @@ internal sealed partial class ClientWrites : IProposer
     {
         _group = group;
         _opening = new SessionOpening(this);
+        _held = new HeldWrites(group.Configuration);
         // Starts at a random number, because a leader may still answer requests of an earlier process.
         _lastRequest = group.Configuration.Seed >> 2;
     }
@@ -386,8 +388,13 @@ internal sealed partial class ClientWrites : IProposer
             return proposals.Halt is not null || !CommandEnvelope.Kind(command).IsOrdered();
         switch (proposals.Gate.Check(command, operation.WaitsSince))
         {
-            case GateDecision.Wait:
+            case GateDecision.Wait when _held.TryAdd(operation, proposals.TenantOf(operation.Route.Partition)):
                 SetHeld(operation, true);
+                return true;
+            case GateDecision.Wait:
+                Remove(operation);
+                proposals.Gate.OnWaitAbandoned();
+                operation.Complete(OperationStatus.Unavailable, HeldWrites.Refusal);
                 return true;
             // Refused only if no earlier copy can be in a log.
             case GateDecision.Refuse when operation.Attempts == 0:
@@ -483,6 +490,7 @@ internal sealed partial class ClientWrites : IProposer
         _heldCount += isHeld ? 1 : -1;
         if (!isHeld)
         {
+            _held.Remove(operation);
             _firstWaiting = null;
             return;
         }

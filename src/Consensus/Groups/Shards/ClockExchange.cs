@@ -1,12 +1,13 @@
 using System.Buffers.Binary;
 using RaftKv.Consensus.Groups.Peers;
 using RaftKv.Consensus.Groups.Turns;
+using RaftKv.Engine.Budgets;
 
 namespace RaftKv.Consensus.Groups.Shards;
 
 /// <summary>
-/// Sends this node's wall clock and the version of its list of groups to all peers: once a second, when a peer
-/// connects, and when the groups have changed. The first shard does this for the node.
+/// Sends this node's wall clock, the version of its list of groups and its shortage of memory to all peers: once a second, when a peer
+/// connects, and when the groups or the shortage have changed. The first shard does this for the node.
 /// <see cref="FrameKind.Clock"/> describes the bytes.
 /// </summary>
 internal sealed class ClockExchange(int shard, ShardContext context)
@@ -22,7 +23,14 @@ internal sealed class ClockExchange(int shard, ShardContext context)
     public void OnPeerConnected(ulong peer)
     {
         if (_isFirstShard)
-            context.Outbox.AddClock(peer, context.WallClocks.Own, context.Groups.Version);
+            SendReport(peer);
+    }
+
+    /// <summary>Forgets the peer's shortage: a node that is away must not stop writes.</summary>
+    public void OnPeerDisconnected(ulong peer)
+    {
+        if (_isFirstShard)
+            context.Configuration.Memory.SetPeer(peer, null);
     }
 
     /// <summary>Sends the new version of the groups, which are on this node's disk.</summary>
@@ -57,18 +65,26 @@ internal sealed class ClockExchange(int shard, ShardContext context)
                 return false;
             context.WallClocks.OnReport(peer, BinaryPrimitives.ReadInt64LittleEndian(items[8..]), now);
             context.Host.OnGroupsRead(peer, BinaryPrimitives.ReadUInt64LittleEndian(items[16..]));
+            if (context.IsConnected(peer))
+                context.Configuration.Memory.SetPeer(peer, MemoryShortage.Decode(items[(4 + ItemBytes)..(4 + (int)length)]));
             items = items[(4 + (int)length)..];
         }
 
         return true;
     }
 
-    private void SendReports()
+    public void SendReports()
     {
         foreach (var member in context.Members.Members)
         {
             if (context.IsConnected(member.Number))
-                context.Outbox.AddClock(member.Number, context.WallClocks.Own, context.Groups.Version);
+                SendReport(member.Number);
         }
+    }
+
+    private void SendReport(ulong peer)
+    {
+        var shortage = context.Host.FeatureLevel >= MemoryShortage.Level ? context.Configuration.Memory.Budget.Shortage : null;
+        context.Outbox.AddClock(peer, context.WallClocks.Own, context.Groups.Version, shortage?.Encode());
     }
 }

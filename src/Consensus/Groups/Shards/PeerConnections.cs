@@ -37,6 +37,7 @@ internal sealed class PeerConnections(ReplicaContext context, LeaderBalancer bal
     public void OnDisconnected(ulong peer)
     {
         context.ConnectedPeers.Remove(peer);
+        clocks.OnPeerDisconnected(peer);
         foreach (var replica in context.Replicas)
         {
             replica.OnPeerDisconnected(peer);

@@ -45,6 +45,8 @@ internal sealed partial class Shard : IWalCompletion
     private readonly ILogger _logger;
     private readonly LogQueue _log;
     private readonly SpaceKeeper _space;
+    private readonly MemoryKeeper _memory;
+    private readonly MemoryAdmission _admission;
     private readonly FrameDispatch _frames;
     private readonly PeerConnections _peers;
     private readonly DelayedOperations _delayed = new();
@@ -108,6 +110,8 @@ internal sealed partial class Shard : IWalCompletion
         Remotes = new RemoteGroups(Context);
         Balancer = new LeaderBalancer(Context);
         Clocks = new ClockExchange(number, Context);
+        _memory = new MemoryKeeper(number, Context, store, Clocks, logger);
+        _admission = new MemoryAdmission(Context);
         Idle = new IdleNotifier(replicas, Context.Queue, Remotes);
         _log = new LogQueue(Context, this, logger);
         _frames = new FrameDispatch(Context, Remotes, Clocks);
@@ -148,6 +152,7 @@ internal sealed partial class Shard : IWalCompletion
         {
             var next = Math.Min(Math.Min(_nextTick, _nextSweep), Math.Min(_delayed.NextDeadline, _log.NextDeadline));
             next = Math.Min(next, Math.Min(Context.Leadership.NextDeadline, _space.NextDeadline));
+            next = Math.Min(next, _memory.NextDeadline);
             return Math.Min(next, Checkpoints.NextDeadline(Now, CheckpointPollInterval));
         }
     }
@@ -210,6 +215,7 @@ internal sealed partial class Shard : IWalCompletion
         Context.Time.Update();
         AdmitDelayed();
         _space.Update();
+        _memory.Update();
         _log.CheckProgress();
         if (Now >= _nextTick)
             Tick();
@@ -350,7 +356,11 @@ internal sealed partial class Shard : IWalCompletion
     /// <summary>Passes a request to the replica of its group, or to the remote group if this node has no replica.</summary>
     private void PassToGroup(Operation operation)
     {
-        if (Replicas.Find(operation.Group) is { } replica)
+        if (_admission.RefusalOf(operation) is { } refusal)
+        {
+            operation.Complete(OperationStatus.Unavailable, refusal);
+        }
+        else if (Replicas.Find(operation.Group) is { } replica)
         {
             replica.EnqueueRequest(operation);
             replica.Schedule();

@@ -50,6 +50,9 @@ internal sealed class ShardInbox
 
     public bool IsEmpty => _events.IsEmpty;
 
+    /// <summary>Bytes of the frames that wait.</summary>
+    public long FrameBytes => Volatile.Read(ref _frameBytes);
+
     /// <summary>Number of frames that the shard has taken. From any thread.</summary>
     public long TakenFrames => Volatile.Read(ref _takenFrames);
 

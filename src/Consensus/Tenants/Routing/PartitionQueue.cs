@@ -7,7 +7,8 @@ namespace RaftKv.Consensus.Tenants;
 /// The operations that wait for a partition, in the order of their submission. A queue exists only while something is ahead of new
 /// operations. After a split it serves both halves, until its operations can be dealt out to them. Under the router's lock.
 /// </summary>
-internal sealed class PartitionQueue
+/// <param name="countBytes">Called with the memory of added operations, and with the negative memory of removed ones.</param>
+internal sealed class PartitionQueue(Action<long> countBytes)
 {
     /// <summary>Nanoseconds. A wave that takes longer has met an outage, which must count against all deadlines.</summary>
     private const long LongestWave = 1_000_000_000;
@@ -30,7 +31,11 @@ internal sealed class PartitionQueue
 
     public long LastTicket => _waiting.Max(static w => w.Operation.Ticket);
 
-    public void Add(WaitingOperation waiting) => _waiting.Add(waiting);
+    public void Add(WaitingOperation waiting)
+    {
+        _waiting.Add(waiting);
+        countBytes(waiting.Bytes);
+    }
 
     /// <summary>Closes a flight, and makes the queue wait for its end.</summary>
     public void WaitFor(Flight flight, long abandonAt)
@@ -84,6 +89,7 @@ internal sealed class PartitionQueue
         }
 
         _waiting.RemoveRange(kept, _waiting.Count - kept);
+        countBytes(-taken.Sum(static waiting => waiting.Bytes));
         return taken;
     }
 

@@ -1,4 +1,5 @@
 using RaftKv.Consensus.Groups;
+using RaftKv.Engine.Budgets;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Commands.Keys;
@@ -15,7 +16,8 @@ namespace RaftKv.Consensus.Tenants;
 /// </remarks>
 /// <param name="tenant">Name of the tenant, for messages.</param>
 /// <param name="onDoubt">Called if the tenant's record may be outdated.</param>
-internal sealed class PartitionQueues(RouterWork work, string tenant, Action onDoubt)
+/// <param name="allowance">Memory for the waiting operations of all tenants.</param>
+internal sealed class PartitionQueues(RouterWork work, string tenant, Action onDoubt, FairAllowance<string> allowance)
 {
     /// <summary>
     /// Nanoseconds for which a queue waits for answers of an ended tenure. The group may have lost its majority since, and never answer.
@@ -41,7 +43,14 @@ internal sealed class PartitionQueues(RouterWork work, string tenant, Action onD
     /// <summary>True if a flight began before the cluster had tenures, and it has them now. From any thread.</summary>
     public bool LacksTenure(Flight flight) => flight.Tenure == 0 && work.Executor.FeatureLevel >= CommandEnvelope.TenureLevel;
 
-    public void Add(Operation operation) => Place(new WaitingOperation(operation));
+    /// <summary>Adds a new operation, or refuses it if the tenant has used up its share of the memory.</summary>
+    public void Add(Operation operation)
+    {
+        if (allowance.HasRoom(tenant, operation.MemoryBytes))
+            Place(new WaitingOperation(operation));
+        else
+            work.Refuse(operation, $"too many requests of tenant {tenant} wait for their group on this node; this one had no effect");
+    }
 
     /// <summary>Takes back an operation that its group has answered with Moved.</summary>
     public void Return(Operation operation, Flight? flight)
@@ -56,7 +65,7 @@ internal sealed class PartitionQueues(RouterWork work, string tenant, Action onD
         if (flight is { IsAbandoned: true } || operation.Deadline <= Now)
             work.Refuse(operation, DescribeAway(operation.Route));
         else
-            Add(operation);
+            Place(new WaitingOperation(operation));
     }
 
     /// <summary>Uses a later record; null if the tenant was dropped. The new slots inherit the queue of those that they replace.</summary>
@@ -176,7 +185,7 @@ internal sealed class PartitionQueues(RouterWork work, string tenant, Action onD
 
     private PartitionQueue AddQueue(PartitionSlot slot)
     {
-        var queue = new PartitionQueue { Slots = { slot } };
+        var queue = new PartitionQueue(bytes => allowance.Add(tenant, bytes)) { Slots = { slot } };
         _queues.Add(queue);
         return slot.Queue = queue;
     }

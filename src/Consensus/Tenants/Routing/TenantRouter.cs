@@ -32,7 +32,7 @@ internal sealed class TenantRouter : IKeyRouter
         _executor = executor;
         _time = time;
         _work = new RouterWork(executor, Advance);
-        _queues = new PartitionQueues(_work, Label, () => _lookup!.IsInDoubt = true);
+        _queues = new PartitionQueues(_work, Label, () => _lookup!.IsInDoubt = true, node.Waiting);
         _lookup = new RecordLookup(this, _work, _queues, node);
     }
 

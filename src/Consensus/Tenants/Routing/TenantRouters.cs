@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using RaftKv.Consensus.Groups;
+using RaftKv.Engine.Budgets;
 
 namespace RaftKv.Consensus.Tenants;
 
@@ -25,8 +26,10 @@ public sealed class TenantRouters
     /// <param name="executor">Executes the operations.</param>
     /// <param name="time">Gives the timers that check deadlines.</param>
     /// <param name="awaited">See <see cref="Awaited"/>.</param>
-    public TenantRouters(IOperationExecutor executor, TimeProvider time, string? awaited = null)
+    /// <param name="waitingBytes">Memory for the waiting operations of all tenants.</param>
+    public TenantRouters(IOperationExecutor executor, TimeProvider time, string? awaited = null, long waitingBytes = long.MaxValue)
     {
+        Waiting = new(waitingBytes);
         _executor = executor;
         _time = time;
         _awaited = awaited;
@@ -37,6 +40,9 @@ public sealed class TenantRouters
 
     /// <summary>The router of the default tenant.</summary>
     public IKeyRouter Default => _default;
+
+    /// <summary>Bytes of the operations that wait in the routers, by tenant.</summary>
+    public FairAllowance<string> Waiting { get; }
 
     /// <summary>
     /// Called with a name if its callers find no tenant. Returns null when it has created the tenant, else the reason for the failure and

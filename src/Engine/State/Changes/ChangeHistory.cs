@@ -52,6 +52,9 @@ public sealed class ChangeHistory : IDisposable
         Listener?.OnReplaced();
     }
 
+    /// <summary>Notes that a watch reads this history.</summary>
+    internal void OnWatched() => _budget.IsWatched = true;
+
     /// <summary>Revision at which the known changes of a partition start.</summary>
     internal ulong SinceOf(Partition partition) =>
         _histories.TryGetValue(partition.Number, out var history) ? history.Since : _loadedAt + partition.Offset;

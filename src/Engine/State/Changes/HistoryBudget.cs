@@ -5,16 +5,31 @@ namespace RaftKv.Engine.State.Changes;
 /// the shard's thread only.
 /// </summary>
 /// <remarks>
-/// Invariant: the histories never use more than <paramref name="bytes"/> (<c>WatchCommandTests</c>).
+/// Invariant: the histories never use more than the limit (<c>WatchCommandTests</c>).
 /// Invariant: a history within its equal share never loses changes because of the other histories (<c>WatchCommandTests</c>).
 /// </remarks>
-/// <param name="bytes">Maximum memory in bytes.</param>
+/// <param name="bytes">The first limit, in bytes.</param>
 public sealed class HistoryBudget(long bytes)
 {
     private readonly List<PartitionHistory> _histories = [];
+    private long _limit = bytes;
 
     /// <summary>Bytes in use.</summary>
     public long Used { get; private set; }
+
+    /// <summary>True once a watch has read one of the histories.</summary>
+    public bool IsWatched { get; internal set; }
+
+    /// <summary>Changes the limit. If more is in use, the histories above their equal share lose their oldest changes.</summary>
+    public void SetLimit(long limit)
+    {
+        _limit = limit;
+        for (var i = 0; i < _histories.Count && Used > limit; i++)
+        {
+            while (Used > limit && _histories[i].Bytes > limit / _histories.Count)
+                _histories[i].DropOldest();
+        }
+    }
 
     internal void Add(PartitionHistory history)
     {
@@ -37,9 +52,9 @@ public sealed class HistoryBudget(long bytes)
     /// </summary>
     internal bool TryReserve(PartitionHistory history, long more)
     {
-        while (Used + more > bytes)
+        while (Used + more > _limit)
         {
-            var share = bytes / _histories.Count;
+            var share = _limit / _histories.Count;
             var isGreedy = history.Bytes > 0 && history.Bytes + more > share;
             var largest = isGreedy ? history : _histories.MaxBy(h => h.Bytes)!;
             if (!isGreedy && largest.Bytes <= share)

@@ -65,6 +65,7 @@ internal sealed record CommandDefinition(CommandKind Kind, CommandTraits Traits,
     {
         Kind = kind,
         Level = FeatureLevel.Of(kind),
+        Traits = Traits | CommandTraits.NeedsNoMemory,
         Apply = (context, body) =>
         {
             context.Quota.Waive();

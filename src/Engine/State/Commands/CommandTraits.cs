@@ -56,4 +56,10 @@ internal enum CommandTraits
     /// Commands without this trait wait during a cut.
     /// </summary>
     KeepsData = 2048,
+
+    /// <summary>
+    /// Is accepted even if memory is short: the number of records stays about the same, or the library bounds it. Commands with
+    /// <see cref="NeedsNoSpace"/> or <see cref="Internal"/> are accepted without this trait.
+    /// </summary>
+    NeedsNoMemory = 1 << 15,
 }

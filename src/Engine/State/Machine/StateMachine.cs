@@ -183,6 +183,12 @@ public sealed partial class StateMachine : IDisposable
 
     public int SessionCount => _sessions.Count;
 
+    /// <inheritdoc cref="SessionTable.OutcomeBytes"/>
+    public long SessionBytes => _sessions.OutcomeBytes;
+
+    /// <inheritdoc cref="SessionTable.RetainedBytes"/>
+    public long RetainedResultBytes => _sessions.RetainedBytes;
+
     /// <summary>
     /// True if the session of an encoded command has got so many later requests that it soon refuses this one as forgotten.
     /// </summary>

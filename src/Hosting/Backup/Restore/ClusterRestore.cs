@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Tenants;
+using RaftKv.Engine.Budgets;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Encryption;
 using RaftKv.Engine.State;
@@ -50,6 +51,9 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
     /// <summary>Key of encrypted backups; null if there is none.</summary>
     public MasterKey? Master { get; init; }
 
+    /// <summary>The budget from which the restore borrows its buffers; null for none.</summary>
+    public MemoryBudget? Memory { get; init; }
+
     /// <summary>Wall clock, which gives the lowest revision of the restored tenants.</summary>
     public TimeProvider Clock { get; init; } = ClientClock.Of(executor);
 
@@ -83,6 +87,7 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
             .ConfigureAwait(false);
         var renewal = new RestoreRenewal(_parts.Records, restore, _clock, cancellationToken);
         await using var renewing = renewal.ConfigureAwait(false);
+        using var buffers = new ImportBuffers(Memory);
         var requests = new ImportRequests(executor, timeout, Patience, reporter);
         var (loads, isCommitting, leftOut) = (new List<TenantLoad>(), false, (IReadOnlyList<string>)[]);
         var isCommitted = default(bool?);
@@ -95,6 +100,7 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
                 plan.FirstOrDefault(p => (p.Target.Tenant, p.Target.Database) == (target.Tenant, target.Database)).Source
                     ?? new BackupTenant { Name = target.Name, Partitions = [] },
                 target,
+                buffers,
                 route => new PartitionImport(requests, route, restore.Order, backup.Header.Time.ToUnixTimeMilliseconds())
                 {
                     Revision = target.Replaced is null ? null : revision,

@@ -1,4 +1,5 @@
 using RaftKv.Consensus.Groups;
+using RaftKv.Engine.Budgets;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Hosting.Requests;
@@ -32,7 +33,12 @@ internal sealed class ImportRequests(IOperationExecutor executor, TimeSpan timeo
     public async Task<Task> BeginPartAsync(Func<Task> send)
     {
         while (_parts.Count >= MaxParts)
-            _parts.Remove(await Task.WhenAny(_parts).ConfigureAwait(false));
+        {
+            var ended = await Task.WhenAny(_parts).ConfigureAwait(false);
+            _parts.Remove(ended);
+            await ended.ConfigureAwait(false);
+        }
+
         var part = send();
         _parts.Add(part);
         return part;
@@ -48,6 +54,11 @@ internal sealed class ImportRequests(IOperationExecutor executor, TimeSpan timeo
             try
             {
                 return Check(await _requests.SendAsync(route, kind, encode, cancellationToken).ConfigureAwait(false));
+            }
+            catch (UnavailableException e) when (e.Message.Contains(MemoryShortage.ReasonPrefix, StringComparison.OrdinalIgnoreCase))
+            {
+                // Waiting would keep the node full, and stop the writes of all tenants.
+                throw new RestoreException($"The restore has ended, because its data does not fit. {e.Message}");
             }
             catch (Exception e) when (e is UnavailableException or OutcomeUnknownException)
             {

@@ -25,7 +25,6 @@ internal sealed class PartitionImport(ImportRequests requests, PartitionRoute ro
     // Number and digest of the sent records, by their time to live in steps; -1 if they have no expiry.
     private readonly Dictionary<long, (long Count, ContentDigest Digest)> _sent = [];
     private PooledBuffer _records = new();
-    private PooledBuffer _sending = new();
     private Task _send = Task.CompletedTask;
     private ulong _part;
 
@@ -88,11 +87,11 @@ internal sealed class PartitionImport(ImportRequests requests, PartitionRoute ro
         if (_records.Length == 0)
             return;
         await _send.ConfigureAwait(false);
-        (_records, _sending) = (_sending, _records);
-        _records.Clear();
+        var sending = _records;
+        _records = new();
         WaitingKeys = 0;
         // Wait here and not in the request, so that the memory for waiting records is limited.
-        _send = await requests.BeginPartAsync(() => SendPartAsync(++_part, _sending, cancellationToken)).ConfigureAwait(false);
+        _send = await requests.BeginPartAsync(() => SendPartAsync(++_part, sending, cancellationToken)).ConfigureAwait(false);
     }
 
     /// <summary>Waits until the group has all records.</summary>
@@ -100,8 +99,6 @@ internal sealed class PartitionImport(ImportRequests requests, PartitionRoute ro
     {
         await SendAsync(cancellationToken).ConfigureAwait(false);
         await _send.ConfigureAwait(false);
-        _records.Dispose();
-        _sending.Dispose();
     }
 
     /// <summary>
@@ -143,18 +140,21 @@ internal sealed class PartitionImport(ImportRequests requests, PartitionRoute ro
     public void Dispose()
     {
         _records.Dispose();
-        // A request under way may be sent again, so its buffer is left to the garbage collector.
-        if (_send.IsCompleted)
-            _sending.Dispose();
         _ = _send.ContinueWith(
             static failed => failed.Exception, CancellationToken.None, TaskContinuationOptions.ExecuteSynchronously, TaskScheduler.Default);
     }
 
-    private Task<GroupAnswer> SendPartAsync(ulong part, PooledBuffer records, CancellationToken cancellationToken) => requests.SendAsync(
-        route,
-        OperationKind.Write,
-        into => ImportCommand.Encode(into, BeginImportCommand.Backup, number, part, records.Span),
-        cancellationToken);
+    private async Task SendPartAsync(ulong part, PooledBuffer records, CancellationToken cancellationToken)
+    {
+        using (records)
+        {
+            await requests.SendAsync(
+                route,
+                OperationKind.Write,
+                into => ImportCommand.Encode(into, BeginImportCommand.Backup, number, part, records.Span),
+                cancellationToken).ConfigureAwait(false);
+        }
+    }
 
     private async Task<(ContentDigest Digest, long Count)> ReadDigestAsync(long shortLife, CancellationToken cancellationToken)
     {

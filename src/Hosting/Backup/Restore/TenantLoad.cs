@@ -12,23 +12,18 @@ namespace RaftKv.Hosting.Backup;
 /// <summary>Distributes the records of a tenant in a backup to its new partitions, of which there can be another number. Not thread-safe.</summary>
 internal sealed class TenantLoad : IDisposable
 {
-    /// <summary>Bytes of records that wait to be sent, for all partitions together.</summary>
-    private const int MaxWaitingBytes = 64 << 20;
-
-    private const int MinPartBytes = 16 << 10, MaxPartBytes = 512 << 10;
-
     private readonly TenantMap _map;
     private readonly ElementRoutes _elements;
     private readonly int _partBytes;
     private ContentDigest _dropped;
 
-    public TenantLoad(BackupTenant source, RestoredTenant target, Func<PartitionRoute, PartitionImport> import)
+    public TenantLoad(BackupTenant source, RestoredTenant target, ImportBuffers buffers, Func<PartitionRoute, PartitionImport> import)
     {
         (Source, Target, _map) = (source, target, new TenantMap(target.Record));
         _elements = new ElementRoutes(source.Name);
         Guards = RestorePlan.GuardsOf(source, _map);
         Imports = [.. target.Record.Partitions.Select(p => import(p.Route))];
-        _partBytes = Math.Clamp(MaxWaitingBytes / Imports.Count, MinPartBytes, MaxPartBytes);
+        _partBytes = buffers.PartBytesOf(Imports.Count);
     }
 
     public BackupTenant Source { get; }

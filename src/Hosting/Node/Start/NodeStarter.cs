@@ -11,6 +11,7 @@ using RaftKv.Consensus.Groups.Status;
 using RaftKv.Consensus.Raft;
 using RaftKv.Consensus.Transport;
 using RaftKv.Consensus.Transport.Security;
+using RaftKv.Engine.Budgets;
 using RaftKv.Engine.Io;
 using RaftKv.Engine.Sockets;
 using RaftKv.Engine.Store;
@@ -90,6 +91,8 @@ internal static class NodeStarter
         var storeOptions = new FasterStoreOptions
         {
             MemoryBytes = PowerOfTwo(options.StoreMemoryBytes),
+            // The budget raises the limit when it knows the size of the indexes.
+            PageLimit = ProcessMemory.Current.BudgetOf(options) / 8 / Math.Max(1, options.Shards),
             LogHeadroomBytes = SegmentsAhead * options.LogSegmentBytes,
             UnwrittenBytesByStore = neighbours,
         };
@@ -118,7 +121,7 @@ internal static class NodeStarter
                     : transport = Bind(
                         own, listen, bound, self, options, registry, versions, starts, handler, security, () => driver!.Sockets.OfPeers, loggers),
             IsAlone = isAlone,
-            Adjust = configuration => configuration with { IsOnlyVoter = isAlone },
+            Adjust = configuration => configuration with { IsOnlyVoter = isAlone, LimitsPools = true },
             MakeDriver = shards => driver = new ThreadedDriver(clock, shards),
             Join = options.Join is null ? null : () => JoinAsync().GetAwaiter().GetResult(),
         };
@@ -176,7 +179,7 @@ internal static class NodeStarter
                 ClusterName = options.ClusterName,
                 Groups = options.Groups == 0 ? null : options.Groups,
                 Join = environment.Join,
-                Stores = options.Shards == 0 ? MemoryDefaults.Shards(Environment.ProcessorCount, MemoryDefaults.Available) : options.Shards,
+                Stores = options.Shards == 0 ? MemoryDefaults.Shards(Environment.ProcessorCount, options.SizingBytes) : options.Shards,
                 FreshIncarnation = environment.RandomNumber(),
                 MasterKey = options.ReadMasterKey(),
                 UnixMilliseconds = () => environment.Clock.UnixMilliseconds,
@@ -234,6 +237,7 @@ internal static class NodeStarter
             var runtime = new NodeRuntime(
                 environment.Adjust(Configuration(options, directory, environment.RandomNumber()) with
                 {
+                    Memory = new NodeMemory(CreateBudget(options, files, directory, stores, NodeLog.Create(loggers))),
                     CustomCommands = options.Commands.ToCode(NodeLog.Create(loggers)),
                 }),
                 directory.Members,
@@ -317,10 +321,12 @@ internal static class NodeStarter
         CheckpointBytes = options.CheckpointBytes,
         RetainedLogBytes = ShareOf(options.RetainedLogBytes, directory.Identity.Groups),
         ChangeHistoryBytes = options.ChangeHistoryBytes,
-        MaxBatchBytes = (int)Fit(64 << 20),
-        MaxKeptCutBytes = MemoryDefaults.Available / 4 / directory.Stores,
-        // Two frames of the maximum length fit on every machine.
-        MaxInboxBytes = Math.Max(2 * new TransportOptions { Listen = new IPEndPoint(IPAddress.Loopback, 0) }.MaxFrameBytes, Fit(256 << 20)),
+        UnwatchedHistoryBytes = options.UnwatchedHistoryBytes,
+        StorePageBytes = PowerOfTwo(options.StoreMemoryBytes),
+        MaxBatchBytes = (int)Fit(options, 64 << 20),
+        MaxKeptCutBytes = ProcessMemory.Current.BudgetOf(options, directory.Stores) / 4 / directory.Stores,
+        // An empty inbox accepts a frame of any length.
+        MaxInboxBytes = Fit(options, 256 << 20),
         Seed = seed,
         Raft = new RaftOptions
         {
@@ -330,12 +336,23 @@ internal static class NodeStarter
             LeaderLeaseDuration = Nanoseconds(options.LeaderLeaseDuration),
             CommitDelay = CommitDelay,
             SpareDelay = SpareDelay,
-            MaxUncommittedBytes = Fit(new RaftOptions { Self = 1 }.MaxUncommittedBytes),
-            MaxCachedBytes = ShareOf(Fit(new RaftOptions { Self = 1 }.MaxCachedBytes), directory.Identity.Groups),
+            MaxUncommittedBytes = Fit(options, new RaftOptions { Self = 1 }.MaxUncommittedBytes),
+            MaxCachedBytes = ShareOf(Fit(options, new RaftOptions { Self = 1 }.MaxCachedBytes), directory.Identity.Groups),
         },
     };
 
-    private static long Fit(long bytes) => MemoryDefaults.Fit(bytes, MemoryDefaults.Available);
+    private static MemoryBudget CreateBudget(
+        RaftKvOptions options, IFileSystem files, DataDirectory directory, List<IStateStore> stores, ILogger logger)
+    {
+        var budget = ProcessMemory.Current.CreateBudget(options, stores.Count);
+        var isLarge = !directory.IsNew && stores.Sum(store => store.IndexBytes) >= budget.TightAt;
+        if (options.MemoryBytes > 0 || !LargeDataMark.CheckOrSet(files, directory.FullPath, directory.Level, isLarge))
+            return budget;
+        NodeLog.BudgetIsWholeProcess(logger, options.NodeName, budget.Limit >> 20);
+        return ProcessMemory.Current.CreateBudget(options, stores.Count, takesAll: true);
+    }
+
+    private static long Fit(RaftKvOptions options, long bytes) => MemoryDefaults.Fit(bytes, options.SizingBytes);
 
     private static long ShareOf(long bytes, int groups) => groups <= GroupsThatKeepAll ? bytes : (long)(bytes * (GroupsThatKeepAll / groups));
 

@@ -95,6 +95,8 @@ internal static class StatusCommand
                 string.Join(' ', group.Voters),
                 DescribeClock(group.TimeAheadMs));
         console.WriteTable(groups);
+        if (cluster.Memory is { } memory)
+            Show(memory, console);
         if (cluster.Scrub is { } scrub)
             console.MarkupLine($"{(scrub.DamagedParts > 0 ? "[red]disk:[/]" : "disk:")} {Markup.Escape(Describe(scrub))}");
         foreach (var node in cluster.Nodes.Where(n => n.Problem is not null))
@@ -108,6 +110,16 @@ internal static class StatusCommand
                 console.MarkupLine($"[red]group {group.Id} is halted at entry {group.HaltedAt} on the node that answered:[/] "
                     + $"{Markup.Escape(group.HaltReason ?? "no reason was given")}");
         }
+    }
+
+    private static void Show(MemoryDescription memory, IAnsiConsole console)
+    {
+        console.MarkupLine($"{(memory.HeadroomBytes == 0 ? "[red]memory:[/]" : "memory:")} {Mebibytes(memory.Parts.Values.Sum())} of "
+            + $"{Mebibytes(memory.BudgetBytes)} MiB in use, room for {Mebibytes(memory.HeadroomBytes)} MiB more of indexes");
+        var parts = memory.Parts.Select(part => $"{PrintableText.Of(part.Key)} {Mebibytes(part.Value)}");
+        console.MarkupLine($"memory in MiB: {Markup.Escape(string.Join(", ", parts))}");
+
+        static long Mebibytes(long bytes) => (bytes + (1 << 19)) >> 20;
     }
 
     /// <summary>Describes the check of the answering node's data in one sentence.</summary>

@@ -79,6 +79,7 @@ internal static class DevCommand
             Members = members,
             ClusterName = name,
             // Three nodes share the memory and the processors of one machine.
+            OwnsProcess = true,
             Shards = 1,
             StoreMemoryBytes = 128 << 20,
         }).ToList();

@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using System.Net;
 using System.Net.Sockets;
+using RaftKv.Engine.Budgets;
 using RaftKv.Engine.Io;
 using RaftKv.Engine.Sockets;
 using RaftKv.Hosting;
@@ -65,6 +66,7 @@ internal sealed partial class HostRun(ClientEndpoints endpoints, IReadOnlyList<R
         {
             foreach (var options in nodes)
                 started.Add(await RaftKvNode.StartAsync(options, loggers, signals.Token));
+            started[0].Runtime.Memory.Track("HTTP bodies", MemoryPart.Requests, static () => BodyMemory.UsedInProcess);
             using var export = settings.Otlp == OtlpExport.None
                 ? null
                 : new OtlpExport(settings.Otlp, started[0].Name, started.Select(n => n.Metrics), loggers.CreateLogger<OtlpExport>());

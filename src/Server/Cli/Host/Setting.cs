@@ -144,7 +144,8 @@ internal sealed class Setting
     public string Describe(RaftKvOptions options, HostSettings host)
     {
         var value = _property.GetValue(IsOfNode ? options : host);
-        return _declared.Default is { } words && value is null or "" or 0 or TimeSpan { Ticks: 0 } ? words : Show(value);
+        var isChosenAtStart = value is null or "" or 0 or TimeSpan { Ticks: 0 } || (value is 0L && _property.GetValue(_defaults) is 0L);
+        return _declared.Default is { } words && isChosenAtStart ? words : Show(value);
     }
 
     /// <summary>Returns the words of a range like "a, b or c"; none for a range in other words.</summary>

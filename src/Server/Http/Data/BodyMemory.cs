@@ -11,6 +11,8 @@ namespace RaftKv.Server.Http;
 /// <param name="limit">Bytes, compared with estimates of what requests need.</param>
 internal sealed class BodyMemory(long limit)
 {
+    private static long s_usedInProcess;
+
     private readonly Lock _gate = new();
     private readonly Dictionary<string, long> _used = new(StringComparer.Ordinal);
     private readonly LinkedList<Waiter> _waiting = new();
@@ -28,6 +30,9 @@ internal sealed class BodyMemory(long limit)
         }
     }
 
+    /// <summary>Bytes that the requests of all instances have.</summary>
+    public static long UsedInProcess => Volatile.Read(ref s_usedInProcess);
+
     public TimeSpan WaitTimeout { get; init; } = TimeSpan.FromSeconds(5);
 
     /// <summary>Returns the share of one request, which is empty at first.</summary>
@@ -43,6 +48,7 @@ internal sealed class BodyMemory(long limit)
             return false;
         _used[tenant] = used + bytes;
         _usedByAll += bytes;
+        Interlocked.Add(ref s_usedInProcess, bytes);
         return true;
     }
 
@@ -83,6 +89,7 @@ internal sealed class BodyMemory(long limit)
         lock (_gate)
         {
             _usedByAll -= bytes;
+            Interlocked.Add(ref s_usedInProcess, -bytes);
             if ((_used[tenant] -= bytes) == 0)
                 _used.Remove(tenant);
             for (var waiter = _waiting.First; waiter is not null;)

@@ -88,7 +88,7 @@ internal sealed class Client
     {
         null => EventType.Info,
         { IsError: false } => EventType.Ok,
-        { ErrorCode: "CLUSTERDOWN" or "TRYAGAIN" or "EXECABORT" } => EventType.Fail,
+        { ErrorCode: "CLUSTERDOWN" or "OOM" or "TRYAGAIN" or "EXECABORT" } => EventType.Fail,
         _ => EventType.Info,
     };
 

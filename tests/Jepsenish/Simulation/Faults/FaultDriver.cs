@@ -57,6 +57,7 @@ internal sealed class FaultDriver(Cluster cluster)
             machine.PausedUntil = Math.Min(machine.PausedUntil, cluster.Scheduler.Now);
             machine.Process?.Mend();
             FreeDisk(machine);
+            machine.IndexBytes = 0;
             machine.Faults.Answer();
             if (!machine.Faults.HasFailed)
                 machine.Faults.Mend();
@@ -215,6 +216,12 @@ internal sealed class FaultDriver(Cluster cluster)
                 return true;
             case FaultKind.FullDisk:
                 FillDisk(machine, fault.For, random);
+                return true;
+            case FaultKind.ShortMemory:
+                if (machine.Process?.Node.Runtime.Memory is not { } budget)
+                    return false;
+                machine.IndexBytes = random.Pick([budget.ShortAt, budget.FullAt]);
+                Later(fault.For, () => machine.IndexBytes = 0);
                 return true;
             case FaultKind.FailedSync:
                 machine.Faults.ArmSync();

@@ -122,4 +122,7 @@ internal enum FaultKind
 
     /// <summary>Makes segments of a running node's log unreadable.</summary>
     UnreadableLog,
+
+    /// <summary>Fills the memory budget of a node, for its largest tenants or for all.</summary>
+    ShortMemory,
 }

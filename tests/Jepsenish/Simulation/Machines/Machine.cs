@@ -87,6 +87,9 @@ internal sealed class Machine
 
     /// <summary>True if the program on this machine has no custom commands, so that its replicas halt at their calls.</summary>
     public bool LacksCommands
+
+    /// <summary>Bytes that the node's memory budget counts as indexes. The simulated store reports none.</summary>
+    public long IndexBytes { get; set; }
     {
         get;
         set

@@ -4,6 +4,7 @@ using RaftKv.Consensus.Groups.Shards;
 using RaftKv.Consensus.Raft;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Engine;
+using RaftKv.Engine.Budgets;
 using RaftKv.Engine.Encryption;
 using RaftKv.Engine.Io;
 using RaftKv.Engine.State;
@@ -88,6 +89,8 @@ internal sealed class Process
                     CheckpointBytes = options.CheckpointBytes,
                     RetainedLogBytes = options.RetainedLogBytes,
                     ChangeHistoryBytes = options.HistoryBytes,
+                    UnwatchedHistoryBytes = options.HistoryBytes,
+                    Memory = new(new MemoryBudget(static () => 4L << 30, c.Shards)),
                     SnapshotChunkBytes = options.ChunkBytes,
                     MaxForwardedBytes = options.ForwardedBytes,
                     MaxTenantTurnBytes = options.ForwardedBytes,
@@ -108,6 +111,7 @@ internal sealed class Process
                 },
             },
             cluster.Story.LoggersOf(machine));
+        Node.Runtime.Memory.Track("simulated keys", MemoryPart.Indexes, () => machine.IndexBytes);
         _hadTerm = [.. Replicas.Where(r => r.Core.Term > 0).Select(r => r.Group)];
     }
 

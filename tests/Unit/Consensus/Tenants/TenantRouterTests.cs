@@ -13,6 +13,18 @@ public sealed class TenantRouterTests
     private readonly RouterFixture _node = new();
 
     [Fact]
+    public void A_tenant_whose_requests_wait_leaves_memory_for_other_tenants()
+    {
+        var writes = Enumerable.Range(0, 400).Select(_ => _node.Write(new string('k', 60_000))).ToList();
+        Assert.StartsWith("too many requests of tenant", writes[^1].Reason, StringComparison.Ordinal);
+        Assert.InRange(_node.Routers.Waiting.Used, 15 << 20, 16 << 20);
+        for (var i = 0; i < 10; i++)
+            Assert.Equal(OperationStatus.Pending, _node.Write(router: _node.Routers.Default).Status);
+        _node.AnswerReads();
+        Assert.Equal(0, _node.Routers.Waiting.Used);
+    }
+
+    [Fact]
     public void The_first_writes_wait_for_record_and_tenure_and_later_ones_go_straight_through()
     {
         _node.Tenure = 5;

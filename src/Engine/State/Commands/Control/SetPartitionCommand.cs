@@ -16,7 +16,8 @@ namespace RaftKv.Engine.State.Commands.Control;
 public static class SetPartitionCommand
 {
     internal static CommandDefinition Definition { get; } =
-        new(CommandKind.SetPartition, CommandTraits.ForAnyPartition | CommandTraits.IgnoresTransactions, TryApply);
+        new(CommandKind.SetPartition,
+            CommandTraits.NeedsNoMemory | CommandTraits.ForAnyPartition | CommandTraits.IgnoresTransactions, TryApply);
 
     /// <summary>
     /// Appends the command to <paramref name="into"/>. Before it is sent, its envelope needs a partition other than 0.

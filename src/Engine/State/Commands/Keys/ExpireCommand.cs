@@ -37,7 +37,8 @@ public enum ExpireCondition : byte
 public readonly ref struct ExpireCommand : IRecordCommand<ExpireCommand>
 {
     internal static CommandDefinition Definition { get; } =
-        CommandDefinition.ForRecord<ExpireCommand>(CommandKind.Expire, CommandTraits.InBatch) with { FindExpiry = static _ => 1 };
+        CommandDefinition.ForRecord<ExpireCommand>(CommandKind.Expire, CommandTraits.InBatch | CommandTraits.NeedsNoMemory)
+            with { FindExpiry = static _ => 1 };
 
     public ReadOnlySpan<byte> Key { get; private init; }
 

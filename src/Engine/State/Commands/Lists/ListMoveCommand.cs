@@ -12,7 +12,8 @@ namespace RaftKv.Engine.State.Commands.Lists;
 public readonly ref struct ListMoveCommand : ICommand<ListMoveCommand>
 {
     internal static CommandDefinition Definition { get; } =
-        CommandDefinition.For<ListMoveCommand>(CommandKind.ListMove, CommandTraits.InBatch | CommandTraits.ChangesSeveral) with
+        CommandDefinition.For<ListMoveCommand>(CommandKind.ListMove,
+            CommandTraits.NeedsNoMemory | CommandTraits.InBatch | CommandTraits.ChangesSeveral) with
         {
             ReadKeys = static body => TryRead(body, out var command) ? new CommandKeys(command.From, command.To) : default,
             EstimateCost = static (records, body) => TryRead(body, out var command) ? command.EstimateCost(records) : 0,

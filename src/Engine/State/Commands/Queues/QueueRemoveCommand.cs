@@ -21,7 +21,7 @@ public readonly ref struct QueueRemoveCommand : ICommand<QueueRemoveCommand>
 
     /// <summary>A move copies the value. So it has a kind of its own, which a nearly full disk refuses.</summary>
     internal static CommandDefinition MoveDefinition { get; } =
-        Definition with { Kind = CommandKind.QueueMove, Traits = Definition.Traits & ~CommandTraits.NeedsNoSpace };
+        Definition with { Kind = CommandKind.QueueMove, Traits = (Definition.Traits & ~CommandTraits.NeedsNoSpace) | CommandTraits.NeedsNoMemory };
 
     private ReadOnlySpan<byte> Keys { get; init; }
 

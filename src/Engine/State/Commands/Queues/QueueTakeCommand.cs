@@ -17,7 +17,7 @@ namespace RaftKv.Engine.State.Commands.Queues;
 public readonly ref struct QueueTakeCommand : ICommand<QueueTakeCommand>
 {
     internal static CommandDefinition Definition { get; } = CommandDefinition.For<QueueTakeCommand>(
-        CommandKind.QueueTake, CommandTraits.InBatch | CommandTraits.ChangesSeveral) with
+        CommandKind.QueueTake, CommandTraits.InBatch | CommandTraits.ChangesSeveral | CommandTraits.NeedsNoMemory) with
     {
         ReadKeys = QueueKeys.Of,
         EstimateCost = static (records, body) =>

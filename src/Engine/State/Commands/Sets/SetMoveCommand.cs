@@ -13,7 +13,8 @@ namespace RaftKv.Engine.State.Commands.Sets;
 public readonly ref struct SetMoveCommand : ICommand<SetMoveCommand>
 {
     internal static CommandDefinition Definition { get; } =
-        CommandDefinition.For<SetMoveCommand>(CommandKind.SetMove, CommandTraits.InBatch | CommandTraits.ChangesSeveral) with
+        CommandDefinition.For<SetMoveCommand>(CommandKind.SetMove,
+            CommandTraits.NeedsNoMemory | CommandTraits.InBatch | CommandTraits.ChangesSeveral) with
         {
             ReadKeys = static body => TryRead(body, out var command) ? new CommandKeys(command.From, command.To) : default,
             EstimateCost = static (records, body) =>

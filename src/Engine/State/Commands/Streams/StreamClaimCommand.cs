@@ -15,7 +15,8 @@ namespace RaftKv.Engine.State.Commands.Streams;
 public readonly ref struct StreamClaimCommand : IRecordCommand<StreamClaimCommand>
 {
     internal static CommandDefinition Definition { get; } =
-        CommandDefinition.ForRecord<StreamClaimCommand>(CommandKind.StreamClaim, CommandTraits.InBatch | CommandTraits.ChangesSeveral) with
+        CommandDefinition.ForRecord<StreamClaimCommand>(CommandKind.StreamClaim,
+            CommandTraits.NeedsNoMemory | CommandTraits.InBatch | CommandTraits.ChangesSeveral) with
         {
             EstimateCost = static (records, body) => TryRead(body, out var command) ? command.EstimateCost(records) : 0,
             FindExpiry = static _ => 0,

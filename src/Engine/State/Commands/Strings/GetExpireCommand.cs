@@ -13,7 +13,8 @@ namespace RaftKv.Engine.State.Commands.Strings;
 public readonly ref struct GetExpireCommand : IRecordCommand<GetExpireCommand>
 {
     internal static CommandDefinition Definition { get; } =
-        CommandDefinition.ForRecord<GetExpireCommand>(CommandKind.GetExpire, CommandTraits.InBatch) with { FindExpiry = static _ => 0 };
+        CommandDefinition.ForRecord<GetExpireCommand>(CommandKind.GetExpire, CommandTraits.InBatch | CommandTraits.NeedsNoMemory)
+            with { FindExpiry = static _ => 0 };
 
     public ReadOnlySpan<byte> Key { get; private init; }
 

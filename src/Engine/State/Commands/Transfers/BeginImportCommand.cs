@@ -21,7 +21,8 @@ public static class BeginImportCommand
     public const uint Backup = PartitionTransfer.Backup;
 
     internal static CommandDefinition Definition { get; } =
-        new(CommandKind.BeginImport, CommandTraits.ForAnyPartition | CommandTraits.ChangesSeveral | CommandTraits.IgnoresTransactions, TryApply);
+        new(CommandKind.BeginImport,
+            CommandTraits.NeedsNoMemory | CommandTraits.ForAnyPartition | CommandTraits.ChangesSeveral | CommandTraits.IgnoresTransactions, TryApply);
 
     public static void Encode(PooledBuffer into, uint from, ulong number, ulong order, long time)
     {

@@ -32,6 +32,10 @@ public static class ImportCommand
         into.Write(records);
     }
 
+    /// <summary>True if an encoded command of this kind belongs to a restore, and not to a move.</summary>
+    public static bool IsFromBackup(ReadOnlySpan<byte> command) =>
+        new ByteReader(command[CommandEnvelope.Size..]).TryReadUInt32(out var from) && from == BeginImportCommand.Backup;
+
     private static bool TryApply(CommandContext context, ReadOnlySpan<byte> body)
     {
         var reader = new ByteReader(body);

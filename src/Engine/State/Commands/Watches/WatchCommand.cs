@@ -72,6 +72,7 @@ public static class WatchCommand
         if (context.Reply.RefusesSize(reader.Rest.Length, 0))
             return true;
         var (history, current) = (context.Records.History, context.Revision);
+        history.OnWatched();
         // A revision above the latest one comes from before the partition was restored.
         if (from != 0 && (history.SinceOf(context.Partition) is var since && from < since || from > current))
         {

@@ -1,0 +1,134 @@
+using Microsoft.Extensions.Logging;
+using RaftKv.Consensus.Groups.Replicas;
+using RaftKv.Engine.Budgets;
+using RaftKv.Engine.Buffers;
+using RaftKv.Engine.Store;
+
+namespace RaftKv.Consensus.Groups.Shards;
+
+/// <summary>
+/// Reports the memory of a shard to the node's budget, and fits the shard's caches into the memory that is left. The first shard also tells
+/// the peers and the operator of a shortage. Used by the shard's thread.
+/// </summary>
+internal sealed partial class MemoryKeeper(int shard, ReplicaContext context, IStateStore store, ClockExchange reports, ILogger logger)
+{
+    /// <summary>Nanoseconds between two measurements, and the same for an idle shard on a node with enough memory.</summary>
+    private const long Interval = 50_000_000, IdleInterval = 1_000_000_000;
+
+    /// <summary>Nanoseconds between two measurements of the tenants, of which there can be thousands.</summary>
+    private const long TenantInterval = 250_000_000;
+
+    private readonly MemoryBudget _budget = context.Configuration.Memory.Budget;
+    private readonly long[] _reported = new long[MemoryBudget.Parts.Count];
+    private long _nextMeasurement = long.MinValue;
+    private long _nextTenantMeasurement;
+    private Dictionary<uint, long>? _tenantSizes;
+    private MemoryShortage? _announced;
+
+    /// <summary>When <see cref="Update"/> must be called next.</summary>
+    public long NextDeadline { get; private set; } = long.MaxValue;
+
+    /// <summary>Measures the shard if that is due.</summary>
+    public void Update()
+    {
+        if (context.Now < _nextMeasurement)
+            return;
+        _nextMeasurement = context.Now + Interval;
+        Measure();
+        FitCaches();
+        if (!_budget.IsTight)
+            _tenantSizes = null;
+        else if (_tenantSizes is null || context.Now >= _nextTenantMeasurement)
+            _tenantSizes = MeasureTenants();
+        _budget.Update(shard, _tenantSizes);
+        NextDeadline = context.Now + (_tenantSizes is null ? IdleInterval : Interval);
+        if (shard == 0)
+            Announce(_budget.Shortage);
+    }
+
+    private void Measure()
+    {
+        long sessions = 0, results = 0, cuts = 0;
+        foreach (var replica in context.Replicas)
+        {
+            sessions += replica.Machine.SessionBytes;
+            results += replica.Machine.RetainedResultBytes;
+            cuts += replica.Cuts.KeptBytes;
+        }
+
+        Report(MemoryPart.Indexes, store.IndexBytes);
+        Report(MemoryPart.Sessions, sessions);
+        Report(MemoryPart.Requests, results + context.Inbox.FrameBytes);
+        Report(MemoryPart.Backups, cuts);
+        Report(MemoryPart.Pages, store.PageBytes);
+        Report(MemoryPart.Entries, context.CachedLog.Bytes);
+        Report(MemoryPart.History, context.Histories.Used);
+    }
+
+    private void Report(MemoryPart part, long bytes)
+    {
+        _budget.Add(part, bytes - _reported[(int)part]);
+        _reported[(int)part] = bytes;
+    }
+
+    private void FitCaches()
+    {
+        var configuration = context.Configuration;
+        var history = context.Histories.IsWatched
+            ? configuration.ChangeHistoryBytes : Math.Min(configuration.ChangeHistoryBytes, configuration.UnwatchedHistoryBytes);
+        var full = new CacheSizes(
+            configuration.StorePageBytes,
+            configuration.Raft.MaxCachedBytes * context.Replicas.Count,
+            history / configuration.Shards,
+            PooledArrays.MaxKeptBytes / configuration.Shards);
+        var sizes = full.FitInto(_budget.CacheBytesOfShard);
+        store.PageLimit = sizes.Pages;
+        context.CachedLog.Limit = sizes.Entries;
+        context.Histories.SetLimit(sizes.History);
+        if (shard == 0 && configuration.LimitsPools)
+            PooledArrays.SetLimit(sizes.Pools * configuration.Shards);
+    }
+
+    private Dictionary<uint, long> MeasureTenants()
+    {
+        _nextTenantMeasurement = context.Now + TenantInterval;
+        var sizes = new Dictionary<uint, long>();
+        foreach (var replica in context.Replicas.Where(static r => r.Group != NodeConfiguration.MetaGroup))
+        {
+            var state = replica.Machine.State;
+            foreach (var partition in state.Partitions)
+            {
+                var tenant = context.Host.Weights.Of(partition).Tenant;
+                sizes[tenant] = sizes.GetValueOrDefault(tenant)
+                    + state.IndexBytesOf(new Space(partition, Keyspace.User)) + state.IndexBytesOf(new Space(partition, Keyspace.Elements));
+            }
+        }
+
+        return sizes;
+    }
+
+    private void Announce(MemoryShortage? shortage)
+    {
+        if (shortage == _announced)
+            return;
+        reports.SendReports();
+        if (shortage is null)
+            LogEnded();
+        else if (shortage.IsFull)
+            LogFull(_budget.DataBytes >> 20, _budget.Limit >> 20);
+        else if (_announced is not { IsFull: false })
+            LogShort(_budget.DataBytes >> 20, _budget.Limit >> 20);
+        _announced = shortage;
+    }
+
+    [LoggerMessage(410, LogLevel.Warning, "indexes and sessions take {data} MiB of the memory budget of {budget} MiB: the largest tenants "
+        + "can add no data. Remove data, or give the node more memory (memoryBytes)")]
+    private partial void LogShort(long data, long budget);
+
+    [LoggerMessage(411, LogLevel.Error, "indexes and sessions take {data} MiB of the memory budget of {budget} MiB: no tenant "
+        + "can add data. Remove data, or give the node more memory (memoryBytes)")]
+    private partial void LogFull(long data, long budget);
+
+    [LoggerMessage(412, LogLevel.Information, "the node has memory for the writes of all tenants again")]
+    private partial void LogEnded();
+}
