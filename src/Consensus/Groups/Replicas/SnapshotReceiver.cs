@@ -107,12 +107,12 @@ internal sealed partial class SnapshotReceiver(Replica replica, ReplicaContext c
     {
         IsInstalling = true;
         var snapshot = _snapshot!;
-        context.Batch.Defer(replica, () =>
+        context.Batch.Defer(replica, () => replica.WhenNotBusy(() =>
         {
             // False if the node is stopping.
             if (_snapshot == snapshot)
                 install(snapshot);
-        });
+        }));
     }
 
     /// <summary>A checkpoint has completed. If it contains the snapshot, the log's new start is written next.</summary>
