@@ -18,7 +18,7 @@ public sealed class Crc32CTests
     [Fact]
     public void The_checksum_of_the_parts_equals_that_of_the_whole()
     {
-        var bytes = new byte[100];
+        var bytes = new byte[9000];
         new SeededRandom(1).Fill(bytes);
         for (var cut = 0; cut <= bytes.Length; cut++)
             Assert.Equal(Crc32C.Compute(bytes), Crc32C.Append(Crc32C.Compute(bytes.AsSpan(0, cut)), bytes.AsSpan(cut)));
