@@ -22,7 +22,7 @@ var root = new RootCommand("RaftKv's measurements")
     LoadCommand.Create(), LocksCommand.Create(), FailoverCommand.Create(), CurvesCommand.Create(), PeersCommand.Create(), CompareCommand.Create(),
         EmbeddedWorker.Create(), MicroCommand.Create(), RestoreCommand.Create(), RingCommand.Create(), ScaleCommand.Create(),
         ScaleNode.Create(), SlowCommand.Create(), WatchCommand.Create(), CutsCommand.Create(), BackupCommand.Create(), QueueCommand.Create(),
-        StartCommand.Create(), PipelineCommand.Create(),
+        RestartCommand.Create(), StartCommand.Create(), PipelineCommand.Create(),
 };
 // After Ctrl+C there must be time to stop servers and delete their data.
 return await root.Parse(args).InvokeAsync(new InvocationConfiguration { ProcessTerminationTimeout = TimeSpan.FromSeconds(30) });

@@ -38,15 +38,15 @@ public sealed class LoadClient(LoadOptions options, int number) : IDisposable
     }
 
     /// <summary>Writes every <paramref name="step"/>th key, starting with this client's number.</summary>
-    public async Task PreloadAsync(int step, CancellationToken cancellation)
+    public async Task PreloadAsync(IReadOnlyList<int> keys, int step, CancellationToken cancellation)
     {
         const int Batch = 100;
-        for (var key = number; key < options.Keys;)
+        for (var next = number; next < keys.Count;)
         {
             _requests.Clear();
             var replies = 0;
-            for (var i = 0; i < Batch && key < options.Keys; i++, key += step)
-                replies += _encoder.AppendSet(_requests, key);
+            for (var i = 0; i < Batch && next < keys.Count; i++, next += step)
+                replies += _encoder.AppendSet(_requests, keys[next]);
             await ExchangeAsync(replies, (_, _) => { }, cancellation);
         }
 

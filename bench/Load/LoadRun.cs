@@ -19,13 +19,19 @@ public static class LoadRun
     /// <summary>Writes every key once.</summary>
     /// <exception cref="System.Net.Sockets.SocketException">The connection failed.</exception>
     /// <exception cref="InvalidOperationException">A write was refused.</exception>
-    public static async Task PreloadAsync(LoadOptions options, CancellationToken cancellation)
+    public static Task PreloadAsync(LoadOptions options, CancellationToken cancellation) =>
+        PreloadAsync(options, [.. Enumerable.Range(0, options.Keys)], cancellation);
+
+    /// <summary>Writes the keys with these numbers, in about this order.</summary>
+    /// <exception cref="System.Net.Sockets.SocketException">The connection failed.</exception>
+    /// <exception cref="InvalidOperationException">A write was refused.</exception>
+    public static async Task PreloadAsync(LoadOptions options, IReadOnlyList<int> keys, CancellationToken cancellation)
     {
         var clients = Enumerable.Range(0, Math.Min(8, options.Clients)).Select(i => new LoadClient(options, i)).ToList();
         await Task.WhenAll(clients.Select(async client =>
         {
             await client.ConnectAsync(cancellation);
-            await client.PreloadAsync(clients.Count, cancellation);
+            await client.PreloadAsync(keys, clients.Count, cancellation);
             client.Dispose();
         }));
     }
