@@ -1,150 +1,136 @@
 using System.Runtime.CompilerServices;
-using System.Runtime.InteropServices;
-using System.Runtime.Intrinsics.X86;
-using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Store.HybridLog;
 using RaftKv.Engine.Store.Keys;
 
 namespace RaftKv.Engine.Store.Checkpoints;
 
 /// <summary>
-/// Adds the records of a recovered log to the key indexes, in batches that are sorted by key. In log order, nearly
-/// every key would belong to another leaf, and a start would mostly wait for memory. A worker writes a batch to the
-/// indexes while the next one is read and sorted.
+/// Builds the indexes of a store from the records of its log. A worker adds a batch of records to the hash index and sorts it, while the
+/// next one is read. At the end, the key indexes are built from the sorted keys, and the expiry indexes from them.
 /// </summary>
-/// <param name="worker">Writes to the indexes; null to do that on the calling thread.</param>
 /// <remarks>Invariant: the last record of a key wins, also within a batch (RecoveredRecordsTests).</remarks>
-internal sealed class RecoveredRecords(IReadOnlyDictionary<Incarnation, StoreSpace> spaces, WorkerThread? worker = null) : IDisposable
+internal sealed class RecoveredRecords : IDisposable
 {
-    /// <summary>Large enough for several records in each leaf of a large index, small enough for the processor's caches.</summary>
-    private const int MaxRecords = 1 << 17;
+    private readonly IReadOnlyDictionary<Incarnation, StoreSpace> _spaces;
+    private readonly SlabPool _pool = new();
+    private readonly BatchPipeline _pipeline;
+    private readonly KeySorter _sorter;
+    private readonly IndexBuilder _builder;
 
-    private const int MaxKeyBytes = 8 << 20;
+    // The space of the last added record; null if that was garbage. No space has incarnation 0.
+    private Incarnation _lastIncarnation;
+    private StoreSpace? _lastSpace;
+    private bool _hasExpiries;
 
-    /// <summary>Up to this number, records are sorted by comparing their keys.</summary>
-    private const int MaxComparedRecords = 32;
+    /// <summary>The space whose index the worker is building.</summary>
+    private StoreSpace? _built;
 
-    /// <summary>Number of records between the prefetch of a key and its use.</summary>
-    private const int PrefetchDistance = 8;
+    /// <param name="spaces">The live spaces, still empty.</param>
+    /// <param name="keys">Number of live keys.</param>
+    /// <param name="batchRecords">Maximum number of records in a batch.</param>
+    /// <param name="addToHashIndex">Receives each batch in the order of the log.</param>
+    /// <param name="worker">Null to do all work on the calling thread.</param>
+    public RecoveredRecords(
+        IReadOnlyDictionary<Incarnation, StoreSpace> spaces, long keys, int batchRecords, Action<KeyBatch> addToHashIndex, WorkerThread? worker)
+    {
+        _spaces = spaces;
+        _sorter = new KeySorter(_pool, keys);
+        _builder = new IndexBuilder(_pool);
+        _pipeline = new BatchPipeline(batchRecords, worker) { Consumer = addToHashIndex + _sorter.Add };
+    }
 
-    private readonly SemaphoreSlim _isWritten = new(1);
-
-    // The batch that is being filled, and the one that is being written.
-    private PooledBuffer _keys = new();
-    private List<Record> _records = [];
-    private PooledBuffer _writtenKeys = new();
-    private List<Record> _writtenRecords = [];
-
-    /// <summary>Adds the next record of the log.</summary>
+    /// <summary>Adds the next record of the log, unless it is known to be garbage.</summary>
     /// <param name="storedKey">The key as stored in FASTER.</param>
-    /// <param name="entry">Address and properties of the record; without an address, the key is removed.</param>
-    public void Add(ReadOnlySpan<byte> storedKey, IndexEntry entry)
+    /// <param name="entry">Address and properties of the record. A tombstone has the length <see cref="KeySorter.Removed"/>.</param>
+    [MethodImpl(MethodImplOptions.AggressiveOptimization)]
+    public void Add(ReadOnlySpan<byte> storedKey, in IndexEntry entry)
     {
-        if (_records.Count == MaxRecords || _keys.Length > MaxKeyBytes)
-            Flush();
-        _records.Add(new Record(_keys.Length, storedKey.Length, entry));
-        _keys.Write(storedKey);
+        var incarnation = Incarnation.Read(storedKey);
+        if (incarnation.Number != _lastIncarnation.Number)
+        {
+            _lastIncarnation = incarnation;
+            _spaces.TryGetValue(incarnation, out _lastSpace);
+        }
+
+        if (_lastSpace is null)
+            return;
+        _hasExpiries |= entry.HasExpiry;
+        _pipeline.Add(storedKey, entry);
     }
 
-    /// <summary>Writes the added records to the key indexes. They are complete after <see cref="Finish"/>.</summary>
-    private void Flush()
-    {
-        var records = CollectionsMarshal.AsSpan(_records);
-        Sort(records, new ulong[records.Length]);
-        _isWritten.Wait();
-        (_keys, _records, _writtenKeys, _writtenRecords) = (_writtenKeys, _writtenRecords, _keys, _records);
-        if (worker is null)
-            WriteBatch();
-        else
-            worker.Post(WriteBatch);
-    }
-
-    /// <summary>Writes the last records, and returns when the indexes are complete.</summary>
+    /// <summary>Builds the indexes of the spaces.</summary>
     public void Finish()
     {
-        Flush();
-        _isWritten.Wait();
-        _isWritten.Release();
+        BuildIndexes(areExpiries: false);
+        if (!_hasExpiries)
+            return;
+        SortExpiries();
+        BuildIndexes(areExpiries: true);
     }
 
-    public void Dispose()
-    {
-        _keys.Dispose();
-        _writtenKeys.Dispose();
-        _isWritten.Dispose();
-    }
+    public void Dispose() => _pipeline.Dispose();
 
-    private void WriteBatch()
+    [MethodImpl(MethodImplOptions.AggressiveOptimization)]
+    private void SortExpiries()
     {
-        try
+        const int Prefix = Incarnation.Size + StoreSpace.ExpiryPrefix;
+        _pipeline.Consumer = _sorter.Add;
+        Span<byte> stored = [];
+        foreach (var space in _spaces.Values)
         {
-            var records = CollectionsMarshal.AsSpan(_writtenRecords);
-            for (var i = 0; i < records.Length; i++)
+            for (var cursor = space.Keys.First(); cursor.IsValid; cursor.Next())
             {
-                if (i + PrefetchDistance < records.Length)
-                    Prefetch(KeyOf(_writtenKeys, records[i + PrefetchDistance]));
-                var key = KeyOf(_writtenKeys, records[i]);
-                if (i + 1 < records.Length && key.SequenceEqual(KeyOf(_writtenKeys, records[i + 1])))
+                if (cursor.Entry is not { HasExpiry: true } entry)
                     continue;
-                var space = spaces[Incarnation.Read(key)];
-                if (records[i].Entry.Address != 0)
-                    space.Set(key[Incarnation.Size..], records[i].Entry);
-                else
-                    space.Remove(key[Incarnation.Size..]);
+                var key = cursor.Key;
+                if (stored.Length < Prefix + key.Length)
+                    stored = new byte[2 * (Prefix + key.Length)];
+                space.Incarnation.Write(stored);
+                StoreSpace.WriteExpiry(stored[Incarnation.Size..], entry.ExpireAt);
+                key.CopyTo(stored[Prefix..]);
+                _pipeline.Add(stored[..(Prefix + key.Length)], entry with { Address = 0, ExpireAt = 0 });
+            }
+        }
+    }
+
+    /// <summary>Merges the sorted keys, while the worker fills leaves with them.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveOptimization)]
+    private void BuildIndexes(bool areExpiries)
+    {
+        _pipeline.Flush();
+        _pipeline.Consumer = sorted => AppendToIndexes(sorted, areExpiries);
+        for (var merged = _sorter.Merge(); merged.MoveNext();)
+            _pipeline.Add(merged.Key, merged.Entry);
+        _pipeline.Flush();
+        CompleteIndex(areExpiries);
+    }
+
+    [MethodImpl(MethodImplOptions.AggressiveOptimization)]
+    private void AppendToIndexes(KeyBatch sorted, bool areExpiries)
+    {
+        for (var i = 0; i < sorted.Count; i++)
+        {
+            var incarnation = Incarnation.Read(sorted.KeyAt(i));
+            if (_built is null || _built.Incarnation.Number != incarnation.Number)
+            {
+                CompleteIndex(areExpiries);
+                _built = _spaces[incarnation];
             }
 
-            _writtenRecords.Clear();
-            _writtenKeys.Clear();
-        }
-        finally
-        {
-            _isWritten.Release();
-        }
-    }
-
-    /// <summary>
-    /// Sorts by key, then by position in the log. Compares only the eight bytes behind the common prefix, and sorts
-    /// records with equal bytes again: comparing whole keys would wait for the memory of both.
-    /// </summary>
-    private void Sort(Span<Record> records, Span<ulong> numbers)
-    {
-        var common = int.MaxValue;
-        foreach (ref readonly var record in records)
-            common = Math.Min(common, KeyOf(records[0]).CommonPrefixLength(KeyOf(record)));
-        for (var i = 0; i < records.Length; i++)
-            numbers[i] = IndexInner.HeadOf(KeyOf(records[i])[common..]);
-        numbers.Sort(records);
-        for (int i = 0, end; i < records.Length; i = end)
-        {
-            for (end = i + 1; end < records.Length && numbers[end] == numbers[i];)
-                end++;
-            // If these bytes are equal for all records, the keys differ only in trailing zeros.
-            if (end - i > MaxComparedRecords && end - i < records.Length)
-                Sort(records[i..end], numbers[i..end]);
-            else if (end - i > 1)
-                records[i..end].Sort(Compare);
+            var key = sorted.KeyAt(i)[Incarnation.Size..];
+            var entry = sorted.EntryAt(i);
+            _builder.Append(key, entry);
+            if (!areExpiries)
+                _built.CountLoaded(key.Length, entry);
         }
     }
 
-    /// <summary>
-    /// Prefetches a key. The garbage collector may move the key meanwhile; prefetching a wrong address has no effect.
-    /// </summary>
-    private static unsafe void Prefetch(ReadOnlySpan<byte> key)
+    private void CompleteIndex(bool areExpiries)
     {
-        if (Sse.IsSupported)
-            Sse.Prefetch0(Unsafe.AsPointer(ref MemoryMarshal.GetReference(key)));
+        if (areExpiries)
+            _built?.Expiries.Load(_builder.Build());
+        else
+            _built?.LoadKeys(_builder.Build());
+        _built = null;
     }
-
-    private int Compare(Record one, Record other)
-    {
-        var order = KeyOf(one).SequenceCompareTo(KeyOf(other));
-        return order != 0 ? order : one.KeyAt - other.KeyAt;
-    }
-
-    private ReadOnlySpan<byte> KeyOf(in Record record) => KeyOf(_keys, record);
-
-    private static ReadOnlySpan<byte> KeyOf(PooledBuffer keys, in Record record) => keys.Span.Slice(record.KeyAt, record.KeyLength);
-
-    /// <summary>A record of the log. Keys are in log order, so <paramref name="KeyAt"/> orders the records.</summary>
-    private readonly record struct Record(int KeyAt, int KeyLength, IndexEntry Entry);
 }

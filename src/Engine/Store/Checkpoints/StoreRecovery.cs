@@ -1,13 +1,11 @@
-using FASTER.core;
 using RaftKv.Engine.Encryption;
 using RaftKv.Engine.Io;
 using RaftKv.Engine.Store.HybridLog;
-using RaftKv.Engine.Store.Keys;
 
 namespace RaftKv.Engine.Store.Checkpoints;
 
 /// <summary>
-/// Opens the newest intact checkpoint of a store and rebuilds the key indexes.
+/// Finds the newest intact checkpoint of a store, and makes the files match it.
 /// A manifest or block on an unreadable sector counts as damaged.
 /// </summary>
 /// <remarks>
@@ -23,24 +21,28 @@ internal static class StoreRecovery
     public static long BlockStart(long address) => address - address % HybridLogDevice.BlockSize;
 
     /// <summary>
-    /// Returns the newest intact manifest with an intact log, and reads every block of that log. The write-ahead log must reach back to an
-    /// earlier manifest. A new directory gets manifest 0 before the first file of the log. So a log without a manifest is damage, not a new
-    /// store.
+    /// Opens a store from the newest intact manifest with an intact log. The write-ahead log must reach back to an earlier manifest. A new
+    /// directory gets manifest 0 before the first file of the log. So a log without a manifest is damage, not a new store.
     /// </summary>
+    /// <param name="create">Creates a store that has not read its log yet.</param>
+    /// <param name="load">Reads every block of the log. Throws <see cref="StoreDamagedException"/> if one cannot be restored.</param>
+    /// <param name="start">Called for the store that is returned. No file is cut or deleted before that store is loaded.</param>
     /// <exception cref="StoreDamagedException">There is no intact checkpoint.</exception>
     /// <exception cref="UnsupportedFormatException">The newest manifest is of a later format, or of another version of FASTER.</exception>
-    public static StoreManifest LoadNewestManifest(IFileSystem files, string directory, FasterStoreOptions options)
+    public static TStore OpenNewest<TStore>(
+        IFileSystem files, string directory, FasterStoreOptions options, Func<StoreManifest, TStore> create, Action<TStore, StoreManifest> load,
+        Action<TStore, StoreManifest> start)
+        where TStore : IDisposable
     {
         MakeDirectoryDurable(files, directory);
         var sequences = StoreManifest.List(files, directory);
-        if (sequences.Count == 0)
-            return Create(files, directory, options);
+        var created = sequences.Count == 0 ? Create(files, directory, options) : null;
         var reasons = new List<string>();
-        foreach (var sequence in sequences)
+        foreach (var sequence in created is null ? sequences : [created.Sequence])
         {
             if (reasons.Count > 0)
                 Sometimes.Reached(Sometimes.CheckpointDamaged);
-            var manifest = StoreManifest.TryLoad(files, directory, sequence, options.Keys);
+            var manifest = created ?? StoreManifest.TryLoad(files, directory, sequence, options.Keys);
             if (manifest is null)
             {
                 reasons.Add($"manifest {sequence} is damaged");
@@ -48,12 +50,28 @@ internal static class StoreRecovery
             }
             CheckSizes(manifest, options);
             CheckpointMetadata.CheckFormat(directory, manifest.Metadata);
-            if (FindDamage(files, directory, manifest, options) is { } damage)
-                reasons.Add($"checkpoint {sequence}: {damage.Message}");
-            else if (reasons.Count > 0 && options.CanReplayFrom?.Invoke(manifest.Groups.ToDictionary(g => g.Group, g => g.Applied.Index)) == false)
-                reasons.Add($"checkpoint {sequence} is older than the log");
-            else
-                return UseManifest(files, directory, sequences, manifest, options.Keys);
+            var store = create(manifest);
+            var isStarted = false;
+            try
+            {
+                if (FindDamage(() => load(store, manifest)) is { } damage)
+                    reasons.Add($"checkpoint {sequence}: {damage.Message}");
+                else if (reasons.Count > 0 && !CanReplayFrom(manifest, options))
+                    reasons.Add($"checkpoint {sequence} is older than the log");
+                else
+                {
+                    if (created is null)
+                        UseManifest(files, directory, sequences, manifest, options.Keys);
+                    start(store, manifest);
+                    isStarted = true;
+                    return store;
+                }
+            }
+            finally
+            {
+                if (!isStarted)
+                    store.Dispose();
+            }
         }
         throw new StoreDamagedException($"no checkpoint in {directory} is intact: {string.Join("; ", reasons)}");
     }
@@ -87,45 +105,6 @@ internal static class StoreRecovery
         device.Sync();
     }
 
-    /// <summary>
-    /// Fills the key indexes from the log, and the expiry indexes from them. Pages are not read ahead, because all of
-    /// them were read a moment ago.
-    /// </summary>
-    public static void RebuildIndexes(LogAccessor<SpanByte, SpanByte> log, IReadOnlyDictionary<Incarnation, StoreSpace> spaces, WorkerThread? worker)
-    {
-        var expiries = false;
-        using (var records = log.Scan(log.BeginAddress, log.TailAddress, ScanBufferingMode.SinglePageBuffering))
-        using (var recovered = new RecoveredRecords(spaces, worker))
-        {
-            while (records.GetNext(out var info))
-            {
-                var key = records.GetKey().AsReadOnlySpan();
-                if (!TryGetSpace(spaces, key, out _))
-                    continue;
-                if (info.Tombstone)
-                {
-                    recovered.Add(key, default);
-                    continue;
-                }
-                var value = records.GetValue().AsReadOnlySpan();
-                var header = RecordHeader.Read(value);
-                expiries |= header.ExpireAt != 0;
-                recovered.Add(key, new IndexEntry(records.CurrentAddress, value.Length - RecordHeader.Size, header.ExpireAt, header.Kind));
-            }
-            recovered.Finish();
-        }
-        if (!expiries)
-            return;
-        foreach (var space in spaces.Values)
-        {
-            for (var cursor = space.Keys.First(); cursor.IsValid; cursor.Next())
-            {
-                if (cursor.Entry is { HasExpiry: true } entry)
-                    space.AddExpiry(entry.ExpireAt, cursor.Key, entry.ValueLength, entry.Kind);
-            }
-        }
-    }
-
     /// <summary>Returns the space of a stored key. False if the record is garbage.</summary>
     public static bool TryGetSpace(IReadOnlyDictionary<Incarnation, StoreSpace> spaces, ReadOnlySpan<byte> storedKey, out StoreSpace space) =>
         spaces.TryGetValue(Incarnation.Read(storedKey), out space!);
@@ -149,14 +128,14 @@ internal static class StoreRecovery
         }
     }
 
-    private static StoreDamagedException? FindDamage(IFileSystem files, string directory, StoreManifest manifest, FasterStoreOptions options)
+    private static bool CanReplayFrom(StoreManifest manifest, FasterStoreOptions options) =>
+        options.CanReplayFrom?.Invoke(manifest.Groups.ToDictionary(group => group.Group, group => group.Applied.Index)) != false;
+
+    private static StoreDamagedException? FindDamage(Action load)
     {
-        using var device = new HybridLogDevice(
-            files, directory, manifest.SegmentBytes, null, keys: options.Keys, keptFreeBytes: options.KeptFreeBytes);
         try
         {
-            // An earlier version writes no copy, and no redundancy. It may have left that of blocks which it has replaced.
-            device.Verify(BlockStart(manifest.Begin), BlockStart(manifest.Tail), protects: !manifest.HasCopy(files, directory));
+            load();
             return null;
         }
         catch (StoreDamagedException damage)
@@ -166,7 +145,7 @@ internal static class StoreRecovery
     }
 
     /// <summary>Deletes newer manifests, which are damaged, and makes the used one durable.</summary>
-    private static StoreManifest UseManifest(IFileSystem files, string directory, List<ulong> sequences, StoreManifest manifest, KeyRing? keys)
+    private static void UseManifest(IFileSystem files, string directory, List<ulong> sequences, StoreManifest manifest, KeyRing? keys)
     {
         var newer = sequences.Where(sequence => sequence > manifest.Sequence).ToList();
         foreach (var sequence in newer)
@@ -183,7 +162,5 @@ internal static class StoreRecovery
             // names are metadata, and file systems with a journal stop if they cannot write metadata.
             files.SyncDirectory(directory);
         }
-
-        return manifest;
     }
 }

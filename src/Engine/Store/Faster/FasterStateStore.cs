@@ -84,7 +84,6 @@ public sealed class FasterStateStore : IStateStore
         foreach (var worker in new[] { _writer, _maintenance }.OfType<WorkerThread>())
             worker.OnFailure = e => _device.Fail(e);
         _diskSpace = new DiskSpaceMonitor(files, directory, _reserve, options.LogHeadroomBytes);
-        StoreRecovery.RestoreLog(_device, manifest);
         _indexBytes = Math.Max(options.IndexBytes, manifest.IndexBytes);
         while (_indexBytes < manifest.Keys * 16 && _indexBytes < MaxIndexBytes)
             _indexBytes *= 2;
@@ -102,20 +101,11 @@ public sealed class FasterStateStore : IStateStore
             var spaces = group.Spaces.Select(space => AddSpace(new StoreSpace(new Incarnation(space.Incarnation), group.Group, space.Name, _usage)));
             _groups.Add(group.Group, new FasterGroupState(this, group.Group, group.Applied, spaces));
         }
-        StoreRecovery.RebuildIndexes(_kv.Log, _spaces, _maintenance);
         _pages?.ReleaseUnused(_kv.Log.TailAddress);
         _prefetcher = RecordPrefetcher.Create(_kv, options);
-        foreach (var group in _groups.Values)
-            group.UpdateEarliestExpiries();
-        ThrowIfFailed();
-        if (ScanDamage is { } damage)
-            throw damage;
         _compactor = new HybridLogCompactor(this, _kv.Log, _tickets, _maintenance);
         _checkpointer = new StoreCheckpointer(
             files, directory, manifest, _kv, _session, _metadata, _device, _written, options.Keys, _reserve, _writer, _maintenance);
-        if (options.UnwrittenBytesByStore is { } neighbours)
-            neighbours[directory] = CountUnwritten;
-        MeasureSpace();
     }
 
     public IReadOnlyCollection<uint> Groups => _groups.Keys;
@@ -177,8 +167,11 @@ public sealed class FasterStateStore : IStateStore
     public static FasterStateStore Open(IFileSystem files, string directory, FasterStoreOptions options)
     {
         options.Validate();
-        var manifest = StoreRecovery.LoadNewestManifest(files, directory, options);
-        return new FasterStateStore(files, directory, options, manifest);
+        return StoreRecovery.OpenNewest(
+            files, directory, options,
+            create: manifest => new FasterStateStore(files, directory, options, manifest),
+            load: (store, manifest) => store.Load(files, manifest),
+            start: (store, manifest) => store.Start(manifest));
     }
 
     public bool HasRoomFor(long bytes) => _written.HasRoomFor(bytes, _device.IsDiskFull ? 0 : Options.MemoryBytes / 8);
@@ -463,15 +456,33 @@ public sealed class FasterStateStore : IStateStore
     /// <summary>Bytes of the log that are in memory only. Any thread.</summary>
     private long CountUnwritten() => Math.Max(0, _kv.Log.TailAddress - Math.Max(_written.End, _kv.Log.BeginAddress));
 
-    /// <summary>Lets FASTER recover the log up to the manifest's tail, and verifies the result.</summary>
+    /// <summary>Verifies the log of a checkpoint, and fills the indexes and the pages from it.</summary>
+    private void Load(IFileSystem files, StoreManifest manifest)
+    {
+        if (manifest.Tail == 0)
+            return;
+        // An earlier version writes no copy, and no redundancy. It may have left that of blocks which it has replaced.
+        if (!manifest.HasCopy(files, _directory))
+            _device.Verify(StoreRecovery.BlockStart(manifest.Begin), StoreRecovery.BlockStart(manifest.Tail), protects: true);
+        CheckpointLoader.LoadRecords(_kv, manifest, _device, _memory, _window, _spaces, _maintenance);
+        foreach (var group in _groups.Values)
+            group.UpdateEarliestExpiries();
+    }
+
+    /// <summary>Makes a loaded store ready for writes.</summary>
+    private void Start(StoreManifest manifest)
+    {
+        StoreRecovery.RestoreLog(_device, manifest);
+        _window.Trim();
+        if (Options.UnwrittenBytesByStore is { } neighbours)
+            neighbours[_directory] = CountUnwritten;
+        MeasureSpace();
+    }
+
+    /// <summary>Lets FASTER continue at the manifest's tail, and verifies the result.</summary>
     private ClientSession<SpanByte, SpanByte, Empty, ReadResult, Empty, StoreFunctions> Recover(StoreManifest manifest)
     {
-        _metadata.SetMetadata(manifest.Token, manifest.Metadata);
-        _kv.Recover(default, manifest.Token);
-        _metadata.TakeMetadata();
-        ThrowIfFailed();
-        if (HybridLogDevice.TakeDamage() is { } damage)
-            throw damage;
+        CheckpointLoader.RecoverMetadata(_kv, _metadata, manifest);
         var session = _kv.For(new StoreFunctions()).ResumeSession<StoreFunctions>(SessionName, out var commit);
         if (commit.UntilSerialNo != manifest.Serial || _kv.Log.TailAddress != manifest.Tail)
         {

@@ -126,17 +126,23 @@ internal sealed unsafe class HybridLogBlocks
     public byte[] ReadBlock(long address, int length)
     {
         var bytes = new byte[length];
-        if (length == 0)
-            return bytes;
-        var stored = ArrayPool<byte>.Shared.Rent(_storedBlock);
+        Read(address - address % BlockSize, bytes);
+        return bytes;
+    }
+
+    /// <summary>Reads from the start of a block on.</summary>
+    /// <exception cref="StoreDamagedException">A block is missing or damaged, and cannot be restored.</exception>
+    public void Read(long address, Span<byte> into)
+    {
+        var blocks = (into.Length + BlockSize - 1) / BlockSize;
+        var stored = ArrayPool<byte>.Shared.Rent(blocks * _storedBlock);
         try
         {
-            fixed (byte* target = bytes)
+            fixed (byte* target = into)
             {
-                var sink = new BlockSink { Target = target, Length = length };
-                ReadBlocks(address - address % BlockSize, 1, stored, &sink);
+                var sink = new BlockSink { Target = target, Length = into.Length };
+                ReadBlocks(address, blocks, stored, &sink);
             }
-            return bytes;
         }
         finally
         {

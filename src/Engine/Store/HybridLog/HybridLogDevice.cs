@@ -191,6 +191,9 @@ internal sealed unsafe class HybridLogDevice : StorageDeviceBase
     /// <inheritdoc cref="HybridLogBlocks.ReadBlock"/>
     public byte[] ReadBlock(long address, int length) => _blocks.ReadBlock(address, length);
 
+    /// <inheritdoc cref="HybridLogBlocks.Read"/>
+    public void ReadBlocks(long address, Span<byte> into) => _blocks.Read(address, into);
+
     /// <summary>Cuts the log behind the block that contains its tail. Call it before FASTER uses the device.</summary>
     public void CutAt(long tail)
     {

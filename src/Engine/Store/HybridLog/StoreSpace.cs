@@ -42,6 +42,21 @@ internal sealed class StoreSpace(Incarnation incarnation, uint group, Space name
     /// <summary>Returns the number of keys with a kind of value.</summary>
     public long CountOfKind(ValueKind kind) => _counts[(int)kind];
 
+    /// <summary>Counts a key of the tree that <see cref="LoadKeys"/> will get.</summary>
+    public void CountLoaded(int keyLength, in IndexEntry entry)
+    {
+        Usage.Add(entry.Address, RecordSize(keyLength, entry.ValueLength));
+        DataBytes += (long)keyLength + entry.ValueLength;
+        _counts[(int)entry.Kind]++;
+    }
+
+    /// <summary>Fills an empty space with a tree whose keys were counted.</summary>
+    public void LoadKeys(IndexNode root)
+    {
+        Keys.Load(root);
+        log.Add(Usage);
+    }
+
     /// <summary>Adds a key or replaces its entry.</summary>
     public void Set(ReadOnlySpan<byte> key, IndexEntry entry)
     {

@@ -34,6 +34,21 @@ internal sealed class IndexInner : IndexNode
         OnSeparatorsChanged();
     }
 
+    /// <summary>Creates a node of the first generation. Each child comes with the separator before it.</summary>
+    public IndexInner(ReadOnlySpan<(byte[] Separator, IndexNode Node)> children)
+        : this(0)
+    {
+        foreach (var (separator, child) in children)
+        {
+            if (Count > 0)
+                Separators[Count - 1] = separator;
+            Children[Count++] = child;
+            Keys += child.Keys;
+        }
+
+        OnSeparatorsChanged();
+    }
+
     private IndexInner(int generation)
         : base(generation)
     {

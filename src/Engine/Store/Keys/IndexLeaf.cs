@@ -1,5 +1,6 @@
 using System.Buffers.Binary;
 using System.IO.Hashing;
+using System.Runtime.CompilerServices;
 
 namespace RaftKv.Engine.Store.Keys;
 
@@ -41,6 +42,10 @@ internal sealed class IndexLeaf(int generation) : IndexNode(generation)
     private int _maxCount;
     private int _heap;
     private int _live;
+
+    /// <summary>Creates an empty leaf of the first generation in an array, for <see cref="TryAppend"/>.</summary>
+    public IndexLeaf(byte[] slab)
+        : this(0) => _slab = slab;
 
     public int Count { get; private set; }
 
@@ -143,6 +148,29 @@ internal sealed class IndexLeaf(int generation) : IndexNode(generation)
         if (Count > 1 && BytesOf(Count + 1, _live + HeapBytesOf(key, entry)) > MaxSlab)
             return false;
         Insert(position, key, entry);
+        return true;
+    }
+
+    /// <summary>Adds a key behind all others. False if the array is full. It grows only if long keys would leave much of it unused.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveOptimization)]
+    public bool TryAppend(ReadOnlySpan<byte> key, in IndexEntry entry)
+    {
+        var maxCount = Math.Max(_maxCount, RoomFor(Count + 1));
+        var bytes = HeapBytesOf(key, entry);
+        if (maxCount + ((Count + 1) * Slot) + _heap + bytes > _slab.Length)
+            return BytesOf(Count, _live) < _slab.Length * 3 / 4 && TryInsert(Count, key, entry);
+        if (maxCount > _maxCount)
+            Slots[..(Count * Slot)].CopyTo(_slab.AsSpan(maxCount));
+        _maxCount = maxCount;
+        _heap += bytes;
+        _live += bytes;
+        var into = _slab.AsSpan(_slab.Length - _heap);
+        key.CopyTo(into);
+        if (entry.HasExpiry)
+            BinaryPrimitives.WriteInt64LittleEndian(into[key.Length..], entry.ExpireAt);
+        _slab[Count] = HashByteOf(key);
+        WriteSlot(Slots.Slice(Count * Slot, Slot), entry, key.Length, _heap);
+        Count++;
         return true;
     }
 

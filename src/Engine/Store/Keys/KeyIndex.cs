@@ -31,6 +31,13 @@ internal sealed class KeyIndex
 
     public bool TryGet(ReadOnlySpan<byte> key, out IndexEntry entry) => TryGet(_root, key, out entry);
 
+    /// <summary>Fills an empty index with the tree of an <see cref="IndexBuilder"/>.</summary>
+    public void Load(IndexNode root)
+    {
+        Invariant.That(Count == 0, "an index with keys was loaded");
+        _root = root;
+    }
+
     /// <summary>Finds a key in a snapshot.</summary>
     public static bool TryGet(IndexNode root, ReadOnlySpan<byte> key, out IndexEntry entry)
     {

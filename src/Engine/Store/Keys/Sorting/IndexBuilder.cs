@@ -1,0 +1,57 @@
+using System.Runtime.CompilerServices;
+using System.Runtime.InteropServices;
+
+namespace RaftKv.Engine.Store.Keys;
+
+/// <summary>Builds the tree of a <see cref="KeyIndex"/> from keys in strictly ascending order, without any search or split.</summary>
+internal sealed class IndexBuilder(SlabPool pool)
+{
+    private const int ChildrenPerNode = IndexInner.MaxChildren * 3 / 4;
+
+    // The leaves, each with the separator before it.
+    private readonly List<(byte[] Separator, IndexNode Node)> _leaves = [];
+    private IndexLeaf? _leaf;
+    private byte[] _slab = [];
+
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    public void Append(ReadOnlySpan<byte> key, in IndexEntry entry)
+    {
+        while (_leaf is null || !_leaf.TryAppend(key, entry))
+            AddLeaf(key);
+    }
+
+    /// <summary>Returns the root above the appended keys, of which there is at least one. The builder is empty afterwards.</summary>
+    public IndexNode Build()
+    {
+        // Many indexes have only a few keys. A copy takes no more memory than they need.
+        _leaves[^1] = (_leaves[^1].Separator, _leaf!.Clone(0));
+        pool.Return(_slab);
+        var level = CollectionsMarshal.AsSpan(_leaves);
+        while (level.Length > 1)
+        {
+            var parents = (level.Length + ChildrenPerNode - 1) / ChildrenPerNode;
+            var rest = level;
+            for (var i = 0; i < parents; i++)
+            {
+                var children = rest[..(rest.Length / (parents - i))];
+                rest = rest[children.Length..];
+                level[i] = (children[0].Separator, new IndexInner(children));
+            }
+
+            level = level[..parents];
+        }
+
+        var root = level[0].Node;
+        _leaves.Clear();
+        _leaf = null;
+        return root;
+    }
+
+    private void AddLeaf(ReadOnlySpan<byte> firstKey)
+    {
+        var separator = _leaf is null ? [] : firstKey[..(_leaf.KeyAt(_leaf.Count - 1).CommonPrefixLength(firstKey) + 1)].ToArray();
+        _slab = pool.Rent();
+        _leaf = new IndexLeaf(_slab);
+        _leaves.Add((separator, _leaf));
+    }
+}

@@ -1,0 +1,84 @@
+using System.Runtime.CompilerServices;
+
+namespace RaftKv.Engine.Store.Keys;
+
+/// <summary>
+/// Sorts any number of keys in about the memory of their index, and keeps the last entry of each. Each batch becomes a sorted run, and the
+/// runs are merged at the end. Inserting the keys one by one would wait for the memory of another leaf each time. Used by one thread at a time.
+/// </summary>
+/// <param name="expectedKeys">Number of keys that remain at the end.</param>
+/// <remarks>Invariant: overwritten and removed keys are dropped when the runs outgrow the index (RecoveredRecordsTests).</remarks>
+internal sealed class KeySorter(SlabPool pool, long expectedKeys)
+{
+    /// <summary>The <see cref="IndexEntry.ValueLength"/> of an entry that removes its key.</summary>
+    public const int Removed = -1;
+
+    /// <summary>Bytes that a leaf needs for a key, without the key itself.</summary>
+    private const int LeafBytesPerKey = 17;
+
+    private const int MinMergedRuns = 4;
+
+    private readonly List<SortedRun> _runs = [];
+    private long _runBytes;
+    private long _addedKeys;
+    private long _addedKeyBytes;
+
+    /// <summary>Sorts a batch and adds its keys.</summary>
+    public void Add(KeyBatch batch)
+    {
+        if (batch.Count == 0)
+            return;
+        _addedKeys += batch.Count;
+        _addedKeyBytes += batch.KeyBytes;
+        batch.Sort();
+        AddRun(RunOf(batch));
+        var indexBytes = expectedKeys * (LeafBytesPerKey + (_addedKeyBytes / _addedKeys));
+        // The first run is the result of the last merge. The others must be worth reading it again.
+        if (_runs.Count >= MinMergedRuns && _runBytes > Math.Max(indexBytes, _runs[0].Bytes * 4 / 3))
+            AddRun(RunOf(Merge()));
+    }
+
+    /// <summary>Returns the keys in order. The sorter is empty afterwards.</summary>
+    public MergedRuns Merge()
+    {
+        var merged = new MergedRuns([.. _runs]);
+        _runs.Clear();
+        _runBytes = 0;
+        return merged;
+    }
+
+    private void AddRun(SortedRun run)
+    {
+        run.Flush();
+        _runs.Add(run);
+        _runBytes += run.Bytes;
+    }
+
+    [MethodImpl(MethodImplOptions.AggressiveOptimization)]
+    private SortedRun RunOf(KeyBatch sorted)
+    {
+        var run = new SortedRun(pool);
+        var shared = 0;
+        for (var i = 0; i < sorted.Count; i++)
+        {
+            var key = sorted.KeyAt(i);
+            var next = i + 1 < sorted.Count ? sorted.KeyAt(i + 1) : [];
+            var sharedWithNext = key.CommonPrefixLength(next);
+            if (sharedWithNext == key.Length && key.Length == next.Length)
+                continue;
+            run.Append(key, shared, sorted.EntryAt(i));
+            shared = sharedWithNext;
+        }
+
+        return run;
+    }
+
+    [MethodImpl(MethodImplOptions.AggressiveOptimization)]
+    private SortedRun RunOf(MergedRuns merged)
+    {
+        var run = new SortedRun(pool);
+        while (merged.MoveNext())
+            run.Append(merged.Key, merged.Shared, merged.Entry);
+        return run;
+    }
+}
