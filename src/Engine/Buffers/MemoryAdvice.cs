@@ -3,9 +3,11 @@ using System.Runtime.InteropServices;
 
 namespace RaftKv.Engine.Buffers;
 
-/// <summary>Tells the system how large arrays are used. Without effect on short arrays and on systems other than Linux.</summary>
+/// <summary>Tells the system how large ranges of memory are used. Without effect on parts of pages and on systems other than Linux.</summary>
 internal static unsafe partial class MemoryAdvice
 {
+    public const int HugePageBytes = 2 << 20;
+
     private const int DontNeed = 4; // MADV_DONTNEED
     private const int HugePage = 14; // MADV_HUGEPAGE
     private const int PopulateWrite = 23; // MADV_POPULATE_WRITE
@@ -13,35 +15,33 @@ internal static unsafe partial class MemoryAdvice
 
     /// <summary>
     /// Requests 2 MiB pages where the system grants them on request (<c>transparent_hugepage/enabled</c> is <c>madvise</c>). The first use of
-    /// the memory then causes far fewer page faults. Call this before the first use of the array.
+    /// the memory then causes far fewer page faults. Call this before the first use.
     /// </summary>
-    public static void UseHugePages(byte[] array) => Advise(array, 0, array.Length, 2 << 20, HugePage);
+    public static void UseHugePages(nint start, long bytes) => TryAdvise(start, bytes, HugePageBytes, HugePage);
+
+    /// <inheritdoc cref="UseHugePages(nint, long)"/>
+    public static void UseHugePages(byte[] array) =>
+        UseHugePages((nint)Unsafe.AsPointer(ref MemoryMarshal.GetArrayDataReference(array)), array.Length);
 
     /// <summary>
-    /// Returns the memory behind an index to the system, in whole pages. These bytes are zero afterwards, and take no memory until their next use.
+    /// Returns whole pages to the system. They are zero afterwards, and take no memory until their next use. False if nothing has changed,
+    /// as in a process that has locked its memory.
     /// </summary>
-    /// <param name="array">A pinned array.</param>
-    /// <param name="from">Index from which the bytes are not needed.</param>
-    public static void Release(byte[] array, int from) => Advise(array, from, array.Length, Environment.SystemPageSize, DontNeed);
+    public static bool TryRelease(nint start, long bytes) => TryAdvise(start, bytes, Environment.SystemPageSize, DontNeed);
 
-    /// <summary>
-    /// Requests the memory of an array before its next use, and keeps its content. Threads can use the array meanwhile.
-    /// </summary>
-    /// <param name="array">A pinned array.</param>
-    public static void Populate(byte[] array)
+    /// <summary>Requests memory before its next use, and keeps its content. Threads can use it meanwhile.</summary>
+    public static void Populate(nint start, int bytes)
     {
         // During a call, other threads of the process cannot map memory.
-        for (var from = 0; from < array.Length; from += PopulatedAtOnce)
-            Advise(array, from, Math.Min(from + PopulatedAtOnce, array.Length), Environment.SystemPageSize, PopulateWrite);
+        for (var from = 0; from < bytes; from += PopulatedAtOnce)
+            TryAdvise(start + from, Math.Min(PopulatedAtOnce, bytes - from), Environment.SystemPageSize, PopulateWrite);
     }
 
-    private static void Advise(byte[] array, int from, int to, int pageBytes, int advice)
+    private static bool TryAdvise(nint start, long length, int pageBytes, int advice)
     {
-        var start = (nint)Unsafe.AsPointer(ref MemoryMarshal.GetArrayDataReference(array));
-        var first = (start + from + pageBytes - 1) & -pageBytes;
-        var bytes = (start + to - first) & -pageBytes;
-        if (bytes > 0 && OperatingSystem.IsLinux())
-            _ = madvise(first, bytes, advice);
+        var first = (start + pageBytes - 1) & -pageBytes;
+        var bytes = (start + (nint)length - first) & -pageBytes;
+        return bytes > 0 && OperatingSystem.IsLinux() && madvise(first, bytes, advice) == 0;
     }
 
 #pragma warning disable IDE1006 // Names of the C library.

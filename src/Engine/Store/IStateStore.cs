@@ -60,6 +60,22 @@ public interface IStateStore : IDisposable
     /// </summary>
     bool WouldBlock(long bytes) => false;
 
+    /// <summary>Memory of the newest records, outside the managed heap. Thread-safe.</summary>
+    long PageBytes => 0;
+
+    /// <summary>
+    /// Limit of <see cref="PageBytes"/>, kept within the range that the store supports. Older records are read from the disk. A lower limit
+    /// takes effect with the next writes, or with <see cref="ReclaimSpace"/>. Thread-safe.
+    /// </summary>
+    long PageLimit
+    {
+        get => long.MaxValue;
+        set { }
+    }
+
+    /// <summary>Approximate memory of the indexes of all keys, on the managed heap. Thread-safe.</summary>
+    long IndexBytes => 0;
+
     /// <summary>Describes the damage that has stopped compaction; null if there is none. Thread-safe.</summary>
     string? CompactionDamage => null;
 
@@ -70,7 +86,7 @@ public interface IStateStore : IDisposable
     bool IsShortOfSpace => IsDiskFull;
 
     /// <summary>
-    /// True if there is garbage to reclaim without waiting for entries. The shard then calls <see cref="ReclaimSpace"/>
+    /// True if there is garbage or memory to reclaim without waiting for entries. The shard then calls <see cref="ReclaimSpace"/>
     /// every few milliseconds.
     /// </summary>
     bool HasReclaimableSpace => false;

@@ -42,6 +42,7 @@ public sealed class StoreSimulation : IDisposable
             IndexBytes = 512 << _random.Below(6),
             CompactionFloor = page * _random.Below(6),
             MaxGarbage = _random.Between(1, 9) / 10.0,
+            PageLimit = seed % 3 == 0 ? long.MaxValue : (long)(seed % 50) << 10,
             ReserveBytes = page,
             Readers = 2,
             IsSynchronous = true,

@@ -71,6 +71,18 @@ public sealed class SlowStoreTests : IDisposable
         Checkpoint();
     }
 
+    [Fact]
+    public void A_slow_disk_does_not_fill_the_memory_beyond_its_limit()
+    {
+        _store.PageLimit = 8 * PartBytes;
+        _diskGoesOn.Reset();
+        Put(1, 2 * PartBytes);
+        Fill(1000);
+        Assert.InRange(_store.PageBytes, 8 * PartBytes, 9 * PartBytes);
+        _diskGoesOn.Set();
+        AwaitRoom(1000);
+    }
+
     /// <summary>A checkpoint cuts a page. FASTER writes the rest of the page after the next pages.</summary>
     [Fact]
     public void Writes_never_wait_for_the_rest_of_a_page_behind_a_checkpoint()

@@ -155,7 +155,8 @@ internal sealed class StoreCheckpointer(
                 if (sequence + 1 < manifest.Sequence)
                     DeleteObsolete(sequence);
             }
-            device.RemoveBelow(_last.Begin);
+            // Whole pages, because the recovery of earlier versions reads the first page from its start.
+            device.RemoveBelow(_last.Begin & -_last.PageBytes);
             // Last, because the checkpoint needs the disk's space more.
             device.Protect(StoreRecovery.BlockStart(Math.Max(_last.Tail, manifest.Begin)), StoreRecovery.BlockStart(manifest.Tail));
             return new Outcome(manifest, null);

@@ -1,4 +1,3 @@
-using System.Numerics;
 using System.Runtime.CompilerServices;
 using FASTER.core;
 using RaftKv.Engine.Buffers;
@@ -27,6 +26,10 @@ public sealed class FasterStateStore : IStateStore
 {
     private const string SessionName = "apply";
     private const long MaxIndexBytes = 1L << 30;
+    private const long BucketBytes = 64;
+
+    /// <summary>A longer buffer for the record that is being written returns to its pool.</summary>
+    private const int MaxScratchBytes = 2 << 20;
 
     /// <summary>Bytes that <see cref="Reread"/> reads at once.</summary>
     private const long RereadBytes = 1L << 20;
@@ -55,7 +58,9 @@ public sealed class FasterStateStore : IStateStore
     private readonly WrittenLog _written;
     private readonly ReaderPool _readers;
     private readonly RecordPrefetcher? _prefetcher;
-    private readonly PageSupply? _pages;
+    private readonly LogMemory _memory;
+    private readonly LogWindow _window;
+    private readonly SectorAlignedBufferPool? _readBuffers;
     private readonly long _indexBytes;
     private readonly SnapshotTickets _tickets = new();
     private readonly StoreCheckpointer _checkpointer;
@@ -63,8 +68,8 @@ public sealed class FasterStateStore : IStateStore
     private readonly DiskReserve _reserve;
     private readonly DiskSpaceMonitor _diskSpace;
     private readonly string _directory;
+    private readonly PooledBuffer _scratch = new();
     private ReadResult _noResult = new();
-    private byte[] _scratch = GC.AllocateUninitializedArray<byte>(4096, pinned: true);
     private uint _nextIncarnation;
     private long _serial;
     private bool _disposed;
@@ -77,9 +82,7 @@ public sealed class FasterStateStore : IStateStore
         _writer = options.IsSynchronous ? null : new WorkerThread("raftkv-store-writer");
         _maintenance = options.IsSynchronous ? null : new WorkerThread("raftkv-store-maintenance");
         _reserve = new DiskReserve(files, directory, options.ReserveBytes);
-        _device = new HybridLogDevice(
-            files, directory, options.SegmentBytes, _writer, _reserve, maxThrottledBytes: options.MemoryBytes / 4, options.Keys,
-            options.KeptFreeBytes);
+        _device = new HybridLogDevice(files, directory, options.SegmentBytes, _writer, _reserve, options.Keys, options.KeptFreeBytes);
         // A failure ends the store and its node, but not the application that embeds the node.
         foreach (var worker in new[] { _writer, _maintenance }.OfType<WorkerThread>())
             worker.OnFailure = e => _device.Fail(e);
@@ -91,8 +94,9 @@ public sealed class FasterStateStore : IStateStore
         using var slot = EpochSlot.Hold();
         _kv = CreateKv();
         _written = new WrittenLog(_kv, options);
-        _pages = _maintenance is null ? null : PageSupply.Create(_kv, _maintenance, options);
-        _pages?.PrepareRecoveryPages(manifest.Begin, manifest.Tail);
+        _memory = new LogMemory(_kv, _device, options);
+        _window = new LogWindow(_kv.Log, _memory, _written, _device, options, _maintenance);
+        _readBuffers = FasterInternals.Get(FasterInternals.Get(_kv, "hlog"), "bufferPool") as SectorAlignedBufferPool;
         _session = manifest.Tail > 0 ? Recover(manifest) : _kv.For(new StoreFunctions()).NewSession<StoreFunctions>(SessionName);
         _serial = manifest.Serial;
         _nextIncarnation = manifest.NextIncarnation;
@@ -103,14 +107,13 @@ public sealed class FasterStateStore : IStateStore
             _groups.Add(group.Group, new FasterGroupState(this, group.Group, group.Applied, spaces));
         }
         StoreRecovery.RebuildIndexes(_kv.Log, _spaces, _maintenance);
-        _pages?.ReleaseUnused(_kv.Log.TailAddress);
         _prefetcher = RecordPrefetcher.Create(_kv, options);
         foreach (var group in _groups.Values)
             group.UpdateEarliestExpiries();
         ThrowIfFailed();
         if (ScanDamage is { } damage)
             throw damage;
-        _compactor = new HybridLogCompactor(this, _kv.Log, _tickets, _maintenance);
+        _compactor = new HybridLogCompactor(this, _kv.Log, _window, _tickets, _maintenance);
         _checkpointer = new StoreCheckpointer(
             files, directory, manifest, _kv, _session, _metadata, _device, _written, options.Keys, _reserve, _writer, _maintenance);
         if (options.UnwrittenBytesByStore is { } neighbours)
@@ -129,6 +132,12 @@ public sealed class FasterStateStore : IStateStore
     /// <summary>Bytes of the log's files.</summary>
     public long DiskBytes => _device.DiskBytes;
 
+    public long PageBytes => _window.Bytes;
+
+    public long PageLimit { get => _window.Limit; set => _window.Limit = value; }
+
+    public long IndexBytes => _indexBytes + (_kv.OverflowBucketCount * BucketBytes) + _usage.IndexBytes;
+
     public int MaxDiskReaders => Math.Max(1, Options.Readers / 3);
 
     public bool IsDiskFull => _device.IsDiskFull;
@@ -136,7 +145,8 @@ public sealed class FasterStateStore : IStateStore
     public bool IsShortOfSpace => _device.IsDiskFull || _diskSpace.IsShortOfSpace;
 
     public bool HasReclaimableSpace =>
-        _diskSpace.IsShortOfSpace || _compactor.IsUrgent || (_diskSpace.IsTight && _diskSpace.UnwrittenBytes >= Options.PageBytes);
+        _diskSpace.IsShortOfSpace || _compactor.IsUrgent || (_diskSpace.IsTight && _diskSpace.UnwrittenBytes >= Options.PageBytes)
+        || _window.ShouldTrim;
 
     public string? CompactionDamage => ScanDamage?.Message;
 
@@ -181,7 +191,9 @@ public sealed class FasterStateStore : IStateStore
         return new FasterStateStore(files, directory, options, manifest);
     }
 
-    public bool HasRoomFor(long bytes) => _written.HasRoomFor(bytes, _device.IsDiskFull ? 0 : Options.MemoryBytes / 8);
+    /// <remarks>On a full disk, accepted entries may exceed <see cref="PageLimit"/>, because a waiting entry would block reads for long.</remarks>
+    public bool HasRoomFor(long bytes) =>
+        _device.IsDiskFull ? _written.HasRoomFor(bytes, 0) : _written.HasRoomFor(bytes, Options.MemoryBytes / 8) && !_written.IsBehindBy(PageLimit);
 
     public bool WouldBlock(long bytes) => !_written.HasRoomFor(bytes, 0);
 
@@ -189,7 +201,8 @@ public sealed class FasterStateStore : IStateStore
     /// True if compaction can copy a record. While the disk is slower than the writes, compaction may use more of the memory than
     /// entries, which would otherwise leave it nothing. The rest is for parts of snapshots that are on their way.
     /// </summary>
-    internal bool HasRoomForCopy(long bytes) => !_device.IsDiskFull && _written.HasRoomFor(bytes, Options.MemoryBytes / 16);
+    internal bool HasRoomForCopy(long bytes) =>
+        !_device.IsDiskFull && _written.HasRoomFor(bytes, Options.MemoryBytes / 16) && !_written.IsBehindBy(PageLimit + (PageLimit / 8));
 
     public IGroupState Open(uint group)
     {
@@ -217,6 +230,8 @@ public sealed class FasterStateStore : IStateStore
         ThrowIfFailed();
         if (_checkpointer.IsRunning)
             return false;
+        // FASTER would keep the buffers of its longest reads from disk forever.
+        _readBuffers?.Free();
         _compactor.TruncateIfCopied();
         var groups = _groups.Values
             .Select(state => new ManifestGroup(
@@ -254,6 +269,7 @@ public sealed class FasterStateStore : IStateStore
     {
         ThrowIfFailed();
         MeasureSpace();
+        _window.Trim();
         return _compactor.StepWithoutEntries();
     }
 
@@ -270,6 +286,7 @@ public sealed class FasterStateStore : IStateStore
         using var slot = EpochSlot.Hold();
         _session.Dispose();
         _compactor.Dispose();
+        _scratch.Dispose();
         foreach (var group in _groups.Values)
             group.Dispose();
         _writer?.Dispose();
@@ -299,7 +316,7 @@ public sealed class FasterStateStore : IStateStore
     internal void MeasureSpace()
     {
         var others = Options.UnwrittenBytesByStore?.Sum(store => store.Key == _directory ? 0 : store.Value()) ?? 0;
-        _diskSpace.Measure(CountUnwritten(), others);
+        _diskSpace.Measure(CountUnwritten(), others, LiveBytes);
     }
 
     /// <summary>Undoes <see cref="DropSpace"/> within the same entry.</summary>
@@ -340,16 +357,21 @@ public sealed class FasterStateStore : IStateStore
     internal void PrefetchQueued() => _prefetcher?.PrefetchQueued();
 
     /// <summary>Begins to read an immutable range of the log.</summary>
-    internal LogScan Scan(long from, long to) => new(_kv.Log, _device.Epoch, from, to);
+    internal LogScan Scan(long from, long to) => new(_memory, Options, from, to);
 
     /// <summary>Removes an existing record.</summary>
     internal unsafe void Delete(StoreSpace space, ReadOnlySpan<byte> key)
     {
         ThrowIfFailed();
-        var stored = PinRecord(space.Incarnation, key, default, default, out _);
         using var slot = EpochSlot.Hold();
-        var status = _session.Delete(ref stored, default, ++_serial);
-        Invariant.That(!status.IsPending && !status.IsFaulted, $"a delete ended with {status}");
+        fixed (byte* record = EncodeRecord(space.Incarnation, key, default, default))
+        {
+            var stored = SpanByte.FromPointer(record, Incarnation.Size + key.Length);
+            var status = _session.Delete(ref stored, default, ++_serial);
+            Invariant.That(!status.IsPending && !status.IsFaulted, $"a delete ended with {status}");
+        }
+
+        _window.OnWritten();
         space.Remove(key);
     }
 
@@ -361,13 +383,20 @@ public sealed class FasterStateStore : IStateStore
         Invariant.That(
             StoreSpace.RecordSize(key.Length, value.Length) <= Options.PageBytes - FirstAddress,
             $"a record of {key.Length} and {value.Length} bytes is too long for pages of {Options.PageBytes}");
-        var storedKey = PinRecord(space, key, header, value, out var storedValue);
         var input = default(Empty);
         using var slot = EpochSlot.Hold();
-        var status = _session.Upsert(ref storedKey, ref input, ref storedValue, ref _noResult, out var metadata, default, ++_serial);
-        Invariant.That(!status.IsPending && !status.IsFaulted && metadata.Address > 0, $"an upsert ended with {status} at {metadata.Address}");
-        inPlace = status.Record.InPlaceUpdated;
-        return metadata.Address;
+        fixed (byte* record = EncodeRecord(space, key, header, value))
+        {
+            var storedKey = SpanByte.FromPointer(record, Incarnation.Size + key.Length);
+            var storedValue = SpanByte.FromPointer(record + storedKey.Length, RecordHeader.Size + value.Length);
+            var status = _session.Upsert(ref storedKey, ref input, ref storedValue, ref _noResult, out var metadata, default, ++_serial);
+            Invariant.That(!status.IsPending && !status.IsFaulted && metadata.Address > 0, $"an upsert ended with {status} at {metadata.Address}");
+            inPlace = status.Record.InPlaceUpdated;
+            if (_scratch.Capacity > MaxScratchBytes)
+                _scratch.Dispose();
+            _window.OnWritten();
+            return metadata.Address;
+        }
     }
 
     /// <summary>Reads a record. Any thread.</summary>
@@ -427,7 +456,6 @@ public sealed class FasterStateStore : IStateStore
                 + "start this node with an empty data directory and --join, so that its peers send the data again"));
         }
 
-        _pages?.OnGrown(tail);
         _compactor.StepAfterEntry();
     }
 
@@ -495,8 +523,8 @@ public sealed class FasterStateStore : IStateStore
             IndexSize = _indexBytes,
             EqualityComparer = new StoreKeyComparer(),
             LogDevice = _device,
-            PageSize = Options.PageBytes,
-            MemorySize = Options.MemoryBytes,
+            PageSize = LogMemory.InitialPageBytes,
+            MemorySize = Options.MemoryBytes / Options.PageBytes * LogMemory.InitialPageBytes,
             MutableFraction = MutableShare,
             SegmentSize = Options.SegmentBytes,
             CheckpointManager = _metadata,
@@ -504,25 +532,15 @@ public sealed class FasterStateStore : IStateStore
             ConcurrencyControlMode = ConcurrencyControlMode.RecordIsolation,
         });
 
-    /// <summary>Copies a key and a value to pinned memory in FASTER's layout.</summary>
-    private unsafe SpanByte PinRecord(
-        Incarnation space, ReadOnlySpan<byte> key, RecordHeader header, ReadOnlySpan<byte> value, out SpanByte storedValue)
+    /// <summary>Returns the stored key, followed by the stored value. Valid until the next call.</summary>
+    private Span<byte> EncodeRecord(Incarnation space, ReadOnlySpan<byte> key, RecordHeader header, ReadOnlySpan<byte> value)
     {
         var keyLength = Incarnation.Size + key.Length;
-        var valueLength = RecordHeader.Size + value.Length;
-        if (_scratch.Length < keyLength + valueLength)
-        {
-            var capacity = (int)BitOperations.RoundUpToPowerOf2((uint)(keyLength + valueLength));
-            _scratch = GC.AllocateUninitializedArray<byte>(capacity, pinned: true);
-        }
-
-        space.Write(_scratch);
-        key.CopyTo(_scratch.AsSpan(Incarnation.Size));
-        var body = _scratch.AsSpan(keyLength);
-        header.Write(body);
-        value.CopyTo(body[RecordHeader.Size..]);
-        var start = (byte*)Unsafe.AsPointer(ref _scratch[0]);
-        storedValue = SpanByte.FromPointer(start + keyLength, valueLength);
-        return SpanByte.FromPointer(start, keyLength);
+        var record = _scratch.GetSpan(keyLength + RecordHeader.Size + value.Length);
+        space.Write(record);
+        key.CopyTo(record[Incarnation.Size..]);
+        header.Write(record[keyLength..]);
+        value.CopyTo(record[(keyLength + RecordHeader.Size)..]);
+        return record;
     }
 }

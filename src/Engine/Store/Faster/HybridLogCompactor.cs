@@ -7,24 +7,24 @@ using RaftKv.Engine.Store.HybridLog;
 namespace RaftKv.Engine.Store.Faster;
 
 /// <summary>
-/// Reclaims the garbage of the store's log: copies the live records of the oldest pages to the tail, then moves the log's begin
-/// behind these pages.
-/// The maintenance thread reads the pages and skips those without live records. Between entries, the shard's thread copies live
+/// Reclaims the garbage of the store's log: copies the live records of its oldest piece to the tail, then moves the log's begin
+/// behind that piece. This frees the piece's memory at once.
+/// The maintenance thread reads the piece and skips pages without live records. Between entries, the shard's thread copies live
 /// records, in proportion to the bytes that the entries write.
 /// FASTER's own compaction would move records without updating the key indexes.
 /// </summary>
 /// <remarks>
 /// Invariant: a record is copied only if the key index still has its address. So a newer value is never overwritten
 /// (StoreEquivalenceProperties).
-/// Invariant: the log's begin moves only if all live records below are copied, no older snapshot is open and no checkpoint is
-/// running. The next checkpoint contains the copies and the new begin (FasterStateStoreTests, FullStoreTests).
-/// Invariant: the log's begin moves only over written pages. Otherwise FASTER would block the shard's thread until they are
+/// Invariant: the log's begin moves only if all live records below are copied and no older snapshot is open. A running checkpoint
+/// keeps its earlier begin. The next one contains the copies and the new begin (FasterStateStoreTests, FullStoreTests).
+/// Invariant: the log's begin moves only over written records. Otherwise FASTER would block the shard's thread until they are
 /// written (FullStoreTests).
 /// Older versions of a key, and versions hidden by a tombstone, have lower addresses.
 /// They are dropped before the newest version or with it.
 /// </remarks>
 internal sealed class HybridLogCompactor(
-    FasterStateStore store, LogAccessor<SpanByte, SpanByte> log, SnapshotTickets tickets, WorkerThread? maintenance)
+    FasterStateStore store, LogAccessor<SpanByte, SpanByte> log, LogWindow window, SnapshotTickets tickets, WorkerThread? maintenance)
     : IDisposable
 {
     /// <summary>
@@ -42,6 +42,7 @@ internal sealed class HybridLogCompactor(
 
     private readonly PooledBuffer _records = new();
     private readonly long _pageBytes = store.Options.PageBytes;
+    private readonly long _stepBytes = store.Options.StepBytes;
 
     // Bytes of records that are read at once. Few enough for the processor's cache and for reused buffers.
     private readonly int _readBytes = (int)Math.Min(512 << 10, store.Options.PageBytes / 4);
@@ -54,7 +55,9 @@ internal sealed class HybridLogCompactor(
     private long _sinceCheck;
     private long _removedSinceCheck;
     private long _credit;
-    private long _nextPage;
+
+    // The piece has the records that begin below _end; 0 if there is none. _next is a boundary between records, so it can pass _end.
+    private long _next;
     private long _end;
     private long _truncateAt;
     private long _truncateTicket;
@@ -93,7 +96,7 @@ internal sealed class HybridLogCompactor(
         _lastLive = store.LiveBytes;
         _removedSinceCheck += removed;
         _sinceCheck += grown + removed;
-        var isDue = _sinceCheck >= _pageBytes / 4;
+        var isDue = _sinceCheck >= _stepBytes;
         if (isDue)
         {
             // Urgent compaction costs checkpoints, which a small queue would pay for all the time.
@@ -165,15 +168,15 @@ internal sealed class HybridLogCompactor(
 
     /// <summary>
     /// Returns the end of the next piece to compact, at most <paramref name="limit"/>. A log of mostly garbage is
-    /// compacted at once. On a tight disk, the copies must fit before the piece is freed.
+    /// compacted at once. On a tight disk, the copies must fit before the piece is freed, and only whole pages free space.
     /// </summary>
     private long GetPieceEnd(long limit)
     {
         var begin = log.BeginAddress;
         var length = log.TailAddress - begin;
         var piece = store.LiveBytes < length / 8 ? length : store.IsDiskTight ? Math.Min(length / 4, store.FreeBytes / 4) : length / 4;
-        var end = Math.Min(limit, begin + Math.Max(_pageBytes, piece));
-        return end - end % _pageBytes;
+        var unit = store.IsDiskTight ? _pageBytes : _stepBytes;
+        return Math.Min(limit, begin + Math.Max(unit, piece)) & -unit;
     }
 
     /// <summary>
@@ -183,7 +186,7 @@ internal sealed class HybridLogCompactor(
     public void TruncateIfCopied()
     {
         var isUnwritten = _truncateAt > store.WrittenEnd;
-        if (_truncateAt == 0 || isUnwritten || store.IsCheckpointRunning || store.IsDiskFull || tickets.HasOpenBefore(_truncateTicket))
+        if (_truncateAt == 0 || isUnwritten || store.IsDiskFull || tickets.HasOpenBefore(_truncateTicket))
             return;
         Sometimes.Reached(Sometimes.StoreLogCut);
         using var slot = EpochSlot.Hold();
@@ -202,10 +205,13 @@ internal sealed class HybridLogCompactor(
         var begin = log.BeginAddress;
         if (_isStopped || _truncateAt != 0 || !IsWorthCopying)
             return false;
+        // On a tight disk, checkpoints do this, and they also let the write-ahead log shrink.
+        if (!store.IsDiskTight)
+            window.MakeImmutable(GetPieceEnd(log.TailAddress));
         var end = GetPieceEnd(log.SafeReadOnlyAddress);
         if (end <= begin)
             return false;
-        _nextPage = begin;
+        _next = begin;
         _end = end;
         _credit = 0;
         ReadNextRecords();
@@ -216,29 +222,29 @@ internal sealed class HybridLogCompactor(
     {
         _records.Clear();
         _nextRecord = 0;
-        var from = _nextPage;
         if (_scan is null)
         {
-            while (_nextPage < _end && store.Usage.IsGarbage(_nextPage))
-                _nextPage = GetNextPage(_nextPage);
-            if (_nextPage == _end)
+            while (_next < _end && store.Usage.IsGarbage(_next))
+                _next = GetImmutablePageEnd(_next);
+            if (_next >= _end)
                 return;
-            // A scan of the disk allocates a buffer for a whole page. So one scan reads all consecutive pages with live records.
-            from = _nextPage;
-            while (_nextPage < _end && !store.Usage.IsGarbage(_nextPage))
-                _nextPage = GetNextPage(_nextPage);
+            var to = _next;
+            while (to < _end && !store.Usage.IsGarbage(to))
+                to = GetImmutablePageEnd(to);
+            _scan = store.Scan(_next, to);
             _spaces = store.Spaces.Values.Where(space => space.Keys.Count > 0).Select(space => space.Incarnation).ToHashSet();
         }
 
         _isReading = true;
-        var (to, enough) = (_nextPage, Math.Max(_readBytes, _entryQuota));
+        var scan = _scan;
+        var enough = Math.Max(_readBytes, _entryQuota);
         if (maintenance is null)
-            ReadRecords(from, to, enough);
+            ReadRecords(scan, enough);
         else
-            maintenance.Post(() => ReadRecords(from, to, enough));
+            maintenance.Post(() => ReadRecords(scan, enough));
     }
 
-    private long GetNextPage(long address) => Math.Min(_end, address - address % _pageBytes + _pageBytes);
+    private long GetImmutablePageEnd(long address) => Math.Min(log.SafeReadOnlyAddress, address - address % _pageBytes + _pageBytes);
 
     /// <summary>
     /// Reads the next records of the pages, except those of dropped spaces, in the format <c>address (8) key length
@@ -246,26 +252,26 @@ internal sealed class HybridLogCompactor(
     /// The shard's thread checks later which records are live. Frozen key indexes could tell it here, but then every
     /// changed leaf would be copied, which loads the garbage collector.
     /// </summary>
-    private void ReadRecords(long from, long to, long enough)
+    private void ReadRecords(LogScan scan, long enough)
     {
         try
         {
-            _scan ??= store.Scan(from, to);
             while (_records.Length < enough)
             {
-                if (!_scan.MoveNext(out var info))
+                if (scan.NextAddress >= _end || !scan.MoveNext(out var info))
                 {
-                    _scan.Dispose();
+                    _next = scan.NextAddress;
+                    scan.Dispose();
                     _scan = null;
                     break;
                 }
 
-                var key = _scan.Key;
+                var key = scan.Key;
                 if (info.Tombstone || !_spaces.Contains(Incarnation.Read(key)))
                     continue;
-                var value = _scan.Value;
+                var value = scan.Value;
                 var head = _records.GetSpan(RecordHead);
-                BinaryPrimitives.WriteInt64LittleEndian(head, _scan.Address);
+                BinaryPrimitives.WriteInt64LittleEndian(head, scan.Address);
                 BinaryPrimitives.WriteInt32LittleEndian(head[8..], key.Length);
                 BinaryPrimitives.WriteInt32LittleEndian(head[12..], value.Length);
                 _records.Advance(RecordHead);
@@ -273,12 +279,12 @@ internal sealed class HybridLogCompactor(
                 _records.Write(value);
             }
 
-            // After a failed read, FASTER returns the page as empty.
+            // A failed read ends the scan.
             store.ThrowIfFailed();
             if (store.ScanDamage is not null)
                 _isStopped = true;
         }
-        catch (Exception exception) when (exception is IOException or FasterException or OperationCanceledException)
+        catch (IOException exception)
         {
             Volatile.Write(ref _error, exception);
         }
@@ -294,14 +300,14 @@ internal sealed class HybridLogCompactor(
                 if (_credit <= 0 || !TryCopyNext())
                     return;
             }
-            if (_nextPage == _end && _scan is null)
+            if (_next >= _end && _scan is null)
                 break;
             ReadNextRecords();
             // The read may have ended already, and failed or found damage: the log's begin must stay before it.
             if (_isReading || _isStopped || Volatile.Read(ref _error) is not null)
                 return;
         }
-        _truncateAt = _end;
+        _truncateAt = _next;
         _truncateTicket = tickets.Next;
         _end = 0;
         // Releases the buffer that large values needed.

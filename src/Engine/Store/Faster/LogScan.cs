@@ -1,3 +1,4 @@
+using System.Runtime.InteropServices;
 using FASTER.core;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Store.HybridLog;
@@ -5,71 +6,90 @@ using RaftKv.Engine.Store.HybridLog;
 namespace RaftKv.Engine.Store.Faster;
 
 /// <summary>
-/// Reads an immutable range of the store's log while another thread evicts its pages. Used by one thread at a time.
-/// Invariant: each live record is returned once, in order, whenever its page leaves the memory (LogScanTests).
-/// An unreadable page looks empty, so the caller must check the store for damage and failure afterwards.
+/// Reads an immutable range of the store's log through a small buffer, while another thread evicts its records. The range begins and ends
+/// between records. Used by one thread at a time.
+/// Invariant: each live record is returned once, in order, whenever it leaves the memory (LogScanTests).
+/// An unreadable block ends the scan, so the caller must check the store for damage and failure afterwards.
 /// </summary>
 /// <remarks>
-/// An iterator of FASTER enters the epoch without a barrier, and could then read a page that is being cleared. So it does that only for the
-/// part on disk. An iterator that is created inside the epoch leaves the epoch to its caller, and reads the part in memory.
+/// A record is <c>RecordInfo (8)</c>, <c>length (4) key</c> and <c>length (4) value</c>, each padded to a multiple of 8 bytes. Unused space
+/// is zero. FASTER's own iterator would allocate a whole page.
 /// </remarks>
-internal sealed class LogScan(LogAccessor<SpanByte, SpanByte> log, LightEpoch epoch, long from, long to) : IDisposable
+internal sealed class LogScan(LogMemory memory, FasterStoreOptions options, long from, long to) : IDisposable
 {
-    private IFasterScanIterator<SpanByte, SpanByte>? _part;
-    private bool _isInMemory;
+    private const int Word = 8, KeyOffset = Word + sizeof(int);
 
-    public long Address => _part!.CurrentAddress;
+    private readonly PooledBuffer _buffer = new();
+    private long _bufferAddress;
+    private Range _key;
+    private Range _value;
 
-    public ReadOnlySpan<byte> Key => _part!.GetKey().AsReadOnlySpan();
+    public long Address { get; private set; }
 
-    public ReadOnlySpan<byte> Value => _part!.GetValue().AsReadOnlySpan();
+    /// <summary>The boundary behind the current record.</summary>
+    public long NextAddress { get; private set; } = from;
+
+    public ReadOnlySpan<byte> Key => _buffer.Span[_key];
+
+    public ReadOnlySpan<byte> Value => _buffer.Span[_value];
+
+    /// <summary>The buffered bytes from <see cref="NextAddress"/> on.</summary>
+    private ReadOnlySpan<byte> Rest => _buffer.Span[(int)(NextAddress - _bufferAddress)..];
 
     /// <summary>Moves to the next record. False at the end of the range.</summary>
     public bool MoveNext(out RecordInfo info)
     {
-        using var slot = EpochSlot.Hold();
-        while (from < to)
+        while (NextAddress < to && TryBuffer(Word))
         {
-            if (_part is null)
+            info = MemoryMarshal.Read<RecordInfo>(Rest);
+            if (info.IsNull())
             {
-                var head = log.HeadAddress;
-                _isInMemory = from >= head;
-                if (!_isInMemory)
-                    _part = log.Scan(from, Math.Min(to, head), ScanBufferingMode.SinglePageBuffering);
+                var zeros = Rest.IndexOfAnyExcept((byte)0);
+                NextAddress += zeros < 0 ? Rest.Length : zeros & -Word;
             }
-
-            if (_isInMemory ? TryReadInMemory(out info) : _part!.GetNext(out info))
+            else if (!TryReadRecord())
+                break;
+            else if (!info.Invalid)
                 return true;
-            from = _part!.NextAddress;
-            _part.Dispose();
-            _part = null;
         }
 
         info = default;
         return false;
     }
 
-    public void Dispose() => _part?.Dispose();
+    public void Dispose() => _buffer.Dispose();
 
-    /// <summary>False at the end of the range, or if the next record has left the memory. FASTER copies the record.</summary>
-    private bool TryReadInMemory(out RecordInfo info)
+    private static int Pad(int bytes) => (bytes + Word - 1) & -Word;
+
+    private bool TryReadRecord()
     {
-        epoch.Resume();
-        try
-        {
-            MemoryOrder.FullBarrier();
-            _part ??= log.Scan(from, to, ScanBufferingMode.NoBuffering);
-            return _part.GetNext(out info);
-        }
-        catch (FasterException) when (_part?.NextAddress < log.HeadAddress)
-        {
-            info = default;
+        if (!TryBuffer(KeyOffset))
             return false;
-        }
-        finally
-        {
-            Volatile.ReadBarrier();
-            epoch.Suspend();
-        }
+        var keyEnd = KeyOffset + MemoryMarshal.Read<int>(Rest[Word..]);
+        var valueOffset = Pad(keyEnd) + sizeof(int);
+        if (!TryBuffer(valueOffset))
+            return false;
+        var valueEnd = valueOffset + MemoryMarshal.Read<int>(Rest[Pad(keyEnd)..]);
+        if (!TryBuffer(valueEnd))
+            return false;
+        var start = (int)(NextAddress - _bufferAddress);
+        _key = (start + KeyOffset)..(start + keyEnd);
+        _value = (start + valueOffset)..(start + valueEnd);
+        Address = NextAddress;
+        NextAddress += Pad(valueEnd);
+        return true;
+    }
+
+    private bool TryBuffer(int bytes) => NextAddress + bytes <= _bufferAddress + _buffer.Length || TryFill(bytes);
+
+    private bool TryFill(int bytes)
+    {
+        var limit = Math.Min(to, (NextAddress & -options.PageBytes) + options.PageBytes);
+        Invariant.That(NextAddress + bytes <= limit, $"the record at {NextAddress} of the store's log reaches past {limit}");
+        _bufferAddress = NextAddress & -HybridLogDevice.BlockSize;
+        var end = Math.Max(NextAddress + Pad(bytes), _bufferAddress + Math.Max(HybridLogDevice.BlockSize, options.StepBytes / 8));
+        _buffer.Clear();
+        _buffer.SetLength((int)(Math.Min(limit, end) - _bufferAddress));
+        return memory.TryRead(_bufferAddress, _buffer.WritableSpan);
     }
 }

@@ -13,6 +13,9 @@ internal sealed class DiskReserve
     /// <summary>Upper limit: freeing space needs about one page and one checkpoint.</summary>
     private const long MaxBytes = 64L << 20;
 
+    /// <summary>Size for a store with little data, which has little to remove and to copy.</summary>
+    private const long SmallBytes = 16L << 20;
+
     private readonly IFileSystem _files;
     private readonly string _directory;
     private readonly long _maxBytes;
@@ -20,13 +23,12 @@ internal sealed class DiskReserve
     private volatile bool _isHeld;
 
     /// <summary>
-    /// Opens or allocates the reserve. Its size is an eighth of the free space when the store is created, at most
-    /// <paramref name="bytes"/>.
+    /// Opens or allocates the reserve. It grows with the data, up to an eighth of the free space and <paramref name="bytes"/>.
     /// </summary>
     public DiskReserve(IFileSystem files, string directory, long bytes)
     {
         (_files, _directory, _maxBytes) = (files, directory, Math.Min(bytes, MaxBytes));
-        Bytes = SizeFor(files.FreeBytes(directory));
+        Bytes = SizeFor(files.FreeBytes(directory), liveBytes: 0);
         if (files.FileExists(FullPath))
         {
             using var file = files.OpenForReading(FullPath);
@@ -70,12 +72,12 @@ internal sealed class DiskReserve
     }
 
     /// <summary>
-    /// Enlarges the reserve if it has less than half of the size for this disk. It is too small if the process started
+    /// Enlarges the reserve if it has less than half of the size for this disk and data. It is too small if the process started
     /// on a nearly full disk.
     /// </summary>
-    public void Grow(long free)
+    public void Grow(long free, long liveBytes)
     {
-        var bytes = SizeFor(free);
+        var bytes = SizeFor(free, liveBytes);
         if (!_isHeld || bytes / 2 < Bytes)
             return;
         lock (_gate)
@@ -115,5 +117,9 @@ internal sealed class DiskReserve
         }
     }
 
-    private long SizeFor(long free) => Math.Min(_maxBytes, Math.Max(free / 8, HybridLogDevice.BlockSize));
+    private long SizeFor(long free, long liveBytes)
+    {
+        var needed = 1L << (int)long.Log2(Math.Max(SmallBytes, liveBytes));
+        return Math.Min(Math.Min(_maxBytes, needed), Math.Max(free / 8, HybridLogDevice.BlockSize));
+    }
 }

@@ -34,7 +34,8 @@ internal sealed class DiskSpaceMonitor(IFileSystem files, string directory, Disk
     /// <summary>Measures the free space.</summary>
     /// <param name="unwritten">Bytes of the log that are in memory only.</param>
     /// <param name="others">The same for the other stores on this disk.</param>
-    public void Measure(long unwritten, long others = 0)
+    /// <param name="liveBytes">Bytes of live records.</param>
+    public void Measure(long unwritten, long others = 0, long liveBytes = 0)
     {
         if (!reserve.IsHeld)
             reserve.TryAllocate();
@@ -46,6 +47,6 @@ internal sealed class DiskSpaceMonitor(IFileSystem files, string directory, Disk
         // The limit for leaving the state is higher, so that it does not change with every write.
         _isShort = !reserve.IsHeld || FreeBytes < (_isShort ? needed + reserve.Bytes / 2 : needed);
         if (!_isTight)
-            reserve.Grow(FreeBytes);
+            reserve.Grow(FreeBytes, liveBytes);
     }
 }

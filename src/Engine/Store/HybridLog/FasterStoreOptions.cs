@@ -8,10 +8,13 @@ namespace RaftKv.Engine.Store.HybridLog;
 public sealed record FasterStoreOptions
 {
     /// <summary>
-    /// Memory for the newest part of the log: a power of two, at least four pages. Allocated as the log grows. Older records are
+    /// Maximum memory for the newest part of the log: a power of two, at least four pages. A shorter log takes less. Older records are
     /// read from disk. Defaults to 256 MiB, because a process may have several stores and an application beside them.
     /// </summary>
     public long MemoryBytes { get; init => field = PowerOfTwo(value, 16 << 10, 1L << 40); } = 256L << 20;
+
+    /// <summary>The store's <see cref="IStateStore.PageLimit"/> while it opens, and until it is set. Defaults to no limit.</summary>
+    public long PageLimit { get; init => field = Allowed.AtLeast(value, 0); } = long.MaxValue;
 
     /// <summary>
     /// Bytes of a page: a power of two. A record must fit into a page.
@@ -20,7 +23,7 @@ public sealed record FasterStoreOptions
     public long PageBytes { get; init => field = PowerOfTwo(value, HybridLogDevice.BlockSize, 1L << 30); } = 32L << 20;
 
     /// <summary>
-    /// Bytes of log in a file: a power of two. Disk space is freed file by file, and each file needs an open handle.
+    /// Bytes of log in a file: a power of two. Each file needs an open handle. Linux frees disk space page by page, other systems file by file.
     /// Defaults to 256 MiB.
     /// </summary>
     public long SegmentBytes { get; init => field = PowerOfTwo(value, HybridLogDevice.BlockSize, 1L << 40); } = 256L << 20;
@@ -46,9 +49,9 @@ public sealed record FasterStoreOptions
 
     /// <summary>
     /// Size of the log below which compaction starts only at half the usual share of live records, because they would often be copied just
-    /// before they are overwritten. Below a quarter of this size, it never starts. Defaults to 128 MiB.
+    /// before they are overwritten. Below a quarter of this size, it never starts. Defaults to 48 MiB.
     /// </summary>
-    public long CompactionFloor { get; init => field = Allowed.AtLeast(value, 0); } = 128L << 20;
+    public long CompactionFloor { get; init => field = Allowed.AtLeast(value, 0); } = 48L << 20;
 
     /// <summary>Maximum size of the <see cref="DiskReserve"/>. Defaults to 64 MiB.</summary>
     public long ReserveBytes { get; init => field = Allowed.AtLeast(value, HybridLogDevice.BlockSize); } = 64L << 20;
@@ -81,6 +84,9 @@ public sealed record FasterStoreOptions
 
     /// <summary>Disk space that parities never take. With less, the disk would soon be tight (<see cref="DiskSpaceMonitor"/>).</summary>
     internal long KeptFreeBytes => WritesParities ? 3 * (LogHeadroomBytes + ReserveBytes) : long.MaxValue;
+
+    /// <summary>Unit in which the log takes and returns memory, and is compacted: by default 2 MiB, a huge page of the system.</summary>
+    internal int StepBytes => (int)Math.Max(HybridLogDevice.BlockSize, PageBytes / 16);
 
     public void Validate()
     {

@@ -58,7 +58,6 @@ internal sealed unsafe class HybridLogDevice : StorageDeviceBase
     private readonly WorkerThread? _writer;
     private readonly long _segmentBytes;
     private readonly DiskReserve? _reserve;
-    private readonly long _maxThrottledBytes;
     private readonly ManualResetEventSlim _closing = new();
     private readonly Lock _syncing = new();
     private Exception? _failure;
@@ -71,21 +70,22 @@ internal sealed unsafe class HybridLogDevice : StorageDeviceBase
     /// <param name="segmentBytes">Bytes of log in a segment, a power of two.</param>
     /// <param name="writer">The writer thread; null to write on the caller's thread.</param>
     /// <param name="reserve">Released when the disk is full; null for none.</param>
-    /// <param name="maxThrottledBytes">With more unwritten bytes than this, the writer stops pausing.</param>
     /// <param name="keys">Keys of an encrypted log; null for a plain one.</param>
     /// <param name="keptFreeBytes">Disk space that parities never take.</param>
     public HybridLogDevice(
-        IFileSystem files, string directory, long segmentBytes, WorkerThread? writer, DiskReserve? reserve = null, long maxThrottledBytes = 0,
+        IFileSystem files, string directory, long segmentBytes, WorkerThread? writer, DiskReserve? reserve = null,
         KeyRing? keys = null, long keptFreeBytes = 0)
         : base(Path.Combine(directory, "log"), BlockSize, -1)
     {
         _segmentBytes = segmentBytes;
         _writer = writer;
         _reserve = reserve;
-        _maxThrottledBytes = maxThrottledBytes;
         _segments = new HybridLogSegments(files, directory, segmentBytes, keys, keptFreeBytes);
         _blocks = new HybridLogBlocks(_segments, segmentBytes);
     }
+
+    /// <summary>With more unwritten bytes than this, the writer stops pausing.</summary>
+    public long MaxThrottledBytes { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
 
     /// <summary>The error that ended the store, or null.</summary>
     public Exception? Failure => Volatile.Read(ref _failure);
@@ -119,7 +119,7 @@ internal sealed unsafe class HybridLogDevice : StorageDeviceBase
             ExceptionDispatchInfo.Throw(failure);
     }
 
-    /// <summary>Damage that a scan has met; null if there is none. FASTER takes the page for an empty one.</summary>
+    /// <summary>Damage that a scan has met; null if there is none.</summary>
     public StoreDamagedException? ScanDamage => Volatile.Read(ref _scanDamage);
 
     /// <summary>The epoch of the FASTER instance that uses this device.</summary>
@@ -240,6 +240,13 @@ internal sealed unsafe class HybridLogDevice : StorageDeviceBase
     /// the first remaining one.
     /// </summary>
     public void RemoveBelow(long address) => _segments.RemoveBelow(address);
+
+    /// <summary>Reads from the start of a block on. False if that has set <see cref="ScanDamage"/> or <see cref="Failure"/>.</summary>
+    public bool TryReadForScan(long address, Span<byte> into)
+    {
+        fixed (byte* destination = into)
+            return TryRead(address, (IntPtr)destination, (uint)into.Length, ref _scanDamage);
+    }
 
     public override void WriteAsync(
         IntPtr sourceAddress, int segmentId, ulong destinationAddress, uint numBytesToWrite, DeviceIOCompletionCallback callback, object context)
@@ -401,7 +408,7 @@ internal sealed unsafe class HybridLogDevice : StorageDeviceBase
             WriteWhenThereIsSpace(source, address, part);
             (source, address, left) = (source + (nint)part, address + part, left - part);
             // No pause after the last part: FASTER may wait for the completion.
-            var isUrgent = Interlocked.Add(ref _unwritten, -part) > _maxThrottledBytes;
+            var isUrgent = Interlocked.Add(ref _unwritten, -part) > MaxThrottledBytes;
             if (left == 0 || _closing.IsSet)
                 continue;
             TrySync();

@@ -71,6 +71,26 @@ internal sealed class HybridLogParity(IFileSystem files, string directory, long 
         }
     }
 
+    /// <summary>Frees the disk space of the rows before this block's row, in the file that has it.</summary>
+    public void FreeBelow(long number)
+    {
+        var bytes = (OffsetOf(number) - HybridLogSegment.HeaderBytes) & -HybridLogBlocks.BlockSize;
+        lock (_gate)
+        {
+            try
+            {
+                if (bytes == 0 || !files.FileExists(PathOf(number)))
+                    return;
+                using var file = files.Open(PathOf(number), OpenMode.Existing);
+                file.Deallocate(HybridLogSegment.HeaderBytes, bytes);
+            }
+            catch (IOException)
+            {
+                // The next checkpoint tries again.
+            }
+        }
+    }
+
     /// <summary>Removes all rows with this block or later ones, which will have another content.</summary>
     public void CutAt(long number)
     {

@@ -182,6 +182,8 @@ internal sealed class HybridLogSegments : IDisposable
             if (_segments.TryGetValue((int)(address / _segmentBytes), out var first))
                 first.File.Deallocate(IsEncrypted ? HybridLogSegment.HeaderBytes : 0, HoleBelow(address));
         }
+
+        Parity.FreeBelow(address / HybridLogBlocks.BlockSize);
     }
 
     /// <summary>

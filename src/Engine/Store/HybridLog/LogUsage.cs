@@ -14,6 +14,9 @@ internal sealed class LogUsage(long pageBytes)
     /// <summary>Bytes of all live records.</summary>
     public long LiveBytes { get; private set; }
 
+    /// <summary>Approximate memory that the indexes take for the keys of the live records.</summary>
+    public long IndexBytes { get; set; }
+
     public long PageBytes => pageBytes;
 
     /// <summary>Adds a live record, or removes it if <paramref name="size"/> is negative.</summary>
@@ -22,6 +25,7 @@ internal sealed class LogUsage(long pageBytes)
     /// <summary>Adds all records of a space.</summary>
     public void Add(LogUsage space)
     {
+        IndexBytes += space.IndexBytes;
         foreach (var (page, size) in space._pages)
             AddToPage(page, size);
     }
@@ -29,6 +33,7 @@ internal sealed class LogUsage(long pageBytes)
     /// <summary>Removes all records of a space.</summary>
     public void Remove(LogUsage space)
     {
+        IndexBytes -= space.IndexBytes;
         foreach (var (page, size) in space._pages)
             AddToPage(page, -size);
     }

@@ -39,6 +39,12 @@ internal sealed class StoreSpace(Incarnation incarnation, uint group, Space name
     public static long RecordSize(int keyLength, int valueLength) =>
         8 + ((4 + Incarnation.Size + keyLength + 7) & ~7) + ((4 + RecordHeader.Size + valueLength + 7) & ~7);
 
+    /// <summary>
+    /// Returns the average memory of a key in the indexes. A slot takes 16 bytes beside the key, and leaves are two thirds full. A key that
+    /// expires is in both indexes, with its time.
+    /// </summary>
+    public static long IndexSize(int keyLength, bool hasExpiry) => (hasExpiry ? 2 * (16 + ExpiryPrefix + keyLength) : 16 + keyLength) * 3 / 2;
+
     /// <summary>Returns the number of keys with a kind of value.</summary>
     public long CountOfKind(ValueKind kind) => _counts[(int)kind];
 
@@ -99,6 +105,9 @@ internal sealed class StoreSpace(Incarnation incarnation, uint group, Space name
         var size = times * RecordSize(keyLength, entry.ValueLength);
         Usage.Add(entry.Address, size);
         log.Add(entry.Address, size);
+        var indexBytes = times * IndexSize(keyLength, entry.HasExpiry);
+        Usage.IndexBytes += indexBytes;
+        log.IndexBytes += indexBytes;
         DataBytes += times * ((long)keyLength + entry.ValueLength);
         _counts[(int)entry.Kind] += times;
     }

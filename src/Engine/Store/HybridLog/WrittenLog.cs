@@ -36,6 +36,9 @@ internal sealed class WrittenLog(FasterKV<SpanByte, SpanByte> kv, FasterStoreOpt
         return needed <= end - kv.Log.TailAddress || (needed > options.MemoryBytes / 2 && IsWritten);
     }
 
+    /// <summary>True if more bytes than these are in memory only, and the disk is still writing.</summary>
+    public bool IsBehindBy(long bytes) => kv.Log.TailAddress - End > bytes && !IsWritten;
+
     /// <summary>Internal in FASTER 2.6.5, like its class.</summary>
     [UnsafeAccessor(UnsafeAccessorKind.Field, Name = "FlushedUntilAddress")]
     private static extern ref long FlushedUntilAddress(

@@ -1,0 +1,92 @@
+using System.Numerics;
+using FASTER.core;
+using RaftKv.Engine.Buffers;
+
+namespace RaftKv.Engine.Store.HybridLog;
+
+/// <summary>
+/// The pages of FASTER's log, as one ring of <see cref="VirtualMemory"/>. Only the steps between the log's head and its tail take memory
+/// (<see cref="FasterStoreOptions.StepBytes"/>), however large a page is. Thread-safe.
+/// </summary>
+/// <remarks>
+/// Invariant: a step is discarded after the last reader has left it, and before FASTER uses it again. FASTER reports each eviction between
+/// these two moments, and expects zeros behind the tail (LogWindowTests).
+/// </remarks>
+internal sealed unsafe class LogMemory : IObserver<IFasterScanIterator<SpanByte, SpanByte>>
+{
+    /// <summary>
+    /// The page size with which FASTER must be created. Its constructor fills two pages on the managed heap, so it learns their real size later.
+    /// </summary>
+    public const int InitialPageBytes = HybridLogDevice.BlockSize;
+
+    private readonly VirtualMemory _ring;
+    private readonly LogAccessor<SpanByte, SpanByte> _log;
+    private readonly HybridLogDevice _device;
+    private readonly long _ringBytes;
+    private readonly int _stepBytes;
+
+    /// <summary>Replaces the pages of a FasterKV that has not been used yet.</summary>
+    public LogMemory(FasterKV<SpanByte, SpanByte> kv, HybridLogDevice device, FasterStoreOptions options)
+    {
+        _log = kv.Log;
+        _device = device;
+        _ringBytes = options.MemoryBytes;
+        _stepBytes = options.StepBytes;
+        _ring = new VirtualMemory(_ringBytes);
+        var allocator = FasterInternals.Get(kv, "hlog")!;
+        var pageBytes = (int)options.PageBytes;
+        FasterInternals.Set(allocator, "PageSize", pageBytes);
+        FasterInternals.Set(allocator, "AlignedPageSizeBytes", pageBytes);
+        FasterInternals.Set(allocator, "PageSizeMask", pageBytes - 1);
+        FasterInternals.Set(allocator, "LogPageSizeBits", BitOperations.Log2((uint)pageBytes));
+        // The setter computes the distances of the head and the read-only address from the page size.
+        _log.EmptyPageCount = 0;
+        // FASTER reaches records by pointer. It uses a page's array only to clear it, and as the sign that the page exists.
+        Array.Fill((byte[][])FasterInternals.Get(allocator, "values")!, []);
+        var pointers = (long[])FasterInternals.Get(allocator, "pointers")!;
+        for (var page = 0; page < pointers.Length; page++)
+            pointers[page] = _ring.AddressOf(page * options.PageBytes);
+        _log.SubscribeEvictions(this);
+    }
+
+    /// <summary>Returns the memory of a part of one page.</summary>
+    public Span<byte> At(long address, int length) => new((void*)_ring.AddressOf(address % _ringBytes), length);
+
+    /// <summary>
+    /// Copies an immutable part of one page, from the memory or the disk. The address is the start of a block. False if the disk has failed
+    /// or has damage, which the device then reports.
+    /// </summary>
+    public bool TryRead(long address, Span<byte> into)
+    {
+        int onDisk;
+        using (EpochSlot.Hold())
+        {
+            _device.Epoch.Resume();
+            MemoryOrder.FullBarrier();
+            // The head's block is still in memory, and the disk's copy may be written again at this moment.
+            onDisk = (int)Math.Clamp((_log.HeadAddress & -HybridLogDevice.BlockSize) - address, 0, into.Length);
+            At(address + onDisk, into.Length - onDisk).CopyTo(into[onDisk..]);
+            Volatile.ReadBarrier();
+            _device.Epoch.Suspend();
+        }
+
+        return onDisk == 0 || _device.TryReadForScan(address, into[..onDisk]);
+    }
+
+    /// <summary>Requests the memory of the step behind the tail's, so that the shard's thread does not wait for the system.</summary>
+    public void PopulateNextStep() =>
+        MemoryAdvice.Populate(_ring.AddressOf(((_log.TailAddress & -_stepBytes) + _stepBytes) % _ringBytes), _stepBytes);
+
+    /// <summary>FASTER has evicted a part of one page.</summary>
+    public void OnNext(IFasterScanIterator<SpanByte, SpanByte> value)
+    {
+        var from = value.BeginAddress & -_stepBytes;
+        if (!_ring.TryDiscard(from % _ringBytes, (value.EndAddress & -_stepBytes) - from))
+            _device.Fail(new StoreFailedException("the system has no memory for the store's pages"));
+    }
+
+    /// <summary>FASTER is disposed.</summary>
+    public void OnCompleted() => _ring.TryDiscard(0, _ringBytes);
+
+    public void OnError(Exception error) => _device.Fail(error);
+}

@@ -1,0 +1,170 @@
+using RaftKv.Engine;
+using RaftKv.Engine.Buffers;
+using RaftKv.Engine.Store;
+using RaftKv.Engine.Store.HybridLog;
+using RaftKv.Tests.Harness;
+using Xunit;
+
+namespace RaftKv.Tests.Unit.Store;
+
+/// <summary>The memory and the disk space of a store follow its data and its limit. Sizes are the defaults, divided by 256.</summary>
+public sealed class LogWindowTests
+{
+    private const int Page = 128 << 10, Step = Page / 16;
+
+    private static readonly FasterStoreOptions Options = StoreFixture.Small with
+    {
+        PageBytes = Page,
+        MemoryBytes = 8 * Page,
+        SegmentBytes = 8 * Page,
+        CompactionFloor = new FasterStoreOptions().CompactionFloor / 256,
+    };
+
+    [Fact]
+    public void Overwritten_data_stays_in_memory_and_takes_about_twice_its_size()
+    {
+        const int Keys = 400;
+        using var fixture = new StoreFixture(Options);
+        var random = new SeededRandom(1);
+        for (var i = 0; i < 100 * Keys; i++)
+        {
+            fixture.Put(i < Keys ? i : random.Below(Keys), StoreFixture.Value(i, 250));
+            Assert.InRange(fixture.Store.PageBytes, fixture.Store.LiveBytes, (fixture.Store.LiveBytes * 5 / 2) + Step);
+            Assert.False(fixture.Group.HasRecordsOnDisk);
+            if (i % Keys != 0)
+                continue;
+            fixture.Checkpoint();
+            Assert.InRange(fixture.Store.DiskBytes, 0, (3 * fixture.Store.LiveBytes) + Page);
+        }
+    }
+
+    [Fact]
+    public void Garbage_leaves_the_memory_without_checkpoints()
+    {
+        using var fixture = new StoreFixture(Options);
+        for (var i = 0; i < 3000; i++)
+        {
+            fixture.Put(i % 3, StoreFixture.Value(i, 500 + (i % 7)));
+            Assert.InRange(fixture.Store.PageBytes, 0, Page * 3 / 4);
+        }
+    }
+
+    [Theory]
+    [InlineData(300)]
+    [InlineData(3 * Step)]
+    [InlineData(Page / 2)]
+    public void Records_beyond_the_limit_are_read_from_the_disk_also_after_a_restart(int maxLength)
+    {
+        using var fixture = new StoreFixture(Options with { PageLimit = Page / 2 });
+        var random = new SeededRandom(2);
+        var values = new List<byte[]>();
+        for (var pages = 10; pages <= 20; pages += 10)
+        {
+            while (fixture.Store.LogBytes < pages * Page)
+            {
+                values.Add(StoreFixture.Value(values.Count, random.Below(maxLength)));
+                fixture.Put(values.Count - 1, values[^1]);
+                var recent = Math.Max(0, values.Count - 1 - random.Below(2 * Page / maxLength));
+                Assert.Equal(values[recent], fixture.Get(recent));
+                Assert.InRange(fixture.Store.PageBytes, 0, (Page / 2) + maxLength);
+            }
+
+            fixture.Checkpoint();
+            fixture.Restart();
+            Assert.InRange(fixture.Store.PageBytes, 0, (Page / 2) + maxLength);
+            Assert.All(values, (value, key) => Assert.Equal(value, fixture.Get(key)));
+        }
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_lower_limit_frees_memory_without_writes(bool restart)
+    {
+        using var fixture = new StoreFixture(Options);
+        for (var i = 0; i < 1000; i++)
+            fixture.Put(i, StoreFixture.Value(i, 300));
+        if (restart)
+        {
+            fixture.Checkpoint();
+            fixture.Restart();
+        }
+
+        Assert.False(fixture.Store.HasReclaimableSpace || fixture.Group.HasRecordsOnDisk);
+        fixture.Store.PageLimit = 5 * Step;
+        Assert.True(fixture.Store.HasReclaimableSpace);
+        Assert.False(fixture.Store.ReclaimSpace());
+        Assert.False(fixture.Store.HasReclaimableSpace);
+        Assert.Equal(5 * Step, fixture.Store.PageBytes);
+        for (var i = 0; i < 1000; i++)
+            Assert.Equal(StoreFixture.Value(i, 300), fixture.Get(i));
+    }
+
+    [Fact]
+    public void A_store_with_default_pages_keeps_none_on_the_managed_heap()
+    {
+        var options = new FasterStoreOptions { IsSynchronous = true, IndexBytes = 4096, ReserveBytes = 4096 };
+        var before = GC.GetAllocatedBytesForCurrentThread();
+        using var fixture = new StoreFixture(options);
+        fixture.Put(1, [1]);
+        fixture.Checkpoint();
+        fixture.Restart();
+        Assert.InRange(GC.GetAllocatedBytesForCurrentThread() - before, 0, options.PageBytes);
+    }
+
+    [Fact]
+    public void The_memory_of_the_indexes_follows_the_keys()
+    {
+        using var fixture = new StoreFixture(Options with { IndexBytes = 1 << 20 });
+        var empty = fixture.Store.IndexBytes;
+        for (var i = 0; i < 4000; i++)
+            fixture.Put(i * 769 % 2000, StoreFixture.Value(i, i % 7), expireAt: i % 2 * 1000);
+        var real = fixture.Store.Spaces.Values.Sum(space => space.Keys.FreezeRoot().FrozenBytes + space.Expiries.FreezeRoot().FrozenBytes);
+        var full = fixture.Store.IndexBytes;
+        Assert.InRange(full - empty, real * 2 / 3, real * 3 / 2);
+        fixture.Checkpoint();
+        fixture.Restart();
+        Assert.Equal(full, fixture.Store.IndexBytes);
+        fixture.Group.Clear(Keyspace.User);
+        Assert.Equal(empty, fixture.Store.IndexBytes);
+    }
+
+    [Fact]
+    [Trait(Tier.Name, Tier.Gate)]
+    public async Task Readers_see_whole_values_while_the_limit_changes()
+    {
+        const int Keys = 200;
+        using var fixture = new StoreFixture(Options with { IsSynchronous = false });
+        var group = fixture.Group;
+        for (var i = 0; i < Keys; i++)
+            fixture.Put(i, StoreFixture.Value(i, 8));
+        var writing = Task.Run(() =>
+        {
+            var random = new SeededRandom(3);
+            for (var i = 1; i <= 60_000; i++)
+            {
+                var key = random.Below(Keys);
+                fixture.Put(key, StoreFixture.Value(key, 8 * random.Between(1, 200)));
+                if (i % 100 == 0 && !fixture.Store.TryBeginCheckpoint())
+                    fixture.Store.PollCheckpoint();
+            }
+        });
+        using var value = new PooledBuffer();
+        try
+        {
+            for (var i = 0; !writing.IsCompleted; i++)
+            {
+                fixture.Store.PageLimit = i / 500 % 40 * Step;
+                value.Clear();
+                Assert.True(group.Read(Keyspace.User, StoreFixture.Key(i % Keys), value, out _));
+                Assert.True(value.Length > 0 && value.Span.SequenceEqual(StoreFixture.Value(i % Keys, value.Length)));
+            }
+        }
+        finally
+        {
+            await writing;
+        }
+
+        Assert.Null(fixture.Store.CompactionDamage);
+    }
+}
