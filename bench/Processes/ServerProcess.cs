@@ -20,6 +20,9 @@ public sealed partial class ServerProcess(string name, string log, string progra
     /// <summary>Resident memory in bytes.</summary>
     public long ResidentBytes => Refreshed.WorkingSet64;
 
+    /// <summary>Most resident memory since the start, in bytes.</summary>
+    public long PeakResidentBytes => Refreshed.PeakWorkingSet64;
+
     /// <summary>Fields 16 and 17 of proc_pid_stat(5), in hundredths of a second. The name before field 3 can contain spaces.</summary>
     private double SecondsOfChildren => File.ReadAllText($"/proc/{Refreshed.Id}/stat").Split(')')[^1].Trim().Split(' ')[13..15]
         .Sum(ticks => double.Parse(ticks, CultureInfo.InvariantCulture)) / 100;
