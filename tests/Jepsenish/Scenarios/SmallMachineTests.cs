@@ -64,7 +64,7 @@ public sealed class SmallMachineTests : IDisposable
         using var second = Start(192);
         Assert.NotNull(await second.Ready.WaitAsync(Patience));
         using var client = await Bench.ConnectAsync(_node, Patience);
-        Assert.Equal(100L * batches, (await client.AskAsync("DBSIZE")).Integer);
+        Assert.Equal($"{100 * batches}", (await client.AskAsync("DBSIZE")).Text);
         Assert.Equal("OK", (await client.AskAsync("FLUSHDB")).Text);
         await Bench.AwaitWritesAsync(_node);
 

@@ -207,6 +207,8 @@ internal sealed class FasterGroupState : IGroupState, IDisposable
 
     public long DataBytes(Space space) => GetSpace(space)?.DataBytes ?? 0;
 
+    public long IndexBytesOf(Space space) => GetSpace(space)?.Usage.IndexBytes ?? 0;
+
     public IReadOnlyList<uint> Partitions =>
         [.. _spaces.Values.Where(space => space.Keys.Count > 0).Select(space => space.Name.Partition).Distinct().Order()];
 

@@ -25,7 +25,6 @@ namespace RaftKv.Engine.Store.Faster;
 public sealed class FasterStateStore : IStateStore
 {
     private const string SessionName = "apply";
-    private const long MaxIndexBytes = 1L << 30;
     private const long BucketBytes = 64;
 
     /// <summary>A longer buffer for the record that is being written returns to its pool.</summary>
@@ -88,7 +87,7 @@ public sealed class FasterStateStore : IStateStore
             worker.OnFailure = e => _device.Fail(e);
         _diskSpace = new DiskSpaceMonitor(files, directory, _reserve, options.LogHeadroomBytes);
         _indexBytes = Math.Max(options.IndexBytes, manifest.IndexBytes);
-        while (_indexBytes < manifest.Keys * 16 && _indexBytes < MaxIndexBytes)
+        while (_indexBytes < manifest.Keys * 16 && 2 * _indexBytes <= options.MaxIndexBytes)
             _indexBytes *= 2;
         using var slot = EpochSlot.Hold();
         _kv = CreateKv();

@@ -34,6 +34,9 @@ public sealed record FasterStoreOptions
     /// </summary>
     public long IndexBytes { get; init => field = PowerOfTwo(value, 512, 1L << 30); } = 16L << 20;
 
+    /// <summary>Memory up to which the hash index grows. Defaults to 1 GiB, which is also the most.</summary>
+    public long MaxIndexBytes { get; init => field = Math.Min(value, 1L << 30); } = 1L << 30;
+
     /// <summary>
     /// Number of threads that can read at the same time, 1 to 32. Others wait. A third of them can wait for records
     /// on disk and another third for records of snapshots, so readers remain for records in memory. Defaults to four

@@ -88,11 +88,15 @@ internal static class NodeStarter
 
         var clock = MonotonicClock.Instance;
         var neighbours = new ConcurrentDictionary<string, Func<long>>();
+        var budgetOfStore = ProcessMemory.Current.BudgetOf(options) / ShardsOf(options);
         var storeOptions = new FasterStoreOptions
         {
             MemoryBytes = PowerOfTwo(options.StoreMemoryBytes),
             // The budget raises the limit when it knows the size of the indexes.
-            PageLimit = ProcessMemory.Current.BudgetOf(options) / 8 / Math.Max(1, options.Shards),
+            PageLimit = budgetOfStore / 8,
+            IndexBytes = Math.Min(new FasterStoreOptions().IndexBytes, PowerOfTwo(budgetOfStore / 32)),
+            // A start must not make the indexes of a full node larger than they were.
+            MaxIndexBytes = budgetOfStore / 8,
             LogHeadroomBytes = SegmentsAhead * options.LogSegmentBytes,
             UnwrittenBytesByStore = neighbours,
         };
@@ -179,7 +183,7 @@ internal static class NodeStarter
                 ClusterName = options.ClusterName,
                 Groups = options.Groups == 0 ? null : options.Groups,
                 Join = environment.Join,
-                Stores = options.Shards == 0 ? MemoryDefaults.Shards(Environment.ProcessorCount, options.SizingBytes) : options.Shards,
+                Stores = ShardsOf(options),
                 FreshIncarnation = environment.RandomNumber(),
                 MasterKey = options.ReadMasterKey(),
                 UnixMilliseconds = () => environment.Clock.UnixMilliseconds,
@@ -342,6 +346,9 @@ internal static class NodeStarter
             MaxCachedBytes = ShareOf(Fit(options, new RaftOptions { Self = 1 }.MaxCachedBytes), directory.Identity.Groups),
         },
     };
+
+    private static int ShardsOf(RaftKvOptions options) =>
+        options.Shards == 0 ? MemoryDefaults.Shards(Environment.ProcessorCount, options.SizingBytes) : options.Shards;
 
     private static MemoryBudget CreateBudget(
         RaftKvOptions options, IFileSystem files, DataDirectory directory, List<IStateStore> stores, ILogger logger)

@@ -30,7 +30,7 @@ public sealed class MemoryShortageTests
             Assert.True(MemoryShortage.IsReason(machine.Process!.Node.Runtime.ProblemOf(full.Number)));
         }
 
-        Assert.Equal(1, stage.Ask(leader, "DEL", "a")?.Integer);
+        Assert.Equal("1", stage.Ask(leader, "DEL", "a")?.Text);
         Fill(stage, full, 0);
         Assert.Equal("OK", stage.Ask(leader, "SET", "b", "2")?.Text);
     });
