@@ -1,4 +1,3 @@
-using RaftKv.Engine;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Sessions;
 using Xunit;
@@ -14,26 +13,30 @@ public sealed class OutcomeRingTests
     [Fact]
     public void Packing_changes_no_outcome_over_several_laps_with_gaps_and_late_changes()
     {
-        var random = new SeededRandom(1);
+        var random = new Random(1);
         var expected = new Dictionary<ulong, SessionOutcome>();
-        for (var highest = 1UL; highest < 3 * Window; highest += random.Chance(2) ? 700UL : 1)
+        for (var highest = 1UL; highest < 3 * Window; highest += random.Next(1000) < 2 ? 700UL : 1)
         {
             var span = Math.Min(highest, Window);
             _ring.EnsureRoom(span, highest - span);
-            var sequence = highest - (random.Chance(20) ? random.Next() % span : 0);
+            var sequence = highest - (random.Next(1000) < 20 ? Number() % span : 0);
             expected[sequence] = new SessionOutcome
             {
                 Sequence = sequence,
-                Revision = random.Pick([sequence, random.Next()]),
-                Inline = random.Pick([0UL, 1UL << 63, ulong.MaxValue, random.Next()]),
-                Status = random.Pick([ResultStatus.Ok, ResultStatus.Cancelled]),
-                Body = random.Pick([OutcomeBody.Inline, OutcomeBody.Dropped]),
+                Revision = Pick(sequence, Number()),
+                Inline = Pick(0UL, 1UL << 63, ulong.MaxValue, Number()),
+                Status = Pick(ResultStatus.Ok, ResultStatus.Cancelled),
+                Body = Pick(OutcomeBody.Inline, OutcomeBody.Dropped),
             };
             _ring.Change(sequence) = expected[sequence];
-            var asked = highest - (random.Chance(100) ? random.Next() % span : 0);
+            var asked = highest - (random.Next(1000) < 100 ? Number() % span : 0);
             var found = _ring.Read(asked);
             Assert.True(expected.TryGetValue(asked, out var outcome) ? outcome.Equals(found) : found.Sequence != asked, $"sequence {asked}");
         }
+
+        ulong Number() => (ulong)random.NextInt64();
+
+        T Pick<T>(params T[] choices) => choices[random.Next(choices.Length)];
     }
 
     [Fact]

@@ -5,7 +5,6 @@ using RaftKv.Hosting.Tenants;
 using RaftKv.Hosting.Transactions;
 using RaftKv.Testing;
 using RaftKv.Tests.Harness;
-using RaftKv.Tests.Unit.Hosting;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Testing;
@@ -24,7 +23,7 @@ public sealed class FullBudgetTests
         foreach (var key in keys.Append("kept"))
             await orders.PutAsync(key, "1");
         node.Runtime.Memory.Track("keys", MemoryPart.Indexes, () => node.Runtime.Memory.Limit);
-        await NodeWaits.UntilAsync(() => node.Runtime.Memory.Shortage is not null);
+        await Hosting.NodeWaits.UntilAsync(() => node.Runtime.Memory.Shortage is not null);
 
         var refusal = await Assert.ThrowsAsync<UnavailableException>(async () => await orders.PutAsync("new", "1"));
         Assert.Contains("node n1 has used up its memory budget", refusal.Message, StringComparison.Ordinal);
