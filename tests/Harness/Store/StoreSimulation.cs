@@ -60,7 +60,12 @@ public sealed class StoreSimulation : IDisposable
 
     /// <summary>Runs one seed with the FASTER store.</summary>
     /// <exception cref="StoreMismatchException">The stores differ.</exception>
-    public static void RunFaster(ulong seed) => Run(seed, options => files => FasterStateStore.Open(files, "/store", options));
+    public static void RunFaster(ulong seed) => Run(seed, options => files =>
+    {
+        var store = FasterStateStore.Open(files, "/store", options);
+        store.DirectoryLevel = () => seed % 5 == 0 ? 3 : 4;
+        return store;
+    });
 
     /// <summary>Runs one seed with the in-memory store and its checkpoints.</summary>
     /// <exception cref="StoreMismatchException">The stores differ.</exception>

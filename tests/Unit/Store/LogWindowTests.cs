@@ -20,11 +20,14 @@ public sealed class LogWindowTests
         CompactionFloor = new FasterStoreOptions().CompactionFloor / 256,
     };
 
-    [Fact]
-    public void Overwritten_data_stays_in_memory_and_takes_about_twice_its_size()
+    [Theory]
+    [InlineData(3, Page)]
+    [InlineData(4, Step)]
+    public void Overwritten_data_stays_in_memory_and_takes_about_twice_its_size(int level, int freedUnit)
     {
         const int Keys = 400;
         using var fixture = new StoreFixture(Options);
+        fixture.Store.DirectoryLevel = () => level;
         var random = new SeededRandom(1);
         for (var i = 0; i < 100 * Keys; i++)
         {
@@ -34,8 +37,14 @@ public sealed class LogWindowTests
             if (i % Keys != 0)
                 continue;
             fixture.Checkpoint();
-            Assert.InRange(fixture.Store.DiskBytes, 0, (3 * fixture.Store.LiveBytes) + Page);
+            Assert.InRange(fixture.Store.DiskBytes, 0, (3 * fixture.Store.LiveBytes) + freedUnit + Step);
+            Assert.Equal(0, fixture.Store.ReclaimedEnd % freedUnit);
         }
+
+        fixture.Checkpoint();
+        var hash = fixture.Group.ComputeHash();
+        fixture.Restart();
+        Assert.Equal(hash, fixture.Group.ComputeHash());
     }
 
     [Fact]

@@ -42,6 +42,9 @@ internal sealed class StoreCheckpointer(
     /// <summary>True while a checkpoint is being taken.</summary>
     public bool IsRunning => _current is not null;
 
+    /// <summary>Unit in which the disk space below the log's begin is freed: a power of two. Set between checkpoints.</summary>
+    public long FreedUnitBytes { get; set; } = last.PageBytes;
+
     /// <summary>Starts a checkpoint of all records written so far.</summary>
     public void Begin(IReadOnlyList<ManifestGroup> groups, long serial, long keys, long indexBytes, uint nextIncarnation)
     {
@@ -155,8 +158,7 @@ internal sealed class StoreCheckpointer(
                 if (sequence + 1 < manifest.Sequence)
                     DeleteObsolete(sequence);
             }
-            // Whole pages, because the recovery of earlier versions reads the first page from its start.
-            device.RemoveBelow(_last.Begin & -_last.PageBytes);
+            device.RemoveBelow(_last.Begin & -FreedUnitBytes);
             // Last, because the checkpoint needs the disk's space more.
             device.Protect(StoreRecovery.BlockStart(Math.Max(_last.Tail, manifest.Begin)), StoreRecovery.BlockStart(manifest.Tail));
             return new Outcome(manifest, null);

@@ -128,6 +128,9 @@ public sealed class FasterStateStore : IStateStore
 
     public long IndexBytes => _indexBytes + (_kv.OverflowBucketCount * BucketBytes) + _usage.IndexBytes;
 
+    /// <summary>Returns the feature level of the data directory. No version below that level opens the store again. Null for level 0.</summary>
+    public Func<int>? DirectoryLevel { get; set; }
+
     public int MaxDiskReaders => Math.Max(1, Options.Readers / 3);
 
     public bool IsDiskFull => _device.IsDiskFull;
@@ -226,6 +229,8 @@ public sealed class FasterStateStore : IStateStore
         ThrowIfFailed();
         if (_checkpointer.IsRunning)
             return false;
+        // The recovery of earlier versions reads the log's first page from its start.
+        _checkpointer.FreedUnitBytes = DirectoryLevel?.Invoke() >= 4 ? Options.StepBytes : Options.PageBytes;
         // FASTER would keep the buffers of its longest reads from disk forever.
         _readBuffers?.Free();
         _compactor.TruncateIfCopied();

@@ -168,7 +168,7 @@ internal sealed class HybridLogCompactor(
 
     /// <summary>
     /// Returns the end of the next piece to compact, at most <paramref name="limit"/>. A log of mostly garbage is
-    /// compacted at once. On a tight disk, the copies must fit before the piece is freed, and only whole pages free space.
+    /// compacted at once. On a tight disk, the copies must fit before the piece is freed, and less than a page may free nothing.
     /// </summary>
     private long GetPieceEnd(long limit)
     {

@@ -23,7 +23,7 @@ public sealed record FasterStoreOptions
     public long PageBytes { get; init => field = PowerOfTwo(value, HybridLogDevice.BlockSize, 1L << 30); } = 32L << 20;
 
     /// <summary>
-    /// Bytes of log in a file: a power of two. Each file needs an open handle. Linux frees disk space page by page, other systems file by file.
+    /// Bytes of log in a file: a power of two. Each file needs an open handle. Only Linux frees the disk space of a part of a file.
     /// Defaults to 256 MiB.
     /// </summary>
     public long SegmentBytes { get; init => field = PowerOfTwo(value, HybridLogDevice.BlockSize, 1L << 40); } = 256L << 20;

@@ -10,8 +10,7 @@ namespace RaftKv.Engine.Store.HybridLog;
 
 /// <summary>
 /// The device of FASTER's log. <see cref="HybridLogBlocks"/> has the block format, <see cref="HybridLogSegments"/> the files.
-/// The writer thread writes. Records are read on the calling thread, and whole pages on a thread pool thread. Without a writer
-/// thread, all I/O runs on the calling thread.
+/// The writer thread writes, and the calling thread reads. Without a writer thread, all I/O runs on the calling thread.
 /// </summary>
 /// <remarks>
 /// FASTER's own device uses <c>O_SYNC</c> and has no checksums.
@@ -268,28 +267,11 @@ internal sealed unsafe class HybridLogDevice : StorageDeviceBase
         int segmentId, ulong sourceAddress, IntPtr destinationAddress, uint readLength, DeviceIOCompletionCallback callback, object context)
     {
         var address = segmentId * _segmentBytes + (long)sourceAddress;
-        if (context is PageAsyncReadResult<Empty>)
-        {
-            // A page of a scan. FASTER may ask for it on any thread, also on the shard's, which must not wait. A scan would wait
-            // forever after an error, so the read is reported as done and the store's failure has the error.
-            if (_writer is null)
-                ReadAndReport();
-            else
-                ThreadPool.UnsafeQueueUserWorkItem<Action>(static read => read(), ReadAndReport, preferLocal: false);
-            return;
-        }
-
         var read = new RecordRead(address, destinationAddress, readLength, callback, context);
         if (s_isReporting)
             s_next = read;
         else
             Read(read);
-
-        void ReadAndReport()
-        {
-            TryRead(address, destinationAddress, readLength, ref _scanDamage);
-            callback(0, readLength, context);
-        }
     }
 
     /// <summary>

@@ -231,6 +231,8 @@ internal static class NodeStarter
                 ClusterLevel = directory.Level, IsUpgradeManual = options.ManualUpgrade, Encryption = options.Encryption,
             };
             var starts = directory.BeginStart(environment.RandomNumber());
+            foreach (var store in stores.OfType<FasterStateStore>())
+                store.DirectoryLevel = () => directory.Level;
             var runtime = new NodeRuntime(
                 environment.Adjust(Configuration(options, directory, environment.RandomNumber()) with
                 {
