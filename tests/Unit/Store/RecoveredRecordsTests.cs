@@ -1,4 +1,5 @@
 using System.Text;
+using RaftKv.Engine.Store;
 using RaftKv.Engine.Store.Checkpoints;
 using RaftKv.Engine.Store.HybridLog;
 using RaftKv.Engine.Store.Keys;
