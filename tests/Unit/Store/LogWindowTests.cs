@@ -153,7 +153,7 @@ public sealed class LogWindowTests
             for (var i = 1; i <= 60_000; i++)
             {
                 var key = random.Below(Keys);
-                fixture.Put(key, StoreFixture.Value(key, 8 * random.Between(1, 200)));
+                fixture.Put(key, StoreFixture.Value(key, 8 * (1 + random.Below(200))));
                 if (i % 100 == 0 && !fixture.Store.TryBeginCheckpoint())
                     fixture.Store.PollCheckpoint();
             }
