@@ -87,9 +87,6 @@ internal sealed class Machine
 
     /// <summary>True if the program on this machine has no custom commands, so that its replicas halt at their calls.</summary>
     public bool LacksCommands
-
-    /// <summary>Bytes that the node's memory budget counts as indexes. The simulated store reports none.</summary>
-    public long IndexBytes { get; set; }
     {
         get;
         set
@@ -98,6 +95,9 @@ internal sealed class Machine
             WasPoisoned |= value;
         }
     }
+
+    /// <summary>Bytes that the node's memory budget counts as indexes. The simulated store reports none.</summary>
+    public long IndexBytes { get; set; }
 
     /// <summary>True if the machine ever had such a key or such a program.</summary>
     public bool WasPoisoned { get; private set; }
