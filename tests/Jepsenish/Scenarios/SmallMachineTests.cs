@@ -64,7 +64,8 @@ public sealed class SmallMachineTests : IDisposable
         using var second = Start(192);
         Assert.NotNull(await second.Ready.WaitAsync(Patience));
         using var client = await Bench.ConnectAsync(_node, Patience);
-        Assert.Equal($"{100 * batches}", (await client.AskAsync("DBSIZE")).Text);
+        // One more key is from the wait for the first write.
+        Assert.Equal($"{(100 * batches) + 1}", (await client.AskAsync("DBSIZE")).Text);
         Assert.Equal("OK", (await client.AskAsync("FLUSHDB")).Text);
         await Bench.AwaitWritesAsync(_node);
 
