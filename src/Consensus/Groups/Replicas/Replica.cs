@@ -44,6 +44,7 @@ internal sealed class Replica : IReplicaAccess
     private LongCommand? _longCommand;
     private Action? _whenNotBusy;
     private ulong _knownLeader;
+    private long _cachedBytes;
 
     // Term of the last entry when this node started; 0 for a new group, and after the first commit that this node has seen.
     private ulong _recoveredTerm;
@@ -403,6 +404,8 @@ internal sealed class Replica : IReplicaAccess
             UpdateApplyPaused();
         if (appliesLater || (Core.Owner.IsApplyPaused && _applier.OnPaused()))
             _context.Inbox.Post(_schedule);
+        if (!IsRemoved)
+            _context.CachedLog.Trim(Core, ref _cachedBytes);
         _replicaChanges.CompleteIfCommitted();
         ServeReads();
         Publish();
@@ -505,6 +508,7 @@ internal sealed class Replica : IReplicaAccess
         _replicaChanges.EndAll(reason);
         _snapshotSender.Stop();
         _snapshotReceiver.Abandon();
+        _context.CachedLog.Remove(ref _cachedBytes);
         Machine.History.Dispose();
         Cuts.EndAll();
     }
