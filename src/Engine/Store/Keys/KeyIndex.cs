@@ -31,7 +31,7 @@ internal sealed class KeyIndex
 
     public bool TryGet(ReadOnlySpan<byte> key, out IndexEntry entry) => TryGet(_root, key, out entry);
 
-    /// <summary>Fills an empty index with the tree of an <see cref="IndexBuilder"/>.</summary>
+    /// <summary>Fills an empty index with a tree of the first generation.</summary>
     public void Load(IndexNode root)
     {
         Invariant.That(Count == 0, "an index with keys was loaded");
