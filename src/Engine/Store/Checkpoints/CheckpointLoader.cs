@@ -48,8 +48,19 @@ internal static class CheckpointLoader
         var reader = new CheckpointReader(device, manifest);
         using var records = new RecoveredRecords(spaces, manifest.Keys, batchRecords, new RecoveredHashIndex(kv, manifest.Keys).Add, worker);
         var head = reader.ReadRecords(records, wantedHead);
-        records.Finish();
-        reader.LoadPages(head, memory, window);
+        // The merge keeps less than two processors busy.
+        var pages = worker is null ? null : Task.Run(() => reader.LoadPages(head, memory, window));
+        try
+        {
+            records.Finish();
+        }
+        finally
+        {
+            pages?.GetAwaiter().GetResult();
+        }
+
+        if (pages is null)
+            reader.LoadPages(head, memory, window);
         var allocator = FasterInternals.Get(kv, "hlog")!;
         FasterInternals.Set(allocator, "HeadAddress", head);
         FasterInternals.Set(allocator, "SafeHeadAddress", head);

@@ -33,6 +33,19 @@ internal sealed class KeyBatch(int capacity)
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public IndexEntry EntryAt(int position) => MemoryMarshal.Read<IndexEntry>(_bytes.AsSpan(_items[position].KeyAt - EntryBytes));
 
+    /// <summary>Returns the length of the common prefix. The runtime's own method is not optimised yet while a process starts.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    public static int SharedLength(ReadOnlySpan<byte> one, ReadOnlySpan<byte> other)
+    {
+        var length = Math.Min(one.Length, other.Length);
+        var shared = 0;
+        while (shared + sizeof(long) <= length && MemoryMarshal.Read<long>(one[shared..]) == MemoryMarshal.Read<long>(other[shared..]))
+            shared += sizeof(long);
+        while (shared < length && one[shared] == other[shared])
+            shared++;
+        return shared;
+    }
+
     /// <summary>Appends a key. False if the batch is full. An empty batch takes any key.</summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public bool TryAdd(ReadOnlySpan<byte> key, in IndexEntry entry)
@@ -70,11 +83,7 @@ internal sealed class KeyBatch(int capacity)
     {
         var common = KeyOf(items[0]);
         foreach (ref readonly var item in items)
-        {
-            if (!KeyOf(item).StartsWith(common))
-                common = common[..common.CommonPrefixLength(KeyOf(item))];
-        }
-
+            common = common[..SharedLength(common, KeyOf(item))];
         var differences = 0UL;
         foreach (ref var item in items)
         {

@@ -63,7 +63,7 @@ internal sealed class KeySorter(SlabPool pool, long expectedKeys)
         {
             var key = sorted.KeyAt(i);
             var next = i + 1 < sorted.Count ? sorted.KeyAt(i + 1) : [];
-            var sharedWithNext = key.CommonPrefixLength(next);
+            var sharedWithNext = KeyBatch.SharedLength(key, next);
             if (sharedWithNext == key.Length && key.Length == next.Length)
                 continue;
             run.Append(key, shared, sorted.EntryAt(i));
