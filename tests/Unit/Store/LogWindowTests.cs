@@ -91,7 +91,7 @@ public sealed class LogWindowTests
     public void A_lower_limit_frees_memory_without_writes(bool restart)
     {
         using var fixture = new StoreFixture(Options);
-        for (var i = 0; i < 1000; i++)
+        for (var i = 0; i < 1001; i++)
             fixture.Put(i, StoreFixture.Value(i, 300));
         if (restart)
         {
@@ -105,7 +105,7 @@ public sealed class LogWindowTests
         Assert.False(fixture.Store.ReclaimSpace());
         Assert.False(fixture.Store.HasReclaimableSpace);
         Assert.Equal(5 * Step, fixture.Store.PageBytes);
-        for (var i = 0; i < 1000; i++)
+        for (var i = 0; i < 1001; i++)
             Assert.Equal(StoreFixture.Value(i, 300), fixture.Get(i));
     }
 
