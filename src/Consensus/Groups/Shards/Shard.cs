@@ -133,12 +133,6 @@ internal sealed partial class Shard : IWalCompletion
 
     public Checkpointer Checkpoints { get; }
 
-    /// <inheritdoc cref="CachedLog.Bytes"/>
-    public long CachedLogBytes => Context.CachedLog.Bytes;
-
-    /// <inheritdoc cref="CachedLog.Limit"/>
-    public long CachedLogLimit { get => Context.CachedLog.Limit; set => Context.CachedLog.Limit = value; }
-
     /// <summary>Transfers leaderships to better nodes.</summary>
     public LeaderBalancer Balancer { get; }
 
