@@ -22,6 +22,7 @@ public static class Sometimes
     public const string ReadIndexBeforeOwnCommit = "a read index is refused before the first commit of the term";
     public const string ReadsRefusedByResignation = "leadership is lost while reads wait for a read round";
     public const string PreVoteRefusedForLiveLeader = "a pre-vote is refused because the leader is alive";
+    public const string TenantPaysDebt = "a long command waits until its tenant has paid for the time of the last one";
     public const string TenantHadItsShare = "a tenant has used its share of a turn, and its next request waits";
     public const string PeerWriteWithoutReplica = "the replica leaves the node while a forwarded write waits for its tenant's share";
     public const string PreCandidateGaveWay = "of two simultaneous candidates, one gives way";

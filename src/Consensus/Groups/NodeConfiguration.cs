@@ -48,12 +48,14 @@ public sealed record NodeConfiguration
     public int MaxOutstandingWrites { get; init => field = Allowed.AtLeast(value, 1); } = 32_768;
 
     /// <summary>
-    /// Bytes that a tenant of default weight may cost in a turn while other tenants are active. Each request counts as
-    /// 4 KiB more.
-    /// That is about sixty small requests or half a millisecond, so requests of other tenants wait for a turn or two at
+    /// Nanoseconds of short commands that a tenant of default weight may have in a turn while other tenants are active.
+    /// That is about sixty small requests, so requests of other tenants wait for a turn or two at
     /// each node. A smaller value would make each sync of the log serve only a few entries.
     /// </summary>
-    public long MaxTenantTurnBytes { get; init => field = Allowed.AtLeast(value, 1); } = 256 << 10;
+    public long MaxTenantTurnTime { get; init => field = Allowed.AtLeast(value, 1); } = 256 << 10;
+
+    /// <summary>Nanoseconds from which a command is long: its tenant has to leave the other active tenants their time before the next one.</summary>
+    public long LongCommandTime { get; init => field = Allowed.AtLeast(value, 2); } = 256 << 10;
 
     /// <summary>
     /// Bytes that a partition's unfinished writes may make each replica read and write; one write is always allowed.

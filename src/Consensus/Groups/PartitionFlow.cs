@@ -31,6 +31,15 @@ internal sealed class PartitionFlow(uint group, uint partition, long maxUnderWay
     /// <summary>The last round of the queue with a request for this partition.</summary>
     public long LastRound { get; set; }
 
+    /// <summary>True while <c>ActiveTenants</c> lists the partition.</summary>
+    public bool IsActive { get; set; }
+
+    /// <summary>When the last request no longer counts as recent, by the clock of <c>ActiveTenants</c>.</summary>
+    public long ActiveUntil { get; set; }
+
+    /// <summary>Nanoseconds of the slices that the running command has had.</summary>
+    public long SlicedTime { get; set; }
+
     /// <summary>True if a write of this cost may begin. A single write may always begin.</summary>
     public bool HasRoom(long cost) => BytesUnderWay == 0 || BytesUnderWay + cost <= maxUnderWay;
 

@@ -1,27 +1,47 @@
 namespace RaftKv.Consensus.Groups;
 
 /// <summary>
-/// Bytes that a tenant may still cost in a round: the deficit counter of deficit round robin. The shard's
-/// <c>FairQueue</c> owns it.
+/// A tenant's account of the time of one shard, in nanoseconds. Short commands count against the present round, as in deficit round robin.
+/// Long commands leave a debt, which <c>TimeDebts</c> manages. The shard's <c>FairQueue</c> owns the account.
 /// </summary>
 /// <param name="key">Identifies the tenant.</param>
-/// <param name="quantum">Bytes for each round.</param>
-internal sealed class TenantShare(ulong key, long quantum)
+/// <param name="defaultQuantum">Time for each round at the default weight.</param>
+internal sealed class TenantShare(ulong key, long defaultQuantum)
 {
     private long _deficit;
     private long _round;
 
     public ulong Key => key;
 
+    public int Weight { get; set; }
+
+    public CommandTimes Times { get; } = new();
+
+    /// <summary>Time of long commands that the tenant has used beyond its share.</summary>
+    public long Debt { get; set; }
+
+    /// <summary>True while <c>TimeDebts</c> lists the tenant.</summary>
+    public bool IsDebtor { get; set; }
+
+    /// <summary>Expected time of the long command that is admitted and has not ended.</summary>
+    public long Reserved { get; set; }
+
+    /// <summary>The partitions whose long reads or writes wait for the debt, in the order in which they may continue.</summary>
+    public List<(PartitionFlow Flow, bool IsRead)> Line { get; } = [];
+
+    /// <summary>True if the first of <see cref="Line"/> could continue when this round began.</summary>
+    public bool IsFirstCalled { get; set; }
+
     /// <summary>
-    /// True if the tenant has bytes left in a round. Bytes that earlier rounds left unused are lost. A debt is reduced
-    /// by one quantum for each round.
+    /// True if the tenant has time left in a round. Time that earlier rounds left unused is lost. An excess is reduced by one quantum for
+    /// each round.
     /// </summary>
     /// <param name="scale">Number of rounds that the current turn counts as.</param>
-    public bool HasBytesLeft(long round, long scale)
+    public bool HasTimeLeft(long round, long scale)
     {
         if (round != _round)
         {
+            var quantum = Math.Max(1, defaultQuantum * Weight / TenantWeights.Default);
             _deficit = Math.Min(quantum * scale, _deficit + (Math.Min(round - _round, int.MaxValue) * quantum));
             _round = round;
         }
@@ -29,5 +49,5 @@ internal sealed class TenantShare(ulong key, long quantum)
         return _deficit > 0;
     }
 
-    public void Charge(long bytes) => _deficit -= bytes;
+    public void ChargeRound(long nanoseconds) => _deficit -= nanoseconds;
 }

@@ -1,3 +1,4 @@
+using RaftKv.Consensus.Groups.Turns;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
@@ -9,7 +10,7 @@ namespace RaftKv.Consensus.Groups.Proposing;
 /// Keeps slow reads from running as log entries, where every replica would run them and wait for its disk. The leader tries each linked read
 /// on its present state. Used by the shard's thread only.
 /// </summary>
-internal sealed class LinkedReadCheck(StateMachine machine)
+internal sealed class LinkedReadCheck(StateMachine machine, FairQueue queue)
 {
     /// <summary>Bytes that a read may touch although its result has to be shorter.</summary>
     private const long CheapBytes = 16 << 10;
@@ -37,12 +38,15 @@ internal sealed class LinkedReadCheck(StateMachine machine)
     public bool TryRun(ReadOnlySpan<byte> command, uint maxResultBytes, PooledBuffer result, long now)
     {
         var maxBytes = Math.Max(CheapBytes, maxResultBytes);
+        var startedAt = queue.StartTiming();
+        var touched = 0L;
         try
         {
             if (now == _expensiveAt || machine.EstimateResult(command, _noRecords) > maxBytes)
                 return false;
             var isInMemory = machine.TryQuery(command, result, _noRecords);
-            if (machine.TouchedBytes <= maxBytes)
+            touched = machine.TouchedBytes;
+            if (touched <= maxBytes)
                 return isInMemory;
             _expensiveAt = now;
             return false;
@@ -55,6 +59,8 @@ internal sealed class LinkedReadCheck(StateMachine machine)
         finally
         {
             _noRecords.Release();
+            var route = new PartitionRoute(machine.State.Group, CommandEnvelope.Partition(command));
+            queue.ChargeRead(route, CommandEnvelope.Kind(command), startedAt, touched);
         }
     }
 }

@@ -35,7 +35,7 @@ internal sealed class Proposals(
     /// <summary>Delays commands that conflict with a transaction. Proposers of commands with keys check it first.</summary>
     public TransactionGate Gate { get; } = new(machine.State.Group, machine, core, context.Time);
 
-    public LinkedReadCheck LinkedReads { get; } = new(machine);
+    public LinkedReadCheck LinkedReads { get; } = new(machine, context.Queue);
 
     /// <summary>Set by the replica while an entry that cannot be applied stops it.</summary>
     public ApplyHalt? Halt { get; set; }

@@ -198,6 +198,8 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
         var granted = Machine.GrantedClaims.Count;
         long? unsent = entry.Kind == EntryKind.Command && ForgetChangesCommand.EndsRound(entry.Payload.Span)
             ? context.Queue.CountChanges(replica.Group, CommandEnvelope.Partition(entry.Payload.Span)) : null;
+        var payer = entry.Kind == EntryKind.Command ? Machine.FindPayer(entry.Payload.Span) : 0;
+        var startedAt = context.Queue.StartTiming();
         try
         {
             Apply(entry, result);
@@ -213,7 +215,7 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
         context.Budget.OnApplied(entry.Payload.Length, touched + (entry.Kind == EntryKind.Command ? result.Length : 0));
         if (entry.Kind == EntryKind.Command)
         {
-            context.Queue.ChargeEntry(replica.Group, entry.Payload.Span, touched + result.Length);
+            context.Queue.ChargeEntry(replica.Group, payer, entry.Payload.Span, startedAt, touched + result.Length);
             replica.View.CountWork(touched + result.Length);
             replica.Transactions.OnApplied(entry);
             ReportMove(entry.Payload.Span, result.Span, unsent);

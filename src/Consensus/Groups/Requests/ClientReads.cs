@@ -67,6 +67,9 @@ internal sealed class ClientReads
     private List<Operation> _heldReads = [];
     private ulong _contextAtStart, _lastContext;
     private bool _wasRefused;
+
+    // Bytes that the read which is being served has touched.
+    private long _touchedBytes;
     private long _forwardNotBefore = long.MinValue;
 
     public ClientReads(IReplicaAccess replica, ShardContext context, DiskReads disk)
@@ -391,7 +394,7 @@ internal sealed class ClientReads
 
         _context.Budget.OnServed(operation.Command.Length, operation.Result.Length);
         var touched = Math.Max(operation.Result.Length, _machine.TouchedBytes);
-        _context.Queue.ChargeRead(operation, touched);
+        _touchedBytes = touched;
         _view.CountWork(touched);
         if (operation.Result.Span[0] == (byte)ResultStatus.NotYet)
             Park(operation);
@@ -464,14 +467,15 @@ internal sealed class ClientReads
             for (; next < operations.Count && (served == 0 || !_context.Budget.HasServedEnough); next++)
             {
                 var operation = operations[next];
-                if (_context.Queue.CanServe(operation))
+                if (_context.Queue.TryBeginRead(operation, out var awaitsDebt))
                 {
-                    Serve(operation);
+                    ServeAndCharge(operation);
                     served++;
                 }
                 else
                 {
                     operations[kept++] = operation;
+                    HasLeftOver |= !awaitsDebt;
                 }
             }
         }
@@ -481,7 +485,18 @@ internal sealed class ClientReads
             operations.RemoveRange(kept, next - kept);
         }
 
-        HasLeftOver |= operations.Count > 0;
+        HasLeftOver |= operations.Count > kept;
+    }
+
+    private void ServeAndCharge(Operation operation)
+    {
+        // The caller may reuse a completed operation at once.
+        var route = operation.Route;
+        var kind = CommandEnvelope.Kind(operation.Command.Span);
+        var startedAt = _context.Queue.StartTiming();
+        _touchedBytes = 0;
+        Serve(operation);
+        _context.Queue.ChargeRead(route, kind, startedAt, _touchedBytes);
     }
 
     private void OnFetched(Operation operation)

@@ -86,7 +86,7 @@ internal sealed partial class Shard : IWalCompletion
             WallClocks = wallClocks,
             Budget = new TurnBudget(clock),
             Watch = new TurnWatch(number, configuration.Raft.ElectionTimeout, logger),
-            Queue = new FairQueue(configuration, time, group => replicas.Find(group)?.Machine.State),
+            Queue = new FairQueue(configuration, clock, time, group => replicas.Find(group)?.Machine.State),
             Readers = new StoreReaders(clock, inbox, host, store.MaxDiskReaders),
             Defects = new DefectLog(logger),
             Members = host.Members,
@@ -148,6 +148,7 @@ internal sealed partial class Shard : IWalCompletion
         {
             var next = Math.Min(Math.Min(_nextTick, _nextSweep), Math.Min(_delayed.NextDeadline, _log.NextDeadline));
             next = Math.Min(next, Math.Min(Context.Leadership.NextDeadline, _space.NextDeadline));
+            next = Math.Min(next, Queue.Debts.NextDeadline);
             return Math.Min(next, Checkpoints.NextDeadline(Now, CheckpointPollInterval));
         }
     }
@@ -288,7 +289,31 @@ internal sealed partial class Shard : IWalCompletion
             _peers.OnMembersChanged(before, members);
         }
 
+        BeginRound();
+    }
+
+    /// <summary>Continues the requests that have waited for their tenant's share.</summary>
+    private void BeginRound()
+    {
+        if (Queue.Debts.HasDebtors)
+        {
+            foreach (var replica in Replicas)
+            {
+                if (replica.View.FindRecentReader(Now) is { } partition)
+                    Queue.OnLocalRead(replica.Group, partition);
+            }
+        }
+
         Queue.BeginRound(Context.Host.Weights);
+        if (Queue.Debts.HasCalledReads)
+        {
+            foreach (var replica in Replicas)
+            {
+                if (replica.Reads.HasReadsBesideWatches)
+                    replica.Schedule();
+            }
+        }
+
         while (Queue.TryDequeue(out var operation))
             PassToGroup(operation);
     }

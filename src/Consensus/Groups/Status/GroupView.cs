@@ -23,6 +23,9 @@ public sealed class GroupView(uint group, StateMachine? machine)
     /// <summary>Fixed cost of a request, in bytes that could be copied in the same time.</summary>
     public const long RequestCost = 4096;
 
+    /// <summary>Nanoseconds between two samples of the local reads, and for which a sample counts as recent.</summary>
+    private const long SampleInterval = 1_000_000, SampleLifetime = 20_000_000;
+
     // A prime number, so that a thread that reads several groups in rotation is counted in each of them.
     private const uint CountedReads = 61;
 
@@ -51,6 +54,10 @@ public sealed class GroupView(uint group, StateMachine? machine)
     [ThreadStatic]
     private static uint s_reads;
     private bool _isNew;
+
+    // A sample of the reads that callers' threads serve themselves: its partition and its time.
+    private uint _sampledReader;
+    private long _sampledAt = long.MinValue;
 
     /// <summary>Feature level of the group, as far as this node has applied its log.</summary>
     public int FeatureLevel => HasReplica ? Machine.Level : Engine.State.FeatureLevel.First;
@@ -192,6 +199,12 @@ public sealed class GroupView(uint group, StateMachine? machine)
         if (LeaseUntil <= now)
             return false;
         CountRead();
+        if (Volatile.Read(ref _sampledAt) < now - SampleInterval)
+        {
+            _sampledReader = partition;
+            Volatile.Write(ref _sampledAt, now);
+        }
+
         var length = value.Length;
         try
         {
@@ -212,6 +225,9 @@ public sealed class GroupView(uint group, StateMachine? machine)
         (found, header) = (false, default);
         return false;
     }
+
+    /// <summary>Returns the partition of a recent <see cref="TryRead"/>; null if there was none. The shard does not see these reads.</summary>
+    internal uint? FindRecentReader(long now) => Volatile.Read(ref _sampledAt) >= now - SampleLifetime ? _sampledReader : null;
 
     /// <summary>Ends local reads, because the replica stops.</summary>
     internal void EndLease() => Volatile.Write(ref _leaseUntil, long.MinValue);

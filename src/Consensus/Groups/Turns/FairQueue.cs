@@ -1,6 +1,6 @@
 using RaftKv.Consensus.Groups.Clock;
-using RaftKv.Consensus.Groups.Status;
 using RaftKv.Engine;
+using RaftKv.Engine.State;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Machine;
 using RaftKv.Engine.Store;
@@ -8,10 +8,9 @@ using RaftKv.Engine.Store;
 namespace RaftKv.Consensus.Groups.Turns;
 
 /// <summary>
-/// Divides the turns of a shard among tenants by deficit round robin (Shreedhar and Varghese, 1995); a turn is at least one round. While
-/// several tenants are active, the requests of each may cost a number of bytes in a round, in proportion to its weight. Further requests
-/// wait here. The full cost of a request is known only after it was served, so a tenant can get into debt, which later rounds pay. Used by
-/// the shard's thread.
+/// Divides the time of a shard among the active tenants, by their weights. Every command is charged with its measured time. Short commands
+/// share each turn by deficit round robin (Shreedhar and Varghese, 1995); a turn is at least one round. Long commands exceed any round, so
+/// <see cref="TimeDebts"/> puts pauses between them. Requests beyond a tenant's share wait here. Used by the shard's thread.
 /// </summary>
 /// <param name="stateOf">Returns the state of a group; null if this node has no replica of it.</param>
 /// <remarks>
@@ -27,13 +26,13 @@ namespace RaftKv.Consensus.Groups.Turns;
 /// Invariant: urgent commands never wait here, however many requests a tenant sends. So locks are renewed and
 /// transactions end under any load (FairQueueTests).
 /// </remarks>
-internal sealed class FairQueue(NodeConfiguration configuration, ShardTime time, Func<uint, IGroupState?> stateOf)
+internal sealed class FairQueue(NodeConfiguration configuration, IClock clock, ShardTime time, Func<uint, IGroupState?> stateOf)
 {
-    /// <summary>
-    /// A tenant counts as active for this many nanoseconds after a request, so that turns stay short between the
-    /// requests of a tenant that sends few.
-    /// </summary>
-    private const long ActiveTime = 100_000_000;
+    /// <summary>Nanoseconds that a request takes in sockets and in the log, where tenants are not measured apart. Each byte takes one more.</summary>
+    private const long RequestTime = 4096;
+
+    /// <summary>Nanoseconds from which a command is slower than plain reads and writes, and the bytes that would explain it.</summary>
+    private const long SlowTime = 64 << 10, ManyBytes = 16 << 10;
 
     /// <summary>
     /// A partition is overloaded when its oldest request has waited for this many nanoseconds. New requests are then
@@ -61,6 +60,7 @@ internal sealed class FairQueue(NodeConfiguration configuration, ShardTime time,
 
     private readonly Dictionary<ulong, PartitionFlow> _flows = [];
     private readonly Dictionary<ulong, TenantShare> _shares = [];
+    private readonly ActiveTenants _active = new();
 
     // Partitions with waiting requests.
     private readonly List<PartitionFlow> _waiting = [];
@@ -71,11 +71,9 @@ internal sealed class FairQueue(NodeConfiguration configuration, ShardTime time,
 
     private TenantWeights _weights = TenantWeights.Equal;
 
-    // The partition of the last request, and the last one that Find returned: requests of a partition often follow each other.
-    private PartitionFlow? _lastActive, _lastFound;
-    private long _lastActiveAt;
+    // The last partition that Find returned: requests of a partition often follow each other.
+    private PartitionFlow? _lastFound;
     private int _maxFlows = FewFlows;
-    private long _sharedUntil = long.MinValue;
 
     // Number of the current round. A turn advances it by _roundStep * _roundScale.
     private long _round;
@@ -85,11 +83,13 @@ internal sealed class FairQueue(NodeConfiguration configuration, ShardTime time,
     // True until a request is charged in this round.
     private bool _isIdleRound;
 
+    public TimeDebts Debts => field ??= new TimeDebts(time, _active);
+
     public bool HasWaiting => _waiting.Count > 0;
 
     /// <summary>
     /// True if the next turn could admit a waiting request, so the shard should begin it at once. Writes that wait for
-    /// other writes under way do not count: the end of those causes a turn as well.
+    /// other writes under way or for a debt do not count: the end of those causes a turn as well.
     /// </summary>
     public bool HasAdmissible
     {
@@ -97,6 +97,8 @@ internal sealed class FairQueue(NodeConfiguration configuration, ShardTime time,
         {
             foreach (var flow in _waiting)
             {
+                if (flow.Share.Line.Contains((flow, false)))
+                    continue;
                 if (flow.Waiting.Peek() is not { Kind: OperationKind.Write } write || HasRoom(flow, CostOf(flow, write.Command.Span)))
                     return true;
             }
@@ -105,8 +107,8 @@ internal sealed class FairQueue(NodeConfiguration configuration, ShardTime time,
         }
     }
 
-    /// <summary>True while several tenants are active. A single tenant may use the whole shard.</summary>
-    private bool IsShared => time.Now < _sharedUntil;
+    /// <inheritdoc cref="ActiveTenants.AreSeveral"/>
+    public bool IsShared => _active.AreSeveral;
 
     /// <summary>Begins a round. <see cref="TryDequeue"/> returns the waiting requests that it admits.</summary>
     public void BeginRound(TenantWeights weights)
@@ -115,13 +117,13 @@ internal sealed class FairQueue(NodeConfiguration configuration, ShardTime time,
         // lengthens the wait of a request by 50 % at most.
         _roundScale = HasWaiting ? Math.Clamp((time.Now - _roundBeganAt) / UsualTurn, 1, 32) : 1;
         _roundBeganAt = time.Now;
-        // While all tenants wait to pay their debts, each further turn counts twice as much, so a debt of hundreds of
-        // rounds is paid in a few turns.
+        // While no tenant has time left, each further turn counts twice as much, so the shard does not idle through hundreds of rounds.
         _roundStep = _isIdleRound ? Math.Min(2 * _roundStep, 1 << 20) : 1;
         _isIdleRound = true;
         _round += _roundStep * _roundScale;
         if (weights != _weights)
             SetWeights(weights);
+        Debts.Pay();
         _nextWaiting = _stillWaiting = 0;
     }
 
@@ -161,7 +163,7 @@ internal sealed class FairQueue(NodeConfiguration configuration, ShardTime time,
         // A change of replicas belongs to no tenant and has no command.
         if (operation.Kind == OperationKind.ChangeReplicas)
             return true;
-        var flow = FindActive(operation.Group, operation.Route.Partition);
+        var flow = FindForRequest(operation.Group, operation.Route.Partition, operation.Command.Span);
         // Linearizable reads wait in ClientReads instead, which calls CanServe: they need not wait behind writes.
         if (operation.Kind == OperationKind.Read || (flow.Waiting.Count == 0 && TryAdmitNow(flow, operation)) || IsUrgent(operation.Command.Span))
             return true;
@@ -179,8 +181,8 @@ internal sealed class FairQueue(NodeConfiguration configuration, ShardTime time,
     /// </summary>
     public bool TryAdmitForwarded(uint group, ReadOnlySpan<byte> command, out PartitionFlow flow, out long cost)
     {
-        flow = FindActive(group, CommandEnvelope.Partition(command));
-        if (flow.Waiting.Count == 0 && HasShareLeft(flow) && TryBeginWrite(flow, command, out cost))
+        flow = FindForRequest(group, CommandEnvelope.Partition(command), command);
+        if (flow.Waiting.Count == 0 && TryBeginWrite(flow, command, out cost))
             return true;
         // An urgent write is not counted among those under way.
         cost = 0;
@@ -197,24 +199,52 @@ internal sealed class FairQueue(NodeConfiguration configuration, ShardTime time,
         flow.Waiting.Enqueue(operation);
     }
 
-    /// <summary>True if a linearizable read may be served in this round.</summary>
-    public bool CanServe(Operation read) => !IsShared || HasShareLeft(Find(read.Group, read.Route.Partition));
-
-    /// <summary>Charges the bytes that a read has read to its tenant.</summary>
-    public void ChargeRead(Operation read, long bytes)
+    /// <summary>True if a read may be served in this round. Call <see cref="ChargeRead"/> afterwards.</summary>
+    /// <param name="awaitsDebt">True if the read need not ask again before <see cref="TimeDebts.HasCalledReads"/>.</param>
+    public bool TryBeginRead(Operation read, out bool awaitsDebt)
     {
-        if (IsShared)
-            Charge(Find(read.Group, read.Route.Partition), GroupView.RequestCost + bytes);
+        awaitsDebt = false;
+        var flow = FindForRequest(read.Group, read.Route.Partition, read.Command.Span);
+        var kind = CommandEnvelope.Kind(read.Command.Span);
+        // A read that has its records from the disk has begun already.
+        if (!IsShared || !IsExpectedLong(flow, kind) || read.Fetched is not null)
+            return HasShareLeft(flow);
+        awaitsDebt = !Debts.TryBegin(flow, isRead: true, flow.Share.Times.Expect(kind));
+        return !awaitsDebt;
     }
 
-    /// <summary>
-    /// Charges the bytes that an applied entry has read and written to its tenant, whichever node its caller is on.
-    /// </summary>
-    public void ChargeEntry(uint group, ReadOnlySpan<byte> command, long bytes)
+    /// <summary>A caller's thread has read a key of a partition without the shard.</summary>
+    public void OnLocalRead(uint group, uint partition) => _active.Add(Find(group, partition));
+
+    /// <summary>Returns the start of a measurement for the methods that charge.</summary>
+    public long StartTiming() => clock.Now;
+
+    /// <summary>Charges a read to its tenant, whatever its result.</summary>
+    public void ChargeRead(PartitionRoute route, CommandKind kind, long startedAt, long bytes)
     {
-        // Entries without a session are the group's own.
-        if (command.Length >= CommandEnvelope.Size && CommandEnvelope.Session(command) != 0)
-            Charge(FindActive(group, CommandEnvelope.Partition(command)), bytes);
+        var flow = Find(route.Group, route.Partition);
+        ChargeRound(flow, RequestTime);
+        ChargeCommand(flow, kind, clock.Now - startedAt, bytes);
+    }
+
+    /// <summary>Charges an applied entry to its tenant, whatever its result, and whichever node its caller is on.</summary>
+    /// <param name="payer">See <see cref="StateMachine.FindPayer"/>.</param>
+    public void ChargeEntry(uint group, uint payer, ReadOnlySpan<byte> command, long startedAt, long bytes)
+    {
+        if (command.Length < CommandEnvelope.Size)
+            return;
+        // No caller waits for an entry without a session.
+        var flow = CommandEnvelope.Session(command) == 0 ? Find(group, payer) : FindForRequest(group, payer, command);
+        ChargeCommand(flow, CommandEnvelope.Kind(command), clock.Now - startedAt, bytes);
+    }
+
+    /// <summary>Charges a slice of a command that has not ended. <see cref="ChargeRead"/> or <see cref="ChargeEntry"/> charges the last.</summary>
+    public void ChargeSlice(uint group, uint payer, long nanoseconds)
+    {
+        var flow = Find(group, payer);
+        flow.SlicedTime += nanoseconds;
+        if (group != NodeConfiguration.MetaGroup)
+            Debts.Charge(flow.Share, nanoseconds);
     }
 
     /// <summary>Returns the number of changed keys and elements that the move of a partition has not sent yet.</summary>
@@ -298,10 +328,8 @@ internal sealed class FairQueue(NodeConfiguration configuration, ShardTime time,
     /// <summary>Admits a request if its tenant and its partition allow it, and charges them for it.</summary>
     private bool TryAdmitNow(PartitionFlow flow, Operation operation)
     {
-        if (!HasShareLeft(flow))
-            return false;
         if (operation.Kind != OperationKind.Write)
-            return true;
+            return HasShareLeft(flow);
         if (!TryBeginWrite(flow, operation.Command.Span, out var cost))
             return false;
         (operation.Flow, operation.Cost) = (flow, cost);
@@ -310,13 +338,18 @@ internal sealed class FairQueue(NodeConfiguration configuration, ShardTime time,
 
     private bool TryBeginWrite(PartitionFlow flow, ReadOnlySpan<byte> command, out long cost)
     {
-        cost = CostOf(flow, command);
-        if (!HasRoom(flow, cost))
+        cost = 0;
+        var kind = CommandEnvelope.Kind(command);
+        var isLong = IsShared && IsExpectedLong(flow, kind) && stateOf(flow.Group) is not null;
+        if (!isLong && !HasShareLeft(flow))
             return false;
-        // The cost of its elements says nothing about the length of a record that later writes may read.
-        flow.Begin(cost, cost > flow.EstimateCost(SmallestCost) && !CommandCost.IsLength(command) && stateOf(flow.Group) is { } state
-            ? CommandCost.Of(command, state) : cost);
-        Charge(flow, GroupView.RequestCost + command.Length);
+        cost = CostOf(flow, command);
+        if (!HasRoom(flow, cost) || (isLong && !Debts.TryBegin(flow, isRead: false, flow.Share.Times.Expect(kind))))
+            return false;
+        // The cost of its elements and its time say nothing about the length of a record that later writes may read.
+        flow.Begin(cost, cost <= flow.EstimateCost(SmallestCost) ? cost
+            : !CommandCost.IsLength(command) && stateOf(flow.Group) is { } state ? CommandCost.Of(command, state) : command.Length);
+        ChargeRound(flow, RequestTime + command.Length);
         return true;
     }
 
@@ -333,39 +366,62 @@ internal sealed class FairQueue(NodeConfiguration configuration, ShardTime time,
 
     private MoveThrottle NewThrottle() => new(configuration.OverdueAfter(LongestStop));
 
-    private bool HasShareLeft(PartitionFlow flow) => !IsShared || flow.Share.HasBytesLeft(_round, _roundScale);
+    private bool HasShareLeft(PartitionFlow flow) => !IsShared || flow.Share.HasTimeLeft(_round, _roundScale);
 
-    /// <summary>Charges a tenant, unless it is the only active one.</summary>
-    private void Charge(PartitionFlow flow, long bytes)
+    private bool IsExpectedLong(PartitionFlow flow, CommandKind kind) => flow.Share.Times.Expect(kind) >= configuration.LongCommandTime;
+
+    private void ChargeCommand(PartitionFlow flow, CommandKind kind, long measured, long bytes)
+    {
+        var share = flow.Share;
+        var sliced = flow.SlicedTime;
+        flow.SlicedTime = 0;
+        // One slow command with little work among quick ones means that the thread was interrupted, for example by the garbage collector.
+        var wasInterrupted = measured >= SlowTime && sliced == 0 && bytes < ManyBytes && share.Times.IsUsuallyQuick;
+        share.Times.Count(isSlow: sliced + measured >= SlowTime);
+        var total = Math.Max(wasInterrupted ? RequestTime : sliced + measured, bytes);
+        var isOfTenant = flow.Group != NodeConfiguration.MetaGroup;
+        var isLong = isOfTenant && total >= configuration.LongCommandTime;
+        // Work of the nodes never waits for a debt, because locks and the writes of a moving partition depend on it.
+        var canWait = isOfTenant && kind.IsClientWork();
+        if (IsExpectedLong(flow, kind))
+            Debts.End(share);
+        if (canWait)
+            share.Times.Record(kind, total);
+        if (isLong)
+            Debts.Charge(share, total - sliced);
+        if (!isLong || !canWait)
+            ChargeRound(flow, total);
+    }
+
+    /// <summary>Charges the present round. A tenant that is alone has all of it.</summary>
+    private void ChargeRound(PartitionFlow flow, long nanoseconds)
     {
         if (!IsShared)
             return;
         _isIdleRound = false;
-        flow.Share.Charge(bytes);
+        flow.Share.ChargeRound(nanoseconds);
     }
 
-    private long CostOf(PartitionFlow flow, ReadOnlySpan<byte> command) =>
-        Math.Max(SmallestCost, CommandCost.IsLength(command) || stateOf(flow.Group) is not { } state
-            ? command.Length : flow.EstimateCost(CommandCost.Of(command, state, changeCost: ElementCost)));
+    private long CostOf(PartitionFlow flow, ReadOnlySpan<byte> command)
+    {
+        var bytes = CommandCost.IsLength(command) || stateOf(flow.Group) is not { } state
+            ? command.Length : flow.EstimateCost(CommandCost.Of(command, state, changeCost: ElementCost));
+        // With the default limit, slow writes for 8 ms are under way, or for 32 ms if the tenant is alone. A node without a replica measures none.
+        var expected = flow.Share.Times.Expect(CommandEnvelope.Kind(command));
+        if (expected >= SlowTime && stateOf(flow.Group) is not null)
+            bytes = Math.Max(bytes, IsShared ? expected : expected / 4);
+        return Math.Max(SmallestCost, bytes);
+    }
 
     /// <summary>Returns the flow of a partition, and notes that its tenant is active.</summary>
-    private PartitionFlow FindActive(uint group, uint partition)
+    private PartitionFlow FindForRequest(uint group, uint partition, ReadOnlySpan<byte> command)
     {
-        if (_lastActive is { } last && last.Partition == partition && last.Group == group)
-        {
-            _lastActiveAt = time.Now;
-            return last;
-        }
-
         var flow = Find(group, partition);
         flow.LastRound = _round;
-        // Every node reads the catalogue now and then. That does not make the shard shared.
-        if (group == NodeConfiguration.MetaGroup)
-            return flow;
-        if (_lastActive is not null && _lastActive.Share != flow.Share && time.Now - _lastActiveAt < ActiveTime)
-            _sharedUntil = time.Now + ActiveTime;
-        _lastActiveAt = time.Now;
-        return _lastActive = flow;
+        // The group's own commands name partition 0. Renewed locks, for example, must not look like a second tenant.
+        if (partition != 0 || !IsUrgent(command))
+            _active.Add(flow);
+        return flow;
     }
 
     private PartitionFlow Find(uint group, uint partition)
@@ -395,14 +451,14 @@ internal sealed class FairQueue(NodeConfiguration configuration, ShardTime time,
         var (first, weight) = _weights.Of(partition);
         var key = first == 0 ? (ulong)group << 32 : first;
         if (!_shares.TryGetValue(key, out var share))
-            _shares.Add(key, share = new TenantShare(key, Math.Max(1, configuration.MaxTenantTurnBytes * weight / TenantWeights.Default)));
+            _shares.Add(key, share = new TenantShare(key, configuration.MaxTenantTurnTime));
+        share.Weight = weight;
         return share;
     }
 
     private void SetWeights(TenantWeights weights)
     {
         _weights = weights;
-        _shares.Clear();
         foreach (var flow in _flows.Values)
             flow.Share = ShareOf(flow.Group, flow.Partition);
     }
@@ -411,7 +467,7 @@ internal sealed class FairQueue(NodeConfiguration configuration, ShardTime time,
     {
         foreach (var (key, flow) in _flows)
         {
-            if (flow != _lastActive && flow != _lastFound && flow.Waiting.Count == 0 && flow.BytesUnderWay == 0
+            if (!flow.IsActive && flow != _lastFound && flow.Waiting.Count == 0 && flow.BytesUnderWay == 0
                 && _round - flow.LastRound > IdleRounds)
                 _flows.Remove(key);
         }

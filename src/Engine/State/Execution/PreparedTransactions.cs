@@ -192,6 +192,9 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
     public VoteId FindHolder(ulong key) =>
         _prepared.Values.Where(h => h.Transaction.Holds(key)).MinBy(h => h.Vote)!.Transaction.Transaction;
 
+    /// <summary>Returns the bytes of the changes of a transaction that is prepared.</summary>
+    public long BytesOf(VoteId vote) => _prepared[(vote.Session, vote.Sequence)].Bytes;
+
     /// <summary>Approximate number of bytes that <see cref="End"/> writes; 0 if the transaction has ended.</summary>
     public long CostOf(VoteId vote, bool isCommitted)
     {

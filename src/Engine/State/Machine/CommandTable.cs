@@ -177,6 +177,10 @@ public static class CommandTable
 
     public static bool IsUrgent(this CommandKind kind) => kind.Has(CommandTraits.Urgent);
 
+    /// <summary>True if clients send the command to work on their keys. False for moves, backups, expiry and other work of the nodes.</summary>
+    public static bool IsClientWork(this CommandKind kind) =>
+        !kind.Has(CommandTraits.IgnoresTransactions | CommandTraits.Internal | CommandTraits.Urgent);
+
     public static bool KeepsData(this CommandKind kind) => kind.Has(CommandTraits.KeepsData);
 
     public static bool ChangesTransactions(this CommandKind kind) => kind.Has(CommandTraits.ChangesTransactions);

@@ -46,6 +46,15 @@ public static class ExpireDueCommand
         return true;
     }
 
+    /// <summary>Returns the partition of the record that an encoded command examines first; 0 if no record expires.</summary>
+    internal static uint FindFirstPartition(ReadOnlySpan<byte> command, IGroupState state, ExpiryCursor scratch)
+    {
+        var reader = new ByteReader(command[CommandEnvelope.Size..]);
+        if (!reader.TryReadUInt32(out _) || !TryReadCursor(reader.Rest, scratch))
+            scratch.Reset();
+        return state.TryMoveToNextExpiry(long.MaxValue, scratch) ? scratch.Space.Partition : 0;
+    }
+
     private static bool TryApply(CommandContext context, ReadOnlySpan<byte> body)
     {
         var reader = new ByteReader(body);

@@ -67,6 +67,22 @@ public static class EndTransactionsCommand
         return cost;
     }
 
+    /// <summary>Returns a partition of the transaction that writes most among those of an encoded command; 0 if none is prepared.</summary>
+    internal static uint FindLargestPartition(ReadOnlySpan<byte> command, uint group, PreparedTransactions prepared)
+    {
+        var partition = 0U;
+        var largest = -1L;
+        for (var reader = new ByteReader(command[CommandEnvelope.Size..]); TryReadNext(ref reader, group, out var vote, out _);)
+        {
+            if (prepared.FindPrepared(vote) is not { Growth: [var first, ..] } || prepared.BytesOf(vote) <= largest)
+                continue;
+            largest = prepared.BytesOf(vote);
+            partition = first.Partition;
+        }
+
+        return partition;
+    }
+
     private static bool TryApply(CommandContext context, ReadOnlySpan<byte> body)
     {
         for (var reader = new ByteReader(body); !reader.AtEnd;)
