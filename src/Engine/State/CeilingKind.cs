@@ -29,4 +29,7 @@ public enum CeilingKind : byte
 
     /// <summary>Any ceiling, exceeded by removing a group or consumer of a stream. From feature level 3.</summary>
     PendingEntries = 8,
+
+    /// <summary><see cref="CommandLimits.AccessCeiling"/>, exceeded by storing a combination of sets. From feature level 4.</summary>
+    CombinedMembers = 9,
 }

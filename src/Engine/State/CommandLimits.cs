@@ -90,6 +90,9 @@ public sealed class CommandLimits
             "The command would trim too many entries at once. Trim the stream in steps: repeat XTRIM with ~ and a LIMIT above 0 until it returns 0.",
         CeilingKind.PendingEntries =>
             "The command would remove too many pending entries or consumers at once. Remove them in pieces first, with XACK and XGROUP DELCONSUMER.",
+        CeilingKind.CombinedMembers => Describe(CeilingKind.Accesses)
+            + " Each member counts when it is read or looked up, and again when it is stored, twice in a sorted set."
+            + " Build the result in parts: read with SSCAN or ZSCAN, add to a new key, and RENAME that key.",
         CeilingKind.LockNames => $"The names of the transaction's locks are longer than the limit of {ValueCeiling} bytes.",
         CeilingKind.CopiedElements =>
             $"The collection has more than {CopiedElementsCeiling} elements, the limit for a copy or a move to another partition or database. "

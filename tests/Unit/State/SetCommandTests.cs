@@ -117,7 +117,7 @@ public sealed class SetCommandTests : IDisposable
     {
         _group.Apply(Add("s", Range(0, 3_000)));
         var result = new CommandResult(_group.Apply(CombineInto(SetOperator.Union, "s", [.. Enumerable.Repeat("s", 100)])));
-        Assert.Equal(CeilingKind.Accesses, result.Ceiling);
+        Assert.Equal(CeilingKind.CombinedMembers, result.Ceiling);
         Assert.InRange(_group.Machine.TouchedBytes, 0, 3_000);
         Assert.Equal(3_000, _group.ReadSet("s").Length);
     }

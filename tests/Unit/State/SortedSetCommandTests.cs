@@ -115,7 +115,7 @@ public sealed class SortedSetCommandTests : IDisposable
         _group.Apply(Add("few", 5, 2));
 
         Assert.Equal(CeilingKind.Accesses, Cheaply(into => SortedSetRandomCommand.Encode(into, "z"u8, long.MinValue, 1)).Ceiling);
-        Assert.Equal(CeilingKind.Accesses, Cheaply(Store("y", CombineOperation.Union, [.. Enumerable.Repeat("z", 64)])).Ceiling);
+        Assert.Equal(CeilingKind.CombinedMembers, Cheaply(Store("y", CombineOperation.Union, [.. Enumerable.Repeat("z", 64)])).Ceiling);
         Assert.Equal(2, Cheaply(Store("y", CombineOperation.Intersection, "z", "few")).Number);
         Assert.Equal(0, Cheaply(Store("y", CombineOperation.Difference, "few", "z")).Number);
         Assert.Equal(7, Cheaply(into =>

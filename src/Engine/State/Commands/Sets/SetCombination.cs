@@ -59,21 +59,27 @@ internal readonly ref struct SetCombination
 
     /// <summary>Returns the members; null if the command ends here, and its result is written.</summary>
     /// <param name="limit">An intersection may end when it has so many members.</param>
-    public SortedSet<byte[]>? Compute(CommandContext context, long limit = long.MaxValue)
+    /// <param name="isStored">True if the command goes on to write the members.</param>
+    public SortedSet<byte[]>? Compute(CommandContext context, long limit = long.MaxValue, bool isStored = false)
     {
         // Every key is checked for its kind, also if the result is known to be empty.
         var (least, total) = (long.MaxValue, 0L);
+        var size = new CombinationSize(writesPerMember: 1);
         SplitFirstKey(out var smallest);
         for (var keys = Keys; keys.TryReadBytes(out var key);)
         {
             if (!context.Collection.TryOpen(key, ValueKind.Set))
                 return null;
             var count = context.Collection.Count;
+            size.AddSource(count);
             total += Math.Clamp(count, 0, CommandLimits.AccessCeiling);
             smallest = count < least ? key : smallest;
             least = Math.Min(least, count);
         }
 
+        var accesses = Operator switch { SetOperator.Union => size.OfUnion, SetOperator.Intersection => size.OfIntersection, _ => size.OfDifference };
+        if (isStored && CombinationSize.Refuses(context, accesses))
+            return null;
         var members = new SortedSet<byte[]>(ByteOrder);
         if (Operator switch { SetOperator.Union => total, SetOperator.Intersection => Math.Min(least, limit), _ => 0 } >= CommandLimits.AccessCeiling)
             context.Meter.Exceed(CeilingKind.Accesses);

@@ -50,13 +50,20 @@ public readonly ref struct SetStoreCommand : ICommand<SetStoreCommand>
 
     void ICommand<SetStoreCommand>.Apply(CommandContext context)
     {
+        CombineAndStore(context);
+        CombinationSize.Advise(context);
+    }
+
+    private void CombineAndStore(CommandContext context)
+    {
         context.Cause.Set(Combination.Operator switch
         {
             SetOperator.Intersection => KeyEvent.SInterStore,
             SetOperator.Union => KeyEvent.SUnionStore,
             _ => KeyEvent.SDiffStore,
         });
-        if (context.Reply.RefusesSize(Target.Length, 0) || Combination.Compute(context) is not { } members)
+        if (context.Reply.RefusesSize(Target.Length, 0) || Combination.Compute(context, isStored: true) is not { } members
+            || CombinationSize.Refuses(context, members.Count))
             return;
         if (members.Count > 0)
         {

@@ -23,8 +23,11 @@ internal sealed class Combiner
     /// <summary>Returns the members in no particular order. Returns null if the command ends here; its result is written then.</summary>
     /// <param name="limit">Number of members after which the search may end.</param>
     /// <param name="needsScores">False if the scores may be wrong. None is read from disk then.</param>
-    public static List<(byte[] Member, double Score)>? Combine(CommandContext context, in Combination combination, long limit, bool needsScores)
+    /// <param name="isStored">True if the command goes on to write the members.</param>
+    public static List<(byte[] Member, double Score)>? Combine(
+        CommandContext context, in Combination combination, long limit, bool needsScores, bool isStored = false)
     {
+        var size = new CombinationSize(writesPerMember: 2);
         var (combiner, start) = (new Combiner(context, combination), context.Reply.Buffer.Length);
         for (var keys = combination.Sources; keys.TryReadBytes(out var key);)
         {
@@ -34,9 +37,18 @@ internal sealed class Combiner
             if (!context.Collection.TryOpen(key, isSet ? ValueKind.Set : ValueKind.SortedSet))
                 return null;
             var count = isSet ? context.Collection.Count : new SortedSetReader(context).Count;
+            size.AddSource(count);
             combiner._sources.Add(new Source(key.ToArray(), isSet, count, combination.WeightOf(combiner._sources.Count)));
         }
 
+        var accesses = combination.Operation switch
+        {
+            CombineOperation.Union => size.OfUnion,
+            CombineOperation.Intersection => size.OfIntersection,
+            _ => size.OfDifference,
+        };
+        if (isStored && CombinationSize.Refuses(context, accesses))
+            return null;
         var members = limit == 0 ? [] : combiner.Combine(limit, needsScores);
         // A source that could not be opened again has written a result.
         context.Reply.Buffer.SetLength(start);

@@ -41,13 +41,20 @@ public readonly ref struct SortedSetStoreCombinedCommand : ICommand<SortedSetSto
 
     void ICommand<SortedSetStoreCombinedCommand>.Apply(CommandContext context)
     {
+        CombineAndStore(context);
+        CombinationSize.Advise(context);
+    }
+
+    private void CombineAndStore(CommandContext context)
+    {
         context.Cause.Set(Combination.Operation switch
         {
             CombineOperation.Intersection => KeyEvent.ZInterStore,
             CombineOperation.Union => KeyEvent.ZUnionStore,
             _ => KeyEvent.ZDiffStore,
         });
-        if (Combiner.Combine(context, Combination, long.MaxValue, needsScores: true) is not { } members
+        if (Combiner.Combine(context, Combination, long.MaxValue, needsScores: true, isStored: true) is not { } members
+            || CombinationSize.Refuses(context, 2L * members.Count)
             || SortedSetCost.Refuses(context, (long)SortedSetCost.AccessesPerChange * members.Count))
             return;
         using var combined = new SortedSetBuilder(context);
