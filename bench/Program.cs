@@ -6,6 +6,7 @@ using RaftKv.Bench.Failover;
 using RaftKv.Bench.Load;
 using RaftKv.Bench.Locks;
 using RaftKv.Bench.Micro;
+using RaftKv.Bench.Neighbours;
 using RaftKv.Bench.Peers;
 using RaftKv.Bench.Peers.Embedded;
 using RaftKv.Bench.Pipelines;
@@ -21,6 +22,7 @@ var root = new RootCommand("RaftKv's measurements")
 {
     LoadCommand.Create(), LocksCommand.Create(), FailoverCommand.Create(), CurvesCommand.Create(), PeersCommand.Create(), CompareCommand.Create(),
         EmbeddedWorker.Create(), MicroCommand.Create(), RestoreCommand.Create(), RingCommand.Create(), ScaleCommand.Create(),
+        NeighbourCommand.Create(),
         ScaleNode.Create(), SlowCommand.Create(), WatchCommand.Create(), CutsCommand.Create(), BackupCommand.Create(), QueueCommand.Create(),
         StartCommand.Create(), PipelineCommand.Create(),
 };
