@@ -279,6 +279,7 @@ internal sealed partial class Shard : IWalCompletion
 
     private void BeginTurn()
     {
+        var previousTurn = _lastTurn;
         Context.Time.BeginTurn();
         Volatile.Write(ref _lastTurn, Now);
         Context.Budget.BeginTurn();
@@ -289,17 +290,17 @@ internal sealed partial class Shard : IWalCompletion
             _peers.OnMembersChanged(before, members);
         }
 
-        BeginRound();
+        BeginRound(previousTurn);
     }
 
     /// <summary>Continues the requests that have waited for their tenant's share.</summary>
-    private void BeginRound()
+    private void BeginRound(long previousTurn)
     {
         if (Queue.Debts.HasDebtors)
         {
             foreach (var replica in Replicas)
             {
-                if (replica.View.FindRecentReader(Now) is { } partition)
+                if (replica.View.FindRecentReader(previousTurn) is { } partition)
                     Queue.OnLocalRead(replica.Group, partition);
             }
         }

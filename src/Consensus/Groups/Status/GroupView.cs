@@ -226,8 +226,8 @@ public sealed class GroupView(uint group, StateMachine? machine)
         return false;
     }
 
-    /// <summary>Returns the partition of a recent <see cref="TryRead"/>; null if there was none. The shard does not see these reads.</summary>
-    internal uint? FindRecentReader(long now) => Volatile.Read(ref _sampledAt) >= now - SampleLifetime ? _sampledReader : null;
+    /// <summary>Returns the partition of a <see cref="TryRead"/> shortly before a time or after it; null if there was none.</summary>
+    internal uint? FindRecentReader(long time) => Volatile.Read(ref _sampledAt) >= time - SampleLifetime ? _sampledReader : null;
 
     /// <summary>Ends local reads, because the replica stops.</summary>
     internal void EndLease() => Volatile.Write(ref _leaseUntil, long.MinValue);

@@ -323,7 +323,7 @@ internal sealed class FairQueue(NodeConfiguration configuration, IClock clock, S
     /// True for the rare commands of the nodes themselves that other requests depend on: they renew the locks of a node,
     /// end transactions and move partitions. Most go to partition 0 of a group, which the default tenant also uses in group 1.
     /// </summary>
-    private static bool IsUrgent(ReadOnlySpan<byte> command) => CommandEnvelope.Kind(command).IsUrgent();
+    private static bool IsUrgent(ReadOnlySpan<byte> command) => !command.IsEmpty && CommandEnvelope.Kind(command).IsUrgent();
 
     /// <summary>Admits a request if its tenant and its partition allow it, and charges them for it.</summary>
     private bool TryAdmitNow(PartitionFlow flow, Operation operation)

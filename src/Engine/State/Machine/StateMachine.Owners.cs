@@ -12,8 +12,15 @@ public sealed partial class StateMachine
     /// </summary>
     public uint FindPayer(ReadOnlySpan<byte> command) => command.Length < CommandEnvelope.Size ? 0 : CommandEnvelope.Kind(command) switch
     {
-        CommandKind.ExpireDue => ExpireDueCommand.FindFirstPartition(command, State, _context.Expired.Cursor),
+        CommandKind.ExpireDue => FindFirstExpiring(command),
         CommandKind.EndTransactions => EndTransactionsCommand.FindLargestPartition(command, State.Group, _context.Prepared),
         _ => CommandEnvelope.Partition(command),
     };
+
+    private uint FindFirstExpiring(ReadOnlySpan<byte> command)
+    {
+        var cursor = _context.Expired.Cursor;
+        ExpireDueCommand.MoveToStart(command, cursor);
+        return State.TryMoveToNextExpiry(long.MaxValue, cursor) ? cursor.Space.Partition : 0;
+    }
 }

@@ -46,13 +46,12 @@ public static class ExpireDueCommand
         return true;
     }
 
-    /// <summary>Returns the partition of the record that an encoded command examines first; 0 if no record expires.</summary>
-    internal static uint FindFirstPartition(ReadOnlySpan<byte> command, IGroupState state, ExpiryCursor scratch)
+    /// <summary>Moves to the place at which an encoded command begins.</summary>
+    internal static void MoveToStart(ReadOnlySpan<byte> command, ExpiryCursor place)
     {
         var reader = new ByteReader(command[CommandEnvelope.Size..]);
-        if (!reader.TryReadUInt32(out _) || !TryReadCursor(reader.Rest, scratch))
-            scratch.Reset();
-        return state.TryMoveToNextExpiry(long.MaxValue, scratch) ? scratch.Space.Partition : 0;
+        if (!reader.TryReadUInt32(out _) || !TryReadCursor(reader.Rest, place))
+            place.Reset();
     }
 
     private static bool TryApply(CommandContext context, ReadOnlySpan<byte> body)
