@@ -207,6 +207,9 @@ public abstract class Operation
     /// <summary>The partition's flow while this is a write under way, or null. <see cref="Cost"/> is counted there.</summary>
     internal PartitionFlow? Flow { get; set; }
 
+    /// <summary>True if the read has had slices. If it needs more after records came from disk, it does not wait for its share again.</summary>
+    internal bool HasRunInSlices { get; set; }
+
     /// <summary>Cost of the write in <see cref="Flow"/>.</summary>
     internal long Cost { get; set; }
 
@@ -351,6 +354,7 @@ public abstract class Operation
         Generation++;
         Flow?.End(Cost);
         Flow = null;
+        HasRunInSlices = false;
         ReleaseFetched();
         _isDispatched = false;
         if (status == OperationStatus.Completed && HasMoved && _router?.TryReroute(this) is true)

@@ -37,9 +37,6 @@ internal sealed class PartitionFlow(uint group, uint partition, long maxUnderWay
     /// <summary>When the last request no longer counts as recent, by the clock of <c>ActiveTenants</c>.</summary>
     public long ActiveUntil { get; set; }
 
-    /// <summary>Nanoseconds of the slices that the running command has had.</summary>
-    public long SlicedTime { get; set; }
-
     /// <summary>True if a write of this cost may begin. A single write may always begin.</summary>
     public bool HasRoom(long cost) => BytesUnderWay == 0 || BytesUnderWay + cost <= maxUnderWay;
 

@@ -1,5 +1,13 @@
 namespace RaftKv.Consensus.Groups;
 
+/// <summary>The places in which long commands of a partition wait.</summary>
+internal enum Lane
+{
+    Writes,
+    Reads,
+    SlicedReads,
+}
+
 /// <summary>
 /// A tenant's account of the time of one shard, in nanoseconds. Short commands count against the present round, as in deficit round robin.
 /// Long commands leave a debt, which <c>TimeDebts</c> manages. The shard's <c>FairQueue</c> owns the account.
@@ -27,7 +35,7 @@ internal sealed class TenantShare(ulong key, long defaultQuantum)
     public long Reserved { get; set; }
 
     /// <summary>The partitions whose long reads or writes wait for the debt, in the order in which they may continue.</summary>
-    public List<(PartitionFlow Flow, bool IsRead)> Line { get; } = [];
+    public List<(PartitionFlow Flow, Lane Lane)> Line { get; } = [];
 
     /// <summary>True if the first of <see cref="Line"/> could continue when this round began.</summary>
     public bool IsFirstCalled { get; set; }

@@ -1,10 +1,13 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Peers;
 using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Commands.Keys;
+using RaftKv.Engine.State.Commands.Sets;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Tests.Unit.State;
 using Xunit;
 using static RaftKv.Tests.Unit.Groups.ShardFixture;
 
@@ -50,6 +53,30 @@ public sealed class TimeShareTests : IDisposable
         for (var i = 0; i < 40; i++)
             SubmitLong(kind);
         Assert.InRange(MeasureNoisyShare(WriteQuietly), share - 0.04, share + 0.04);
+    }
+
+    /// <summary>Each slice takes a turn of one millisecond.</summary>
+    [Theory]
+    [InlineData(OperationKind.Read)]
+    [InlineData(OperationKind.Write)]
+    public void Commands_in_slices_hold_their_group_for_their_share_of_the_time(OperationKind kind)
+    {
+        _node.FeatureLevel = FeatureLevel.Current;
+        _node.Weights = new TenantWeights([(300, [Quiet])]);
+        _node.Run(1_000);
+        Await(Submit(Noisy, OperationKind.Write, SetDriver.Add("s", SetDriver.Range(0, 10_000))));
+        var encode = kind == OperationKind.Read
+            ? SetDriver.Count(SetOperator.Difference, long.MaxValue, "s", "s") : SetDriver.CombineInto(SetOperator.Difference, "t", "s", "s");
+        var backlog = Enumerable.Range(0, 10).Select(_ => Submit(Noisy, kind, encode)).ToList();
+        var isBusy = new List<bool>();
+        while (backlog.Exists(o => o.Status == OperationStatus.Pending))
+        {
+            Put(Quiet);
+            _node.Run(1);
+            isBusy.Add(_node.Replica.IsBusy);
+        }
+
+        Assert.InRange(isBusy.Average(busy => busy ? 1.0 : 0), 0.2, 0.32);
     }
 
     [Fact]

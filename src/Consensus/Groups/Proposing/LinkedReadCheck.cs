@@ -10,7 +10,7 @@ namespace RaftKv.Consensus.Groups.Proposing;
 /// Keeps slow reads from running as log entries, where every replica would run them and wait for its disk. The leader tries each linked read
 /// on its present state. Used by the shard's thread only.
 /// </summary>
-internal sealed class LinkedReadCheck(StateMachine machine, FairQueue queue)
+internal sealed class LinkedReadCheck(StateMachine machine, int maxWork, FairQueue queue)
 {
     /// <summary>Bytes that a read may touch although its result has to be shorter.</summary>
     private const long CheapBytes = 16 << 10;
@@ -34,7 +34,7 @@ internal sealed class LinkedReadCheck(StateMachine machine, FairQueue queue)
         return scratch.Span;
     }
 
-    /// <summary>Runs a read on the present state. False if it needs the disk or touches too many bytes.</summary>
+    /// <summary>Runs a read on the present state. False if it needs the disk or slices, or touches too many bytes.</summary>
     public bool TryRun(ReadOnlySpan<byte> command, uint maxResultBytes, PooledBuffer result, long now)
     {
         var maxBytes = Math.Max(CheapBytes, maxResultBytes);
@@ -42,12 +42,12 @@ internal sealed class LinkedReadCheck(StateMachine machine, FairQueue queue)
         var touched = 0L;
         try
         {
-            if (now == _expensiveAt || machine.EstimateResult(command, _noRecords) > maxBytes)
+            if (now == _expensiveAt || machine.IsInSlices || (machine.AttemptEstimate(command, _noRecords, maxWork) ?? long.MaxValue) > maxBytes)
                 return false;
-            var isInMemory = machine.TryQuery(command, result, _noRecords);
+            var progress = machine.AttemptQuery(command, result, _noRecords, maxWork);
             touched = machine.TouchedBytes;
-            if (touched <= maxBytes)
-                return isInMemory;
+            if (progress != QueryProgress.NeedsSlices && touched <= maxBytes)
+                return progress == QueryProgress.Done;
             _expensiveAt = now;
             return false;
         }

@@ -21,6 +21,8 @@ internal sealed class ActiveTenants
     /// <summary>True while several tenants are active. A single tenant may use the whole shard.</summary>
     public bool AreSeveral { get; private set; }
 
+    public bool HasOtherThan(TenantShare share) => AreSeveral || (_flows.Count > 0 && _flows[0].Share != share);
+
     /// <summary>Notes a request for a partition.</summary>
     public void Add(PartitionFlow flow)
     {

@@ -43,6 +43,9 @@ internal sealed class FairQueue(NodeConfiguration configuration, IClock clock, S
     /// <summary>Usual nanoseconds for which a move may stop the writes of its partition; less than <see cref="OverloadedAfter"/>.</summary>
     private const long LongestStop = 1_000_000_000;
 
+    /// <summary>Longest pause of background work in nanoseconds. The expiry of other tenants' keys and locks waits as well.</summary>
+    private const long LongestBackgroundPause = 20_000_000;
+
     /// <summary>Smallest cost of a write, in bytes: thousands of small writes take as long as a few large ones.</summary>
     private const long SmallestCost = 2048;
 
@@ -85,6 +88,9 @@ internal sealed class FairQueue(NodeConfiguration configuration, IClock clock, S
 
     public TimeDebts Debts => field ??= new TimeDebts(time, _active);
 
+    /// <summary>When the background work that has just ended should go on. Beside another active tenant it pauses for its own time.</summary>
+    public long BackgroundResumesAt { get; private set; }
+
     public bool HasWaiting => _waiting.Count > 0;
 
     /// <summary>
@@ -97,7 +103,7 @@ internal sealed class FairQueue(NodeConfiguration configuration, IClock clock, S
         {
             foreach (var flow in _waiting)
             {
-                if (flow.Share.Line.Contains((flow, false)))
+                if (flow.Share.Line.Contains((flow, Lane.Writes)))
                     continue;
                 if (flow.Waiting.Peek() is not { Kind: OperationKind.Write } write || HasRoom(flow, CostOf(flow, write.Command.Span)))
                     return true;
@@ -108,7 +114,7 @@ internal sealed class FairQueue(NodeConfiguration configuration, IClock clock, S
     }
 
     /// <inheritdoc cref="ActiveTenants.AreSeveral"/>
-    public bool IsShared => _active.AreSeveral;
+    private bool IsShared => _active.AreSeveral;
 
     /// <summary>Begins a round. <see cref="TryDequeue"/> returns the waiting requests that it admits.</summary>
     public void BeginRound(TenantWeights weights)
@@ -209,8 +215,16 @@ internal sealed class FairQueue(NodeConfiguration configuration, IClock clock, S
         // A read that has its records from the disk has begun already.
         if (!IsShared || !IsExpectedLong(flow, kind) || read.Fetched is not null)
             return HasShareLeft(flow);
-        awaitsDebt = !Debts.TryBegin(flow, isRead: true, flow.Share.Times.Expect(kind));
+        awaitsDebt = !Debts.TryBegin(flow, Lane.Reads, flow.Share.Times.Expect(kind));
         return !awaitsDebt;
+    }
+
+    /// <summary>True if a read that needs slices may begin them. Otherwise it waits for <see cref="TimeDebts.HasCalledReads"/>.</summary>
+    public bool TryBeginSlices(Operation read)
+    {
+        var flow = FindForRequest(read.Group, read.Route.Partition, read.Command.Span);
+        return !IsShared || read.HasRunInSlices || !CanAwaitDebt(flow, CommandEnvelope.Kind(read.Command.Span))
+            || Debts.TryBegin(flow, Lane.SlicedReads, configuration.LongCommandTime);
     }
 
     /// <summary>A caller's thread has read a key of a partition without the shard.</summary>
@@ -231,20 +245,27 @@ internal sealed class FairQueue(NodeConfiguration configuration, IClock clock, S
     /// <param name="payer">See <see cref="StateMachine.FindPayer"/>.</param>
     public void ChargeEntry(uint group, uint payer, ReadOnlySpan<byte> command, long startedAt, long bytes)
     {
-        if (command.Length < CommandEnvelope.Size)
-            return;
-        // No caller waits for an entry without a session.
-        var flow = CommandEnvelope.Session(command) == 0 ? Find(group, payer) : FindForRequest(group, payer, command);
-        ChargeCommand(flow, CommandEnvelope.Kind(command), clock.Now - startedAt, bytes);
+        if (command.Length >= CommandEnvelope.Size)
+            ChargeCommand(FindForEntry(group, payer, command), CommandEnvelope.Kind(command), clock.Now - startedAt, bytes);
     }
 
-    /// <summary>Charges a slice of a command that has not ended. <see cref="ChargeRead"/> or <see cref="ChargeEntry"/> charges the last.</summary>
-    public void ChargeSlice(uint group, uint payer, long nanoseconds)
+    /// <summary>Charges the attempt which has shown that an entry needs slices.</summary>
+    public void ChargeAttempt(uint group, uint payer, long startedAt) => ChargeDebt(Find(group, payer), clock.Now - startedAt);
+
+    /// <summary>Charges time of a command that runs in slices.</summary>
+    public void ChargeRunning(LongCommand command, long nanoseconds)
     {
-        var flow = Find(group, payer);
-        flow.SlicedTime += nanoseconds;
-        if (group != NodeConfiguration.MetaGroup)
-            Debts.Charge(flow.Share, nanoseconds);
+        command.ChargedTime += nanoseconds;
+        ChargeDebt(Find(command.Group, command.Payer), nanoseconds);
+    }
+
+    /// <summary>A command has had its last slice.</summary>
+    public void OnEnded(LongCommand command)
+    {
+        ChargeRunning(command, Math.Max(0, command.Machine.TouchedBytes - command.ChargedTime));
+        // Reads need no prediction: their attempt shows whether they need slices.
+        if (command.IsEntry)
+            Record(FindForEntry(command.Group, command.Payer, command.Command.Span), command.Kind, command.ChargedTime);
     }
 
     /// <summary>Returns the number of changed keys and elements that the move of a partition has not sent yet.</summary>
@@ -344,7 +365,7 @@ internal sealed class FairQueue(NodeConfiguration configuration, IClock clock, S
         if (!isLong && !HasShareLeft(flow))
             return false;
         cost = CostOf(flow, command);
-        if (!HasRoom(flow, cost) || (isLong && !Debts.TryBegin(flow, isRead: false, flow.Share.Times.Expect(kind))))
+        if (!HasRoom(flow, cost) || (isLong && !Debts.TryBegin(flow, Lane.Writes, flow.Share.Times.Expect(kind))))
             return false;
         // The cost of its elements and its time say nothing about the length of a record that later writes may read.
         flow.Begin(cost, cost <= flow.EstimateCost(SmallestCost) ? cost
@@ -370,27 +391,38 @@ internal sealed class FairQueue(NodeConfiguration configuration, IClock clock, S
 
     private bool IsExpectedLong(PartitionFlow flow, CommandKind kind) => flow.Share.Times.Expect(kind) >= configuration.LongCommandTime;
 
+    /// <summary>Work of the nodes never waits for a debt, because locks and the writes of a moving partition depend on it.</summary>
+    private static bool CanAwaitDebt(PartitionFlow flow, CommandKind kind) => flow.Group != NodeConfiguration.MetaGroup && kind.IsClientWork();
+
     private void ChargeCommand(PartitionFlow flow, CommandKind kind, long measured, long bytes)
     {
-        var share = flow.Share;
-        var sliced = flow.SlicedTime;
-        flow.SlicedTime = 0;
         // One slow command with little work among quick ones means that the thread was interrupted, for example by the garbage collector.
-        var wasInterrupted = measured >= SlowTime && sliced == 0 && bytes < ManyBytes && share.Times.IsUsuallyQuick;
-        share.Times.Count(isSlow: sliced + measured >= SlowTime);
-        var total = Math.Max(wasInterrupted ? RequestTime : sliced + measured, bytes);
-        var isOfTenant = flow.Group != NodeConfiguration.MetaGroup;
-        var isLong = isOfTenant && total >= configuration.LongCommandTime;
-        // Work of the nodes never waits for a debt, because locks and the writes of a moving partition depend on it.
-        var canWait = isOfTenant && kind.IsClientWork();
-        if (IsExpectedLong(flow, kind))
-            Debts.End(share);
-        if (canWait)
-            share.Times.Record(kind, total);
+        var wasInterrupted = measured >= SlowTime && bytes < ManyBytes && flow.Share.Times.IsUsuallyQuick;
+        flow.Share.Times.Count(isSlow: measured >= SlowTime);
+        var total = Math.Max(wasInterrupted ? RequestTime : measured, bytes);
+        var isLong = total >= configuration.LongCommandTime;
+        Record(flow, kind, total);
         if (isLong)
-            Debts.Charge(share, total - sliced);
-        if (!isLong || !canWait)
+            ChargeDebt(flow, total);
+        if (!isLong || !CanAwaitDebt(flow, kind))
             ChargeRound(flow, total);
+    }
+
+    /// <summary>Notes the whole time of a command that has ended.</summary>
+    private void Record(PartitionFlow flow, CommandKind kind, long nanoseconds)
+    {
+        if (IsExpectedLong(flow, kind))
+            Debts.End(flow.Share);
+        if (CanAwaitDebt(flow, kind))
+            flow.Share.Times.Record(kind, nanoseconds);
+        else
+            BackgroundResumesAt = _active.HasOtherThan(flow.Share) ? clock.Now + Math.Min(nanoseconds, LongestBackgroundPause) : time.Now;
+    }
+
+    private void ChargeDebt(PartitionFlow flow, long nanoseconds)
+    {
+        if (flow.Group != NodeConfiguration.MetaGroup)
+            Debts.Charge(flow.Share, nanoseconds);
     }
 
     /// <summary>Charges the present round. A tenant that is alone has all of it.</summary>
@@ -412,6 +444,10 @@ internal sealed class FairQueue(NodeConfiguration configuration, IClock clock, S
             bytes = Math.Max(bytes, IsShared ? expected : expected / 4);
         return Math.Max(SmallestCost, bytes);
     }
+
+    /// <summary>No caller waits for an entry without a session, so it does not make its tenant active.</summary>
+    private PartitionFlow FindForEntry(uint group, uint payer, ReadOnlySpan<byte> command) =>
+        CommandEnvelope.Session(command) == 0 ? Find(group, payer) : FindForRequest(group, payer, command);
 
     /// <summary>Returns the flow of a partition, and notes that its tenant is active.</summary>
     private PartitionFlow FindForRequest(uint group, uint partition, ReadOnlySpan<byte> command)

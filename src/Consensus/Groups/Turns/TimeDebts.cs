@@ -41,14 +41,14 @@ internal sealed class TimeDebts(ShardTime time, ActiveTenants active)
 
     /// <summary>True if a long command may begin. Otherwise its partition gets a place in the tenant's line.</summary>
     /// <param name="expected">Its likely nanoseconds. They count like a debt until it ends; a lost command thus blocks nothing for long.</param>
-    public bool TryBegin(PartitionFlow flow, bool isRead, long expected)
+    public bool TryBegin(PartitionFlow flow, Lane lane, long expected)
     {
         var share = flow.Share;
-        var place = share.Line.IndexOf((flow, isRead));
+        var place = share.Line.IndexOf((flow, lane));
         AddDebtor(share);
         if (share is { Debt: 0, Reserved: 0 } && (place == 0 || share.Line.Count == 0))
         {
-            share.Line.Remove((flow, isRead));
+            share.Line.Remove((flow, lane));
             share.IsFirstCalled = false;
             share.Reserved = expected;
             return true;
@@ -57,7 +57,7 @@ internal sealed class TimeDebts(ShardTime time, ActiveTenants active)
         if (place < 0)
         {
             Sometimes.Reached(Sometimes.TenantPaysDebt);
-            share.Line.Add((flow, isRead));
+            share.Line.Add((flow, lane));
             NextDeadline = time.Now;
         }
 
@@ -110,7 +110,7 @@ internal sealed class TimeDebts(ShardTime time, ActiveTenants active)
         if (share.IsFirstCalled)
             share.Line.RemoveAt(0);
         share.IsFirstCalled = share.Line.Count > 0;
-        HasCalledReads |= share.Line is [{ IsRead: true }, ..];
+        HasCalledReads |= share.Line is [{ Lane: not Lane.Writes }, ..];
     }
 
     private void AddDebtor(TenantShare share)
