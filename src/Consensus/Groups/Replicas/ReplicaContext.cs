@@ -28,6 +28,8 @@ internal sealed class ReplicaContext : ShardContext
 
     public required ICheckpointer Checkpoints { get; init; }
 
+    public CachedLog CachedLog { get; } = new();
+
     /// <summary>Entries and queries that run in slices. The shard sets it once.</summary>
     public LongCommands LongCommands { get; set; } = null!;
 

@@ -74,7 +74,8 @@ internal sealed partial class Shard : IWalCompletion
         var replicas = new ReplicaTable();
         var inbox = new ShardInbox(wake, configuration.MaxInboxBytes);
         var health = new DiskHealth(refuses => host.OnLogRefuses(number, refuses), OnMayLeadChanged);
-        Checkpoints = new Checkpointer(replicas, time, store, configuration.CheckpointBytes, logger);
+        var schedule = new CheckpointSchedule(configuration.CheckpointBytes, configuration.MinCheckpointCost);
+        Checkpoints = new Checkpointer(replicas, time, store, schedule, logger);
         _space = new SpaceKeeper(replicas, time, health, Checkpoints, store, host, logger);
         Context = new ReplicaContext
         {
@@ -127,6 +128,12 @@ internal sealed partial class Shard : IWalCompletion
     public RemoteGroups Remotes { get; }
 
     public Checkpointer Checkpoints { get; }
+
+    /// <inheritdoc cref="CachedLog.Bytes"/>
+    public long CachedLogBytes => Context.CachedLog.Bytes;
+
+    /// <inheritdoc cref="CachedLog.Limit"/>
+    public long CachedLogLimit { get => Context.CachedLog.Limit; set => Context.CachedLog.Limit = value; }
 
     /// <summary>Transfers leaderships to better nodes.</summary>
     public LeaderBalancer Balancer { get; }
@@ -232,6 +239,8 @@ internal sealed partial class Shard : IWalCompletion
         }
         while (Replicas.Scheduled.Count > 0);
         Context.Outbox.Flush();
+        if (Context.Outbox.HasWaitingAnswers)
+            SweepWithin(SweepInterval);
         // At once: a later request must not be sent before those that were lost.
         foreach (var peer in Context.Outbox.TakeLost())
         {
