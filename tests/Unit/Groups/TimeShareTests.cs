@@ -102,10 +102,18 @@ public sealed class TimeShareTests : IDisposable
     [Fact]
     public void A_tenant_that_only_reads_on_its_own_thread_gets_its_share()
     {
+        _node.Weights = new TenantWeights([(25, [Noisy])]);
         using var value = new PooledBuffer();
         for (var i = 0; i < 40; i++)
             SubmitLong(OperationKind.Read);
-        Assert.InRange(MeasureNoisyShare(() => _node.Replica.View.TryRead(Quiet, "k"u8, _node.Now, value, out _, out _)), 0.46, 0.56);
+        Assert.InRange(MeasureNoisyShare(Read), 0.16, 0.24);
+
+        // The lease ends during a long command.
+        void Read()
+        {
+            if (!_node.Replica.View.TryRead(Quiet, "k"u8, _node.Now, value, out _, out _))
+                Await(Submit(Quiet, OperationKind.Read, command => GetCommand.Encode(command, "k"u8)));
+        }
     }
 
     [Theory]
