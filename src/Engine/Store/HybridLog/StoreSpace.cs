@@ -39,8 +39,30 @@ internal sealed class StoreSpace(Incarnation incarnation, uint group, Space name
     public static long RecordSize(int keyLength, int valueLength) =>
         8 + ((4 + Incarnation.Size + keyLength + 7) & ~7) + ((4 + RecordHeader.Size + valueLength + 7) & ~7);
 
+    /// <summary>
+    /// Returns the average memory of a key in the indexes. A slot takes 16 bytes beside the key, and leaves are two thirds full. A key that
+    /// expires is in both indexes, with its time.
+    /// </summary>
+    public static long IndexSize(int keyLength, bool hasExpiry) => (hasExpiry ? 2 * (16 + ExpiryPrefix + keyLength) : 16 + keyLength) * 3 / 2;
+
     /// <summary>Returns the number of keys with a kind of value.</summary>
     public long CountOfKind(ValueKind kind) => _counts[(int)kind];
+
+    /// <summary>Counts a key of the tree that <see cref="LoadKeys"/> will get.</summary>
+    public void CountLoaded(int keyLength, in IndexEntry entry)
+    {
+        Usage.Add(entry.Address, RecordSize(keyLength, entry.ValueLength));
+        Usage.IndexBytes += IndexSize(keyLength, entry.HasExpiry);
+        DataBytes += (long)keyLength + entry.ValueLength;
+        _counts[(int)entry.Kind]++;
+    }
+
+    /// <summary>Fills an empty space with a tree whose keys were counted.</summary>
+    public void LoadKeys(IndexNode root)
+    {
+        Keys.Load(root);
+        log.Add(Usage);
+    }
 
     /// <summary>Adds a key or replaces its entry.</summary>
     public void Set(ReadOnlySpan<byte> key, IndexEntry entry)
@@ -99,6 +121,9 @@ internal sealed class StoreSpace(Incarnation incarnation, uint group, Space name
         var size = times * RecordSize(keyLength, entry.ValueLength);
         Usage.Add(entry.Address, size);
         log.Add(entry.Address, size);
+        var indexBytes = times * IndexSize(keyLength, entry.HasExpiry);
+        Usage.IndexBytes += indexBytes;
+        log.IndexBytes += indexBytes;
         DataBytes += times * ((long)keyLength + entry.ValueLength);
         _counts[(int)entry.Kind] += times;
     }

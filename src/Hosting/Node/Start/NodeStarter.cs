@@ -11,6 +11,7 @@ using RaftKv.Consensus.Groups.Status;
 using RaftKv.Consensus.Raft;
 using RaftKv.Consensus.Transport;
 using RaftKv.Consensus.Transport.Security;
+using RaftKv.Engine.Budgets;
 using RaftKv.Engine.Io;
 using RaftKv.Engine.Sockets;
 using RaftKv.Engine.Store;
@@ -67,7 +68,7 @@ internal static class NodeStarter
         var files = new RetryingFileSystem(disk);
         options.Notes.Log(NodeLog.Create(loggers), hasMasterKey: (options.KeyFile ?? options.MasterKey) is not null);
         // An existing node may continue, as it could in earlier versions. The log has a warning of low memory then.
-        if ((MemoryBudget.Refuse(MemoryBudget.Available) ?? RefuseWithoutValue(options)) is { } problem
+        if ((MemoryDefaults.Refuse(MemoryDefaults.Available) ?? RefuseWithoutValue(options)) is { } problem
             && DataDirectory.Identify(files, options.DataDirectory) is null)
             throw new RaftKvStartException(problem);
         var self = options.Members.Single(m => m.Name == options.NodeName);
@@ -87,9 +88,15 @@ internal static class NodeStarter
 
         var clock = MonotonicClock.Instance;
         var neighbours = new ConcurrentDictionary<string, Func<long>>();
+        var budgetOfStore = ProcessMemory.Current.BudgetOf(options) / ShardsOf(options);
         var storeOptions = new FasterStoreOptions
         {
             MemoryBytes = PowerOfTwo(options.StoreMemoryBytes),
+            // The budget raises the limit when it knows the size of the indexes.
+            PageLimit = budgetOfStore / 8,
+            IndexBytes = Math.Min(new FasterStoreOptions().IndexBytes, PowerOfTwo(budgetOfStore / 32)),
+            // A start must not make the indexes of a full node larger than they were.
+            MaxIndexBytes = budgetOfStore / 8,
             LogHeadroomBytes = SegmentsAhead * options.LogSegmentBytes,
             UnwrittenBytesByStore = neighbours,
         };
@@ -118,7 +125,7 @@ internal static class NodeStarter
                     : transport = Bind(
                         own, listen, bound, self, options, registry, versions, starts, handler, security, () => driver!.Sockets.OfPeers, loggers),
             IsAlone = isAlone,
-            Adjust = configuration => configuration with { IsOnlyVoter = isAlone },
+            Adjust = configuration => configuration with { IsOnlyVoter = isAlone, LimitsPools = true },
             MakeDriver = shards => driver = new ThreadedDriver(clock, shards),
             Join = options.Join is null ? null : () => JoinAsync().GetAwaiter().GetResult(),
         };
@@ -176,7 +183,7 @@ internal static class NodeStarter
                 ClusterName = options.ClusterName,
                 Groups = options.Groups == 0 ? null : options.Groups,
                 Join = environment.Join,
-                Stores = options.Shards == 0 ? MemoryBudget.Shards(Environment.ProcessorCount, MemoryBudget.Available) : options.Shards,
+                Stores = ShardsOf(options),
                 FreshIncarnation = environment.RandomNumber(),
                 MasterKey = options.ReadMasterKey(),
                 UnixMilliseconds = () => environment.Clock.UnixMilliseconds,
@@ -231,9 +238,12 @@ internal static class NodeStarter
                 ClusterLevel = directory.Level, IsUpgradeManual = options.ManualUpgrade, Encryption = options.Encryption,
             };
             var starts = directory.BeginStart(environment.RandomNumber());
+            foreach (var store in stores.OfType<FasterStateStore>())
+                store.DirectoryLevel = () => directory.Level;
             var runtime = new NodeRuntime(
                 environment.Adjust(Configuration(options, directory, environment.RandomNumber()) with
                 {
+                    Memory = new NodeMemory(CreateBudget(options, files, directory, stores, NodeLog.Create(loggers))),
                     CustomCommands = options.Commands.ToCode(NodeLog.Create(loggers)),
                 }),
                 directory.Members,
@@ -319,10 +329,12 @@ internal static class NodeStarter
         MinRetainedLogBytes = options.FixedRetainedLogBytes is null ? ShareOf(4 << 20, directory.Identity.Groups) : null,
         RetainedLogBytes = ShareOf(options.RetainedLogBytes, directory.Identity.Groups),
         ChangeHistoryBytes = options.ChangeHistoryBytes,
-        MaxBatchBytes = (int)Fit(64 << 20),
-        MaxKeptCutBytes = MemoryBudget.Available / 4 / directory.Stores,
-        // Two frames of the maximum length fit on every machine.
-        MaxInboxBytes = Math.Max(2 * new TransportOptions { Listen = new IPEndPoint(IPAddress.Loopback, 0) }.MaxFrameBytes, Fit(256 << 20)),
+        UnwatchedHistoryBytes = options.UnwatchedHistoryBytes,
+        StorePageBytes = PowerOfTwo(options.StoreMemoryBytes),
+        MaxBatchBytes = (int)Fit(options, 64 << 20),
+        MaxKeptCutBytes = ProcessMemory.Current.BudgetOf(options, directory.Stores) / 4 / directory.Stores,
+        // An empty inbox accepts a frame of any length.
+        MaxInboxBytes = Fit(options, 256 << 20),
         Seed = seed,
         Raft = new RaftOptions
         {
@@ -332,12 +344,26 @@ internal static class NodeStarter
             LeaderLeaseDuration = Nanoseconds(options.LeaderLeaseDuration),
             CommitDelay = CommitDelay,
             SpareDelay = SpareDelay,
-            MaxUncommittedBytes = Fit(new RaftOptions { Self = 1 }.MaxUncommittedBytes),
-            MaxCachedBytes = ShareOf(Fit(new RaftOptions { Self = 1 }.MaxCachedBytes), directory.Identity.Groups),
+            MaxUncommittedBytes = Fit(options, new RaftOptions { Self = 1 }.MaxUncommittedBytes),
+            MaxCachedBytes = ShareOf(Fit(options, new RaftOptions { Self = 1 }.MaxCachedBytes), directory.Identity.Groups),
         },
     };
 
-    private static long Fit(long bytes) => MemoryBudget.Fit(bytes, MemoryBudget.Available);
+    private static int ShardsOf(RaftKvOptions options) =>
+        options.Shards == 0 ? MemoryDefaults.Shards(Environment.ProcessorCount, options.SizingBytes) : options.Shards;
+
+    private static MemoryBudget CreateBudget(
+        RaftKvOptions options, IFileSystem files, DataDirectory directory, List<IStateStore> stores, ILogger logger)
+    {
+        var budget = ProcessMemory.Current.CreateBudget(options, stores.Count);
+        var isLarge = !directory.IsNew && stores.Sum(store => store.IndexBytes) >= budget.TightAt;
+        if (options.MemoryBytes > 0 || !LargeDataMark.CheckOrSet(files, directory.FullPath, directory.Level, isLarge))
+            return budget;
+        NodeLog.BudgetIsWholeProcess(logger, options.NodeName, budget.Limit >> 20);
+        return ProcessMemory.Current.CreateBudget(options, stores.Count, takesAll: true);
+    }
+
+    private static long Fit(RaftKvOptions options, long bytes) => MemoryDefaults.Fit(bytes, options.SizingBytes);
 
     private static long ShareOf(long bytes, int groups) => groups <= GroupsThatKeepAll ? bytes : (long)(bytes * (GroupsThatKeepAll / groups));
 

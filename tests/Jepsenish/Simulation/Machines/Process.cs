@@ -4,6 +4,7 @@ using RaftKv.Consensus.Groups.Shards;
 using RaftKv.Consensus.Raft;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Engine;
+using RaftKv.Engine.Budgets;
 using RaftKv.Engine.Encryption;
 using RaftKv.Engine.Io;
 using RaftKv.Engine.State;
@@ -95,6 +96,8 @@ internal sealed class Process
                     MinRetainedLogBytes = options.FollowsData ? options.RetainedLogBytes / 16 : null,
                     RetainedLogBytes = options.RetainedLogBytes,
                     ChangeHistoryBytes = options.HistoryBytes,
+                    UnwatchedHistoryBytes = options.HistoryBytes,
+                    Memory = new(new MemoryBudget(static () => 4L << 30, c.Shards)),
                     SliceWork = options.SliceWork + (3 * ((int)machine.Number - 1)),
                     SnapshotChunkBytes = options.ChunkBytes,
                     MaxForwardedBytes = options.ForwardedBytes,
@@ -117,6 +120,7 @@ internal sealed class Process
                 },
             },
             cluster.Story.LoggersOf(machine));
+        Node.Runtime.Memory.Track("simulated keys", MemoryPart.Indexes, () => machine.IndexBytes);
         _hadTerm = [.. Replicas.Where(r => r.Core.Term > 0).Select(r => r.Group)];
     }
 
