@@ -23,7 +23,7 @@ internal static class BatchRequests
 
     /// <summary>
     /// Applies one of two batches. A batch without writes runs only if the caller has room for its result, see <see cref="KeyReads.TryGetAsync"/>.
-    /// A batch with writes takes effect only if its result fits <paramref name="maxResultBytes"/>: a power of two, or 0 for no limit.
+    /// A batch with writes takes effect only if its result fits <paramref name="maxResultBytes"/>, rounded up; 0 for no limit.
     /// </summary>
     /// <returns>Null without room. Nothing was changed then.</returns>
     public static async Task<TransactionResult?> TryTransactAsync(
@@ -32,7 +32,7 @@ internal static class BatchRequests
         TenantBatch? otherwise,
         RequestOptions options,
         Func<int, bool>? hasRoomFor,
-        uint maxResultBytes,
+        long maxResultBytes,
         CancellationToken cancellationToken)
     {
         ArgumentNullException.ThrowIfNull(batch);
@@ -69,7 +69,7 @@ internal static class BatchRequests
         Func<PendingOperation<T>, T> read,
         CancellationToken cancellationToken,
         Func<int, bool>? hasRoomFor = null,
-        uint maxResultBytes = 0)
+        long maxResultBytes = 0)
     {
         if (!batch.IsFor(client.Keys))
             throw new ArgumentException(
@@ -77,8 +77,8 @@ internal static class BatchRequests
         var isAnnounced = client.FindObstacle(batch.CustomCommands) is null;
         var operation = client.Rent<T>(kind, timeout);
         operation.HasRoomFor = hasRoomFor;
-        if (kind == OperationKind.Write && client.Executor.SupportsChains)
-            operation.Place = ChainPlace.Alone(maxResultBytes);
+        if (maxResultBytes > 0 && kind == OperationKind.Write && client.Executor.SupportsChains)
+            operation.Place = ChainPlace.Alone(CommandLink.LimitFor(maxResultBytes));
         try
         {
             batch.CopyTo(operation.Command);

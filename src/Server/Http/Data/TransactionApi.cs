@@ -1,7 +1,5 @@
 using System.Text;
 using RaftKv.Consensus.Groups;
-using RaftKv.Engine.State;
-using RaftKv.Engine.State.Encoding;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Hosting.Transactions;
@@ -82,7 +80,7 @@ internal static class TransactionApi
         var reserved = Math.Min(reads * Volatile.Read(ref s_expectedValue), MaxValuesEstimate);
         // Until the cluster is upgraded, the result of a write has no limit.
         if (reads > 0 && !tenant.Client.Executor.SupportsChains && (batch.Kind == OperationKind.Write || otherwise.Kind == OperationKind.Write))
-            reserved = Math.Max(reserved, CommandLimits.ValueCeiling);
+            reserved = Math.Max(reserved, tenant.Client.Limits.MaxValueBytes);
         await HoldAsync(held + reserved);
         var result = await ExecuteAsync(tenant, batch, otherwise, memory, held, context.RequestAborted);
         if (reads > 0)
@@ -101,7 +99,7 @@ internal static class TransactionApi
     internal static async Task<TransactionResult> ExecuteAsync(
         Tenant tenant, TenantBatch batch, TenantBatch otherwise, BodyMemory.Share memory, long held, CancellationToken cancellationToken)
     {
-        var limit = CommandLink.LimitFor(Math.Max(FirstResultLimit, ResultOfOperation * Math.Max(batch.Count, otherwise.Count)));
+        var limit = Math.Max(FirstResultLimit, ResultOfOperation * Math.Max(batch.Count, otherwise.Count));
         while (true)
         {
             var needed = held;
@@ -113,7 +111,7 @@ internal static class TransactionApi
 
             bool HasRoomFor(int bytes)
             {
-                limit = Math.Max(limit, CommandLink.LimitFor(bytes));
+                limit = Math.Max(limit, bytes);
                 return bytes <= ApiResponse.MaxBody || memory.TryGrow(needed = held + (CostOfResultByte * (long)bytes));
             }
         }
