@@ -76,7 +76,7 @@ public sealed class ConfigurationFileTests : IDisposable
     [InlineData("\"requireToken\": \"maybe\"", "the field 'requireToken' is 'maybe'; allowed: true or false")]
     [InlineData("\"electionTimeout\": 300", "the field 'electionTimeout' is not known; the nearest one is 'electionTimeoutMs'")]
     [InlineData("\"grousp\": 3", "the field 'grousp' is not known; the nearest one is 'groups'")]
-    [InlineData("\"memory\": 3", "the field 'memory' is not known; the nearest one is 'storeMemoryBytes'")]
+    [InlineData("\"memory\": 3", "the field 'memory' is not known; the nearest one is 'memoryBytes'")]
     [InlineData("\"remarks\": 3", "the field 'remarks' is not known")]
     [InlineData("\"id\": \"a\", \"ID\": \"b\"", "the field 'ID' occurs twice, first on line 2")]
     [InlineData("\"id\": 'n1'", "not valid JSON: ''' is an invalid start of a value")]

@@ -192,6 +192,10 @@ public sealed class OpenApiDocumentTests : IAsyncLifetime
                 .FirstOrDefault(m => m is not null);
         if (type != "object")
             return null;
+        // A dictionary has one schema for all its values.
+        if (!schema.TryGetProperty("properties", out _))
+            return value.EnumerateObject().Select(p => MismatchOf(p.Value, schema.GetProperty("additionalProperties"), $"{place}.{p.Name}"))
+                .FirstOrDefault(m => m is not null);
         var missing = schema.TryGetProperty("required", out var required)
             ? required.EnumerateArray().Select(r => r.GetString()!).FirstOrDefault(r => !value.TryGetProperty(r, out _)) : null;
         return missing is not null ? $"{place}.{missing}" : value.EnumerateObject().Select(p =>

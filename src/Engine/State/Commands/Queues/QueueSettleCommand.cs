@@ -41,8 +41,11 @@ public readonly ref struct QueueSettleCommand : ICommand<QueueSettleCommand>
     };
 
     /// <summary>A move to the dead letters copies the value. So it has a kind of its own, which a nearly full disk refuses.</summary>
-    internal static CommandDefinition DeadLetterDefinition { get; } =
-        Definition with { Kind = CommandKind.QueueDeadLetter, Traits = (Definition.Traits & ~CommandTraits.NeedsNoSpace) | CommandTraits.NeedsNoMemory };
+    internal static CommandDefinition DeadLetterDefinition { get; } = Definition with
+    {
+        Kind = CommandKind.QueueDeadLetter,
+        Traits = (Definition.Traits & ~CommandTraits.NeedsNoSpace) | CommandTraits.NeedsNoMemory,
+    };
 
     /// <summary>Maximum number of deliveries in a renewal.</summary>
     public const int MaxRenewals = 512;
