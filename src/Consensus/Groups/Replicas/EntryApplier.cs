@@ -203,6 +203,8 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
         var granted = Machine.GrantedClaims.Count;
         long? unsent = entry.Kind == EntryKind.Command && ForgetChangesCommand.EndsRound(entry.Payload.Span)
             ? context.Queue.CountChanges(replica.Group, CommandEnvelope.Partition(entry.Payload.Span)) : null;
+        var payer = entry.Kind == EntryKind.Command ? Machine.FindPayer(entry.Payload.Span) : 0;
+        var startedAt = context.Queue.StartTiming();
         bool isApplied;
         try
         {
@@ -214,15 +216,22 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
             return;
         }
 
-        if (isApplied)
-            OnApplied(entry, result, granted, unsent);
-        else
-            ApplyInSlices(entry, granted, unsent);
+        if (!isApplied)
+        {
+            context.Queue.ChargeAttempt(replica.Group, payer, startedAt);
+            replica.RunInSlices(CreateLongCommand(entry, payer, granted, unsent));
+            return;
+        }
+
+        if (entry.Kind == EntryKind.Command)
+            context.Queue.ChargeEntry(replica.Group, payer, entry.Payload.Span, startedAt, Machine.TouchedBytes + result.Length);
+        OnApplied(entry, result, granted, unsent);
     }
 
-    private void ApplyInSlices(LogEntry entry, int granted, long? unsent) => replica.RunInSlices(new LongCommand(Machine, entry.Payload.Span)
+    private LongCommand CreateLongCommand(LogEntry entry, uint payer, int granted, long? unsent) => new(Machine, entry.Payload.Span)
     {
         IsEntry = true,
+        Payer = payer,
         Run = command => Machine.Apply(new AppliedPosition(entry.Index, entry.Term, 0), entry.Timestamp, command.Command.Span, command.Result),
         OnEnded = command =>
         {
@@ -232,7 +241,7 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
             else
                 OnApplied(copy, command.Result, granted, unsent);
         },
-    });
+    };
 
     /// <param name="granted">Number of granted claims before the entry.</param>
     /// <param name="unsent">See <see cref="ReportMove"/>.</param>
@@ -243,7 +252,6 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
         context.Budget.OnApplied(entry.Payload.Length, touched + (entry.Kind == EntryKind.Command ? result.Length : 0));
         if (entry.Kind == EntryKind.Command)
         {
-            context.Queue.ChargeEntry(replica.Group, entry.Payload.Span, touched + result.Length);
             replica.View.CountWork(touched + result.Length);
             replica.Transactions.OnApplied(entry);
             ReportMove(entry.Payload.Span, result.Span, unsent);

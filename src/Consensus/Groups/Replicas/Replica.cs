@@ -70,7 +70,7 @@ internal sealed class Replica : IReplicaAccess
         _applier = new EntryApplier(this, context);
         _snapshotSender = new SnapshotSender(this, context);
         _snapshotReceiver = new SnapshotReceiver(this, context);
-        _expiryProposer = new ExpiryProposer(this);
+        _expiryProposer = new ExpiryProposer(this, context.Queue);
         _levelProposer = new FeatureLevelProposer(this, context.Host);
         _stateComparer = new StateComparer(this);
         _replicaChanges = new ReplicaChanges(this, context);

@@ -36,7 +36,11 @@ internal sealed class LongCommand : IDisposable
 
     public uint Group => Machine.State.Group;
 
-    public uint Partition => CommandEnvelope.Partition(Command.Span);
+    /// <summary>The partition whose tenant pays for the time.</summary>
+    public required uint Payer { get; init; }
+
+    /// <summary>Nanoseconds that are charged so far.</summary>
+    public long ChargedTime { get; set; }
 
     public CommandKind Kind => CommandEnvelope.Kind(Command.Span);
 

@@ -29,6 +29,7 @@ internal sealed class LongCommands(ShardContext context, IStateStore store, IClo
     private readonly List<Running> _running = [];
     private readonly Stack<CommandThread> _idle = new();
     private long _lastSliceEnd;
+    private long _chargedUntil;
     private bool _isPauseWanted;
     private bool _isStopped;
 
@@ -92,6 +93,16 @@ internal sealed class LongCommands(ShardContext context, IStateStore store, IClo
         }
     }
 
+    /// <summary>
+    /// Divides the time since the last call among the running commands. The time between slices counts too: a command may compute or read the
+    /// disk then, and its group waits.
+    /// </summary>
+    public void ChargeRunning()
+    {
+        if (IsAnyRunning)
+            ChargeUntil(clock.Now);
+    }
+
     /// <summary>Call it in each turn. Returns true if a checkpoint is wanted and no command runs.</summary>
     public bool TryPause(bool isWanted)
     {
@@ -114,8 +125,16 @@ internal sealed class LongCommands(ShardContext context, IStateStore store, IClo
         }
     }
 
+    private void ChargeUntil(long now)
+    {
+        foreach (var running in _running)
+            context.Queue.ChargeRunning(running.Command, (now - _chargedUntil) / _running.Count);
+        _chargedUntil = now;
+    }
+
     private Running Begin(LongCommand command)
     {
+        ChargeUntil(clock.Now);
         var thread = _idle.TryPop(out var idle) ? idle : new CommandThread(context.Host.IsRealTime, () => context.Inbox.Post(static () => { }));
         var running = new Running(command, thread, command.Machine.State.OpenCommand());
         command.Machine.BeginSlices(thread, context.Configuration.SliceWork);
@@ -150,6 +169,7 @@ internal sealed class LongCommands(ShardContext context, IStateStore store, IClo
         if (command.IsEntry)
             running.Open?.OnSliceEnded();
         _lastSliceEnd = clock.Now;
+        ChargeUntil(_lastSliceEnd);
         _running.Remove(running);
         if (running.Runner.HasEnded)
         {
@@ -175,6 +195,7 @@ internal sealed class LongCommands(ShardContext context, IStateStore store, IClo
         // A failure of the disk or the memory stops the node, as it does in a short command.
         if (command.Failure is { } failure and not ApplyDefectException && !StateMachine.IsDefect(failure))
             ExceptionDispatchInfo.Throw(failure);
+        context.Queue.OnEnded(command);
         command.OnEnded(command);
     }
 

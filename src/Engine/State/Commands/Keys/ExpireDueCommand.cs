@@ -46,6 +46,14 @@ public static class ExpireDueCommand
         return true;
     }
 
+    /// <summary>Moves to the place at which an encoded command begins.</summary>
+    internal static void MoveToStart(ReadOnlySpan<byte> command, ExpiryCursor place)
+    {
+        var reader = new ByteReader(command[CommandEnvelope.Size..]);
+        if (!reader.TryReadUInt32(out _) || !TryReadCursor(reader.Rest, place))
+            place.Reset();
+    }
+
     private static bool TryApply(CommandContext context, ReadOnlySpan<byte> body)
     {
         var reader = new ByteReader(body);
