@@ -1,5 +1,6 @@
 using RaftKv.Consensus.Raft;
 using RaftKv.Engine;
+using RaftKv.Engine.Budgets;
 using RaftKv.Engine.State.Execution;
 
 namespace RaftKv.Consensus.Groups;
@@ -59,12 +60,14 @@ public sealed record NodeConfiguration
     public int MaxOutstandingWrites { get; init => field = Allowed.AtLeast(value, 1); } = 32_768;
 
     /// <summary>
-    /// Bytes that a tenant of default weight may cost in a turn while other tenants are active. Each request counts as
-    /// 4 KiB more.
-    /// That is about sixty small requests or half a millisecond, so requests of other tenants wait for a turn or two at
+    /// Nanoseconds of short commands that a tenant of default weight may have in a turn while other tenants are active.
+    /// That is about sixty small requests, so requests of other tenants wait for a turn or two at
     /// each node. A smaller value would make each sync of the log serve only a few entries.
     /// </summary>
-    public long MaxTenantTurnBytes { get; init => field = Allowed.AtLeast(value, 1); } = 256 << 10;
+    public long MaxTenantTurnTime { get; init => field = Allowed.AtLeast(value, 1); } = 256 << 10;
+
+    /// <summary>Nanoseconds from which a command is long: its tenant has to leave the other active tenants their time before the next one.</summary>
+    public long LongCommandTime { get; init => field = Allowed.AtLeast(value, 2); } = 256 << 10;
 
     /// <summary>
     /// Bytes that a partition's unfinished writes may make each replica read and write; one write is always allowed.
@@ -103,6 +106,18 @@ public sealed record NodeConfiguration
     /// node, and most of a day of a quiet one.
     /// </summary>
     public long ChangeHistoryBytes { get; init => field = Allowed.AtLeast(value, 1); } = 64 << 20;
+
+    /// <summary>Limit of <see cref="ChangeHistoryBytes"/> for a shard on which no watch has read changes.</summary>
+    public long UnwatchedHistoryBytes { get; init; } = long.MaxValue;
+
+    /// <summary>Memory for the pages of each store, while the budget has room for them.</summary>
+    public long StorePageBytes { get; init; } = 256 << 20;
+
+    /// <summary>The node's memory budget. Defaults to one that is never short.</summary>
+    public NodeMemory Memory { get => field ??= new(new MemoryBudget(static () => long.MaxValue, Shards)); init; }
+
+    /// <summary>True if the budget limits the buffer pools of the process. A simulated node leaves them alone.</summary>
+    public bool LimitsPools { get; init; }
 
     /// <summary>
     /// Work of a command after which the shard's other groups go on. A lookup counts as 1, a write as 4, and each 512 bytes as 1 more.

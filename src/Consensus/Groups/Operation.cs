@@ -189,6 +189,12 @@ public abstract class Operation
     /// <summary>True while the operation waits at the leader for a transaction.</summary>
     internal bool IsHeld { get; set; }
 
+    /// <summary>The tenant whose allowance counts a held write, and the counted bytes.</summary>
+    internal (uint Tenant, int Bytes) HeldFor { get; set; }
+
+    /// <summary>Approximate memory of the operation while it waits.</summary>
+    internal int MemoryBytes => Command.Length + 512;
+
     /// <summary>Number of sends that a leader may have accepted, including this node. While it is 0, the operation has had no effect.</summary>
     internal int Attempts { get; set; }
 
@@ -209,6 +215,9 @@ public abstract class Operation
 
     /// <summary>The partition's flow while this is a write under way, or null. <see cref="Cost"/> is counted there.</summary>
     internal PartitionFlow? Flow { get; set; }
+
+    /// <summary>True if the read has had slices. If it needs more after records came from disk, it does not wait for its share again.</summary>
+    internal bool HasRunInSlices { get; set; }
 
     /// <summary>Cost of the write in <see cref="Flow"/>.</summary>
     internal long Cost { get; set; }
@@ -376,6 +385,7 @@ public abstract class Operation
         Generation++;
         Flow?.End(Cost);
         Flow = null;
+        HasRunInSlices = false;
         ReleaseFetched();
         _isDispatched = false;
         if (status == OperationStatus.Completed && HasMoved && _router?.TryReroute(this) is true)

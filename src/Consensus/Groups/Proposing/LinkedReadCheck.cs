@@ -1,3 +1,4 @@
+using RaftKv.Consensus.Groups.Turns;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
@@ -9,7 +10,7 @@ namespace RaftKv.Consensus.Groups.Proposing;
 /// Keeps slow reads from running as log entries, where every replica would run them and wait for its disk. The leader tries each linked read
 /// on its present state. Used by the shard's thread only.
 /// </summary>
-internal sealed class LinkedReadCheck(StateMachine machine, int maxWork)
+internal sealed class LinkedReadCheck(StateMachine machine, int maxWork, FairQueue queue)
 {
     /// <summary>Bytes that a read may touch although its result has to be shorter.</summary>
     private const long CheapBytes = 16 << 10;
@@ -37,12 +38,15 @@ internal sealed class LinkedReadCheck(StateMachine machine, int maxWork)
     public bool TryRun(ReadOnlySpan<byte> command, uint maxResultBytes, PooledBuffer result, long now)
     {
         var maxBytes = Math.Max(CheapBytes, maxResultBytes);
+        var startedAt = queue.StartTiming();
+        var touched = 0L;
         try
         {
             if (now == _expensiveAt || machine.IsInSlices || (machine.AttemptEstimate(command, _noRecords, maxWork) ?? long.MaxValue) > maxBytes)
                 return false;
             var progress = machine.AttemptQuery(command, result, _noRecords, maxWork);
-            if (progress != QueryProgress.NeedsSlices && machine.TouchedBytes <= maxBytes)
+            touched = machine.TouchedBytes;
+            if (progress != QueryProgress.NeedsSlices && touched <= maxBytes)
                 return progress == QueryProgress.Done;
             _expensiveAt = now;
             return false;
@@ -55,6 +59,8 @@ internal sealed class LinkedReadCheck(StateMachine machine, int maxWork)
         finally
         {
             _noRecords.Release();
+            var route = new PartitionRoute(machine.State.Group, CommandEnvelope.Partition(command));
+            queue.ChargeRead(route, CommandEnvelope.Kind(command), startedAt, touched);
         }
     }
 }

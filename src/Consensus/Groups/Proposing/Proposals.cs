@@ -35,7 +35,7 @@ internal sealed class Proposals(
     /// <summary>Delays commands that conflict with a transaction. Proposers of commands with keys check it first.</summary>
     public TransactionGate Gate { get; } = new(machine.State.Group, machine, core, context.Time);
 
-    public LinkedReadCheck LinkedReads { get; } = new(machine, context.Configuration.SliceWork);
+    public LinkedReadCheck LinkedReads { get; } = new(machine, context.Configuration.SliceWork, context.Queue);
 
     /// <summary>Set by the replica while an entry that cannot be applied stops it.</summary>
     public ApplyHalt? Halt { get; set; }
@@ -54,6 +54,9 @@ internal sealed class Proposals(
     public bool IsRefusedSkip(ReadOnlySpan<byte> command) =>
         core.Role == RaftRole.Leader && SkipEntryCommand.TryReadCommand(command, out var index)
         && !(Halt is { CanBeSkipped: true } halt && halt.Index == index);
+
+    /// <summary>Returns the first partition of a partition's tenant.</summary>
+    public uint TenantOf(uint partition) => context.Host.Weights.Of(partition).Tenant;
 
     /// <summary>Proposes a command. Returns false if the core does not accept it now; the proposer is not called then.</summary>
     /// <param name="trace">The span of the request; default if it is not traced.</param>

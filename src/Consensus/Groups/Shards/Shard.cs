@@ -45,6 +45,8 @@ internal sealed partial class Shard : IWalCompletion
     private readonly ILogger _logger;
     private readonly LogQueue _log;
     private readonly SpaceKeeper _space;
+    private readonly MemoryKeeper _memory;
+    private readonly MemoryAdmission _admission;
     private readonly FrameDispatch _frames;
     private readonly PeerConnections _peers;
     private readonly DelayedOperations _delayed = new();
@@ -87,7 +89,7 @@ internal sealed partial class Shard : IWalCompletion
             WallClocks = wallClocks,
             Budget = new TurnBudget(clock),
             Watch = new TurnWatch(number, configuration.Raft.ElectionTimeout, logger),
-            Queue = new FairQueue(configuration, time, group => replicas.Find(group)?.Machine.State),
+            Queue = new FairQueue(configuration, clock, time, group => replicas.Find(group)?.Machine.State),
             Readers = new StoreReaders(clock, inbox, host, store.MaxDiskReaders),
             Defects = new DefectLog(logger),
             Members = host.Members,
@@ -110,6 +112,8 @@ internal sealed partial class Shard : IWalCompletion
         Remotes = new RemoteGroups(Context);
         Balancer = new LeaderBalancer(Context);
         Clocks = new ClockExchange(number, Context);
+        _memory = new MemoryKeeper(number, Context, store, Clocks, logger);
+        _admission = new MemoryAdmission(Context);
         Idle = new IdleNotifier(replicas, Context.Queue, Remotes);
         _log = new LogQueue(Context, this, logger);
         _frames = new FrameDispatch(Context, Remotes, Clocks);
@@ -128,12 +132,6 @@ internal sealed partial class Shard : IWalCompletion
     public RemoteGroups Remotes { get; }
 
     public Checkpointer Checkpoints { get; }
-
-    /// <inheritdoc cref="CachedLog.Bytes"/>
-    public long CachedLogBytes => Context.CachedLog.Bytes;
-
-    /// <inheritdoc cref="CachedLog.Limit"/>
-    public long CachedLogLimit { get => Context.CachedLog.Limit; set => Context.CachedLog.Limit = value; }
 
     /// <summary>Transfers leaderships to better nodes.</summary>
     public LeaderBalancer Balancer { get; }
@@ -156,7 +154,8 @@ internal sealed partial class Shard : IWalCompletion
         {
             var next = Math.Min(Math.Min(_nextTick, _nextSweep), Math.Min(_delayed.NextDeadline, _log.NextDeadline));
             next = Math.Min(next, Math.Min(Context.Leadership.NextDeadline, _space.NextDeadline));
-            next = Math.Min(next, Context.LongCommands.NextDeadline);
+            next = Math.Min(next, Math.Min(Context.LongCommands.NextDeadline, Queue.Debts.NextDeadline));
+            next = Math.Min(next, _memory.NextDeadline);
             return Math.Min(next, Checkpoints.NextDeadline(Now, CheckpointPollInterval, Context.LongCommands));
         }
     }
@@ -220,6 +219,7 @@ internal sealed partial class Shard : IWalCompletion
         Context.Time.Update();
         AdmitDelayed();
         _space.Update();
+        _memory.Update();
         _log.CheckProgress();
         if (Now >= _nextTick)
             Tick();
@@ -293,6 +293,7 @@ internal sealed partial class Shard : IWalCompletion
 
     private void BeginTurn()
     {
+        var previousTurn = _lastTurn;
         Context.Time.BeginTurn();
         Volatile.Write(ref _lastTurn, Now);
         Context.Budget.BeginTurn();
@@ -303,7 +304,32 @@ internal sealed partial class Shard : IWalCompletion
             _peers.OnMembersChanged(before, members);
         }
 
+        BeginRound(previousTurn);
+    }
+
+    /// <summary>Continues the requests that have waited for their tenant's share.</summary>
+    private void BeginRound(long previousTurn)
+    {
+        Context.LongCommands.ChargeRunning();
+        if (Queue.Debts.HasDebtors)
+        {
+            foreach (var replica in Replicas)
+            {
+                if (replica.View.FindRecentReader(previousTurn) is { } partition)
+                    Queue.OnLocalRead(replica.Group, partition);
+            }
+        }
+
         Queue.BeginRound(Context.Host.Weights);
+        if (Queue.Debts.HasCalledReads)
+        {
+            foreach (var replica in Replicas)
+            {
+                if (replica.Reads.HasReadsBesideWatches)
+                    replica.Schedule();
+            }
+        }
+
         while (Queue.TryDequeue(out var operation))
             PassToGroup(operation);
     }
@@ -365,7 +391,11 @@ internal sealed partial class Shard : IWalCompletion
     /// <summary>Passes a request to the replica of its group, or to the remote group if this node has no replica.</summary>
     private void PassToGroup(Operation operation)
     {
-        if (Replicas.Find(operation.Group) is { } replica)
+        if (_admission.RefusalOf(operation) is { } refusal)
+        {
+            operation.Complete(OperationStatus.Unavailable, refusal);
+        }
+        else if (Replicas.Find(operation.Group) is { } replica)
         {
             replica.EnqueueRequest(operation);
             replica.Schedule();

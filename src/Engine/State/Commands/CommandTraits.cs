@@ -58,6 +58,12 @@ internal enum CommandTraits
     KeepsData = 2048,
 
     /// <summary>
+    /// Is accepted even if memory is short: the number of records stays about the same, or the library bounds it. Commands with
+    /// <see cref="NeedsNoSpace"/> or <see cref="Internal"/> are accepted without this trait.
+    /// </summary>
+    NeedsNoMemory = 1 << 14,
+
+    /// <summary>
     /// Never runs in slices. It accesses few records, and uses memory that the shard's thread shares or that no undo log restores.
     /// </summary>
     RunsAtOnce = 1 << 15,

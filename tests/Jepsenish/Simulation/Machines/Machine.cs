@@ -96,6 +96,9 @@ internal sealed class Machine
         }
     }
 
+    /// <summary>Bytes that the node's memory budget counts as indexes. The simulated store reports none.</summary>
+    public long IndexBytes { get; set; }
+
     /// <summary>True if the machine ever had such a key or such a program.</summary>
     public bool WasPoisoned { get; private set; }
 
