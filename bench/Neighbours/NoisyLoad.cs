@@ -32,7 +32,7 @@ internal sealed record NoisyLoad(string Name, params string[] Commands)
         {
             foreach (var chunk in Enumerable.Range(first, count).Chunk(MembersPerCommand))
             {
-                connection.Add([command, key, .. chunk.SelectMany(string[] (i) => command == "ZADD" ? [$"{i % 100}", $"user:{i}"] : [$"user:{i}"])]);
+                connection.Add([command, key, .. chunk.SelectMany<int, string>(i => command == "ZADD" ? [$"{i % 100}", $"user:{i}"] : [$"user:{i}"])]);
                 await connection.ExchangeAsync(cancellation);
             }
         }
