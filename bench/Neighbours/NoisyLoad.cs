@@ -30,9 +30,9 @@ internal sealed record NoisyLoad(string Name, params string[] Commands)
 
         async Task AddAsync(string command, string key, int first, int count)
         {
-            foreach (var chunk in Enumerable.Range(first, count).Chunk(MembersPerCommand))
+            foreach (var part in Enumerable.Range(first, count).Chunk(MembersPerCommand))
             {
-                connection.Add([command, key, .. chunk.SelectMany<int, string>(i => command == "ZADD" ? [$"{i % 100}", $"user:{i}"] : [$"user:{i}"])]);
+                connection.Add([command, key, .. part.SelectMany<int, string>(i => command == "ZADD" ? [$"{i % 100}", $"user:{i}"] : [$"user:{i}"])]);
                 await connection.ExchangeAsync(cancellation);
             }
         }
