@@ -40,8 +40,10 @@ internal sealed class FasterGroupState : IGroupState, IDisposable
 
     public AppliedPosition Applied => _applied.Value;
 
-    /// <summary>The current spaces, in order.</summary>
-    public IEnumerable<StoreSpace> Spaces => _spaces.Values.OrderBy(space => space.Name.Order);
+    /// <summary>The current spaces, in any order.</summary>
+    public IEnumerable<StoreSpace> Spaces => _spaces.Values;
+
+    private IEnumerable<StoreSpace> OrderedSpaces => Spaces.OrderBy(space => space.Name.Order);
 
     public long EarliestExpiry { get; private set; } = long.MaxValue;
 
@@ -283,9 +285,9 @@ internal sealed class FasterGroupState : IGroupState, IDisposable
         return hash.Value;
     }
 
-    public IFrozenState Freeze() => _store.Freeze(Applied, Spaces, GetSpace);
+    public IFrozenState Freeze() => _store.Freeze(Applied, OrderedSpaces, GetSpace);
 
-    public ISnapshotReader OpenSnapshot(int level = int.MaxValue) => _store.OpenSnapshot(Applied, level, Spaces);
+    public ISnapshotReader OpenSnapshot(int level = int.MaxValue) => _store.OpenSnapshot(Applied, level, OrderedSpaces);
 
     public ISnapshotWriter BeginInstall() => new FasterSnapshotWriter(_store, this);
 
