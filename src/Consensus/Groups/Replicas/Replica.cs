@@ -70,7 +70,7 @@ internal sealed class Replica : IReplicaAccess
         _applier = new EntryApplier(this, context);
         _snapshotSender = new SnapshotSender(this, context);
         _snapshotReceiver = new SnapshotReceiver(this, context);
-        _expiryProposer = new ExpiryProposer(this);
+        _expiryProposer = new ExpiryProposer(this, context.Queue);
         _levelProposer = new FeatureLevelProposer(this, context.Host);
         _stateComparer = new StateComparer(this);
         _replicaChanges = new ReplicaChanges(this, context);
@@ -418,6 +418,13 @@ internal sealed class Replica : IReplicaAccess
         var complete = command.OnEnded;
         var since = Now;
         command.OnEnded = ended => OnLongCommandEnded(ended, complete, since);
+        var progressAt = Now;
+        command.OnProgress = () =>
+        {
+            _lag.Excuse(progressAt, Now);
+            progressAt = Now;
+            View.PublishProgress(View.IsLeaderReachable, _lag);
+        };
         _longCommand = command;
         UpdateApplyPaused();
         // The gate cannot read transactions while they change. In a group with locks, the report of a long wait must precede later

@@ -71,6 +71,9 @@ internal sealed class ClientReads
     private List<Operation> _heldReads = [];
     private ulong _contextAtStart, _lastContext;
     private bool _wasRefused;
+
+    // Bytes that the read which is being served has touched.
+    private long _touchedBytes;
     private long _forwardNotBefore = long.MinValue;
 
     public ClientReads(IReplicaAccess replica, ShardContext context, DiskReads disk)
@@ -256,7 +259,7 @@ internal sealed class ClientReads
         for (var i = 0; i < _longReads.Count && !_replica.IsBusy; i++)
         {
             var operation = _longReads[i];
-            if (!_context.Queue.CanServe(operation))
+            if (!_context.Queue.TryBeginSlices(operation))
                 continue;
             _longReads.RemoveAt(i--);
             if (_view.IsNew)
@@ -264,8 +267,6 @@ internal sealed class ClientReads
             else
                 Serve(operation, isLong: true);
         }
-
-        HasLeftOver |= _longReads.Count > 0 && !_replica.IsBusy;
     }
 
     /// <summary>Completes the reads with an expired deadline.</summary>
@@ -422,10 +423,12 @@ internal sealed class ClientReads
         var fetched = operation.Fetched!;
         var progress = QueryProgress.Done;
         operation.Fetched = null;
+        operation.HasRunInSlices = true;
         _runningRead = operation;
         _replica.RunInSlices(new LongCommand(_machine, operation.Command.Span)
         {
             IsEntry = false,
+            Payer = operation.Route.Partition,
             Run = command => progress = _machine.RunQuery(command.Command.Span, command.Result, fetched),
             OnEnded = command =>
             {
@@ -478,7 +481,7 @@ internal sealed class ClientReads
 
         _context.Budget.OnServed(operation.Command.Length, operation.Result.Length);
         var touched = Math.Max(operation.Result.Length, _machine.TouchedBytes);
-        _context.Queue.ChargeRead(operation, touched);
+        _touchedBytes = touched;
         _view.CountWork(touched);
         if (operation.Result.Span[0] == (byte)ResultStatus.NotYet)
             Park(operation);
@@ -562,14 +565,15 @@ internal sealed class ClientReads
             for (; next < operations.Count && (served == 0 || !_context.Budget.HasServedEnough); next++)
             {
                 var operation = operations[next];
-                if (_context.Queue.CanServe(operation))
+                if (_context.Queue.TryBeginRead(operation, out var awaitsDebt))
                 {
-                    Serve(operation);
+                    ServeAndCharge(operation);
                     served++;
                 }
                 else
                 {
                     operations[kept++] = operation;
+                    HasLeftOver |= !awaitsDebt;
                 }
             }
         }
@@ -579,7 +583,18 @@ internal sealed class ClientReads
             operations.RemoveRange(kept, next - kept);
         }
 
-        HasLeftOver |= operations.Count > 0;
+        HasLeftOver |= operations.Count > kept;
+    }
+
+    private void ServeAndCharge(Operation operation)
+    {
+        // The caller may reuse a completed operation at once.
+        var route = operation.Route;
+        var kind = CommandEnvelope.Kind(operation.Command.Span);
+        var startedAt = _context.Queue.StartTiming();
+        _touchedBytes = 0;
+        Serve(operation);
+        _context.Queue.ChargeRead(route, kind, startedAt, _touchedBytes);
     }
 
     private void OnFetched(Operation operation)

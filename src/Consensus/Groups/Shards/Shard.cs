@@ -89,7 +89,7 @@ internal sealed partial class Shard : IWalCompletion
             WallClocks = wallClocks,
             Budget = new TurnBudget(clock),
             Watch = new TurnWatch(number, configuration.Raft.ElectionTimeout, logger),
-            Queue = new FairQueue(configuration, time, group => replicas.Find(group)?.Machine.State),
+            Queue = new FairQueue(configuration, clock, time, group => replicas.Find(group)?.Machine.State),
             Readers = new StoreReaders(clock, inbox, host, store.MaxDiskReaders),
             Defects = new DefectLog(logger),
             Members = host.Members,
@@ -133,12 +133,6 @@ internal sealed partial class Shard : IWalCompletion
 
     public Checkpointer Checkpoints { get; }
 
-    /// <inheritdoc cref="CachedLog.Bytes"/>
-    public long CachedLogBytes => Context.CachedLog.Bytes;
-
-    /// <inheritdoc cref="CachedLog.Limit"/>
-    public long CachedLogLimit { get => Context.CachedLog.Limit; set => Context.CachedLog.Limit = value; }
-
     /// <summary>Transfers leaderships to better nodes.</summary>
     public LeaderBalancer Balancer { get; }
 
@@ -160,8 +154,8 @@ internal sealed partial class Shard : IWalCompletion
         {
             var next = Math.Min(Math.Min(_nextTick, _nextSweep), Math.Min(_delayed.NextDeadline, _log.NextDeadline));
             next = Math.Min(next, Math.Min(Context.Leadership.NextDeadline, _space.NextDeadline));
+            next = Math.Min(next, Math.Min(Context.LongCommands.NextDeadline, Queue.Debts.NextDeadline));
             next = Math.Min(next, _memory.NextDeadline);
-            next = Math.Min(next, Context.LongCommands.NextDeadline);
             return Math.Min(next, Checkpoints.NextDeadline(Now, CheckpointPollInterval, Context.LongCommands));
         }
     }
@@ -299,6 +293,7 @@ internal sealed partial class Shard : IWalCompletion
 
     private void BeginTurn()
     {
+        var previousTurn = _lastTurn;
         Context.Time.BeginTurn();
         Volatile.Write(ref _lastTurn, Now);
         Context.Budget.BeginTurn();
@@ -309,7 +304,32 @@ internal sealed partial class Shard : IWalCompletion
             _peers.OnMembersChanged(before, members);
         }
 
+        BeginRound(previousTurn);
+    }
+
+    /// <summary>Continues the requests that have waited for their tenant's share.</summary>
+    private void BeginRound(long previousTurn)
+    {
+        Context.LongCommands.ChargeRunning();
+        if (Queue.Debts.HasDebtors)
+        {
+            foreach (var replica in Replicas)
+            {
+                if (replica.View.FindRecentReader(previousTurn) is { } partition)
+                    Queue.OnLocalRead(replica.Group, partition);
+            }
+        }
+
         Queue.BeginRound(Context.Host.Weights);
+        if (Queue.Debts.HasCalledReads)
+        {
+            foreach (var replica in Replicas)
+            {
+                if (replica.Reads.HasReadsBesideWatches)
+                    replica.Schedule();
+            }
+        }
+
         while (Queue.TryDequeue(out var operation))
             PassToGroup(operation);
     }

@@ -31,12 +31,19 @@ internal sealed class LongCommand : IDisposable
     /// <summary>Called on the shard's thread when <see cref="Run"/> has ended, unless the command was cancelled.</summary>
     public required Action<LongCommand> OnEnded { get; set; }
 
+    /// <summary>Called after each slice of this command, or of one for whose thread it waits.</summary>
+    public Action? OnProgress { get; set; }
+
     /// <summary>The exception that <see cref="Run"/> has thrown, or null.</summary>
     public Exception? Failure { get; set; }
 
     public uint Group => Machine.State.Group;
 
-    public uint Partition => CommandEnvelope.Partition(Command.Span);
+    /// <summary>The partition whose tenant pays for the time.</summary>
+    public required uint Payer { get; init; }
+
+    /// <summary>Nanoseconds that are charged so far.</summary>
+    public long ChargedTime { get; set; }
 
     public CommandKind Kind => CommandEnvelope.Kind(Command.Span);
 
