@@ -78,6 +78,37 @@ public interface IGroupState
     /// <returns>An action that restores the records. Call it before the entry is complete, after undoing all later writes.</returns>
     Action Clear(Space space);
 
+    /// <summary>
+    /// Removes the records at consecutive positions of a space without expiry times. The store of a node writes nothing, and takes a few
+    /// nanoseconds for each record. Programs below feature level 4 cannot open it afterwards.
+    /// </summary>
+    /// <returns>An action that restores the records. Call it before the entry is complete, after undoing all later writes.</returns>
+    Action RemoveRange(Space space, long first, long count)
+    {
+        using var key = new PooledBuffer();
+        using var value = new PooledBuffer();
+        var removed = new List<(byte[] Key, RecordHeader Header, byte[] Value)>();
+        for (var position = first + count - 1; position >= first && TryGetKeyAt(space, position, key); position--)
+        {
+            value.Clear();
+            Read(space, key.Span, value, out var header);
+            removed.Add((key.Span.ToArray(), header, value.Span.ToArray()));
+        }
+
+        removed.ForEach(record => Remove(space, record.Key));
+        return () => removed.ForEach(record => Write(space, record.Key, record.Header, record.Value));
+    }
+
+    /// <summary>Like <see cref="DataBytes"/>, for the records at consecutive positions. Does not read from disk.</summary>
+    long RangeBytes(Space space, long first, long count)
+    {
+        using var key = new PooledBuffer();
+        var bytes = 0L;
+        for (var position = first; position < first + count && TryGetKeyAt(space, position, key); position++)
+            bytes += key.Length + GetValueLength(space, key.Span);
+        return bytes;
+    }
+
     /// <summary>Moves all records of a space into an empty one. The store of a node takes constant time.</summary>
     void Move(Space source, Space target)
     {

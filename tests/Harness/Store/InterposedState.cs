@@ -129,6 +129,10 @@ public class InterposedState(IGroupState state) : IGroupState
         return state.Clear(space);
     }
 
+    public Action RemoveRange(Space space, long first, long count) => state.RemoveRange(space, first, count);
+
+    public long RangeBytes(Space space, long first, long count) => state.RangeBytes(space, first, count);
+
     public CapturedRecord CaptureRecord(Space space, ReadOnlySpan<byte> key, PooledBuffer copy)
     {
         var captured = state.CaptureRecord(space, key, copy);

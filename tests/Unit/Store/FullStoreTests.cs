@@ -68,6 +68,21 @@ public sealed class FullStoreTests : IDisposable
         Assert.NotNull(_store.Get(0));
     }
 
+    [Fact]
+    public void A_removed_range_needs_no_space_and_frees_that_of_its_records()
+    {
+        var keys = Fill();
+        var logBytes = _store.Store.LogBytes;
+        _store.Group.RemoveRange(Keyspace.User, 1, keys - 2);
+        Assert.Equal(logBytes, _store.Store.LogBytes);
+        Complete();
+        Tend(200);
+        Assert.False(_store.Store.IsShortOfSpace);
+        Assert.InRange(_store.Store.DiskBytes, 0, 4 * Options.PageBytes);
+        Restart();
+        Assert.Equal([0, keys - 1], Enumerable.Range(0, keys).Where(key => _store.Get(key) is not null));
+    }
+
     /// <summary>The write-ahead log prepares its next segments while the store fills the disk, as in a running node.</summary>
     [Fact]
     public void The_write_ahead_log_leaves_space_for_unwritten_records()

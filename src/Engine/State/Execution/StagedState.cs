@@ -132,6 +132,14 @@ internal sealed class StagedState(IGroupState state) : IGroupState
         return state.Clear(space);
     }
 
+    public Action RemoveRange(Space space, long first, long count)
+    {
+        Invariant.That(!IsActive, "a transaction that is being prepared removes a range");
+        return state.RemoveRange(space, first, count);
+    }
+
+    public long RangeBytes(Space space, long first, long count) => state.RangeBytes(space, first, count);
+
     public void Move(Space source, Space target) => state.Move(source, target);
 
     public long Count(Space space) => state.Count(space) + GrowthOf(space).Keys;

@@ -3,6 +3,7 @@ using System.Globalization;
 using RaftKv.Engine.Encryption;
 using RaftKv.Engine.Io;
 using RaftKv.Engine.Store.HybridLog;
+using RaftKv.Engine.Store.Keys;
 
 namespace RaftKv.Engine.Store.Checkpoints;
 
@@ -10,7 +11,11 @@ namespace RaftKv.Engine.Store.Checkpoints;
 internal sealed record ManifestGroup(uint Group, AppliedPosition Applied, IReadOnlyList<ManifestSpace> Spaces);
 
 /// <summary>A space of a group and its incarnation.</summary>
-internal readonly record struct ManifestSpace(Space Name, uint Incarnation);
+internal readonly record struct ManifestSpace(Space Name, uint Incarnation)
+{
+    /// <summary>Records of the log that recovery must skip.</summary>
+    public IReadOnlyList<RemovedRange> Removed { get; init; } = [];
+}
 
 /// <summary>
 /// Describes a checkpoint. The file is <c>manifest-N</c>, with N in 20 decimal digits. N grows by one with each checkpoint. The file
@@ -24,6 +29,8 @@ internal readonly record struct ManifestSpace(Space Name, uint Incarnation);
 /// is written again as the log grows, so the manifest has a copy of the part below tail.
 /// Version 2 is encrypted: <c>magic (8) version (4)</c>, <see cref="KeyRing.FileHeaderBytes"/> of the key ring, the seal (28), the encrypted
 /// bytes from the page bytes to the last block, and the CRC32C of all that (4). The associated data are the bytes before the seal.
+/// Versions 3 and 4 are like 1 and 2, but each space ends with <c>ranges (4)</c>, and for each <see cref="RemovedRange"/> <c>length (4) from
+/// length (4) to below (8)</c>. They are written only while a space has such a range, so never below feature level 4.
 /// </summary>
 /// <remarks>
 /// Invariant: a manifest gets its final name after it and all of its log are durable (StoreEquivalenceProperties).
@@ -31,9 +38,9 @@ internal readonly record struct ManifestSpace(Space Name, uint Incarnation);
 /// </remarks>
 internal sealed record StoreManifest
 {
-    public static readonly FileFormat Format = new(Prefix + "*", "RTKVMNI1", oldest: 1, newest: 2) { KeyOffset = FileFormat.HeadBytes };
+    public static readonly FileFormat Format = new(Prefix + "*", "RTKVMNI1", oldest: 1, newest: 4) { KeyOffset = FileFormat.HeadBytes };
 
-    private const uint Plain = 1, Encrypted = 2;
+    private const uint Plain = 1, Encrypted = 2, PlainWithRanges = 3, EncryptedWithRanges = 4;
     private const int SealOffset = FileFormat.HeadBytes + KeyRing.FileHeaderBytes;
     private const int EncryptedOffset = SealOffset + FileCipher.SealBytes;
 
@@ -76,6 +83,8 @@ internal sealed record StoreManifest
     public byte[] Metadata { get; init; } = [];
 
     public byte[] LastBlock { get; init; } = [];
+
+    private bool HasRanges => Groups.Any(group => group.Spaces.Any(space => space.Removed.Count > 0));
 
     /// <summary>Returns the sequence numbers of all manifests in a directory, newest first.</summary>
     /// <param name="withCopies">True to include manifests of which only the copy is left, as after an earlier version has deleted them.</param>
@@ -123,12 +132,12 @@ internal sealed record StoreManifest
         if (!files.FileExists(path) || TryRead(files, path) is not { } content || !Format.IsWhole(content))
             return null;
         var version = Format.ReadVersion(path, content);
-        KeyRing.RequireKeys(path, version == Encrypted, keys);
+        KeyRing.RequireKeys(path, version is Encrypted or EncryptedWithRanges, keys);
         if (keys is not null && !TryDecrypt(ref content, keys))
             return null;
         try
         {
-            var manifest = Parse(content);
+            var manifest = Parse(content, hasRanges: version >= PlainWithRanges);
             return manifest.Sequence == sequence ? manifest : null;
         }
         catch (EndOfStreamException)
@@ -176,10 +185,10 @@ internal sealed record StoreManifest
 
     private static string NameOf(ulong sequence) => Prefix + sequence.ToString("D20", CultureInfo.InvariantCulture);
 
-    private static byte[] Encrypt(byte[] plain, KeyRing keys)
+    private byte[] Encrypt(byte[] plain, KeyRing keys)
     {
         var content = new byte[plain.Length - FileFormat.HeadBytes + EncryptedOffset];
-        Format.Head(Encrypted).CopyTo(content, 0);
+        Format.Head(HasRanges ? EncryptedWithRanges : Encrypted).CopyTo(content, 0);
         var cipher = keys.CreateCipher(content.AsSpan(FileFormat.HeadBytes));
         cipher.Seal(plain.AsSpan(FileFormat.HeadBytes..^sizeof(uint)), content.AsSpan(0, SealOffset), content.AsSpan(EncryptedOffset..^sizeof(uint)),
             content.AsSpan(SealOffset));
@@ -205,7 +214,8 @@ internal sealed record StoreManifest
     {
         using var stream = new MemoryStream();
         using var writer = new BinaryWriter(stream);
-        writer.Write(Format.Head(Plain));
+        var hasRanges = HasRanges;
+        writer.Write(Format.Head(hasRanges ? PlainWithRanges : Plain));
         writer.Write(PageBytes);
         writer.Write(SegmentBytes);
         writer.Write(Sequence);
@@ -229,6 +239,8 @@ internal sealed record StoreManifest
                 writer.Write(space.Name.Partition);
                 writer.Write((byte)space.Name.Keyspace);
                 writer.Write(space.Incarnation);
+                if (hasRanges)
+                    WriteRanges(writer, space.Removed);
             }
         }
         writer.Write(Metadata.Length);
@@ -241,7 +253,7 @@ internal sealed record StoreManifest
 
     /// <summary>Parses a manifest with a correct checksum.</summary>
     /// <exception cref="EndOfStreamException">A length reaches past the end.</exception>
-    private static StoreManifest Parse(byte[] content)
+    private static StoreManifest Parse(byte[] content, bool hasRanges)
     {
         using var reader = new BinaryReader(new MemoryStream(content, FileFormat.HeadBytes, content.Length - FileFormat.HeadBytes));
         return new StoreManifest
@@ -256,7 +268,7 @@ internal sealed record StoreManifest
             IndexBytes = reader.ReadInt64(),
             NextIncarnation = reader.ReadUInt32(),
             Token = new Guid(ReadBytes(reader, 16)),
-            Groups = ReadGroups(reader),
+            Groups = ReadGroups(reader, hasRanges),
             Metadata = ReadBytes(reader, reader.ReadInt32()),
             LastBlock = ReadBytes(reader, reader.ReadInt32()),
         };
@@ -265,7 +277,28 @@ internal sealed record StoreManifest
     private static byte[] ReadBytes(BinaryReader reader, int count) =>
         count >= 0 && count <= reader.BaseStream.Length - reader.BaseStream.Position ? reader.ReadBytes(count) : throw new EndOfStreamException();
 
-    private static List<ManifestGroup> ReadGroups(BinaryReader reader)
+    private static void WriteRanges(BinaryWriter writer, IReadOnlyList<RemovedRange> ranges)
+    {
+        writer.Write(ranges.Count);
+        foreach (var range in ranges)
+        {
+            writer.Write(range.From.Length);
+            writer.Write(range.From);
+            writer.Write(range.To.Length);
+            writer.Write(range.To);
+            writer.Write(range.Below);
+        }
+    }
+
+    private static List<RemovedRange> ReadRanges(BinaryReader reader)
+    {
+        var ranges = new List<RemovedRange>();
+        for (var left = reader.ReadInt32(); left > 0; left--)
+            ranges.Add(new RemovedRange(ReadBytes(reader, reader.ReadInt32()), ReadBytes(reader, reader.ReadInt32()), reader.ReadInt64()));
+        return ranges;
+    }
+
+    private static List<ManifestGroup> ReadGroups(BinaryReader reader, bool hasRanges)
     {
         var groups = new List<ManifestGroup>();
         for (var left = reader.ReadInt32(); left > 0; left--)
@@ -274,7 +307,10 @@ internal sealed record StoreManifest
             var applied = new AppliedPosition(reader.ReadUInt64(), reader.ReadUInt64(), reader.ReadInt64());
             var spaces = new List<ManifestSpace>();
             for (var more = reader.ReadInt32(); more > 0; more--)
-                spaces.Add(new ManifestSpace(new Space(reader.ReadUInt32(), (Keyspace)reader.ReadByte()), reader.ReadUInt32()));
+            {
+                var space = new ManifestSpace(new Space(reader.ReadUInt32(), (Keyspace)reader.ReadByte()), reader.ReadUInt32());
+                spaces.Add(hasRanges ? space with { Removed = ReadRanges(reader) } : space);
+            }
             groups.Add(new ManifestGroup(group, applied, spaces));
         }
         return groups;

@@ -100,7 +100,7 @@ internal static class StoreRecovery
             while (records.GetNext(out var info))
             {
                 var key = records.GetKey().AsReadOnlySpan();
-                if (!TryGetSpace(spaces, key, out _))
+                if (!TryGetSpace(spaces, key, out var owner) || owner.Removed.Contains(key[Incarnation.Size..], records.CurrentAddress))
                     continue;
                 if (info.Tombstone)
                 {

@@ -27,6 +27,9 @@ internal sealed class FasterGroupState : IGroupState, IDisposable
     // By Space.Order. The shard's thread writes, any thread reads.
     private ConcurrentDictionary<ulong, StoreSpace> _spaces;
 
+    // Null unless the present entry has removed a range.
+    private RangeRemovals? _rangeRemovals;
+
     public FasterGroupState(FasterStateStore store, uint group, AppliedPosition applied, IEnumerable<StoreSpace> spaces)
     {
         _store = store;
@@ -88,7 +91,7 @@ internal sealed class FasterGroupState : IGroupState, IDisposable
             return -1;
         // The record is in the processor's cache after the prefetch; the key index is not.
         if (_store.IsWholeInMemory)
-            return _store.GetValueLength(found.Incarnation, key);
+            return _store.GetValueLength(found, key);
         return found.Keys.TryGet(key, out var entry) ? entry.ValueLength : -1;
     }
 
@@ -100,6 +103,7 @@ internal sealed class FasterGroupState : IGroupState, IDisposable
             _spaces[space.Order] = target;
         }
 
+        _rangeRemovals?.OnWriting(target, key);
         var hadExpiry = RemoveExpiry(target, key);
         var count = target.Keys.Count;
         _store.PutRecord(target, key, header, value, hadExpiry);
@@ -126,6 +130,14 @@ internal sealed class FasterGroupState : IGroupState, IDisposable
             UpdateEarliestExpiry(target);
         return true;
     }
+
+    public Action RemoveRange(Space space, long first, long count)
+    {
+        _rangeRemovals ??= new RangeRemovals(_store);
+        return _rangeRemovals.Remove(_spaces[space.Order], first, count);
+    }
+
+    public long RangeBytes(Space space, long first, long count) => GetSpace(space)?.Keys.SumLengths(first, count) ?? 0;
 
     public Action Clear(Space space)
     {
@@ -162,7 +174,7 @@ internal sealed class FasterGroupState : IGroupState, IDisposable
         if (GetSpace(space) is not { } found)
             return default;
         if (_store.IsWholeInMemory)
-            return _store.CaptureRecord(found.Incarnation, key, copy);
+            return _store.CaptureRecord(found, key, copy);
         if (!found.Keys.TryGet(key, out var entry))
             return default;
         // Compaction moves the log's begin only between entries, so the address stays valid until the entry is complete.
@@ -194,6 +206,7 @@ internal sealed class FasterGroupState : IGroupState, IDisposable
     {
         Invariant.That(position.Index > _applied.Value.Index, $"group {Group}: entry {position.Index} completed after {_applied.Value.Index}");
         _applied.Value = position;
+        _rangeRemovals = null;
         _store.OnEntryApplied();
     }
 
@@ -331,7 +344,7 @@ internal sealed class FasterGroupState : IGroupState, IDisposable
         {
             var spaces = Volatile.Read(ref _spaces);
             header = default;
-            if (spaces.TryGetValue(space.Order, out var found) && _store.Read(found.Incarnation, key, value, out header))
+            if (spaces.TryGetValue(space.Order, out var found) && _store.Read(found, key, value, out header))
                 return true;
             if (spaces == Volatile.Read(ref _spaces) && spaces.GetValueOrDefault(space.Order) == found)
                 return false;

@@ -99,7 +99,8 @@ public sealed class FasterStateStore : IStateStore
         _readers = new ReaderPool(options.Readers, () => new StoreReader(_kv, _device));
         foreach (var group in manifest.Groups)
         {
-            var spaces = group.Spaces.Select(space => AddSpace(new StoreSpace(new Incarnation(space.Incarnation), group.Group, space.Name, _usage)));
+            var spaces = group.Spaces.Select(space => AddSpace(
+                new StoreSpace(new Incarnation(space.Incarnation), group.Group, space.Name, _usage) { Removed = new(space.Removed) }));
             _groups.Add(group.Group, new FasterGroupState(this, group.Group, group.Applied, spaces));
         }
         StoreRecovery.RebuildIndexes(_kv.Log, _spaces, _maintenance);
@@ -222,7 +223,10 @@ public sealed class FasterStateStore : IStateStore
             .Select(state => new ManifestGroup(
                 state.Group,
                 state.Applied,
-                [.. state.Spaces.Select(space => new ManifestSpace(space.Name, space.Incarnation.Number))]))
+                [.. state.Spaces.Select(space => new ManifestSpace(space.Name, space.Incarnation.Number)
+                {
+                    Removed = space.Removed.KeepFrom(_kv.Log.BeginAddress),
+                })]))
             .ToList();
         _checkpointer.Begin(groups, _serial, _spaces.Values.Sum(space => space.Keys.Count), _indexBytes, _nextIncarnation);
         return true;
@@ -312,6 +316,9 @@ public sealed class FasterStateStore : IStateStore
     /// <summary>True if no read needs the disk. This is the usual case, and two loads determine it.</summary>
     internal bool IsWholeInMemory => _kv.Log.HeadAddress <= _kv.Log.BeginAddress;
 
+    /// <summary>All present records are below this address, and later ones are not.</summary>
+    internal long TailAddress => _kv.Log.TailAddress;
+
     /// <summary>True if the record at an address cannot change any more.</summary>
     internal bool IsImmutable(long address) => address < _kv.Log.SafeReadOnlyAddress;
 
@@ -323,6 +330,12 @@ public sealed class FasterStateStore : IStateStore
     {
         ThrowIfFailed();
         var address = Upsert(space.Incarnation, key, header, value, out var inPlace);
+        if (inPlace && space.Removed.Contains(key, address))
+        {
+            // At this address the new record would count as removed. FASTER appends a record that replaces a tombstone.
+            Delete(space, key);
+            address = Upsert(space.Incarnation, key, header, value, out inPlace);
+        }
 
         // The indexes stay valid: key, address, length and kind are the same, and neither the old nor the new record expires. No
         // record of the space expires now, so the old one did only if hadExpiry is set.
@@ -371,15 +384,22 @@ public sealed class FasterStateStore : IStateStore
     }
 
     /// <summary>Reads a record. Any thread.</summary>
-    internal bool Read(Incarnation space, ReadOnlySpan<byte> key, PooledBuffer? value, out RecordHeader header)
+    internal bool Read(StoreSpace space, ReadOnlySpan<byte> key, PooledBuffer? value, out RecordHeader header)
     {
         ThrowIfFailed();
         using var rented = _readers.Rent();
         return rented.Reader.Read(space, key, value, out header);
     }
 
+    /// <inheritdoc cref="StoreReader.ReadRemoved"/>
+    internal long ReadRemoved(StoreSpace space, ReadOnlySpan<byte> key, PooledBuffer value, out RecordHeader header)
+    {
+        using var rented = _readers.Rent();
+        return rented.Reader.ReadRemoved(space, key, value, out header);
+    }
+
     /// <inheritdoc cref="StoreReader.CaptureRecord"/>
-    internal CapturedRecord CaptureRecord(Incarnation space, ReadOnlySpan<byte> key, PooledBuffer copy)
+    internal CapturedRecord CaptureRecord(StoreSpace space, ReadOnlySpan<byte> key, PooledBuffer copy)
     {
         ThrowIfFailed();
         using var rented = _readers.Rent();
@@ -387,7 +407,7 @@ public sealed class FasterStateStore : IStateStore
     }
 
     /// <inheritdoc cref="StoreReader.GetValueLength"/>
-    internal int GetValueLength(Incarnation space, ReadOnlySpan<byte> key)
+    internal int GetValueLength(StoreSpace space, ReadOnlySpan<byte> key)
     {
         ThrowIfFailed();
         using var rented = _readers.Rent();

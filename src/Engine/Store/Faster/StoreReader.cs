@@ -26,12 +26,17 @@ internal sealed unsafe class StoreReader : IDisposable
     }
 
     /// <summary>Reads a record. Appends the value to <paramref name="value"/> unless that is null.</summary>
-    public bool Read(Incarnation space, ReadOnlySpan<byte> key, PooledBuffer? value, out RecordHeader header) =>
+    public bool Read(StoreSpace space, ReadOnlySpan<byte> key, PooledBuffer? value, out RecordHeader header) =>
         TryReadRecord(space, key, value, skipsImmutable: false, out header);
 
-    private bool TryReadRecord(Incarnation space, ReadOnlySpan<byte> key, PooledBuffer? value, bool skipsImmutable, out RecordHeader header)
+    /// <summary>Reads the newest record of a key if a removed range hides it. Returns its address, or else 0.</summary>
+    public long ReadRemoved(StoreSpace space, ReadOnlySpan<byte> key, PooledBuffer value, out RecordHeader header) =>
+        TryReadRecord(space, key, value, skipsImmutable: false, out header, isRemoved: true) ? _result.Address : 0;
+
+    private bool TryReadRecord(
+        StoreSpace space, ReadOnlySpan<byte> key, PooledBuffer? value, bool skipsImmutable, out RecordHeader header, bool isRemoved = false)
     {
-        var stored = SpanByte.FromPointer(PinKey(space, key), Incarnation.Size + key.Length);
+        var stored = SpanByte.FromPointer(PinKey(space.Incarnation, key), Incarnation.Size + key.Length);
         var input = default(Empty);
         var begin = _kv.Log.BeginAddress;
         while (true)
@@ -47,6 +52,12 @@ internal sealed unsafe class StoreReader : IDisposable
                     if (!_result.IsCompleted)
                         continue;
                 }
+            }
+
+            if (_result.IsFound && space.Removed.Contains(key, _result.Address) != isRemoved)
+            {
+                value?.SetLength(_result.ValueStart);
+                Prepare(value);
             }
 
             if (_result.IsFound)
@@ -66,14 +77,14 @@ internal sealed unsafe class StoreReader : IDisposable
     /// Captures a record for a later undo: its address if the record is immutable, otherwise a copy of the value in
     /// <paramref name="copy"/>.
     /// </summary>
-    public CapturedRecord CaptureRecord(Incarnation space, ReadOnlySpan<byte> key, PooledBuffer copy)
+    public CapturedRecord CaptureRecord(StoreSpace space, ReadOnlySpan<byte> key, PooledBuffer copy)
     {
         var isFound = TryReadRecord(space, key, copy, skipsImmutable: true, out var header);
         return _result.ImmutableAddress > 0 ? new CapturedRecord(true, default, _result.ImmutableAddress) : new CapturedRecord(isFound, header, 0);
     }
 
     /// <summary>Returns the length of a key's value; -1 if there is no record.</summary>
-    public int GetValueLength(Incarnation space, ReadOnlySpan<byte> key) => Read(space, key, null, out _) ? _result.ValueLength : -1;
+    public int GetValueLength(StoreSpace space, ReadOnlySpan<byte> key) => Read(space, key, null, out _) ? _result.ValueLength : -1;
 
     /// <summary>
     /// True if the newest record of a key, or its tombstone, is in memory. May be false for a key that does not

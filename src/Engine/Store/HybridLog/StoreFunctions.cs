@@ -20,6 +20,9 @@ internal sealed class ReadResult
 
     public RecordHeader Header { get; set; }
 
+    /// <summary>Address of the record in the log.</summary>
+    public long Address { get; set; }
+
     /// <summary>Length of the record's value.</summary>
     public int ValueLength { get; set; }
 
@@ -47,6 +50,7 @@ internal sealed class StoreFunctions : FunctionsBase<SpanByte, SpanByte, Empty, 
         // The device returns zeros for a damaged block. A read by address compares no key, so FASTER takes them for the record.
         if (value.Length < RecordHeader.Size)
             return false;
+        dst.Address = readInfo.Address;
         if (dst.ShouldSkipImmutable)
             (dst.IsFound, dst.ImmutableAddress) = (true, readInfo.Address);
         else
@@ -56,6 +60,7 @@ internal sealed class StoreFunctions : FunctionsBase<SpanByte, SpanByte, Empty, 
 
     public override bool ConcurrentReader(ref SpanByte key, ref Empty input, ref SpanByte value, ref ReadResult dst, ref ReadInfo readInfo)
     {
+        dst.Address = readInfo.Address;
         Copy(value.AsReadOnlySpan(), dst);
         return true;
     }

@@ -27,6 +27,9 @@ internal sealed class StoreSpace(Incarnation incarnation, uint group, Space name
 
     public KeyIndex Expiries { get; } = new();
 
+    /// <summary>Records that are removed although the log has no tombstones for them.</summary>
+    public RemovedRanges Removed { get; init; } = new([]);
+
     /// <summary>Live bytes in the log.</summary>
     public LogUsage Usage { get; } = new(log.PageBytes);
 
@@ -54,6 +57,19 @@ internal sealed class StoreSpace(Incarnation incarnation, uint group, Space name
     {
         if (Keys.Remove(key, out var old))
             UpdateUsage(key.Length, old, -1);
+    }
+
+    /// <inheritdoc cref="KeyIndex.RemoveRange(long, long)"/>
+    public List<IndexLeaf> RemoveRange(long first, long count)
+    {
+        var leaves = Keys.RemoveRange(first, count);
+        foreach (var leaf in leaves)
+        {
+            for (var i = 0; i < leaf.Count; i++)
+                UpdateUsage(leaf.KeyAt(i).Length, leaf.EntryAt(i), -1);
+        }
+
+        return leaves;
     }
 
     /// <summary>Adds the expiry time of a record.</summary>

@@ -166,6 +166,16 @@ internal sealed class IndexLeaf(int generation) : IndexNode(generation)
         Count--;
     }
 
+    /// <summary>Moves the keys of consecutive slots to a new leaf, which belongs to no tree.</summary>
+    public IndexLeaf Cut(int first, int count)
+    {
+        var cut = new IndexLeaf(Generation);
+        cut.AppendAll(this, first, first + count);
+        for (var position = first + count - 1; position >= first; position--)
+            RemoveAt(position);
+        return cut;
+    }
+
     /// <summary>
     /// Moves the upper half of the bytes to a new leaf. With <paramref name="atEnd"/>, moves only the last key: keys
     /// that arrive in order then fill their leaves. Returns the shortest possible separator.

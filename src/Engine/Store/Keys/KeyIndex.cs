@@ -66,6 +66,19 @@ internal sealed class KeyIndex
         return true;
     }
 
+    /// <summary>Removes the keys at consecutive positions, and returns them as leaves in order. Changes only the nodes at both ends.</summary>
+    public List<IndexLeaf> RemoveRange(long first, long count)
+    {
+        var removed = new List<IndexLeaf>();
+        _root = RemoveRange(_root, first, first + count, removed) ?? new IndexLeaf(_generation);
+        while (_root is IndexInner { Count: 1 } inner)
+            _root = inner.Children[0]!;
+        return removed;
+    }
+
+    /// <summary>Returns the bytes of the keys and values at consecutive positions.</summary>
+    public long SumLengths(long first, long count) => SumLengths(_root, first, first + count);
+
     /// <summary>
     /// Appends the first key at or after <paramref name="from"/> to <paramref name="key"/>. With
     /// <paramref name="exclusive"/>, the first key after it. False if there is none.
@@ -232,6 +245,76 @@ internal sealed class KeyIndex
             inner.RemoveChild(index);
         else if (child.IsSparse)
             MergeWithNeighbour(inner, index);
+    }
+
+    /// <summary>Removes the positions [from, to) of a node, which can reach beyond both of its ends. Returns null if no key is left.</summary>
+    private IndexNode? RemoveRange(IndexNode node, long from, long to, List<IndexLeaf> removed)
+    {
+        from = Math.Max(from, 0);
+        to = Math.Min(to, node.Keys);
+        if (from >= to)
+            return node;
+        if (to - from == node.Keys)
+        {
+            AddLeaves(node, removed);
+            return null;
+        }
+
+        node = MakeWritable(node);
+        if (node is not IndexInner inner)
+        {
+            removed.Add(((IndexLeaf)node).Cut((int)from, (int)(to - from)));
+            return node;
+        }
+
+        inner.Keys -= to - from;
+        var index = 0;
+        for (var start = 0L; start < to;)
+        {
+            var keys = inner.Children[index]!.Keys;
+            if (RemoveRange(inner.Children[index]!, from - start, to - start, removed) is { } rest)
+                inner.Children[index++] = rest;
+            else
+                inner.RemoveChild(index);
+            start += keys;
+        }
+
+        // Only the last two children that were visited can have lost a part of their keys.
+        for (var i = index - 1; i >= Math.Max(0, index - 2); i--)
+        {
+            if (inner.Children[i]!.IsSparse)
+                MergeWithNeighbour(inner, i);
+        }
+
+        return inner;
+    }
+
+    private static void AddLeaves(IndexNode node, List<IndexLeaf> leaves)
+    {
+        if (node is IndexLeaf leaf)
+            leaves.Add(leaf);
+        for (var i = 0; node is IndexInner inner && i < inner.Count; i++)
+            AddLeaves(inner.Children[i]!, leaves);
+    }
+
+    private static long SumLengths(IndexNode node, long from, long to)
+    {
+        var bytes = 0L;
+        if (node is IndexLeaf leaf)
+        {
+            for (var i = (int)Math.Max(from, 0); i < Math.Min(to, leaf.Count); i++)
+                bytes += leaf.KeyAt(i).Length + leaf.EntryAt(i).ValueLength;
+        }
+
+        for (var i = 0; node is IndexInner inner && i < inner.Count && to > 0; i++)
+        {
+            var child = inner.Children[i]!;
+            bytes += from < child.Keys ? SumLengths(child, from, to) : 0;
+            from -= child.Keys;
+            to -= child.Keys;
+        }
+
+        return bytes;
     }
 
     /// <summary>Merges a child with a neighbour if both fit into one node.</summary>

@@ -119,6 +119,14 @@ internal sealed class ObservedGroup : IGroupState
         return _state.Clear(space);
     }
 
+    public Action RemoveRange(Space space, long first, long count)
+    {
+        Note(space, 5, default, Mix((ulong)first, (ulong)count), default);
+        return _state.RemoveRange(space, first, count);
+    }
+
+    public long RangeBytes(Space space, long first, long count) => _state.RangeBytes(space, first, count);
+
     public void Move(Space source, Space target)
     {
         Note(source, 3, default, 0, default);

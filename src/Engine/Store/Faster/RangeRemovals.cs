@@ -1,0 +1,67 @@
+using RaftKv.Engine.Buffers;
+using RaftKv.Engine.Store.HybridLog;
+using RaftKv.Engine.Store.Keys;
+
+namespace RaftKv.Engine.Store.Faster;
+
+/// <summary>Removes ranges of records for one entry, and can undo that until the entry is complete. A removal writes nothing to the log.</summary>
+/// <remarks>Invariant: an undo also restores the records of keys that the entry has written again (RangeRemovalTests).</remarks>
+internal sealed class RangeRemovals(FasterStateStore store)
+{
+    // Removed records that a later write of the entry has hidden from FASTER's hash index, by address.
+    private readonly Dictionary<long, (RecordHeader Header, byte[] Value)> _overwritten = [];
+    private readonly HashSet<StoreSpace> _spaces = [];
+
+    /// <inheritdoc cref="IGroupState.RemoveRange"/>
+    public Action Remove(StoreSpace space, long first, long count)
+    {
+        store.ThrowIfFailed();
+        Invariant.That(space.Expiries.Count == 0 && first >= 0 && count > 0 && first + count <= space.Keys.Count,
+            $"{count} records from position {first} of {space.Name} cannot be removed as a range");
+        var range = new RemovedRange(BoundBefore(space.Keys, first), BoundBefore(space.Keys, first + count), store.TailAddress);
+        var leaves = space.RemoveRange(first, count);
+        var forgetRange = space.Removed.Add(range, space.Keys);
+        _spaces.Add(space);
+        return () =>
+        {
+            forgetRange();
+            foreach (var leaf in leaves)
+                Restore(space, leaf);
+        };
+    }
+
+    /// <summary>Call it before the entry writes a record.</summary>
+    public void OnWriting(StoreSpace space, ReadOnlySpan<byte> key)
+    {
+        if (!_spaces.Contains(space) || space.Keys.TryGet(key, out _))
+            return;
+        using var value = new PooledBuffer();
+        if (store.ReadRemoved(space, key, value, out var header) is var address and not 0)
+            _overwritten[address] = (header, value.Span.ToArray());
+    }
+
+    /// <summary>Returns a short key that separates the keys before a position from the others. Whole keys would make manifests long.</summary>
+    private static byte[] BoundBefore(KeyIndex keys, long position)
+    {
+        using var previous = new PooledBuffer();
+        using var next = new PooledBuffer();
+        if (!keys.TryGetAt(position - 1, previous))
+            return [];
+        if (keys.TryGetAt(position, next))
+            return next.Span[..(previous.Span.CommonPrefixLength(next.Span) + 1)].ToArray();
+        var index = previous.Span.IndexOfAnyExcept(byte.MaxValue);
+        return [.. index < 0 ? previous.Span : previous.Span[..index], byte.MaxValue];
+    }
+
+    private void Restore(StoreSpace space, IndexLeaf leaf)
+    {
+        for (var i = 0; i < leaf.Count; i++)
+        {
+            var entry = leaf.EntryAt(i);
+            if (_overwritten.TryGetValue(entry.Address, out var record))
+                store.PutRecord(space, leaf.KeyAt(i), record.Header, record.Value, hadExpiry: false);
+            else
+                space.Set(leaf.KeyAt(i), entry);
+        }
+    }
+}
