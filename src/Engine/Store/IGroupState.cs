@@ -96,6 +96,7 @@ public interface IGroupState
         }
 
         removed.ForEach(record => Remove(space, record.Key));
+        removed.Reverse();
         return () => removed.ForEach(record => Write(space, record.Key, record.Header, record.Value));
     }
 

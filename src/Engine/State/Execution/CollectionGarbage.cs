@@ -1,3 +1,4 @@
+using System.Buffers.Binary;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Partitions;
@@ -11,6 +12,7 @@ namespace RaftKv.Engine.State.Execution;
 /// <remarks>
 /// Records in <see cref="Keyspace.Garbage"/>, all without a value: one under each id (8, big-endian), and one under the empty key that has
 /// already expired. It makes the leader propose <c>ExpireDueCommand</c>, which calls <see cref="TryCollect"/>.
+/// From feature level 4 on, a step removes a range of elements, which needs no disk space.
 /// Invariant: a partition that is arriving keeps its garbage, because a key that refers to it may still come (<c>LargeCollectionTests</c>).
 /// Invariant: while a served partition has garbage, an entry removes the weight that it adds, but at most the records of a step more than it
 /// adds (<c>LargeCollectionTests</c>).
@@ -23,6 +25,9 @@ internal sealed class CollectionGarbage(CommandContext context, StagedState stat
     /// <summary>An element weighs this much beside the bytes of its name and value: about its memory. A constant of the format.</summary>
     private const int RecordWeight = 256;
 
+    /// <summary>Within a step, a range of n elements counts as RangeRecords + n / RangeShare records, but at most as n.</summary>
+    private const int RangeRecords = 8, RangeShare = 4;
+
     private readonly PooledBuffer _id = new();
     private readonly PooledBuffer _key = new();
     private long _records;
@@ -30,6 +35,8 @@ internal sealed class CollectionGarbage(CommandContext context, StagedState stat
 
     // Weight that the entry has added and not removed yet. Negative after the removal of a heavy element.
     private long _owed;
+
+    private bool HasRanges => context.Level >= RecordWriter.RangeLevel;
 
     public void Begin() => (_records, _bytes, _owed) = (StepRecords, StepBytes, 0);
 
@@ -65,8 +72,8 @@ internal sealed class CollectionGarbage(CommandContext context, StagedState stat
         context.Records.Remove(SpaceOf(partition), [], context.Index);
         if (partitions.FindServed(partition) is null)
             return true;
-        for (; _records > 0 && _bytes > 0 && TryRemoveNext(partition, out var bytes); _records--)
-            _bytes -= bytes;
+        while (_records > 0 && _bytes > 0 && TryRemoveNext(partition, HasRanges ? long.MaxValue : 0, out _, out var bytes))
+            _bytes -= HasRanges ? 0 : bytes;
         Schedule(partition);
         return true;
     }
@@ -83,8 +90,11 @@ internal sealed class CollectionGarbage(CommandContext context, StagedState stat
         var records = elements == 0 ? 0 : elements + 1;
         _owed += (records * RecordWeight) + Math.Max(0, bytes);
         // One long value weighs as much as tens of thousands of short elements, whose removal no meter counts.
-        for (_records += records; _owed > 0 && _records > 0 && TryRemoveNext(partition, out var removed); _records--)
-            _owed -= RecordWeight + removed;
+        _records += records;
+        // A rollback can give the garbage its key back. A move must then send the elements again, so it needs their names.
+        var usesRanges = HasRanges && _owed >= CollectionWriter.MinRange * RecordWeight && !partitions.IsExporting(partition);
+        while (_owed > 0 && _records > 0 && TryRemoveNext(partition, usesRanges ? _owed / RecordWeight : 0, out var count, out var removed))
+            _owed -= (count * RecordWeight) + removed;
     }
 
     public void Dispose()
@@ -95,25 +105,58 @@ internal sealed class CollectionGarbage(CommandContext context, StagedState stat
 
     private static Space SpaceOf(uint partition) => new(partition, Keyspace.Garbage);
 
-    /// <summary>Removes an element, or an id that has none left. Returns false if there is no garbage.</summary>
-    /// <param name="bytes">Bytes of the element's name and value.</param>
-    private bool TryRemoveNext(uint partition, out long bytes)
+    /// <summary>Removes elements of the first id, or the id if it has none left. Returns false if there is no garbage.</summary>
+    /// <param name="maxRange">Maximum number of elements in a range; 0 to remove a single element.</param>
+    /// <param name="count">Number of removed records.</param>
+    /// <param name="bytes">Bytes of the elements' names and values.</param>
+    private bool TryRemoveNext(uint partition, long maxRange, out long count, out long bytes)
     {
+        count = 1;
         bytes = 0;
         if (!state.TryGetNextKey(SpaceOf(partition), [], exclusive: true, _id))
             return false;
         var elements = new Space(partition, Keyspace.Elements);
-        if (state.TryGetNextKey(elements, _id.Span, exclusive: false, _key) && _key.Span[..CollectionHead.IdSize].SequenceEqual(_id.Span))
-        {
-            bytes = _key.Length - CollectionHead.IdSize + state.GetValueLength(elements, _key.Span);
-            context.Records.RemoveGarbage(elements, _key.Span);
-        }
-        else
+        if (!state.TryGetNextKey(elements, _id.Span, exclusive: false, _key) || !_key.Span.StartsWith(_id.Span))
         {
             context.Records.Remove(SpaceOf(partition), _id.Span, context.Index);
             context.LargeCollections.OnCollected();
+            _records--;
+        }
+        else if (maxRange == 0)
+        {
+            bytes = _key.Length - CollectionHead.IdSize + state.GetValueLength(elements, _key.Span);
+            context.Records.RemoveGarbage(elements, _key.Span);
+            _records--;
+        }
+        else
+        {
+            var before = state.DataBytes(elements);
+            count = RemoveRange(elements, Math.Min(maxRange, _records * RangeShare));
+            bytes = before - state.DataBytes(elements) - (count * CollectionHead.IdSize);
+            // A move no longer sends them: a group with a copy removes that itself.
+            RemoveRange(elements with { Keyspace = Keyspace.ChangedElements }, count);
+            _records -= Math.Min(count, RangeRecords + (count / RangeShare));
         }
 
         return true;
+    }
+
+    /// <summary>Removes the first records of the present id from a space, and returns their number.</summary>
+    private long RemoveRange(Space space, long maxCount)
+    {
+        var count = Math.Min(maxCount, CountRecords(space, out var first));
+        if (count > 0)
+            context.Records.RemoveRange(space, first, count);
+        return count;
+    }
+
+    /// <summary>Returns the number of records that a space has under the present id, and the position of the first.</summary>
+    private long CountRecords(Space space, out long first)
+    {
+        var id = CollectionHead.IdOf(_id.Span);
+        Span<byte> next = stackalloc byte[CollectionHead.IdSize];
+        BinaryPrimitives.WriteUInt64BigEndian(next, unchecked(id + 1));
+        first = state.CountBelow(space, _id.Span);
+        return (id == ulong.MaxValue ? state.Count(space) : state.CountBelow(space, next)) - first;
     }
 }

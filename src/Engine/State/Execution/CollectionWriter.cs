@@ -27,6 +27,9 @@ internal sealed class CollectionWriter(CommandContext context, CollectionReader 
     /// </summary>
     public const int FewValues = 1_000;
 
+    /// <summary>Elements from which a range is cheaper to remove than each of them. A constant of the format.</summary>
+    public const int MinRange = 16;
+
     /// <summary>Accesses for a key and the search of a range, and bytes that any record takes. Constants of the format, too.</summary>
     private const int KeyAccesses = 8, RecordBytes = 64;
 

@@ -24,11 +24,14 @@ namespace RaftKv.Engine.State.Execution;
 /// </remarks>
 internal sealed class RecordWriter(StagedState state, PartitionTable partitions, ChangeHistory history, LargeCollections collections)
 {
+    /// <summary>Feature level from which elements are removed as ranges.</summary>
+    public const int RangeLevel = 4;
+
     private UndoLog? _undo;
     private ulong _index;
     private long _time;
 
-    // Exported partitions whose keys the entry has removed all at once.
+    // Exported partitions from which the entry has removed records without listing them as changed.
     private readonly List<uint> _emptied = [];
 
     /// <summary>Latest changes of user records, for watchers.</summary>
@@ -162,6 +165,28 @@ internal sealed class RecordWriter(StagedState state, PartitionTable partitions,
         HasIrreversibleChange |= _undo is null;
         if (partitions.IsExporting(elements.Partition))
             Remove(elements with { Keyspace = Keyspace.ChangedElements }, key, revision: 0);
+    }
+
+    /// <summary>
+    /// Removes elements, or notes of changed elements, at consecutive positions. A move does not learn of it: unless they are garbage, call
+    /// <see cref="RestartExport"/> too.
+    /// </summary>
+    public void RemoveRange(Space space, long first, long count)
+    {
+        var restore = state.RemoveRange(space, first, count);
+        WrittenHash += HashOf(space, [], HashOf(space, [], (ulong)first) + (ulong)count);
+        _undo?.RememberClear(restore);
+        HasIrreversibleChange |= _undo is null;
+    }
+
+    /// <summary>Ends the transfer of an exported partition, also if the entry is rolled back: the sender may have found records absent.</summary>
+    public void RestartExport(uint partition)
+    {
+        if (!partitions.IsExporting(partition))
+            return;
+        if (!_emptied.Contains(partition))
+            _emptied.Add(partition);
+        EndTransfer(partition);
     }
 
     /// <summary>Adds a key, or an element, to the list of changed ones of a moving partition.</summary>

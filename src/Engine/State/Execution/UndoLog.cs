@@ -58,7 +58,7 @@ internal sealed class UndoLog : IDisposable
         _saved.Add(new Saved(space, start, key.Length, length, captured, large, null));
     }
 
-    /// <summary>Saves the removal of all records of a space. Call it after the change.</summary>
+    /// <summary>Saves the removal of all records of a space, or of a range. Call it after the change.</summary>
     public void RememberClear(Action restore) => _saved.Add(new Saved(default, 0, 0, 0, default, null, restore));
 
     /// <summary>True if a single record of a keyspace was changed.</summary>
