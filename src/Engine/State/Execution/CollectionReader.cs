@@ -42,10 +42,10 @@ internal sealed class CollectionReader(CommandContext context, StagedState state
     /// <summary>The elements of a small collection.</summary>
     public ElementList Small => new(_record.Span is [CollectionHead.SmallForm, .. var elements] ? elements : []);
 
-    private Space Elements => new(context.PartitionNumber, Keyspace.Elements);
+    public Space Elements => new(context.PartitionNumber, Keyspace.Elements);
 
     /// <summary>Position of the first element of a large collection among all elements of the partition.</summary>
-    private long First => _first ??= FindFirst();
+    public long First => _first ??= FindFirst();
 
     /// <summary>
     /// Opens the collection of a key; of any kind if <paramref name="kind"/> is null. Returns false if the command ends here; its result is written

@@ -33,7 +33,13 @@ internal sealed class CollectionWriter(CommandContext context, CollectionReader 
     /// <summary>Accesses for a key and the search of a range, and bytes that any record takes. Constants of the format, too.</summary>
     private const int KeyAccesses = 8, RecordBytes = 64;
 
+    /// <summary>A range is measured and removed in pieces of so many elements, and each counts so many accesses. Constants of the format.</summary>
+    private const int PieceElements = 4_096, PieceAccesses = 4;
+
     private readonly ElementChanges _changes = new();
+
+    // Pieces of ranges, by their positions among all elements of the partition.
+    private readonly List<(long First, long Count, long Bytes)> _pieces = [];
     private readonly PooledBuffer _merged = new();
     private readonly PooledBuffer _key = new();
     private ValueKind _kind;
@@ -44,6 +50,9 @@ internal sealed class CollectionWriter(CommandContext context, CollectionReader 
 
     /// <summary>Number of elements that it has removed.</summary>
     public long Removed { get; private set; }
+
+    /// <summary>True if <see cref="RemoveRange"/> is possible. A transaction that is being prepared must name each element.</summary>
+    public bool CanRemoveRange => opened.Head is not null && context.Level >= RecordWriter.RangeLevel && !context.Staged.IsActive;
 
     /// <summary>True if a command may have so many accesses to elements.</summary>
     public static bool CanAccess(long accesses) => accesses <= CommandLimits.AccessCeiling - KeyAccesses;
@@ -68,6 +77,20 @@ internal sealed class CollectionWriter(CommandContext context, CollectionReader 
 
     /// <summary>Like <see cref="Put"/>, for a removal.</summary>
     public bool Remove(ReadOnlySpan<byte> name) => name.Length > CommandLimits.NameCeiling || TryAdd(name, [], isRemoval: true, isCopy: false);
+
+    /// <summary>
+    /// Removes any number of elements at consecutive positions. Ranges must be added in ascending order, and no other change may name their
+    /// elements. A move of the partition starts again.
+    /// </summary>
+    public void RemoveRange(long first, long count)
+    {
+        var end = opened.First + first + count;
+        for (var start = end - count; start < end && meter.CountAccess(PieceAccesses); start += PieceElements)
+        {
+            var piece = Math.Min(PieceElements, end - start);
+            _pieces.Add((start, piece, context.Staged.RangeBytes(opened.Elements, start, piece) - (piece * CollectionHead.IdSize)));
+        }
+    }
 
     /// <summary>Writes the changes; the key keeps its expiry. Returns false if the command ends here; its result is written then.</summary>
     public bool Save(ReadOnlySpan<byte> key) => Save(key, Expiry.Keep, opened.Header);
@@ -118,6 +141,7 @@ internal sealed class CollectionWriter(CommandContext context, CollectionReader 
     private void Begin(ValueKind kind)
     {
         _changes.Clear();
+        _pieces.Clear();
         (_kind, _isTooLarge, Added, Removed) = (kind, false, 0, 0);
     }
 
@@ -194,7 +218,14 @@ internal sealed class CollectionWriter(CommandContext context, CollectionReader 
 
     private void SaveLarge(ReadOnlySpan<byte> key, Expiry expiry, in RecordHeader before, CollectionHead head)
     {
-        var (bytes, isChanged) = (head.Bytes, false);
+        var bytes = head.Bytes;
+        var isChanged = _pieces.Count > 0;
+        foreach (var piece in _pieces)
+        {
+            Removed += piece.Count;
+            bytes -= piece.Bytes;
+        }
+
         for (var i = 0; i < _changes.Count; i++)
         {
             var name = _changes.NameAt(i);
@@ -215,6 +246,9 @@ internal sealed class CollectionWriter(CommandContext context, CollectionReader 
 
         if (!TryWriteHead(key, expiry, before, head with { Count = count, Bytes = bytes }))
             return;
+        // From the end, and before the other changes, so that the positions stay valid.
+        for (var i = _pieces.Count - 1; i >= 0; i--)
+            context.Records.RemoveRange(opened.Elements, _pieces[i].First, _pieces[i].Count);
         for (var i = 0; i < _changes.Count; i++)
         {
             if (_changes.IsRemovalAt(i))
@@ -224,6 +258,8 @@ internal sealed class CollectionWriter(CommandContext context, CollectionReader 
         }
 
         context.Garbage.MakeRoom(context.PartitionNumber, Added, bytes - head.Bytes);
+        if (_pieces.Count > 0)
+            context.Records.RestartExport(context.PartitionNumber);
     }
 
     /// <summary>Counts a change of an element whose value has a length, or -1 if it is absent. Returns false if the change has no effect.</summary>

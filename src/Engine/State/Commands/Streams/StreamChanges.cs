@@ -1,6 +1,7 @@
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
+using RaftKv.Engine.State.Partitions;
 using RaftKv.Engine.State.Streams;
 
 namespace RaftKv.Engine.State.Commands.Streams;
@@ -14,6 +15,9 @@ internal ref struct StreamChanges(CommandContext context, OpenStream stream)
     /// collection. The old one is garbage then. Constants of the format: all replicas must decide the same.
     /// </summary>
     public const int MaxKept = 10_000, MaxKeptBytes = 4 << 20;
+
+    /// <summary>Upper limit for the accesses of a command beside its removals.</summary>
+    private const int OtherAccesses = 64;
 
     private readonly OpenStream _stream = stream;
 
@@ -87,10 +91,16 @@ internal ref struct StreamChanges(CommandContext context, OpenStream stream)
         var (all, removed) = (0L, 0L);
         foreach (var range in ranges)
             all += range.Count;
+        var canUseRanges = all >= CollectionWriter.MinRange && context.CollectionWriter.CanRemoveRange;
+        if (canUseRanges && context.Partition.Transfer.Phase != PartitionPhase.Exporting)
+            return RemoveAsRanges(ranges, all);
         var kept = context.Collection.Count - all;
         var shouldCopy = context.Meter.HasRoom && (ShouldCopy(all, kept) || (all > MaxKept && kept <= MaxKept && HaveLongNames(ranges)));
         if (shouldCopy && (_isRebuilt = TryPutOthers(ranges)))
             return all;
+        // The move starts again, which is better only than a refusal.
+        if (canUseRanges && !mayStop && ((2 * all) + OtherAccesses > context.Meter.AccessesLeft || (all > MaxKept && HaveLongNames(ranges))))
+            return RemoveAsRanges(ranges, all);
         if (!mayStop)
             ExpectRemovals(all, accesses: 2 * all);
         foreach (var range in ranges)
@@ -133,6 +143,13 @@ internal ref struct StreamChanges(CommandContext context, OpenStream stream)
         if (_removesMany)
             context.Meter.Blame(removals);
         return isSaved;
+    }
+
+    private readonly long RemoveAsRanges(scoped ReadOnlySpan<Positions> ranges, long count)
+    {
+        foreach (var range in ranges)
+            context.CollectionWriter.RemoveRange(range.Start, range.Count);
+        return count;
     }
 
     private readonly PooledBuffer BeginValue()
