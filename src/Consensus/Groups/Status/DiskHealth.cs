@@ -75,7 +75,8 @@ internal sealed class DiskHealth(Action<bool> onLogRefuses, Action onMayLeadChan
     /// Returns the reason why a command of this node's callers is refused now, or null. Commands that remove data are
     /// accepted while the store is only nearly full.
     /// </summary>
-    public string? RefusalOf(uint group, ReadOnlySpan<byte> command) => _storeIsFull || !NeedsNoSpace(group, command) ? RefusalOfWrites : _logRefusal;
+    public string? RefusalOf(uint group, ReadOnlySpan<byte> command) =>
+        _storeRefuses && !_storeIsFull && NeedsNoSpace(group, command) ? _logRefusal : RefusalOfWrites;
 
     /// <summary>Returns the reason why a command is not proposed now, or null.</summary>
     public string? RefusalOfProposal(uint group, ReadOnlySpan<byte> command) => _logHangs ? RefusalOfProposals : RefusalOf(group, command);
@@ -89,7 +90,7 @@ internal sealed class DiskHealth(Action<bool> onLogRefuses, Action onMayLeadChan
     /// </summary>
     public static bool NeedsNoSpace(uint group, ReadOnlySpan<byte> command) =>
         command.Length >= CommandEnvelope.Size
-        && (CommandEnvelope.Kind(command).NeedsNoSpace() || (group == NodeConfiguration.MetaGroup
+        && (CommandTable.NeedsNoSpace(command) || (group == NodeConfiguration.MetaGroup
             && (command.Length <= SmallCommand || CommandEnvelope.Kind(command) == CommandKind.CompareAndSet)));
 
     /// <summary>Records the state of the log.</summary>

@@ -167,6 +167,24 @@ public static class CommandTable
 
     public static bool NeedsNoSpace(this CommandKind kind) => kind.Has(CommandTraits.NeedsNoSpace);
 
+    /// <summary>True if an encoded command needs no space. For a batch or a transaction, each of its commands must read or need none.</summary>
+    public static bool NeedsNoSpace(ReadOnlySpan<byte> command)
+    {
+        if (!CommandBatches.TryRead(command, out var batches))
+            return CommandEnvelope.Kind(command).NeedsNoSpace();
+        while (batches.TryReadNext(out _, out var batch))
+        {
+            for (var commands = batch.Commands; BatchCommand.TryReadCommand(ref commands, out var kind, out var body);)
+            {
+                RequiredCommand.Unwrap(ref kind, ref body);
+                if (!kind.Has(CommandTraits.NeedsNoSpace | CommandTraits.ReadOnly))
+                    return false;
+            }
+        }
+
+        return true;
+    }
+
     public static bool IsInternal(this CommandKind kind) => kind.Has(CommandTraits.Internal);
 
     /// <summary>True if a client's writes of this kind are applied in the order in which the client sends them.</summary>
