@@ -404,7 +404,7 @@ public sealed class PartitionMover : Operation
         _lastRevision = result.Revision;
         _history.Begin(_executor.Now);
         var reader = new ByteReader(result.Body);
-        Invariant.That(reader.TryReadExactly(PartitionQuota.Size, out _) && reader.TryReadBytes(out _),
+        Invariant.That(PartitionQuota.TryRead(ref reader, out _) && reader.TryReadBytes(out _),
             "the result of a release cannot be read");
         // Each half gets quota and guards. Only one half contains the guarded keys, and with them the lock.
         DistributeRecords(reader.Rest, result.Body[..^reader.Rest.Length]);

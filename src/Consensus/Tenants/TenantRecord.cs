@@ -52,6 +52,9 @@ public sealed record TenantRecord : CatalogueObject
     /// <summary>Maximum number of keys in all partitions; 0 for no limit.</summary>
     public long MaxKeys { get; init; }
 
+    /// <summary>Maximum number of records of large collections in all partitions; 0 for no limit. Set only from feature level 4 on.</summary>
+    public long MaxElements { get; init; }
+
     /// <summary>Maximum length of a value; 0 for the node's limit only.</summary>
     public long MaxValueBytes { get; init; }
 
@@ -124,7 +127,10 @@ public sealed record TenantRecord : CatalogueObject
     public PartitionQuota QuotaOf(TenantPartition partition)
     {
         var parts = (long)InitialPartitionCount << partition.Divisions;
-        return new(Share(MaxBytes), Share(MaxKeys), MaxValueBytes, GuardsNeedTags: Math.Max(Partitions.Count, TargetPartitionCount) > 1);
+        return new(Share(MaxBytes), Share(MaxKeys), MaxValueBytes, GuardsNeedTags: Math.Max(Partitions.Count, TargetPartitionCount) > 1)
+        {
+            MaxElements = Share(MaxElements),
+        };
 
         long Share(long quota) => (quota + parts - 1) / parts;
     }

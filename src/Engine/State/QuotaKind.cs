@@ -9,4 +9,7 @@ public enum QuotaKind : byte
     Keys = 1,
 
     ValueBytes = 2,
+
+    /// <summary>Records of large collections.</summary>
+    Elements = 3,
 }

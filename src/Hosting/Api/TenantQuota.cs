@@ -17,4 +17,7 @@ public enum TenantQuota
 
     /// <summary>Operations per second on this node. The request can be repeated after a second.</summary>
     Operations = 4,
+
+    /// <summary>Elements of large collections. The removal of elements in the same partition makes room.</summary>
+    Elements = 5,
 }

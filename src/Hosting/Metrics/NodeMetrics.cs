@@ -80,9 +80,11 @@ internal sealed class NodeMetrics : IDisposable
             () => [new(usage.Latest.Counts.Elements)]);
         ObserveTenants("raftkv.tenant.keys", "{key}", "Keys of the tenant in the groups that this node leads.", t => [new(t.Keys, NameOf(t))]);
         ObserveTenants("raftkv.tenant.bytes", "By", "Bytes of its keys and values in these groups.", t => [new(t.Bytes, NameOf(t))]);
+        ObserveTenants("raftkv.tenant.elements", "{element}", "Its elements that count against the quota.", t => [new(t.Elements, NameOf(t))]);
         ObserveTenants(
             "raftkv.tenant.limit", null, "Part of the tenant's quotas that belongs to these groups.",
-            t => new (long Limit, string Of)[] { (t.MaxKeys, "keys"), (t.MaxBytes, "bytes") }.Where(quota => quota.Limit > 0)
+            t => new (long Limit, string Of)[] { (t.MaxKeys, "keys"), (t.MaxBytes, "bytes"), (t.MaxElements, "elements") }
+                .Where(quota => quota.Limit > 0)
                 .Select(quota => new Measurement<long>(quota.Limit, NameOf(t), Tag("raftkv.quota", quota.Of))));
 
         void ObserveGroups(string name, string? unit, string description, Func<GroupView, long> read) =>

@@ -60,7 +60,7 @@ internal sealed class UsageReader(
         if (ranked.Count <= BusyTenants.Most)
             return ranked;
         var others = ranked.Skip(BusyTenants.Most).Aggregate((a, b) => a + b);
-        return [.. ranked.Take(BusyTenants.Most), others with { Name = BusyTenants.Other, MaxKeys = 0, MaxBytes = 0 }];
+        return [.. ranked.Take(BusyTenants.Most), others with { Name = BusyTenants.Other, MaxKeys = 0, MaxBytes = 0, MaxElements = 0 }];
     }
 
     private async Task ReadAsync()

@@ -26,5 +26,8 @@ internal sealed class GroupAnswer(Operation operation)
     public long Keys => Result is { Status: ResultStatus.Ok, Body.Length: >= 8 } result ? result.Number : 0;
 
     /// <summary>Number of bytes in the answer to a read of the usage; 0 if it has failed.</summary>
-    public long Bytes => Result is { Status: ResultStatus.Ok, Body.Length: 16 } result ? result.UsedBytes : 0;
+    public long Bytes => Result is { Status: ResultStatus.Ok, Body.Length: >= 16 } result ? result.UsedBytes : 0;
+
+    /// <summary>Number of elements in the answer to a read of the usage; 0 if it has failed.</summary>
+    public long Elements => Status == ResultStatus.Ok ? Result.UsedElements : 0;
 }

@@ -40,7 +40,7 @@ internal static class Obstacles
         UnavailableException or TransactionConflictException => Obstacle.Unavailable,
         OutcomeUnknownException => Obstacle.Unanswered,
         QuotaExceededException { Quota: TenantQuota.Operations } => Obstacle.Throttled,
-        QuotaExceededException { Quota: TenantQuota.Keys or TenantQuota.Bytes } => Obstacle.Full,
+        QuotaExceededException { Quota: TenantQuota.Keys or TenantQuota.Bytes or TenantQuota.Elements } => Obstacle.Full,
         RaftKvException => Obstacle.Mismatch,
         _ => Obstacle.None,
     };

@@ -166,6 +166,7 @@ internal static class TenantChecks
             {
                 QuotaKind.Bytes => TenantQuota.Bytes,
                 QuotaKind.Keys => TenantQuota.Keys,
+                QuotaKind.Elements => TenantQuota.Elements,
                 _ => TenantQuota.ValueBytes,
             },
             Limit = result.QuotaLimit,

@@ -4,7 +4,7 @@ using RaftKv.Hosting.Node;
 
 namespace RaftKv.Hosting.Tenants;
 
-/// <summary>Shares a tenant's quotas of keys and bytes between its databases.</summary>
+/// <summary>Shares a tenant's quotas of keys, bytes and elements between its databases.</summary>
 /// <remarks>
 /// Each database has its own partitions, in any groups, and a partition counts only its own keys. So the leader of the
 /// meta group reads the usage of all databases every second, and gives each the quota that the others leave free. A
@@ -44,18 +44,21 @@ internal sealed class DatabaseQuotas(TenantDatabases databases) : IKeeper
     private async Task ShareAsync(SharedQuota tenant, CancellationToken cancellationToken)
     {
         var (keys, bytes) = (tenant.Databases.Sum(d => d.Keys), tenant.Databases.Sum(d => d.Bytes));
+        var elements = tenant.Databases.Sum(d => d.Elements);
         foreach (var database in tenant.Databases)
         {
             var record = database.Record with
             {
                 MaxKeys = TenantRules.RemainderOf(tenant.MaxKeys, keys - database.Keys),
                 MaxBytes = TenantRules.RemainderOf(tenant.MaxBytes, bytes - database.Bytes),
+                MaxElements = TenantRules.RemainderOf(tenant.MaxElements, elements - database.Elements),
             };
             foreach (var partition in record.Partitions)
             {
                 var quota = record.QuotaOf(partition) with { Revision = database.Revision };
                 if (_sentQuotas.TryGetValue(partition.Number, out var sent)
                     && !Differs(sent.MaxKeys, quota.MaxKeys)
+                    && !Differs(sent.MaxElements, quota.MaxElements)
                     && !Differs(sent.MaxBytes, quota.MaxBytes))
                     continue;
                 cancellationToken.ThrowIfCancellationRequested();
@@ -72,8 +75,9 @@ internal sealed class DatabaseQuotas(TenantDatabases databases) : IKeeper
 /// <summary>A tenant with a quota and several databases.</summary>
 /// <param name="MaxKeys">Maximum number of keys in all databases; 0 for no limit.</param>
 /// <param name="MaxBytes">Maximum number of bytes in all databases; 0 for no limit.</param>
+/// <param name="MaxElements">Maximum number of elements in all databases; 0 for no limit.</param>
 /// <param name="Databases">The databases with their usage.</param>
-internal sealed record SharedQuota(long MaxKeys, long MaxBytes, IReadOnlyList<DatabaseUsage> Databases);
+internal sealed record SharedQuota(long MaxKeys, long MaxBytes, long MaxElements, IReadOnlyList<DatabaseUsage> Databases);
 
 /// <summary>Usage of a database, with its name, record and revision in the catalogue.</summary>
-internal readonly record struct DatabaseUsage(string Name, TenantRecord Record, ulong Revision, long Keys, long Bytes);
+internal readonly record struct DatabaseUsage(string Name, TenantRecord Record, ulong Revision, long Keys, long Bytes, long Elements);

@@ -64,9 +64,10 @@ internal sealed class PendingChanges(Catalogue catalogue, GroupRequests requests
     /// <summary>Returns the record of a tenant or a database with the part of the quota that the tenant's other databases leave free.</summary>
     private async Task<TenantRecord> ShareQuotaAsync(string name, TenantRecord record, CancellationToken cancellationToken)
     {
-        if ((record.MaxKeys | record.MaxBytes) == 0)
+        if ((record.MaxKeys | record.MaxBytes | record.MaxElements) == 0)
             return record;
         var (owner, keys, bytes) = (TenantDatabase.TenantOf(name), 0L, 0L);
+        var elements = 0L;
         var names = new List<string> { owner };
         await foreach (
             var database in catalogue.ListDatabasesAsync(
@@ -80,12 +81,14 @@ internal sealed class PendingChanges(Catalogue catalogue, GroupRequests requests
                 continue;
             var usage = await partitions.UsageOfAsync(found, cancellationToken).ConfigureAwait(false);
             (keys, bytes) = (keys + usage.Keys, bytes + usage.Bytes);
+            elements += usage.Elements;
         }
 
         return record with
         {
             MaxKeys = TenantRules.RemainderOf(record.MaxKeys, keys),
             MaxBytes = TenantRules.RemainderOf(record.MaxBytes, bytes),
+            MaxElements = TenantRules.RemainderOf(record.MaxElements, elements),
         };
     }
 }

@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Runtime.ExceptionServices;
 using RaftKv.Consensus.Tenants;
+using RaftKv.Engine.State.Partitions;
 using RaftKv.Hosting.Audit;
 using RaftKv.Hosting.Locks;
 using RaftKv.Hosting.Requests;
@@ -122,6 +123,8 @@ internal sealed class TenantAdministration(
         TenantRules.CheckNotDefault(name);
         var record = TenantRules.Apply(new TenantRecord { Id = 1, InitialPartitionCount = settings.Partitions, Partitions = [] }, settings);
         var present = await catalogue.ReadTenantAsync(name, cancellationToken).ConfigureAwait(false);
+        if (present is null && LacksLevelFor(settings))
+            await WaitForLevelAsync(cancellationToken).ConfigureAwait(false);
         if (present is null && await records.TryAddAsync(name, record, cancellationToken).ConfigureAwait(false))
             return;
         // The node that created the tenant can have stopped before it informed the groups.
@@ -142,6 +145,8 @@ internal sealed class TenantAdministration(
                 $"More partitions could separate the keys '{guard.Prefix}...' of tenant {name} from the lock '{guard.Lock}' that guards them. "
                 + "Remove the guard, or give keys and lock the same {tag}.",
                 nameof(change));
+        if (catalogue.Executor.FeatureLevel < PartitionQuota.ElementsLevel && LacksLevelFor(Next(present)))
+            await WaitForLevelAsync(cancellationToken).ConfigureAwait(false);
         await records.ChangeAsync(name, Changed, cancellationToken).ConfigureAwait(false);
         await databases.FollowTenantAsync(present.Id, cancellationToken).ConfigureAwait(false);
 
@@ -151,6 +156,8 @@ internal sealed class TenantAdministration(
         TenantRecord Changed(TenantRecord record)
         {
             var settings = Next(record);
+            if (LacksLevelFor(settings))
+                throw MissingLevel();
             var now = TenantRules.SettingsOf(record).Partitions;
             if (settings.Partitions < now)
                 throw new ArgumentException(
@@ -162,6 +169,28 @@ internal sealed class TenantAdministration(
             return TenantRules.Apply(record, settings) with { TargetPartitionCount = target };
         }
     }
+
+    private bool LacksLevelFor(TenantSettings settings) =>
+        settings.MaxElements != 0 && catalogue.Executor.FeatureLevel < PartitionQuota.ElementsLevel;
+
+    /// <summary>Waits until groups accept a quota of elements. A new cluster reaches that level a moment after its start.</summary>
+    private async Task WaitForLevelAsync(CancellationToken cancellationToken)
+    {
+        if (clients.Context?.Level is { } gate)
+        {
+            await gate.WaitAsync(() => HasLevel() || gate.IsBlocked(PartitionQuota.ElementsLevel), catalogue.Timeout, cancellationToken)
+                .ConfigureAwait(false);
+        }
+
+        if (!HasLevel())
+            throw MissingLevel();
+
+        bool HasLevel() => catalogue.Executor.FeatureLevel >= PartitionQuota.ElementsLevel;
+    }
+
+    private UnavailableException MissingLevel() => new(
+        $"A quota of elements needs feature level {PartitionQuota.ElementsLevel}, and the cluster has level {catalogue.Executor.FeatureLevel}. "
+        + "Complete its upgrade first. Nothing was changed.");
 
     private async Task<bool> DropUnrecordedAsync(string name, CancellationToken cancellationToken)
     {

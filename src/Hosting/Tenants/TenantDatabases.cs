@@ -104,7 +104,7 @@ internal sealed class TenantDatabases(
         return new TenantWeights(weights.Values.Select(w => (w.Weight, (IReadOnlyList<uint>)w.Partitions)));
     }
 
-    /// <summary>Lists the tenants that have a quota of keys or bytes, and databases that share it.</summary>
+    /// <summary>Lists the tenants that have a quota of keys, bytes or elements, and databases that share it.</summary>
     public async IAsyncEnumerable<SharedQuota> ListSharedQuotasAsync([EnumeratorCancellation] CancellationToken cancellationToken)
     {
         var databases = new List<TenantDatabase>();
@@ -120,14 +120,14 @@ internal sealed class TenantDatabases(
                 if (entry is null)
                     continue;
                 var record = entry.Record;
-                if ((record.MaxKeys | record.MaxBytes) == 0)
+                if ((record.MaxKeys | record.MaxBytes | record.MaxElements) == 0)
                     break;
-                var (keys, bytes) = await partitions.UsageOfAsync(record, cancellationToken).ConfigureAwait(false);
-                usages.Add(new DatabaseUsage(name, record, entry.Revision, keys, bytes));
+                var (keys, bytes, elements) = await partitions.UsageOfAsync(record, cancellationToken).ConfigureAwait(false);
+                usages.Add(new DatabaseUsage(name, record, entry.Revision, keys, bytes, elements));
             }
 
             if (usages.Count > 1)
-                yield return new SharedQuota(usages[0].Record.MaxKeys, usages[0].Record.MaxBytes, usages);
+                yield return new SharedQuota(usages[0].Record.MaxKeys, usages[0].Record.MaxBytes, usages[0].Record.MaxElements, usages);
         }
     }
 

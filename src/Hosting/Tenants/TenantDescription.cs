@@ -7,4 +7,8 @@ namespace RaftKv.Hosting.Tenants;
 /// <param name="Keys">Number of keys, with expired ones that are not removed yet.</param>
 /// <param name="Bytes">Bytes of keys and values.</param>
 /// <param name="Groups">Groups that hold the partitions, in the partitions' order.</param>
-public sealed record TenantDescription(string Name, TenantSettings Settings, int Tokens, long Keys, long Bytes, IReadOnlyList<uint> Groups);
+public sealed record TenantDescription(string Name, TenantSettings Settings, int Tokens, long Keys, long Bytes, IReadOnlyList<uint> Groups)
+{
+    /// <summary>Number of elements that count against <see cref="TenantSettings.MaxElements"/>; 0 below feature level 4.</summary>
+    public long Elements { get; init; }
+}

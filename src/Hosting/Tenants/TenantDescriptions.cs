@@ -47,7 +47,8 @@ internal sealed class TenantDescriptions(Catalogue catalogue, GroupRequests requ
             {
                 // All databases of a tenant share the quota of its first one.
                 var quota = TenantDatabase.IsName(name) ? default : record.QuotaOf(partition);
-                included.Add((new TenantUsage(TenantDatabase.TenantOf(name), 0, 0, quota.MaxKeys, quota.MaxBytes), partition.Route));
+                var limits = new TenantUsage(TenantDatabase.TenantOf(name), 0, 0, quota.MaxKeys, quota.MaxBytes, MaxElements: quota.MaxElements);
+                included.Add((limits, partition.Route));
             }
         }
 
@@ -87,7 +88,7 @@ internal sealed class TenantDescriptions(Catalogue catalogue, GroupRequests requ
         return await AddDatabasesAsync(
             new TenantDescription(
                 TenantRecord.Default, TenantRules.SettingsOf(record), record.TokenHashes.Count + named.GetValueOrDefault(0u), usage.Keys, usage.Bytes,
-                [route.Group]),
+                [route.Group]) { Elements = usage.Elements },
             0,
             cancellationToken).ConfigureAwait(false);
     }
@@ -106,7 +107,7 @@ internal sealed class TenantDescriptions(Catalogue catalogue, GroupRequests requ
         {
             if (await catalogue.FindTenantAsync(database.Name, cancellationToken).ConfigureAwait(false) is { } record
                 && await TryDescribeAsync(database.Name, record, cancellationToken).ConfigureAwait(false) is { } found)
-                tenant = tenant with { Keys = tenant.Keys + found.Keys, Bytes = tenant.Bytes + found.Bytes };
+                tenant = tenant with { Keys = tenant.Keys + found.Keys, Bytes = tenant.Bytes + found.Bytes, Elements = tenant.Elements + found.Elements };
         }
 
         return tenant;
@@ -126,7 +127,7 @@ internal sealed class TenantDescriptions(Catalogue catalogue, GroupRequests requ
                     record.TokenHashes.Count,
                     usages.Sum(u => u.Keys),
                     usages.Sum(u => u.Bytes),
-                    [.. record.Partitions.Select(p => p.Group)]);
+                    [.. record.Partitions.Select(p => p.Group)]) { Elements = usages.Sum(u => u.Elements) };
             if (catalogue.Executor.Now >= until)
                 throw new UnavailableException(
                     $"A partition of tenant {name} did not answer within {catalogue.Timeout.TotalSeconds:0.#} s, "
@@ -145,7 +146,7 @@ internal sealed class TenantDescriptions(Catalogue catalogue, GroupRequests requ
         try
         {
             var answer = await requests.ReadUsageAsync(route, OperationKind.StaleRead, cancellationToken).ConfigureAwait(false);
-            return answer.Status == ResultStatus.Ok ? usage with { Keys = answer.Keys, Bytes = answer.Bytes } : usage;
+            return answer.Status == ResultStatus.Ok ? usage with { Keys = answer.Keys, Bytes = answer.Bytes, Elements = answer.Elements } : usage;
         }
         catch (UnavailableException)
         {

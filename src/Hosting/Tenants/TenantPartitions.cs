@@ -125,11 +125,11 @@ internal sealed class TenantPartitions(Catalogue catalogue, GroupRequests reques
         }
     }
 
-    public async Task<(long Keys, long Bytes)> UsageOfAsync(TenantRecord record, CancellationToken cancellationToken)
+    public async Task<(long Keys, long Bytes, long Elements)> UsageOfAsync(TenantRecord record, CancellationToken cancellationToken)
     {
         var reads = record.Partitions.Select(p => requests.ReadUsageAsync(p.Route, OperationKind.Read, cancellationToken));
         var answers = await Task.WhenAll(reads).ConfigureAwait(false);
-        return (answers.Sum(a => a.Keys), answers.Sum(a => a.Bytes));
+        return (answers.Sum(a => a.Keys), answers.Sum(a => a.Bytes), answers.Sum(a => a.Elements));
     }
 
     public async Task<long> BytesOfAsync(PartitionRoute route, CancellationToken cancellationToken) =>

@@ -19,6 +19,7 @@ internal static class TenantRules
     public static TenantRecord Apply(TenantRecord record, TenantSettings settings)
     {
         if (settings.MaxKeys is var keys && keys != 0 && keys < settings.Partitions
+            || settings.MaxElements is var elements && elements != 0 && elements < settings.Partitions
             || settings.MaxBytes is var bytes && bytes != 0 && bytes < settings.Partitions)
             throw new ArgumentException(
                 $"A quota must be 0 (no limit) or at least {settings.Partitions}, because {settings.Partitions} partitions share it evenly.",
@@ -27,10 +28,13 @@ internal static class TenantRules
             throw new ArgumentException(
                 "The default tenant has no quota of bytes or keys, and no limit on values: MaxBytes, MaxKeys and MaxValueBytes must be 0.",
                 nameof(settings));
+        if (record.Id == 0 && settings.MaxElements != 0)
+            throw new ArgumentException("The default tenant has no quota of elements: MaxElements must be 0.", nameof(settings));
         return record with
         {
             MaxBytes = settings.MaxBytes,
             MaxKeys = settings.MaxKeys,
+            MaxElements = settings.MaxElements,
             MaxValueBytes = settings.MaxValueBytes,
             MaxOperationsPerSecond = settings.MaxOperationsPerSecond,
             MaxConnections = settings.MaxConnections,
@@ -43,6 +47,7 @@ internal static class TenantRules
         Partitions = Math.Max(record.Partitions.Count, record.TargetPartitionCount),
         MaxBytes = record.MaxBytes,
         MaxKeys = record.MaxKeys,
+        MaxElements = record.MaxElements,
         MaxValueBytes = record.MaxValueBytes,
         MaxOperationsPerSecond = record.MaxOperationsPerSecond,
         MaxConnections = record.MaxConnections,
@@ -50,7 +55,7 @@ internal static class TenantRules
     };
 
     public static TenantRecord WithLimitsOf(TenantRecord owner, TenantRecord database) =>
-        database with { MaxBytes = owner.MaxBytes, MaxKeys = owner.MaxKeys, MaxValueBytes = owner.MaxValueBytes };
+        database with { MaxBytes = owner.MaxBytes, MaxKeys = owner.MaxKeys, MaxElements = owner.MaxElements, MaxValueBytes = owner.MaxValueBytes };
 
     /// <summary>Returns the part of a quota that the other databases leave: at least 1, because 0 stands for no limit.</summary>
     public static long RemainderOf(long quota, long others) => quota == 0 ? 0 : Math.Max(1, quota - others);

@@ -20,6 +20,13 @@ public sealed record TenantSettings
     /// <summary>Maximum number of keys. Defaults to 0: no limit. Each partition has an even share.</summary>
     public long MaxKeys { get; init => field = Within(value, 0, long.MaxValue / 2, nameof(MaxKeys)); }
 
+    /// <summary>Maximum number of elements in large collections. Defaults to 0: no limit. Each partition has an even share.</summary>
+    /// <remarks>
+    /// Each element takes about as much memory as a key. A member of a sorted set counts twice. A collection counts once it has exceeded 64
+    /// elements or 1 KiB; until then it is only a key. Needs feature level 4.
+    /// </remarks>
+    public long MaxElements { get; init => field = Within(value, 0, long.MaxValue / 2, nameof(MaxElements)); }
+
     /// <summary>Maximum length of a value in bytes. Defaults to 0: only the nodes' own limit.</summary>
     public long MaxValueBytes { get; init => field = Within(value, 0, long.MaxValue / 2, nameof(MaxValueBytes)); }
 

@@ -46,9 +46,16 @@ public readonly record struct CollectionHead(ulong Id, long Count, long Bytes)
     internal static long BytesOf(ValueKind kind, ReadOnlySpan<byte> value) => value.Length + (TryRead(kind, value, out var head) ? head.Bytes : 0);
 
     /// <summary>Like <see cref="BytesOf"/>, for a stored value; -1 if there is none.</summary>
-    internal static long BytesOfStored(IGroupState state, Space users, ReadOnlySpan<byte> key) =>
-        state.GetValueLength(users, key) is var length && length == Size && TryReadOfLength(state, users, key, out var head)
-            ? length + head.Bytes : length;
+    internal static long BytesOfStored(IGroupState state, Space users, ReadOnlySpan<byte> key, out long elements)
+    {
+        var length = state.GetValueLength(users, key);
+        var head = length == Size && TryReadOfLength(state, users, key, out var stored) ? stored : default;
+        elements = head.Count;
+        return length + head.Bytes;
+    }
+
+    /// <summary>Returns the elements that a value counts against a quota: those of a large collection.</summary>
+    internal static long ElementsOf(ValueKind kind, ReadOnlySpan<byte> value) => TryRead(kind, value, out var head) ? head.Count : 0;
 
     internal static void WriteElementKey(PooledBuffer into, ulong id, ReadOnlySpan<byte> name)
     {

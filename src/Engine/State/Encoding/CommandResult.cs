@@ -52,6 +52,9 @@ public readonly ref struct CommandResult
     /// <summary>Bytes of keys and values in an Ok result of Usage. <see cref="Number"/> is the number of keys.</summary>
     public long UsedBytes => BinaryPrimitives.ReadInt64LittleEndian(At(8, 8));
 
+    /// <summary>Records of large collections in an Ok result of Usage; 0 below feature level 4.</summary>
+    public long UsedElements => Body.Length < 24 ? 0 : BinaryPrimitives.ReadInt64LittleEndian(At(16, 8));
+
     /// <summary>Kind of the value in an Ok result of Get, GetAny, GetDelete, GetExpire.</summary>
     public ValueKind ValueKind => (ValueKind)At(0, 1)[0];
 

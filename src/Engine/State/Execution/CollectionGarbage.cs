@@ -28,6 +28,9 @@ internal sealed class CollectionGarbage(CommandContext context, StagedState stat
     /// <summary>Within a step, a range of n elements counts as RangeRecords + n / RangeShare records, but at most as n.</summary>
     private const int RangeRecords = 8, RangeShare = 4;
 
+    /// <summary>Limits the time of <see cref="CountLiveElements"/>. The elements of further ids count until they are removed.</summary>
+    private const int MaxCountedIds = 256;
+
     private readonly PooledBuffer _id = new();
     private readonly PooledBuffer _key = new();
     private long _records;
@@ -95,6 +98,17 @@ internal sealed class CollectionGarbage(CommandContext context, StagedState stat
         var usesRanges = HasRanges && _owed >= CollectionWriter.MinRange * RecordWeight && !partitions.IsExporting(partition);
         while (_owed > 0 && _records > 0 && TryRemoveNext(partition, usesRanges ? _owed / RecordWeight : 0, out var count, out var removed))
             _owed -= (count * RecordWeight) + removed;
+    }
+
+    /// <summary>Returns the number of a partition's elements without its garbage.</summary>
+    /// <param name="enough">The count can stop at any number up to this one.</param>
+    public long CountLiveElements(uint partition, long enough = 0)
+    {
+        var elements = new Space(partition, Keyspace.Elements);
+        var count = state.Count(elements);
+        for (var i = 0; count > enough && i <= MaxCountedIds && state.TryGetKeyAt(SpaceOf(partition), i, _id) && context.Meter.CountAccess(); i++)
+            count -= _id.Length == 0 ? 0 : CountRecords(elements, out _);
+        return count;
     }
 
     public void Dispose()

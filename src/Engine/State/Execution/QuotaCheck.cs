@@ -10,36 +10,37 @@ namespace RaftKv.Engine.State.Execution;
 /// Checks a command's writes against the quota of its partition.
 /// Invariant: the writes of a prepared transaction count as made, so they fit when it commits (<c>TransactionCommandTests</c>).
 /// </summary>
-internal sealed class QuotaCheck(IGroupState state, KeyHolds holds, LargeCollections collections)
+internal sealed class QuotaCheck(StagedState state, KeyHolds holds, LargeCollections collections, CollectionGarbage garbage)
 {
     private QuotaKind _exceeded;
     private long _freed;
     private long _shrunk;
+    private long _movedElements;
     private bool _mayOverdraw;
     private bool _isReserved;
     private bool _isWaived;
 
-    public void Reset() => (_freed, _shrunk, _mayOverdraw, _isReserved, _isWaived) = (0, 0, false, false, false);
+    public void Reset() => (_freed, _shrunk, _movedElements, _mayOverdraw, _isReserved, _isWaived) = (0, 0, 0, false, false, false);
 
     /// <summary>Admits all writes of the command.</summary>
     public void Waive() => _isWaived = _isReserved = true;
 
     /// <summary>
-    /// True if the partition has room for more keys and bytes. The command's writes are then admitted, so that it cannot fail between two of them.
+    /// True if the partition has room for this growth. The command's writes are then admitted, so that it cannot fail between two of them.
     /// </summary>
-    public bool Reserve(Partition partition, int keys, long bytes)
+    public bool Reserve(Partition partition, int keys, long bytes, long elements)
     {
         var quota = _isWaived ? default : partition.Quota;
         if (quota.MaxBytes != 0 && UsedBytesOf(partition) is var used && !Fits(quota.MaxBytes, used, used + bytes))
             return Refuse(QuotaKind.Bytes);
         if (quota.MaxKeys != 0 && UsedKeysOf(partition) is var count && !Fits(quota.MaxKeys, count, count + keys))
             return Refuse(QuotaKind.Keys);
-        return _isReserved = true;
+        return _isReserved = quota.MaxElements == 0 || AdmitsElements(partition, elements);
     }
 
     /// <summary>
-    /// Lets the command fill the partition to twice its bytes, because a client needs the command in order to free space. Returns the bytes that
-    /// are left until then.
+    /// Lets the command fill the partition to twice its bytes and elements, because a client needs the command in order to free space. Returns
+    /// the bytes that are left until then.
     /// </summary>
     public long AllowOverdraft(Partition partition)
     {
@@ -49,6 +50,9 @@ internal sealed class QuotaCheck(IGroupState state, KeyHolds holds, LargeCollect
 
     /// <summary>Counts a record of this size as removed, because the command removes it after its write.</summary>
     public void WillRemove(long bytes) => _freed = bytes;
+
+    /// <summary>Counts records of a large collection as removed, because the command only moves them to the key that it writes.</summary>
+    public void WillMoveRecords(long elements) => _movedElements = elements;
 
     /// <summary>
     /// Like <see cref="WillRemove"/>, for an element that moves to another collection, so that workers can go on at a full quota. In a target that
@@ -70,13 +74,20 @@ internal sealed class QuotaCheck(IGroupState state, KeyHolds holds, LargeCollect
         var valueLength = CollectionHead.BytesOf(kind, value);
         if (quota.MaxValueBytes != 0 && valueLength > quota.MaxValueBytes && !kind.HasElements() && valueLength > state.GetValueLength(users, key))
             return Refuse(QuotaKind.ValueBytes);
+        if (quota.MaxElements != 0 && CollectionHead.TryRead(kind, value, out var head))
+        {
+            CollectionHead.TryReadStored(state, users, key, out var before);
+            if (!AdmitsElements(partition, head.Count - before.Count - _movedElements))
+                return false;
+        }
+
         // Reserve the growth of prepared transactions: their commit cannot be refused.
         var (keys, bytes) = (UsedKeysOf(partition), UsedBytesOf(partition));
         var (keysAfter, bytesAfter) = (keys + (_freed > 0 ? 0 : 1), bytes + key.Length + valueLength - _freed - _shrunk);
         if (Fits(quota.MaxKeys, keys, keysAfter) && Fits(MaxBytesOf(quota), bytes, bytesAfter))
             return true;
         // A write that replaces a record adds less, or nothing.
-        if (CollectionHead.BytesOfStored(state, users, key) is var replaced and >= 0)
+        if (CollectionHead.BytesOfStored(state, users, key, out _) is var replaced and >= 0)
             (keysAfter, bytesAfter) = (keysAfter - 1, bytesAfter - key.Length - replaced);
         if (!Fits(MaxBytesOf(quota), bytes, bytesAfter))
             return Refuse(QuotaKind.Bytes);
@@ -99,7 +110,16 @@ internal sealed class QuotaCheck(IGroupState state, KeyHolds holds, LargeCollect
     /// </summary>
     private static bool Fits(long quota, long before, long after) => quota == 0 || after <= quota || after <= before;
 
-    private long MaxBytesOf(PartitionQuota quota) => _mayOverdraw ? 2 * Math.Min(quota.MaxBytes, long.MaxValue / 2) : quota.MaxBytes;
+    private bool AdmitsElements(Partition partition, long added)
+    {
+        var number = partition.Number;
+        var room = WithOverdraft(partition.Quota.MaxElements) - added - state.AddedElements(number) - holds.GrowthOf(number).Elements;
+        return added <= 0 || garbage.CountLiveElements(number, enough: room) <= room || Refuse(QuotaKind.Elements);
+    }
+
+    private long MaxBytesOf(PartitionQuota quota) => WithOverdraft(quota.MaxBytes);
+
+    private long WithOverdraft(long quota) => _mayOverdraw ? 2 * Math.Min(quota, long.MaxValue / 2) : quota;
 
     private long UsedKeysOf(Partition partition) => state.Count(new Space(partition.Number, Keyspace.User)) + holds.GrowthOf(partition.Number).Keys;
 

@@ -146,6 +146,9 @@ internal sealed class StagedState(IGroupState state) : IGroupState
 
     public long DataBytes(Space space) => state.DataBytes(space) + GrowthOf(space).Bytes;
 
+    /// <summary>Returns the number of elements that the staged keys of a partition have gained.</summary>
+    public long AddedElements(uint partition) => _growth.Count > 0 && PlaceOfGrowth(partition) is var place and >= 0 ? _growth[place].Elements : 0;
+
     public CapturedRecord CaptureRecord(Space space, ReadOnlySpan<byte> key, PooledBuffer copy) => state.CaptureRecord(space, key, copy);
 
     public void RestoreRecord(Space space, ReadOnlySpan<byte> key, in CapturedRecord captured, ReadOnlySpan<byte> copied) =>
@@ -195,8 +198,8 @@ internal sealed class StagedState(IGroupState state) : IGroupState
         }
         else
         {
-            Grow(space.Partition, key.Length, CollectionHead.BytesOfStored(this, space, key),
-                value is null ? -1 : CollectionHead.BytesOf(header.Kind, value));
+            Grow(space.Partition, key.Length, CollectionHead.BytesOfStored(this, space, key, out var elements),
+                value is null ? -1 : CollectionHead.BytesOf(header.Kind, value), CollectionHead.ElementsOf(header.Kind, value) - elements);
         }
 
         var hash = HeldKey.HashOf(space.Partition, key);
@@ -227,15 +230,15 @@ internal sealed class StagedState(IGroupState state) : IGroupState
         return place;
     }
 
-    private void Grow(uint partition, int keyLength, long before, long after)
+    private void Grow(uint partition, int keyLength, long before, long after, long elements)
     {
         var keys = (after >= 0 ? 1 : 0) - (before >= 0 ? 1 : 0);
         var bytes = ((long)keys * keyLength) + Math.Max(0, after) - Math.Max(0, before);
         var place = PlaceOfGrowth(partition);
         if (place < 0)
-            _growth.Add(new PartitionGrowth(partition, keys, bytes));
+            _growth.Add(new PartitionGrowth(partition, keys, bytes, elements));
         else
-            _growth[place] = new PartitionGrowth(partition, _growth[place].Keys + keys, _growth[place].Bytes + bytes);
+            _growth[place] = new(partition, _growth[place].Keys + keys, _growth[place].Bytes + bytes, _growth[place].Elements + elements);
     }
 
     private (long Keys, long Bytes) GrowthOf(Space space)

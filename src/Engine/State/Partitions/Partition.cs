@@ -5,7 +5,7 @@ namespace RaftKv.Engine.State.Partitions;
 
 /// <summary>
 /// A group's settings for a partition. Immutable. Stored in <see cref="Store.Keyspace.Partition"/> under <see cref="KeyOf"/>:
-/// offset (8); quota: bytes, keys, bytes of a value (8 each), whether guards need tags (1), revision of the tenant's record (8); transfer:
+/// offset (8); quota: bytes, keys, bytes of a value (8 each), flags (1), revision of the tenant's record (8), elements (8, optional); transfer:
 /// phase (1), other group (4), number (8), parts received (8), order (8), time shift (8); tenure (4), unless it is the first.
 /// </summary>
 /// <param name="Offset">Difference between the partition's revisions and the group's log index. It is raised when the partition arrives

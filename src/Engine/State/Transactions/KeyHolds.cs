@@ -16,7 +16,7 @@ internal sealed class KeyHolds
 
     // For each held key: the number of transactions that share it, or the negative log index of the entry that holds it exclusively.
     private readonly Dictionary<ulong, long> _keys = [];
-    private readonly Dictionary<uint, (int Transactions, long Keys, long Bytes)> _partitions = [];
+    private readonly Dictionary<uint, (int Transactions, long Keys, long Bytes, long Elements)> _partitions = [];
     private readonly int[] _guards = new int[Guards];
 
     // Exclusively held keys. Only the applying thread changes the set; other threads read it.
@@ -39,7 +39,8 @@ internal sealed class KeyHolds
     public bool IsAnyHeld(uint partition) => _partitions.ContainsKey(partition);
 
     /// <summary>Growth of the partition if all prepared transactions commit.</summary>
-    public (long Keys, long Bytes) GrowthOf(uint partition) => _partitions.TryGetValue(partition, out var held) ? (held.Keys, held.Bytes) : default;
+    public (long Keys, long Bytes, long Elements) GrowthOf(uint partition) =>
+        _partitions.TryGetValue(partition, out var held) ? (held.Keys, held.Bytes, held.Elements) : default;
 
     /// <summary>
     /// Same as <see cref="IsHidden"/>, for any thread. Call it between two checks that no entry is being applied. The answer is exact: a
@@ -64,7 +65,8 @@ internal sealed class KeyHolds
         foreach (var growth in transaction.Growth)
         {
             var held = _partitions.GetValueOrDefault(growth.Partition);
-            _partitions[growth.Partition] = (held.Transactions + 1, held.Keys + growth.Keys, held.Bytes + growth.Bytes);
+            _partitions[growth.Partition] =
+                (held.Transactions + 1, held.Keys + growth.Keys, held.Bytes + growth.Bytes, held.Elements + growth.Elements);
         }
     }
 
@@ -90,7 +92,8 @@ internal sealed class KeyHolds
             if (held.Transactions == 1)
                 _partitions.Remove(growth.Partition);
             else
-                _partitions[growth.Partition] = (held.Transactions - 1, held.Keys - growth.Keys, held.Bytes - growth.Bytes);
+                _partitions[growth.Partition] =
+                    (held.Transactions - 1, held.Keys - growth.Keys, held.Bytes - growth.Bytes, held.Elements - growth.Elements);
         }
     }
 

@@ -8,6 +8,7 @@ namespace RaftKv.Engine.State.Transactions;
 /// the vote (8), votes of the other groups (number, 20 each), held keys (number, then hash (8) and exclusive flag (1) each), growth
 /// (number, then partition (4), keys (8), bytes (8) each). If it holds locks, the time of the lease clock (8) and the locks
 /// follow: number, then partition (4) and name (length, bytes) each. Groups below feature level 3 store no locks.
+/// From level 4 on, if it adds elements, their number (8) for each partition of the growth follows the locks, of which there may be none.
 /// </summary>
 /// <param name="Vote">This group's vote.</param>
 /// <param name="Transaction">The vote of the transaction's home group, which identifies the transaction.</param>
@@ -67,7 +68,8 @@ public sealed record PreparedTransaction(VoteId Vote, VoteId Transaction)
             into.WriteInt64(growth.Bytes);
         }
 
-        if (Locks.Count == 0)
+        var addsElements = Growth.Any(growth => growth.Elements != 0);
+        if (Locks.Count == 0 && !addsElements)
             return;
         into.WriteInt64(LeaseTime);
         into.WriteLength(Locks.Count);
@@ -76,6 +78,9 @@ public sealed record PreparedTransaction(VoteId Vote, VoteId Transaction)
             into.WriteUInt32(held.Partition);
             into.WriteBytes(held.Name);
         }
+
+        foreach (var growth in addsElements ? Growth : [])
+            into.WriteInt64(growth.Elements);
     }
 
     internal static PreparedTransaction Read(VoteId vote, ReadOnlySpan<byte> bytes)
@@ -108,6 +113,13 @@ public sealed record PreparedTransaction(VoteId Vote, VoteId Transaction)
                 whole &= reader.TryReadUInt32(out var partition) & reader.TryReadBytes(out var name);
                 locks[i] = new HeldLock(partition, name.ToArray());
             }
+        }
+
+        var addsElements = !reader.AtEnd;
+        for (var i = 0; addsElements && i < growth.Length; i++)
+        {
+            whole &= reader.TryReadInt64(out var elements);
+            growth[i] = growth[i] with { Elements = elements };
         }
 
         Invariant.That(whole && reader.AtEnd, $"the record of vote {vote} is damaged");

@@ -98,7 +98,7 @@ internal static class RestorePlan
             yield break;
         }
 
-        if (target.IsDefault && RecordOf(source) is { } record && (record.MaxBytes | record.MaxKeys | record.MaxValueBytes) != 0)
+        if (target.IsDefault && RecordOf(source) is { } record && (record.MaxBytes | record.MaxKeys | record.MaxElements | record.MaxValueBytes) != 0)
             yield return $"The default tenant can have no quota, so that of tenant {source.Name} was left out.";
         if (target.Record.Partitions.Count is var partitions && partitions > groups)
             yield return $"Tenant {target.Name} has {partitions} partitions, and the cluster {groups} {(groups == 1 ? "group" : "groups")}: "
@@ -118,8 +118,9 @@ internal static class RestorePlan
     public static RestoredTenant WithoutOwnTokens(RestoredTenant tenant) =>
         tenant.Replaced?.Id == tenant.Record.Id ? tenant with { Tokens = [], Record = tenant.Record with { TokenHashes = [] } } : tenant;
 
-    private static (long, long, long, int, int, int) LimitsOf(TenantRecord record) =>
-        (record.MaxBytes, record.MaxKeys, record.MaxValueBytes, record.MaxOperationsPerSecond, record.MaxConnections, record.Weight);
+    private static (long, long, long, long, int, int, int) LimitsOf(TenantRecord record) =>
+        (record.MaxBytes, record.MaxKeys, record.MaxElements, record.MaxValueBytes, record.MaxOperationsPerSecond, record.MaxConnections,
+            record.Weight);
 
     private static TenantRecord? RecordOf(BackupTenant tenant) => Read(tenant, static t => t.ReadRecord());
 
@@ -149,6 +150,7 @@ internal static class RestorePlan
                 {
                     MaxBytes = 0,
                     MaxKeys = 0,
+                    MaxElements = 0,
                     MaxValueBytes = 0,
                     Partitions = isDefault ? [new TenantPartition(0, 0)] : record.Partitions,
                     TargetPartitionCount = isDefault ? 0 : record.TargetPartitionCount,

@@ -161,6 +161,9 @@ internal static class TenantCommand
         var table = new TextTable("tenant", "keys", "bytes", "most keys", "most bytes", "longest value", "tokens", "groups");
         if (limits)
             table.AddColumns("operations/s", "connections", "weight");
+        var hasElements = tenants.Any(t => t.Elements != 0 || t.Settings.MaxElements != 0);
+        if (hasElements)
+            table.AddColumns("elements", "most elements");
         foreach (var tenant in tenants)
         {
             var settings = tenant.Settings;
@@ -173,6 +176,8 @@ internal static class TenantCommand
             if (limits)
                 cells.AddRange([Limit(settings.MaxOperationsPerSecond, Cell.Number), Limit(settings.MaxConnections, Cell.Number),
                     Cell.Number(settings.Weight)]);
+            if (hasElements)
+                cells.AddRange([Cell.Number(tenant.Elements), Limit(settings.MaxElements, Cell.Number)]);
             table.Add([.. cells]);
         }
 
@@ -205,6 +210,12 @@ internal static class TenantCommand
 
         public Option<long?> MaxKeys { get; } = new("--max-keys") { Description = "Maximum number of keys; 0 for no limit", HelpName = "N" };
 
+        public Option<long?> MaxElements { get; } = new("--max-elements")
+        {
+            Description = "Maximum number of elements in collections beyond 64 elements or 1 KiB; 0 for no limit",
+            HelpName = "N",
+        };
+
         public Option<long?> MaxValueBytes { get; } =
             UnitOption.Bytes("--max-value-bytes", "Maximum length of a value, in bytes or with a unit; 0 for no limit");
 
@@ -228,12 +239,12 @@ internal static class TenantCommand
 
         public void AddTo(Command command)
         {
-            foreach (var option in new Option[] { Partitions, MaxBytes, MaxKeys, MaxValueBytes, MaxOperations, MaxConnections, Weight })
+            foreach (var option in new Option[] { Partitions, MaxBytes, MaxKeys, MaxElements, MaxValueBytes, MaxOperations, MaxConnections, Weight })
                 command.Options.Add(option);
         }
 
         public TenantRequest Read(ParseResult parsed) =>
             new(parsed.GetValue(Partitions), parsed.GetValue(MaxBytes), parsed.GetValue(MaxKeys), parsed.GetValue(MaxValueBytes),
-            parsed.GetValue(MaxOperations), parsed.GetValue(MaxConnections), parsed.GetValue(Weight));
+            parsed.GetValue(MaxOperations), parsed.GetValue(MaxConnections), parsed.GetValue(Weight), parsed.GetValue(MaxElements));
     }
 }

@@ -151,14 +151,18 @@ internal sealed record ClusterSummary(string Headline, string Nodes, IReadOnlyLi
             yield return new(
                 Text($"{details.InDoubtCount} {(details.InDoubtCount == 1 ? "transaction is" : "transactions are")} in doubt and hold their keys."),
                 "raftkv txn list --in-doubt");
-        foreach (var (name, settings, _, keys, bytes, _) in details.Tenants)
+        foreach (var tenant in details.Tenants)
         {
+            var (name, settings, _, keys, bytes, _) = tenant;
             if (PercentOf(keys, settings.MaxKeys) is >= NearlyFull and var ofKeys)
                 yield return new(Text($"Tenant {name} uses {ofKeys} % of its keys."),
                     Text($"raftkv tenant alter {name} --max-keys {2 * settings.MaxKeys}"));
             if (PercentOf(bytes, settings.MaxBytes) is >= NearlyFull and var ofBytes)
                 yield return new(Text($"Tenant {name} uses {ofBytes} % of its bytes."),
                     Text($"raftkv tenant alter {name} --max-bytes {2 * settings.MaxBytes}"));
+            if (PercentOf(tenant.Elements, settings.MaxElements) is >= NearlyFull and var ofElements)
+                yield return new(Text($"Tenant {name} uses {ofElements} % of its elements."),
+                    Text($"raftkv tenant alter {name} --max-elements {2 * settings.MaxElements}"));
         }
     }
 

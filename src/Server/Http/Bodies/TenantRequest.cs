@@ -9,7 +9,8 @@ namespace RaftKv.Server.Http;
 /// </summary>
 [JsonUnmappedMemberHandling(JsonUnmappedMemberHandling.Disallow)]
 internal sealed record TenantRequest(int? Partitions = null, long? MaxBytes = null, long? MaxKeys = null, long? MaxValueBytes = null,
-int? MaxOperationsPerSecond = null, int? MaxConnections = null, int? Weight = null)
+int? MaxOperationsPerSecond = null, int? MaxConnections = null, int? Weight = null,
+[property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] long? MaxElements = null)
 {
     /// <summary>Returns <paramref name="settings"/> with the changes of this request.</summary>
     /// <exception cref="ArgumentOutOfRangeException">A value is out of range. The message names it.</exception>
@@ -18,6 +19,7 @@ int? MaxOperationsPerSecond = null, int? MaxConnections = null, int? Weight = nu
         Partitions = Partitions ?? settings.Partitions,
         MaxBytes = MaxBytes ?? settings.MaxBytes,
         MaxKeys = MaxKeys ?? settings.MaxKeys,
+        MaxElements = MaxElements ?? settings.MaxElements,
         MaxValueBytes = MaxValueBytes ?? settings.MaxValueBytes,
         MaxOperationsPerSecond = MaxOperationsPerSecond ?? settings.MaxOperationsPerSecond,
         MaxConnections = MaxConnections ?? settings.MaxConnections,

@@ -11,7 +11,8 @@ namespace RaftKv.Engine.State.Commands.Control;
 /// importing it. From feature level 3 on, an import from a backup ends if the catalogue's revision is later than its order: a restore has
 /// taken the partition because it was empty, and has failed.
 /// Body: last revision (8), which only a new partition uses: its revisions begin above it; maximum bytes, keys, and
-/// bytes of a value (8 each; 0: no limit), whether guards need hash tags (1), the catalogue's revision of the tenant (8).
+/// bytes of a value (8 each; 0: no limit), flags (1; bit 0: guards need hash tags), the catalogue's revision of the tenant (8), and with bit 1
+/// of the flags the maximum number of elements (8).
 /// </summary>
 public static class SetPartitionCommand
 {
@@ -23,7 +24,9 @@ public static class SetPartitionCommand
     /// </summary>
     public static void Encode(PooledBuffer into, PartitionQuota quota, ulong lastRevision = 0)
     {
+        var envelope = into.Length;
         into.WriteEnvelope(CommandKind.SetPartition);
+        CommandEnvelope.RequireLevel(into.WritableSpan[envelope..], quota.Level);
         into.WriteUInt64(lastRevision);
         quota.Write(into);
     }
@@ -33,7 +36,7 @@ public static class SetPartitionCommand
         var reader = new ByteReader(body);
         // Revisions have 60 bits. A revision that is too high would leave none for the partition.
         if (context.PartitionNumber == 0 || !reader.TryReadUInt64(out var lastRevision) || lastRevision >> 59 != 0
-            || !PartitionQuota.TryRead(ref reader, out var quota) || !reader.AtEnd)
+            || !PartitionQuota.TryRead(ref reader, out var quota) || quota.Level > context.Level || !reader.AtEnd)
             return false;
         var transfer = context.Partition.Transfer;
         var isGivenBack = context.Level >= 3 && transfer is { Phase: PartitionPhase.Importing, Peer: PartitionTransfer.Backup }

@@ -81,7 +81,11 @@ public readonly ref struct RenameCommand : ICommand<RenameCommand>
             if (!Copy && !context.Keys.GuardsAllow(From))
                 return;
             if (!Copy)
+            {
                 context.Quota.WillRemove(From.Length + CollectionHead.BytesOf(before.Kind, value.Span));
+                context.Quota.WillMoveRecords(CollectionHead.ElementsOf(before.Kind, value.Span));
+            }
+
             context.Keys.Write(To, before.Kind, Expiry.Keep, before, value.Span);
             context.Cause.Set(KeyEvent.RenameFrom);
             if (!Copy)

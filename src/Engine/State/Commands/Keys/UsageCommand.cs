@@ -1,12 +1,13 @@
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
+using RaftKv.Engine.State.Partitions;
 
 namespace RaftKv.Engine.State.Commands.Keys;
 
 /// <summary>
 /// Returns the size of a partition. Expired keys count until they are removed.
-/// Result: Ok, the number of keys (8), and the bytes of keys and values (8). No body.
+/// Result: Ok, the number of keys (8), the bytes of keys and values (8), and from feature level 4 on the elements (8). No body.
 /// </summary>
 public static class UsageCommand
 {
@@ -21,6 +22,8 @@ public static class UsageCommand
             return false;
         context.Reply.WriteNumber(context.Keys.Count());
         context.Reply.Buffer.WriteInt64(context.Keys.CountBytes());
+        if (context.Level >= PartitionQuota.ElementsLevel)
+            context.Reply.Buffer.WriteInt64(context.Garbage.CountLiveElements(context.PartitionNumber));
         return true;
     }
 }

@@ -75,6 +75,7 @@ public readonly ref struct ListMoveCommand : ICommand<ListMoveCommand>
     /// <summary>The target is written first. Nothing refuses the removal afterwards but a ceiling, which undoes the entry.</summary>
     private bool TryMove(CommandContext context, long removedBytes, ReadOnlySpan<byte> value)
     {
+        context.Quota.WillMoveRecords(context.Collection.Head is null ? 0 : 1);
         if (!ListEditor.TryOpen(context, To, out var target) || !context.Keys.GuardsAllow(From))
             return false;
         context.Quota.WillMoveElement(sizeof(ulong) + value.Length, removedBytes, hasTarget: target.Count > 0);

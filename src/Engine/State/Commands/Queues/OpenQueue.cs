@@ -212,7 +212,7 @@ internal sealed class OpenQueue
             (keys, bytes) = (keys + (isNew ? 1 : 0), bytes + CollectionHead.Size + (isNew ? _keys[key.Key].Name.Length : 0));
         }
 
-        if (!_context.Quota.Reserve(_context.Partition, keys, isGrowth ? bytes : 0))
+        if (!_context.Quota.Reserve(_context.Partition, keys, isGrowth ? bytes : 0, isGrowth ? _changes.Count : 0))
             return _context.Reply.Refuse(ResultStatus.QuotaExceeded);
         _context.Cause.Set(KeyEvent.Delete);
         foreach (var (key, _) in _leftovers)

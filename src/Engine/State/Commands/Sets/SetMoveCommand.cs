@@ -52,6 +52,7 @@ public readonly ref struct SetMoveCommand : ICommand<SetMoveCommand>
             return;
         var isMember = set.GetLength(Member) >= 0;
         var removedBytes = set.Count == 1 ? From.Length + set.Bytes : 0;
+        context.Quota.WillMoveRecords(set.Head is null ? 0 : 1);
         if ((isMember || set.Count > 0) && !writer.TryOpen(To, ValueKind.Set))
             return;
         if (isMember && !From.SequenceEqual(To))

@@ -12,7 +12,7 @@ namespace RaftKv.Engine.State.Commands.Transfers;
 /// Result: Ok, also if the group already serves it; ConditionFailed if another transfer has imported it; Moved if the group has
 /// no record of the partition.
 /// Body: the other group (4), the transfer's number (8), the partition's last revision there (8), the latest changes there in the
-/// format of <see cref="ReadHistoryCommand"/> or nothing (length, bytes), quota (33), <see cref="PartitionGuards"/> (length,
+/// format of <see cref="ReadHistoryCommand"/> or nothing (length, bytes), quota (33 or 41), <see cref="PartitionGuards"/> (length,
 /// bytes), records (<see cref="RecordTransfer"/>).
 /// Invariant: guards move with their partition, and into both halves of a divided one (<c>GuardTests</c>).
 /// </summary>
@@ -30,7 +30,11 @@ public static class ActivateCommand
     /// </summary>
     public static void Encode(PooledBuffer into, uint from, ulong number, ulong lastRevision, ReadOnlySpan<byte> history, ReadOnlySpan<byte> released)
     {
+        var envelope = into.Length;
         into.WriteEnvelope(CommandKind.Activate);
+        var reader = new ByteReader(released);
+        if (PartitionQuota.TryRead(ref reader, out var carried))
+            CommandEnvelope.RequireLevel(into.WritableSpan[envelope..], carried.Level);
         into.WriteUInt32(from);
         into.WriteUInt64(number);
         into.WriteUInt64(lastRevision);
@@ -56,7 +60,7 @@ public static class ActivateCommand
         if (!reader.TryReadUInt32(out var from) || !reader.TryReadUInt64(out var number)
             || !reader.TryReadUInt64(out var lastRevision) || lastRevision >> 59 != 0
             || !reader.TryReadBytes(out var history) || !TryReadHistory(history, out var since, out var entries)
-            || !PartitionQuota.TryRead(ref reader, out var quota)
+            || !PartitionQuota.TryRead(ref reader, out var quota) || quota.Level > context.Level
             || !reader.TryReadBytes(out var guards) || !PartitionGuards.TryRead(guards, out var guarded)
             || !RecordTransfer.IsReadable(reader.Rest, context.Level))
             return false;
