@@ -86,6 +86,7 @@ public sealed class PartitionMover : Operation
     private readonly HistoryRead _history;
     private readonly Action<PartitionMover, MoveOutcome> _ended;
     private readonly Target[] _targets;
+    private SplitCollections _collections = new(isSelective: false);
     private Step _step;
 
     // Index of the target of the current step.
@@ -288,6 +289,7 @@ public sealed class PartitionMover : Operation
     {
         Invariant.That(BeginExportCommand.TryReadResult(result, out _, out var transfer), "the result of BeginExport cannot be read");
         (_transferNumber, _part, _last, _rounds, _targetIndex) = (transfer.Number, 0, null, 0, 0);
+        _collections = new SplitCollections(isSelective: _targets.Length > 1 && BeginExportCommand.MarksRenames(result));
         if (transfer.Phase != PartitionPhase.Released)
         {
             _history.SinceRevision = result.Revision;
@@ -381,10 +383,12 @@ public sealed class PartitionMover : Operation
     {
         var page = ExportPage.Read(result);
         (_readIndex, _hasMore, _last) = (page.Index, page.HasMore, page.Last);
+        if (writeStep == Step.WriteRecords && _hasMore)
+            _hasMore = !_collections.EndsCopy(page.Last);
         if (writeStep == Step.WriteChanges && ++_rounds % RoundsBeforeRelaxing == 0)
             _releaseBytes = Math.Min(2 * _releaseBytes, _maxReleaseBytes);
         var isSmall = writeStep == Step.WriteChanges ? page.Records.Length <= _releaseBytes : page.Records.IsEmpty;
-        if (!page.HasMore && isSmall)
+        if (!page.HasMore && isSmall && !_collections.TryDelayRelease(page.Records))
         {
             if (next == Step.Release)
                 MeasureTimes(next);
@@ -454,11 +458,13 @@ public sealed class PartitionMover : Operation
 
         for (var read = new TransferredRecords(records); read.MoveNext();)
         {
-            // An element does not show its key, which may be renamed meanwhile. The half without the key removes it as garbage.
             for (var half = 0; half < _targets.Length; half++)
             {
-                if (read.IsElement || HalfOf(read.Key) == half)
-                    _targets[half].Records.Write(read.Encoded);
+                if (read.IsElement ? !_collections.ShouldSend(read.Key, half) : HalfOf(read.Key) != half)
+                    continue;
+                _targets[half].Records.Write(read.Encoded);
+                if (!read.IsElement)
+                    _collections.OnKey(read, half);
             }
         }
     }
@@ -478,6 +484,12 @@ public sealed class PartitionMover : Operation
 
     private void SubmitStep(Step step)
     {
+        if (step == Step.ReadChanges && _collections.BeginCopy() is { } behind)
+        {
+            step = Step.ReadRecords;
+            _last = behind;
+        }
+
         var notBefore = step is Step.ReadRecords ? NotBefore : 0;
         _step = step;
         Command.Clear();
@@ -521,7 +533,7 @@ public sealed class PartitionMover : Operation
                 ForgetChangesCommand.Encode(into, _transferNumber, 0, new([]));
                 break;
             case Step.Release:
-                ReleaseCommand.Encode(into, _transferNumber, Math.Min(4 * _releaseBytes, _maxReleaseBytes));
+                ReleaseCommand.Encode(into, _transferNumber, Math.Min(4 * _releaseBytes, _maxReleaseBytes), refusesRenames: _collections.IsSelective);
                 break;
             case Step.ReadHistory:
                 ReadHistoryCommand.Encode(into, _history.Bytes);

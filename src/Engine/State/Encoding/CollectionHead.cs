@@ -32,6 +32,9 @@ public readonly record struct CollectionHead(ulong Id, long Count, long Bytes)
     /// <summary>Returns the id of the collection from the key of an element's record.</summary>
     public static ulong IdOf(ReadOnlySpan<byte> elementKey) => BinaryPrimitives.ReadUInt64BigEndian(elementKey);
 
+    /// <summary>True if a changed element can stand for a rename of its collection: it has the empty name.</summary>
+    public static bool MarksRename(ReadOnlySpan<byte> elementKey) => elementKey.Length == IdSize;
+
     /// <summary>Returns the part of <see cref="Bytes"/> that the record of an element has.</summary>
     public static long BytesOfElement(in TransferredRecords element) => element.Key.Length - IdSize + (long)element.Value.Length;
 

@@ -20,6 +20,9 @@ internal sealed class LargeCollections(CommandContext context, StagedState state
     /// <summary>Feature level from which collections can be large.</summary>
     public const int Level = 3;
 
+    /// <summary>Feature level from which a split learns of renames: <see cref="CollectionHead.MarksRename"/>.</summary>
+    public const int RenameMarkLevel = 4;
+
     private readonly PooledBuffer _value = new();
 
     // Bytes by partition. Each write under a quota needs them, and their record may be on disk.
@@ -113,6 +116,8 @@ internal sealed class LargeCollections(CommandContext context, StagedState state
         Span<byte> key = stackalloc byte[CollectionHead.IdSize];
         BinaryPrimitives.WriteUInt64BigEndian(key, id);
         var before = Read(partition, key);
+        if (keys > 0 && context.Level >= RenameMarkLevel && context.Records.IsSplitting(partition) && IsKnown(partition, id))
+            context.Records.ListAsChanged(partition, key, isElement: true);
         Write(partition, key, before + keys);
         if (before + keys <= 0)
             context.Garbage.Add(partition, key);

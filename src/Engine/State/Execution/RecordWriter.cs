@@ -189,6 +189,9 @@ internal sealed class RecordWriter(StagedState state, PartitionTable partitions,
         EndTransfer(partition);
     }
 
+    /// <summary>True while a partition is exported to two halves.</summary>
+    public bool IsSplitting(uint partition) => partitions.FindAny(partition) is { Transfer: { Phase: PartitionPhase.Exporting, Peer: 0 } };
+
     /// <summary>Adds a key, or an element, to the list of changed ones of a moving partition.</summary>
     public void ListAsChanged(uint partition, ReadOnlySpan<byte> key, bool isElement = false) =>
         Write(new Space(partition, isElement ? Keyspace.ChangedElements : Keyspace.Changes), key, new RecordHeader(_index, 0), []);

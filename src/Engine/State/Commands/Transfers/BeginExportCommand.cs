@@ -9,7 +9,7 @@ namespace RaftKv.Engine.State.Commands.Transfers;
 /// Begins to move the partition to another group. From this entry on, the group records the keys that change.
 /// Result: Ok, log time (8), and the current transfer (<see cref="PartitionTransfer"/>): the requested one, or, if the partition
 /// is already released, the earlier transfer, which must be completed. ConditionFailed if a later order has moved the partition;
-/// Moved if the group has no record of it.
+/// Moved if the group has no record of it. From feature level 4 on, an Ok result ends with 1 (1): see <see cref="MarksRenames"/>.
 /// Body: the other group (4), the order (8). If the other group is this group, the partition stays: the command ends a current
 /// transfer and prevents earlier orders. The result is then Moved if the partition is already released, and NotFound if the group
 /// has no record of it.
@@ -37,6 +37,13 @@ public static class BeginExportCommand
         return reader.TryReadInt64(out time) && PartitionTransfer.TryRead(ref reader, out transfer);
     }
 
+    /// <summary>True if the group that gave this result reports renames during a split: <see cref="CollectionHead.MarksRename"/>.</summary>
+    public static bool MarksRenames(in CommandResult result)
+    {
+        var reader = new ByteReader(result.Body);
+        return reader.TryReadInt64(out _) && PartitionTransfer.TryRead(ref reader, out _) && !reader.AtEnd;
+    }
+
     private static bool TryApply(CommandContext context, ReadOnlySpan<byte> body)
     {
         var reader = new ByteReader(body);
@@ -61,6 +68,8 @@ public static class BeginExportCommand
         context.Reply.Write(ResultStatus.Ok);
         context.Reply.Buffer.WriteInt64(context.Time);
         context.Partition.Transfer.Write(context.Reply.Buffer);
+        if (context.Level >= LargeCollections.RenameMarkLevel)
+            context.Reply.Buffer.WriteByte(1);
         return true;
     }
 }

@@ -13,7 +13,8 @@ namespace RaftKv.Engine.State.Commands.Transfers;
 /// Result: Ok, then the data that the other group needs, in the format of <see cref="ActivateCommand"/>: quota (33 or 41), guards
 /// (length, bytes), records. The result's revision is the partition's last. A repeated command returns the same. ConditionFailed
 /// if there are too many changes, or this transfer is not the current one.
-/// Body: the transfer's number (8), maximum bytes of records (4).
+/// Body: the transfer's number (8), maximum bytes of records (4). From feature level 4 on, 1 (1) can follow: the command then also ends
+/// as ConditionFailed if the changes report the rename of a large collection.
 /// </summary>
 public static class ReleaseCommand
 {
@@ -26,17 +27,20 @@ public static class ReleaseCommand
     /// <summary>Maximum number of expired records that one entry removes.</summary>
     private const int MaxExpired = 10_000;
 
-    public static void Encode(PooledBuffer into, ulong number, uint maxBytes)
+    public static void Encode(PooledBuffer into, ulong number, uint maxBytes, bool refusesRenames = false)
     {
         into.WriteEnvelope(CommandKind.Release);
         into.WriteUInt64(number);
         into.WriteUInt32(maxBytes);
+        if (refusesRenames)
+            into.WriteByte(1);
     }
 
     private static bool TryApply(CommandContext context, ReadOnlySpan<byte> body)
     {
         var reader = new ByteReader(body);
-        if (!reader.TryReadUInt64(out var number) || !reader.TryReadUInt32(out var maxBytes) || !reader.AtEnd)
+        if (!reader.TryReadUInt64(out var number) || !reader.TryReadUInt32(out var maxBytes)
+            || !(reader.AtEnd || (reader.Rest is [1] && context.Level >= LargeCollections.RenameMarkLevel)))
             return false;
         var partition = context.Partition;
         if (partition.Transfer.Phase is not (PartitionPhase.Exporting or PartitionPhase.Released) || partition.Transfer.Number != number)
@@ -52,7 +56,8 @@ public static class ReleaseCommand
         var isReleased = partition.Transfer.Phase == PartitionPhase.Released;
         var limit = isReleased ? uint.MaxValue : Math.Min(maxBytes, ExportCommand.PageCeiling);
         var more = context.Transfer.ListKeys(context.PartitionNumber, onlyChanged: true, behind: null, limit, keys);
-        if (more || expired > MaxExpired || context.Expired.HasSkipped)
+        var hasRename = !reader.AtEnd && !isReleased && keys.Exists(name => name.IsElement && CollectionHead.MarksRename(name.Key));
+        if (more || hasRename || expired > MaxExpired || context.Expired.HasSkipped)
             return context.Reply.Write(ResultStatus.ConditionFailed);
 
         context.Reply.Write(ResultStatus.Ok);
