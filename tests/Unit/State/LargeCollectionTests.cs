@@ -79,10 +79,10 @@ public sealed class LargeCollectionTests : IDisposable
     [Fact]
     public void Garbage_is_removed_in_steps_that_delay_no_expiry()
     {
-        _group.Run(Put("h", Numbered(10_000)));
+        _group.Run(Put("h", Numbered(28_000)));
         _group.Run(Delete("h"));
         _group.Run(into => PutCommand.Encode(into, "soon"u8, "x"u8, expiry: Expiry.After(1)));
-        Assert.Equal(10_000, _group.CountElements());
+        Assert.Equal(28_000, _group.CountElements());
         Assert.True(_group.ExpireDue() && _group.ExpireDue() && _group.ExpireDue());
         Assert.Equal((4_000, 0), (_group.CountElements(), _group.Run(CountCommand.Encode).Number));
     }
@@ -155,9 +155,9 @@ public sealed class LargeCollectionTests : IDisposable
     [Fact]
     public void A_batch_of_long_values_removes_one_step_of_short_elements()
     {
-        _group.Run(Put("short", Numbered(5_000)));
+        _group.Run(Put("short", Numbered(11_000)));
         _group.Run(Delete("short"));
-        var value = new string('v', 700_000);
+        var value = new string('v', 3_000_000);
         _group.Apply(into => CommandSample.EncodeBatch(into, Put("h", $"a={value}"), Put("h", $"b={value}")));
         Assert.InRange(_group.CountElements(), 3_090, 3_110);
     }
@@ -225,6 +225,77 @@ public sealed class LargeCollectionTests : IDisposable
         Assert.Equal(ResultStatus.QuotaExceeded, _group.Run(Put("g", $"a={value}")).Status);
         End(vote, isCommitted: false);
         Assert.Equal(ResultStatus.Ok, _group.Run(Put("g", $"a={value}")).Status);
+    }
+
+    [Fact]
+    public void The_quota_of_elements_is_exact_and_ignores_garbage()
+    {
+        LimitElements(102);
+        _group.Restart();
+        var refused = _group.Run(Put("h", "a=1", "b=1", "c=1"));
+        Assert.Equal((ResultStatus.QuotaExceeded, QuotaKind.Elements, 102), (refused.Status, refused.Quota, refused.QuotaLimit));
+        Assert.Equal(ResultStatus.Ok, _group.Run(Put("h", "a=1", "b=1")).Status);
+        Assert.Equal(ResultStatus.Ok, _group.Run(Put("small", Numbered(64))).Status);
+        Assert.Equal(ResultStatus.QuotaExceeded, _group.Run(Put("small", "a=1")).Status);
+        Assert.Equal(ResultStatus.QuotaExceeded, _group.Run(Rename("h", "copy", copy: true)).Status);
+        Assert.Equal(102, _group.Run(UsageCommand.Encode).UsedElements);
+        _group.Run(Delete("h"));
+        Assert.Equal((0, 102), (_group.Run(UsageCommand.Encode).UsedElements, _group.CountElements()));
+        Assert.Equal(ResultStatus.Ok, _group.Run(Put("g", Numbered(102))).Status);
+    }
+
+    [Fact]
+    public void Beyond_the_quota_elements_can_still_be_changed_moved_and_removed()
+    {
+        _group.Run(SetDriver.Add("from", SetDriver.Range(0, 70)));
+        _group.Run(SetDriver.Add("to", SetDriver.Range(100, 70)));
+        _group.Run(SetDriver.Add("small", "x"));
+        LimitElements(1);
+        Assert.All([Put("h", "f00000=longer"), Remove("h", "f00001"), Rename("h", "g"), SetDriver.Move("from", "to", "m000001")],
+            command => Assert.Equal(ResultStatus.Ok, _group.Run(command).Status));
+        Assert.Equal(ResultStatus.QuotaExceeded, _group.Run(SetDriver.Move("small", "to", "x")).Status);
+    }
+
+    [Fact]
+    public void A_prepared_transaction_reserves_its_number_of_elements()
+    {
+        LimitElements(200);
+        Assert.Equal(ResultStatus.QuotaExceeded, new CommandResult(Prepare(Put("a", Numbered(70)), Put("b", Numbered(70))).Result).Status);
+        var (vote, _) = Prepare(Put("a", Numbered(100)));
+        _group.MoveBySnapshot();
+        Assert.Equal(ResultStatus.QuotaExceeded, _group.Run(Put("h", "a=1")).Status);
+        End(vote, isCommitted: false);
+        Assert.Equal(ResultStatus.Ok, _group.Run(Put("h", "a=1")).Status);
+    }
+
+    [Fact]
+    public void The_quota_of_elements_moves_with_its_partition()
+    {
+        LimitElements(100);
+        BeginMove();
+        EndMove();
+        Assert.Equal(ResultStatus.QuotaExceeded, _other.Run(Put("h", "a=1")).Status);
+    }
+
+    [Theory]
+    [InlineData(0, ResultStatus.Ok)]
+    [InlineData(CommandLimits.AccessCeiling - 150, ResultStatus.ConditionFailed)]
+    public void A_trim_restarts_a_move_only_if_it_cannot_list_its_entries(int spentAccesses, ResultStatus release)
+    {
+        _group.AddEntries("s", 300);
+        BeginMove();
+        _group.Run(StreamDriver.Batch([StreamDriver.Spend(spentAccesses + 1), StreamDriver.Trim("s", new() { MaxLength = 100 })]));
+        Assert.Equal(100, _group.ReadStream("s", StreamRange.None).Collection.Count);
+        Assert.Equal(release, _group.Run(into => ReleaseCommand.Encode(into, _transfer, 1 << 20)).Status);
+    }
+
+    [Fact]
+    public void A_rollback_repeats_the_mark_of_a_rename_for_a_split()
+    {
+        Assert.True(BeginExportCommand.TryReadResult(_group.Run(into => BeginExportCommand.Encode(into, 0, 1)), out _, out var split));
+        _group.Run(into => CommandSample.EncodeBatch(into, Delete("h"), Rename("absent", "x")));
+        Assert.Equal(ResultStatus.ConditionFailed, _group.Run(into => ReleaseCommand.Encode(into, split.Number, 999, refusesRenames: true)).Status);
+        Assert.Equal(ResultStatus.Ok, _group.Run(into => ReleaseCommand.Encode(into, split.Number, 999)).Status);
     }
 
     [Fact]
@@ -366,6 +437,9 @@ public sealed class LargeCollectionTests : IDisposable
 
         long Estimate(Action<PooledBuffer> encode) => _group.Machine.EstimateResult(new CommandSample(encode).Encoded(), new FetchedRecords());
     }
+
+    private void LimitElements(long elements) =>
+        _group.Apply(into => SetPartitionCommand.Encode(into, new PartitionQuota { MaxElements = elements }));
 
     private (VoteId Vote, byte[] Result) Prepare(params Action<PooledBuffer>[] commands)
     {

@@ -407,16 +407,17 @@ public sealed class QueueCommandTests : IDisposable
     [InlineData(700, 0)]
     [InlineData(5_000, 0)]
     [InlineData(0, 3)]
-    public void A_full_quota_refuses_a_whole_message_and_lets_workers_drain(long maxBytes, long maxKeys)
+    [InlineData(0, 0, 200)]
+    public void A_full_quota_refuses_a_whole_message_and_lets_workers_drain(long maxBytes, long maxKeys, long maxElements = 0)
     {
-        _group.Apply(into => SetPartitionCommand.Encode(into, new PartitionQuota(maxBytes, maxKeys)));
+        _group.Apply(into => SetPartitionCommand.Encode(into, new PartitionQuota(maxBytes, maxKeys) { MaxElements = maxElements }));
         _group.Apply(into => PutCommand.Encode(into, "other"u8, []));
         var added = 0;
         while (added < 99 && _group.Run(Add("value", id: added < 3 ? "" : $"{added}")).Status == ResultStatus.Ok)
             added++;
         Assert.InRange(added, 3, 98);
         Assert.Equal((2L * added, added - 3L), (Count("q:messages"), Count("q:ids")));
-        _group.Apply(into => SetPartitionCommand.Encode(into, new PartitionQuota(1, 1, MaxValueBytes: 1)));
+        _group.Apply(into => SetPartitionCommand.Encode(into, new PartitionQuota(1, 1, MaxValueBytes: 1) { MaxElements = 1 }));
         foreach (var settlement in new[] { Settlement.Retry, Settlement.DeadLetter, Settlement.Complete })
         {
             _group.Run(Revive(99));

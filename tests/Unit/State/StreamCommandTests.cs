@@ -20,14 +20,12 @@ namespace RaftKv.Tests.Unit.State;
 /// <summary>Commands on a stream. Those with a size run on one record, and on a record for each entry.</summary>
 public sealed class StreamCommandTests : IDisposable
 {
-    private readonly CommandDriver _group = new();
+    /// <summary>At this level a stream removes its elements one by one, as prepared transactions do at all levels.</summary>
+    private const int LevelWithoutRanges = 3;
 
-    public StreamCommandTests()
-    {
-        _group.Apply(into => SetFeatureLevelCommand.Encode(into, FeatureLevel.Current));
-        _group.Partition = 5;
-        SetQuota(default);
-    }
+    private CommandDriver _group = new();
+
+    public StreamCommandTests() => StartAt(FeatureLevel.Current);
 
     public static TheoryData<int> Sizes => [3, 100];
 
@@ -153,6 +151,7 @@ public sealed class StreamCommandTests : IDisposable
     [Fact]
     public void A_stream_beyond_the_ceilings_is_trimmed_in_steps_or_rebuilt()
     {
+        StartAt(LevelWithoutRanges);
         const int Count = 21_000;
         _group.AddEntries("s", Count);
         _group.Apply(into => ExpireCommand.Encode(into, "s"u8, Expiry.At(5_000)));
@@ -177,6 +176,7 @@ public sealed class StreamCommandTests : IDisposable
     [Fact]
     public void A_long_delivery_ends_before_a_ceiling_and_its_group_is_destroyed_cheaply()
     {
+        StartAt(LevelWithoutRanges);
         _group.AddEntries("s", 9_000);
         _group.Apply(Group("s", GroupChange.Create));
         // The value leaves 1 MiB until half of the ceiling for writes.
@@ -196,6 +196,7 @@ public sealed class StreamCommandTests : IDisposable
     [Fact]
     public void An_entry_that_is_added_while_its_stream_is_rebuilt_stays()
     {
+        StartAt(LevelWithoutRanges);
         _group.AddEntries("s", 10_100);
         _group.Run(Add("s", 20_000, new() { MaxLength = 2 }));
         var page = _group.ReadStream("s", StreamRange.All);
@@ -236,6 +237,15 @@ public sealed class StreamCommandTests : IDisposable
         Assert.Equal(ResultStatus.LimitExceeded, result.Status);
         Assert.Contains(advice, CommandLimits.Describe(result.Ceiling), StringComparison.Ordinal);
         Assert.InRange(_group.Machine.TouchedBytes, 0, 2_000);
+    }
+
+    private void StartAt(int level)
+    {
+        _group.Dispose();
+        _group = new CommandDriver();
+        _group.Apply(into => SetFeatureLevelCommand.Encode(into, level));
+        _group.Partition = 5;
+        SetQuota(default);
     }
 
     private long CostOf(Action<PooledBuffer> encode)

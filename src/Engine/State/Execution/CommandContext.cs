@@ -39,7 +39,7 @@ internal sealed class CommandContext : IDisposable
         Transfer = new RecordTransfer(state, Records, Meter, Locks);
         Prepared = new PreparedTransactions(this, state, partitions);
         Tracker = new KeyTracker(Holds);
-        Quota = new QuotaCheck(Staged, Holds, LargeCollections);
+        Quota = new QuotaCheck(Staged, Holds, LargeCollections, Garbage);
         PartitionWriter = new PartitionWriter(this, Staged, partitions);
         Expired = new ExpiredRecords(this, Staged, partitions);
         CustomCall = new CustomCall(this);

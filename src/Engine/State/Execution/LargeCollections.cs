@@ -102,7 +102,21 @@ internal sealed class LargeCollections(CommandContext context, StagedState state
         _known = (partition, id);
     }
 
+    /// <summary>
+    /// Call it for each key of an exported partition that a rollback has restored. A split may have taken the mark of a rename while this key
+    /// seemed absent, so the mark is repeated.
+    /// </summary>
+    public void OnRestored(uint partition, ReadOnlySpan<byte> key)
+    {
+        if (!MarksRenames(partition) || !CollectionHead.TryReadStored(state, new Space(partition, Keyspace.User), key, out var head))
+            return;
+        CollectionHead.WriteElementKey(_value, head.Id, []);
+        context.Records.ListAsChanged(partition, _value.Span, isElement: true);
+    }
+
     public void Dispose() => _value.Dispose();
+
+    private bool MarksRenames(uint partition) => context.Level >= RenameMarkLevel && context.Records.IsSplitting(partition);
 
     private bool IsKnown(uint partition, ulong id)
     {
@@ -116,7 +130,7 @@ internal sealed class LargeCollections(CommandContext context, StagedState state
         Span<byte> key = stackalloc byte[CollectionHead.IdSize];
         BinaryPrimitives.WriteUInt64BigEndian(key, id);
         var before = Read(partition, key);
-        if (keys > 0 && context.Level >= RenameMarkLevel && context.Records.IsSplitting(partition) && IsKnown(partition, id))
+        if (keys > 0 && MarksRenames(partition) && IsKnown(partition, id))
             context.Records.ListAsChanged(partition, key, isElement: true);
         Write(partition, key, before + keys);
         if (before + keys <= 0)

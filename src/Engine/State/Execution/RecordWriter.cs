@@ -294,7 +294,11 @@ internal sealed class RecordWriter(StagedState state, PartitionTable partitions,
         foreach (var keys in exported.GroupBy(c => (c.Space.Partition, IsElement: c.Space.Keyspace is Keyspace.Elements or Keyspace.ChangedElements)))
         {
             foreach (var key in keys.Select(changed => changed.Key).Distinct(BytesComparer.Instance))
+            {
                 ListAsChanged(keys.Key.Partition, key, keys.Key.IsElement);
+                if (!keys.Key.IsElement)
+                    collections.OnRestored(keys.Key.Partition, key);
+            }
         }
 
         // The sender may have found any of the keys absent.

@@ -6,6 +6,7 @@ using RaftKv.Engine.Encryption;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Transfers;
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Partitions;
 using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Tenants;
 
@@ -156,6 +157,8 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
         CancellationToken cancellationToken)
     {
         var targets = planned;
+        if (planned.Any(tenant => tenant.Record.MaxElements != 0))
+            await RequireLevelAsync(PartitionQuota.ElementsLevel, "A quota of elements needs", reporter, cancellationToken).ConfigureAwait(false);
         if (options.Replace)
         {
             await RequireLevelAsync(FeatureLevel.Of(CommandKind.Replace), "A restore that replaces tenants needs", reporter, cancellationToken)

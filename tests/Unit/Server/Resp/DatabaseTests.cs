@@ -184,6 +184,20 @@ public sealed class DatabaseTests : IDisposable
         Assert.Equal("+OK +OK", await RunAsync(client, "SELECT 1 / SET c v"));
     }
 
+    [Fact]
+    public async Task All_databases_of_a_tenant_share_its_quota_of_elements()
+    {
+        var client = await ConnectAsync("small", 1);
+        await _fixture.Tenants.AlterAsync("small", s => s with { MaxElements = 140 });
+        var add = $"SADD s {string.Join(' ', Enumerable.Range(0, 70))}";
+        Assert.Equal(":70 +OK :70", await RunAsync(client, $"{add} / SELECT 1 / {add}"));
+        await new DatabaseQuotas(_fixture.Tenants.Parts.Databases).ReconcileAsync(default, default);
+        Assert.Contains("70 elements", await RunAsync(client, "SADD s x"), StringComparison.Ordinal);
+        Assert.Contains("70 elements", await RunAsync(client, "SELECT 0 / SADD s x"), StringComparison.Ordinal);
+        var described = await _fixture.Tenants.DescribeAsync("small");
+        Assert.Equal((140, 140), (described.Elements, described.Settings.MaxElements));
+    }
+
     [Theory]
     [InlineData("__keyspace@1__:k", false, 1)]
     [InlineData("__keyevent@15__:set", false, 15)]
