@@ -107,7 +107,14 @@ internal sealed class TenantDescriptions(Catalogue catalogue, GroupRequests requ
         {
             if (await catalogue.FindTenantAsync(database.Name, cancellationToken).ConfigureAwait(false) is { } record
                 && await TryDescribeAsync(database.Name, record, cancellationToken).ConfigureAwait(false) is { } found)
-                tenant = tenant with { Keys = tenant.Keys + found.Keys, Bytes = tenant.Bytes + found.Bytes, Elements = tenant.Elements + found.Elements };
+            {
+                tenant = tenant with
+                {
+                    Keys = tenant.Keys + found.Keys,
+                    Bytes = tenant.Bytes + found.Bytes,
+                    Elements = tenant.Elements + found.Elements,
+                };
+            }
         }
 
         return tenant;

@@ -188,6 +188,8 @@ public sealed class DatabaseTests : IDisposable
     public async Task All_databases_of_a_tenant_share_its_quota_of_elements()
     {
         var client = await ConnectAsync("small", 1);
+        await Assert.ThrowsAsync<UnavailableException>(() => _fixture.Tenants.AlterAsync("small", s => s with { MaxElements = 1 }));
+        _fixture.Executor.FeatureLevel = 4;
         await _fixture.Tenants.AlterAsync("small", s => s with { MaxElements = 140 });
         var add = $"SADD s {string.Join(' ', Enumerable.Range(0, 70))}";
         Assert.Equal(":70 +OK :70", await RunAsync(client, $"{add} / SELECT 1 / {add}"));
