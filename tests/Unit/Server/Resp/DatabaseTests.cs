@@ -3,6 +3,7 @@ using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Commands.Strings;
+using RaftKv.Hosting;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Redis.Commands;
 using RaftKv.Tests.Harness;
