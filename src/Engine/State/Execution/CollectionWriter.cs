@@ -33,13 +33,13 @@ internal sealed class CollectionWriter(CommandContext context, CollectionReader 
     /// <summary>Accesses for a key and the search of a range, and bytes that any record takes. Constants of the format, too.</summary>
     private const int KeyAccesses = 8, RecordBytes = 64;
 
-    /// <summary>A range is measured and removed in pieces of so many elements, and each counts so many accesses. Constants of the format.</summary>
-    private const int PieceElements = 4_096, PieceAccesses = 4;
+    /// <summary>So many elements of a range count as one access. A constant of the format.</summary>
+    private const int RangeElementsPerAccess = 1_024;
 
     private readonly ElementChanges _changes = new();
 
-    // Pieces of ranges, by their positions among all elements of the partition.
-    private readonly List<(long First, long Count, long Bytes)> _pieces = [];
+    // Ranges to remove, by their positions among all elements of the partition.
+    private readonly List<(long First, long Count, long Bytes)> _ranges = [];
     private readonly PooledBuffer _merged = new();
     private readonly PooledBuffer _key = new();
     private ValueKind _kind;
@@ -84,12 +84,9 @@ internal sealed class CollectionWriter(CommandContext context, CollectionReader 
     /// </summary>
     public void RemoveRange(long first, long count)
     {
-        var end = opened.First + first + count;
-        for (var start = end - count; start < end && meter.CountAccess(PieceAccesses); start += PieceElements)
-        {
-            var piece = Math.Min(PieceElements, end - start);
-            _pieces.Add((start, piece, context.Staged.RangeBytes(opened.Elements, start, piece) - (piece * CollectionHead.IdSize)));
-        }
+        var start = opened.First + first;
+        if (count > 0 && meter.CountAccess(1 + (int)(count / RangeElementsPerAccess)))
+            _ranges.Add((start, count, context.Staged.RangeBytes(opened.Elements, start, count) - (count * CollectionHead.IdSize)));
     }
 
     /// <summary>Writes the changes; the key keeps its expiry. Returns false if the command ends here; its result is written then.</summary>
@@ -141,7 +138,7 @@ internal sealed class CollectionWriter(CommandContext context, CollectionReader 
     private void Begin(ValueKind kind)
     {
         _changes.Clear();
-        _pieces.Clear();
+        _ranges.Clear();
         (_kind, _isTooLarge, Added, Removed) = (kind, false, 0, 0);
     }
 
@@ -220,11 +217,11 @@ internal sealed class CollectionWriter(CommandContext context, CollectionReader 
     private void SaveLarge(ReadOnlySpan<byte> key, Expiry expiry, in RecordHeader before, CollectionHead head)
     {
         var bytes = head.Bytes;
-        var isChanged = _pieces.Count > 0;
-        foreach (var piece in _pieces)
+        var isChanged = _ranges.Count > 0;
+        foreach (var range in _ranges)
         {
-            Removed += piece.Count;
-            bytes -= piece.Bytes;
+            Removed += range.Count;
+            bytes -= range.Bytes;
         }
 
         for (var i = 0; i < _changes.Count; i++)
@@ -248,8 +245,8 @@ internal sealed class CollectionWriter(CommandContext context, CollectionReader 
         if (!TryWriteHead(key, expiry, before, head with { Count = count, Bytes = bytes }))
             return;
         // From the end, and before the other changes, so that the positions stay valid.
-        for (var i = _pieces.Count - 1; i >= 0; i--)
-            context.Records.RemoveRange(opened.Elements, _pieces[i].First, _pieces[i].Count);
+        for (var i = _ranges.Count - 1; i >= 0; i--)
+            context.Records.RemoveRange(opened.Elements, _ranges[i].First, _ranges[i].Count);
         for (var i = 0; i < _changes.Count; i++)
         {
             if (_changes.IsRemovalAt(i))
@@ -259,7 +256,7 @@ internal sealed class CollectionWriter(CommandContext context, CollectionReader 
         }
 
         context.Garbage.MakeRoom(context.PartitionNumber, Added, bytes - head.Bytes);
-        if (_pieces.Count > 0)
+        if (_ranges.Count > 0)
             context.Records.RestartExport(context.PartitionNumber);
     }
 

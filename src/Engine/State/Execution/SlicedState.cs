@@ -23,6 +23,9 @@ internal sealed class SlicedState(IGroupState state, Func<bool> canUndo) : IGrou
 
     private const int WriteWork = 4, DiskWork = 16;
 
+    /// <summary>A range is handled in pieces of so many records. Restoring a piece takes half a slice, and removing it far less.</summary>
+    private const int PieceRecords = 512, RangeRecordsPerWork = 16;
+
     private ISlices? _slices;
     private long _work;
     private long _maxWork = long.MaxValue;
@@ -157,6 +160,38 @@ internal sealed class SlicedState(IGroupState state, Func<bool> canUndo) : IGrou
         return AsAccess(state.Clear(space));
     }
 
+    public Action RemoveRange(Space space, long first, long count)
+    {
+        // An interruption between two pieces would lose the way to restore the earlier ones.
+        Expect(_work + (count / RangeRecordsPerWork));
+        var restores = new Stack<Action>();
+        for (var left = count; left > 0; left -= PieceRecords)
+        {
+            var piece = (int)Math.Min(left, PieceRecords);
+            using var access = EnterUninterrupted(WriteWork + (piece / RangeRecordsPerWork));
+            restores.Push(AsAccess(state.RemoveRange(space, first, piece), piece));
+        }
+
+        return () =>
+        {
+            while (restores.TryPop(out var restore))
+                restore();
+        };
+    }
+
+    public long RangeBytes(Space space, long first, long count)
+    {
+        var bytes = 0L;
+        for (var done = 0L; done < count; done += PieceRecords)
+        {
+            var piece = (int)Math.Min(count - done, PieceRecords);
+            using var access = Enter(1 + (piece / RangeRecordsPerWork));
+            bytes += state.RangeBytes(space, first + done, piece);
+        }
+
+        return bytes;
+    }
+
     public void Move(Space source, Space target)
     {
         using var access = EnterUninterrupted(WriteWork);
@@ -283,9 +318,9 @@ internal sealed class SlicedState(IGroupState state, Func<bool> canUndo) : IGrou
         return _slices?.ReadDisk(records, address, value) ?? records.Read(address, value);
     }
 
-    private Action AsAccess(Action restore) => () =>
+    private Action AsAccess(Action restore, int work = WriteWork) => () =>
     {
-        using var access = EnterUninterrupted(WriteWork);
+        using var access = EnterUninterrupted(work);
         restore();
     };
 

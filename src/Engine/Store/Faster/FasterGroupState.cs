@@ -136,6 +136,7 @@ internal sealed class FasterGroupState : IGroupState, IDisposable
 
     public Action RemoveRange(Space space, long first, long count)
     {
+        _command?.HoldCompaction();
         _rangeRemovals ??= new RangeRemovals(_store);
         return _rangeRemovals.Remove(_spaces[space.Order], first, count);
     }

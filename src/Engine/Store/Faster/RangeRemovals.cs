@@ -8,9 +8,11 @@ namespace RaftKv.Engine.Store.Faster;
 /// <remarks>Invariant: an undo also restores the records of keys that the entry has written again (RangeRemovalTests).</remarks>
 internal sealed class RangeRemovals(FasterStateStore store)
 {
-    // Removed records that a later write of the entry has hidden from FASTER's hash index, by address.
+    // Removed records in memory, which a later write of the entry may have destroyed, by address.
     private readonly Dictionary<long, (RecordHeader Header, byte[] Value)> _overwritten = [];
-    private readonly HashSet<StoreSpace> _spaces = [];
+
+    // Keys that the entry has added to a space after a removal. FASTER's hash index no longer leads to their removed records.
+    private readonly Dictionary<StoreSpace, KeyIndex> _written = [];
 
     /// <inheritdoc cref="IGroupState.RemoveRange"/>
     public Action Remove(StoreSpace space, long first, long count)
@@ -21,7 +23,7 @@ internal sealed class RangeRemovals(FasterStateStore store)
         var range = new RemovedRange(BoundBefore(space.Keys, first), BoundBefore(space.Keys, first + count), store.TailAddress);
         var leaves = space.RemoveRange(first, count);
         var forgetRange = space.Removed.Add(range, space.Keys);
-        _spaces.Add(space);
+        _written.TryAdd(space, new KeyIndex());
         return () =>
         {
             forgetRange();
@@ -33,10 +35,11 @@ internal sealed class RangeRemovals(FasterStateStore store)
     /// <summary>Call it before the entry writes a record.</summary>
     public void OnWriting(StoreSpace space, ReadOnlySpan<byte> key)
     {
-        if (!_spaces.Contains(space) || space.Keys.TryGet(key, out _))
+        if (!_written.TryGetValue(space, out var written) || space.Keys.TryGet(key, out _))
             return;
+        written.Set(key, default, out _);
         using var value = new PooledBuffer();
-        if (store.ReadRemoved(space, key, value, out var header) is var address and not 0)
+        if (store.IsInMemory(space.Incarnation, key) && store.ReadRemoved(space, key, value, out var header) is var address and not 0)
             _overwritten[address] = (header, value.Span.ToArray());
     }
 
@@ -53,15 +56,23 @@ internal sealed class RangeRemovals(FasterStateStore store)
         return [.. index < 0 ? previous.Span : previous.Span[..index], byte.MaxValue];
     }
 
+    private void WriteAgain(StoreSpace space, ReadOnlySpan<byte> key, long address)
+    {
+        using var value = new PooledBuffer();
+        var header = _overwritten.TryGetValue(address, out var copy) ? copy.Header : store.ReadAt(address, value);
+        value.Write(copy.Value);
+        store.PutRecord(space, key, header, value.Span, hadExpiry: false);
+    }
+
     private void Restore(StoreSpace space, IndexLeaf leaf)
     {
+        var written = _written[space];
         for (var i = 0; i < leaf.Count; i++)
         {
             var entry = leaf.EntryAt(i);
-            if (_overwritten.TryGetValue(entry.Address, out var record))
-                store.PutRecord(space, leaf.KeyAt(i), record.Header, record.Value, hadExpiry: false);
-            else
-                space.Set(leaf.KeyAt(i), entry);
+            space.Set(leaf.KeyAt(i), entry);
+            if (written.TryGet(leaf.KeyAt(i), out _))
+                WriteAgain(space, leaf.KeyAt(i), entry.Address);
         }
     }
 }
