@@ -195,8 +195,8 @@ public sealed class DatabaseTests : IDisposable
         var add = $"SADD s {string.Join(' ', Enumerable.Range(0, 70))}";
         Assert.Equal(":70 +OK :70", await RunAsync(client, $"{add} / SELECT 1 / {add}"));
         await new DatabaseQuotas(_fixture.Tenants.Parts.Databases).ReconcileAsync(default, default);
-        Assert.Contains("70 elements", await RunAsync(client, "SADD s x"), StringComparison.Ordinal);
-        Assert.Contains("70 elements", await RunAsync(client, "SELECT 0 / SADD s x"), StringComparison.Ordinal);
+        Assert.Contains("70|elements", await RunAsync(client, "SADD s x"), StringComparison.Ordinal);
+        Assert.Contains("70|elements", await RunAsync(client, "SELECT 0 / SADD s x"), StringComparison.Ordinal);
         var described = await _fixture.Tenants.DescribeAsync("small");
         Assert.Equal((140, 140), (described.Elements, described.Settings.MaxElements));
     }
