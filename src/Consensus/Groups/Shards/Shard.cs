@@ -45,6 +45,8 @@ internal sealed partial class Shard : IWalCompletion
     private readonly ILogger _logger;
     private readonly LogQueue _log;
     private readonly SpaceKeeper _space;
+    private readonly MemoryKeeper _memory;
+    private readonly MemoryAdmission _admission;
     private readonly FrameDispatch _frames;
     private readonly PeerConnections _peers;
     private readonly DelayedOperations _delayed = new();
@@ -74,7 +76,8 @@ internal sealed partial class Shard : IWalCompletion
         var replicas = new ReplicaTable();
         var inbox = new ShardInbox(wake, configuration.MaxInboxBytes);
         var health = new DiskHealth(refuses => host.OnLogRefuses(number, refuses), OnMayLeadChanged);
-        Checkpoints = new Checkpointer(replicas, time, store, configuration.CheckpointBytes, logger);
+        var schedule = new CheckpointSchedule(configuration.CheckpointBytes, configuration.MinCheckpointCost);
+        Checkpoints = new Checkpointer(replicas, time, store, schedule, logger);
         _space = new SpaceKeeper(replicas, time, health, Checkpoints, store, host, logger);
         Context = new ReplicaContext
         {
@@ -109,6 +112,8 @@ internal sealed partial class Shard : IWalCompletion
         Remotes = new RemoteGroups(Context);
         Balancer = new LeaderBalancer(Context);
         Clocks = new ClockExchange(number, Context);
+        _memory = new MemoryKeeper(number, Context, store, Clocks, logger);
+        _admission = new MemoryAdmission(Context);
         Idle = new IdleNotifier(replicas, Context.Queue, Remotes);
         _log = new LogQueue(Context, this, logger);
         _frames = new FrameDispatch(Context, Remotes, Clocks);
@@ -127,6 +132,12 @@ internal sealed partial class Shard : IWalCompletion
     public RemoteGroups Remotes { get; }
 
     public Checkpointer Checkpoints { get; }
+
+    /// <inheritdoc cref="CachedLog.Bytes"/>
+    public long CachedLogBytes => Context.CachedLog.Bytes;
+
+    /// <inheritdoc cref="CachedLog.Limit"/>
+    public long CachedLogLimit { get => Context.CachedLog.Limit; set => Context.CachedLog.Limit = value; }
 
     /// <summary>Transfers leaderships to better nodes.</summary>
     public LeaderBalancer Balancer { get; }
@@ -149,6 +160,7 @@ internal sealed partial class Shard : IWalCompletion
         {
             var next = Math.Min(Math.Min(_nextTick, _nextSweep), Math.Min(_delayed.NextDeadline, _log.NextDeadline));
             next = Math.Min(next, Math.Min(Context.Leadership.NextDeadline, _space.NextDeadline));
+            next = Math.Min(next, _memory.NextDeadline);
             next = Math.Min(next, Context.LongCommands.NextDeadline);
             return Math.Min(next, Checkpoints.NextDeadline(Now, CheckpointPollInterval, Context.LongCommands));
         }
@@ -213,6 +225,7 @@ internal sealed partial class Shard : IWalCompletion
         Context.Time.Update();
         AdmitDelayed();
         _space.Update();
+        _memory.Update();
         _log.CheckProgress();
         if (Now >= _nextTick)
             Tick();
@@ -232,6 +245,8 @@ internal sealed partial class Shard : IWalCompletion
         }
         while (Replicas.Scheduled.Count > 0);
         Context.Outbox.Flush();
+        if (Context.Outbox.HasWaitingAnswers)
+            SweepWithin(SweepInterval);
         // At once: a later request must not be sent before those that were lost.
         foreach (var peer in Context.Outbox.TakeLost())
         {
@@ -356,7 +371,11 @@ internal sealed partial class Shard : IWalCompletion
     /// <summary>Passes a request to the replica of its group, or to the remote group if this node has no replica.</summary>
     private void PassToGroup(Operation operation)
     {
-        if (Replicas.Find(operation.Group) is { } replica)
+        if (_admission.RefusalOf(operation) is { } refusal)
+        {
+            operation.Complete(OperationStatus.Unavailable, refusal);
+        }
+        else if (Replicas.Find(operation.Group) is { } replica)
         {
             replica.EnqueueRequest(operation);
             replica.Schedule();

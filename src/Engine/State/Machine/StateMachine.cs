@@ -183,6 +183,12 @@ public sealed partial class StateMachine : IDisposable
 
     public int SessionCount => _sessions.Count;
 
+    /// <inheritdoc cref="SessionTable.OutcomeBytes"/>
+    public long SessionBytes => _sessions.OutcomeBytes;
+
+    /// <inheritdoc cref="SessionTable.RetainedBytes"/>
+    public long RetainedResultBytes => _sessions.RetainedBytes;
+
     /// <summary>
     /// True if the session of an encoded command has got so many later requests that it soon refuses this one as forgotten.
     /// </summary>
@@ -227,6 +233,9 @@ public sealed partial class StateMachine : IDisposable
 
     /// <summary>Bytes of keys and values that the last command has read and written.</summary>
     public long TouchedBytes => _context.Meter.TouchedBytes;
+
+    /// <summary>Number of the last command's accesses to records.</summary>
+    public int Accesses => CommandLimits.AccessCeiling - _context.Meter.AccessesLeft;
 
     /// <summary>
     /// Applies a command entry that an operator skips, because no replica can apply it. It has no effect, and the state records
@@ -452,9 +461,10 @@ public sealed partial class StateMachine : IDisposable
     {
         var kind = CommandEnvelope.Kind(command);
         var sequence = CommandEnvelope.Sequence(command);
-        if (!kind.CanBeLinked() || link.Distance >= sequence)
+        var isVoteOrGroupBatch = kind is CommandKind.PrepareTransaction or CommandKind.GroupBatch;
+        if (!(kind.CanBeLinked() || (link.IsFirst && isVoteOrGroupBatch)) || link.Distance >= sequence)
             _context.Reply.Write(ResultStatus.Malformed);
-        else if (!session.HasRun(sequence - link.Distance))
+        else if (!link.IsFirst && !session.HasRun(sequence - link.Distance))
             _context.Reply.Write(ResultStatus.Cancelled);
         else if (TrySelectPartition(command))
             ApplyToRecords(kind, command[CommandEnvelope.Size..], link.MaxResultBytes);
@@ -484,8 +494,11 @@ public sealed partial class StateMachine : IDisposable
         {
             if (_context.Records.HasUndo)
                 _context.Records.RollBack();
+            _context.Prepared.RollBack();
+            var length = _context.Reply.Buffer.Length;
             _context.Reply.Buffer.Clear();
             _context.Reply.Write(ResultStatus.Cancelled);
+            _context.Reply.Buffer.WriteInt64(length);
         }
 
         _context.Records.EndUndo();

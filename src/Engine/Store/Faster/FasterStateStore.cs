@@ -1,4 +1,3 @@
-using System.Numerics;
 using System.Runtime.CompilerServices;
 using FASTER.core;
 using RaftKv.Engine.Buffers;
@@ -26,7 +25,10 @@ namespace RaftKv.Engine.Store.Faster;
 public sealed class FasterStateStore : IStateStore
 {
     private const string SessionName = "apply";
-    private const long MaxIndexBytes = 1L << 30;
+    private const long BucketBytes = 64;
+
+    /// <summary>A longer buffer for the record that is being written returns to its pool.</summary>
+    private const int MaxScratchBytes = 2 << 20;
 
     /// <summary>Bytes that <see cref="Reread"/> reads at once.</summary>
     private const long RereadBytes = 1L << 20;
@@ -55,7 +57,9 @@ public sealed class FasterStateStore : IStateStore
     private readonly WrittenLog _written;
     private readonly ReaderPool _readers;
     private readonly RecordPrefetcher? _prefetcher;
-    private readonly PageSupply? _pages;
+    private readonly LogMemory _memory;
+    private readonly LogWindow _window;
+    private readonly SectorAlignedBufferPool? _readBuffers;
     private readonly long _indexBytes;
     private readonly SnapshotTickets _tickets = new();
     private readonly StoreCheckpointer _checkpointer;
@@ -63,8 +67,8 @@ public sealed class FasterStateStore : IStateStore
     private readonly DiskReserve _reserve;
     private readonly DiskSpaceMonitor _diskSpace;
     private readonly string _directory;
+    private readonly PooledBuffer _scratch = new();
     private ReadResult _noResult = new();
-    private byte[] _scratch = GC.AllocateUninitializedArray<byte>(4096, pinned: true);
     private uint _nextIncarnation;
     private long _serial;
     private bool _disposed;
@@ -77,22 +81,20 @@ public sealed class FasterStateStore : IStateStore
         _writer = options.IsSynchronous ? null : new WorkerThread("raftkv-store-writer");
         _maintenance = options.IsSynchronous ? null : new WorkerThread("raftkv-store-maintenance");
         _reserve = new DiskReserve(files, directory, options.ReserveBytes);
-        _device = new HybridLogDevice(
-            files, directory, options.SegmentBytes, _writer, _reserve, maxThrottledBytes: options.MemoryBytes / 4, options.Keys,
-            options.KeptFreeBytes);
+        _device = new HybridLogDevice(files, directory, options.SegmentBytes, _writer, _reserve, options.Keys, options.KeptFreeBytes);
         // A failure ends the store and its node, but not the application that embeds the node.
         foreach (var worker in new[] { _writer, _maintenance }.OfType<WorkerThread>())
             worker.OnFailure = e => _device.Fail(e);
         _diskSpace = new DiskSpaceMonitor(files, directory, _reserve, options.LogHeadroomBytes);
-        StoreRecovery.RestoreLog(_device, manifest);
         _indexBytes = Math.Max(options.IndexBytes, manifest.IndexBytes);
-        while (_indexBytes < manifest.Keys * 16 && _indexBytes < MaxIndexBytes)
+        while (_indexBytes < manifest.Keys * 16 && 2 * _indexBytes <= options.MaxIndexBytes)
             _indexBytes *= 2;
         using var slot = EpochSlot.Hold();
         _kv = CreateKv();
         _written = new WrittenLog(_kv, options);
-        _pages = _maintenance is null ? null : PageSupply.Create(_kv, _maintenance, options);
-        _pages?.PrepareRecoveryPages(manifest.Begin, manifest.Tail);
+        _memory = new LogMemory(_kv, _device, options);
+        _window = new LogWindow(_kv.Log, _memory, _written, _device, options, _maintenance);
+        _readBuffers = FasterInternals.Get(FasterInternals.Get(_kv, "hlog"), "bufferPool") as SectorAlignedBufferPool;
         _session = manifest.Tail > 0 ? Recover(manifest) : _kv.For(new StoreFunctions()).NewSession<StoreFunctions>(SessionName);
         _serial = manifest.Serial;
         _nextIncarnation = manifest.NextIncarnation;
@@ -103,20 +105,10 @@ public sealed class FasterStateStore : IStateStore
                 new StoreSpace(new Incarnation(space.Incarnation), group.Group, space.Name, _usage) { Removed = new(space.Removed) }));
             _groups.Add(group.Group, new FasterGroupState(this, group.Group, group.Applied, spaces));
         }
-        StoreRecovery.RebuildIndexes(_kv.Log, _spaces, _maintenance);
-        _pages?.ReleaseUnused(_kv.Log.TailAddress);
         _prefetcher = RecordPrefetcher.Create(_kv, options);
-        foreach (var group in _groups.Values)
-            group.UpdateEarliestExpiries();
-        ThrowIfFailed();
-        if (ScanDamage is { } damage)
-            throw damage;
-        _compactor = new HybridLogCompactor(this, _kv.Log, _tickets, _maintenance);
+        _compactor = new HybridLogCompactor(this, _kv.Log, _window, _tickets, _maintenance);
         _checkpointer = new StoreCheckpointer(
             files, directory, manifest, _kv, _session, _metadata, _device, _written, options.Keys, _reserve, _writer, _maintenance);
-        if (options.UnwrittenBytesByStore is { } neighbours)
-            neighbours[directory] = CountUnwritten;
-        MeasureSpace();
     }
 
     public IReadOnlyCollection<uint> Groups => _groups.Keys;
@@ -130,6 +122,15 @@ public sealed class FasterStateStore : IStateStore
     /// <summary>Bytes of the log's files.</summary>
     public long DiskBytes => _device.DiskBytes;
 
+    public long PageBytes => _window.Bytes;
+
+    public long PageLimit { get => _window.Limit; set => _window.Limit = value; }
+
+    public long IndexBytes => _indexBytes + (_kv.OverflowBucketCount * BucketBytes) + _usage.IndexBytes;
+
+    /// <summary>Returns the feature level of the data directory. No version below that level opens the store again. Null for level 0.</summary>
+    public Func<int>? DirectoryLevel { get; set; }
+
     public int MaxDiskReaders => Math.Max(1, Options.Readers / 3);
 
     public bool IsDiskFull => _device.IsDiskFull;
@@ -137,7 +138,8 @@ public sealed class FasterStateStore : IStateStore
     public bool IsShortOfSpace => _device.IsDiskFull || _diskSpace.IsShortOfSpace;
 
     public bool HasReclaimableSpace =>
-        _diskSpace.IsShortOfSpace || _compactor.IsUrgent || (_diskSpace.IsTight && _diskSpace.UnwrittenBytes >= Options.PageBytes);
+        _diskSpace.IsShortOfSpace || _compactor.IsUrgent || (_diskSpace.IsTight && _diskSpace.UnwrittenBytes >= Options.PageBytes)
+        || _window.ShouldTrim;
 
     public string? CompactionDamage => ScanDamage?.Message;
 
@@ -181,11 +183,16 @@ public sealed class FasterStateStore : IStateStore
     public static FasterStateStore Open(IFileSystem files, string directory, FasterStoreOptions options)
     {
         options.Validate();
-        var manifest = StoreRecovery.LoadNewestManifest(files, directory, options);
-        return new FasterStateStore(files, directory, options, manifest);
+        return StoreRecovery.OpenNewest(
+            files, directory, options,
+            create: manifest => new FasterStateStore(files, directory, options, manifest),
+            load: (store, manifest) => store.Load(files, manifest),
+            start: (store, manifest) => store.Start(manifest));
     }
 
-    public bool HasRoomFor(long bytes) => _written.HasRoomFor(bytes, _device.IsDiskFull ? 0 : Options.MemoryBytes / 8);
+    /// <remarks>On a full disk, accepted entries may exceed <see cref="PageLimit"/>, because a waiting entry would block reads for long.</remarks>
+    public bool HasRoomFor(long bytes) =>
+        _device.IsDiskFull ? _written.HasRoomFor(bytes, 0) : _written.HasRoomFor(bytes, Options.MemoryBytes / 8) && !_written.IsBehindBy(PageLimit);
 
     public bool WouldBlock(long bytes) => !_written.HasRoomFor(bytes, 0);
 
@@ -193,7 +200,8 @@ public sealed class FasterStateStore : IStateStore
     /// True if compaction can copy a record. While the disk is slower than the writes, compaction may use more of the memory than
     /// entries, which would otherwise leave it nothing. The rest is for parts of snapshots that are on their way.
     /// </summary>
-    internal bool HasRoomForCopy(long bytes) => !_device.IsDiskFull && _written.HasRoomFor(bytes, Options.MemoryBytes / 16);
+    internal bool HasRoomForCopy(long bytes) =>
+        !_device.IsDiskFull && _written.HasRoomFor(bytes, Options.MemoryBytes / 16) && !_written.IsBehindBy(PageLimit + (PageLimit / 8));
 
     public IGroupState Open(uint group)
     {
@@ -221,6 +229,10 @@ public sealed class FasterStateStore : IStateStore
         ThrowIfFailed();
         if (_checkpointer.IsRunning)
             return false;
+        // The recovery of earlier versions reads the log's first page from its start.
+        _checkpointer.FreedUnitBytes = DirectoryLevel?.Invoke() >= 4 ? Options.StepBytes : Options.PageBytes;
+        // FASTER would keep the buffers of its longest reads from disk forever.
+        _readBuffers?.Free();
         _compactor.TruncateIfCopied();
         var groups = _groups.Values
             .Select(state => new ManifestGroup(
@@ -261,6 +273,7 @@ public sealed class FasterStateStore : IStateStore
     {
         ThrowIfFailed();
         MeasureSpace();
+        _window.Trim();
         return CompactionHolds == 0 && _compactor.StepWithoutEntries();
     }
 
@@ -277,6 +290,7 @@ public sealed class FasterStateStore : IStateStore
         using var slot = EpochSlot.Hold();
         _session.Dispose();
         _compactor.Dispose();
+        _scratch.Dispose();
         foreach (var group in _groups.Values)
             group.Dispose();
         _writer?.Dispose();
@@ -306,7 +320,7 @@ public sealed class FasterStateStore : IStateStore
     internal void MeasureSpace()
     {
         var others = Options.UnwrittenBytesByStore?.Sum(store => store.Key == _directory ? 0 : store.Value()) ?? 0;
-        _diskSpace.Measure(CountUnwritten(), others);
+        _diskSpace.Measure(CountUnwritten(), others, LiveBytes);
     }
 
     /// <summary>Undoes <see cref="DropSpace"/> within the same entry.</summary>
@@ -356,16 +370,21 @@ public sealed class FasterStateStore : IStateStore
     internal void PrefetchQueued() => _prefetcher?.PrefetchQueued();
 
     /// <summary>Begins to read an immutable range of the log.</summary>
-    internal LogScan Scan(long from, long to) => new(_kv.Log, _device.Epoch, from, to);
+    internal LogScan Scan(long from, long to) => new(_memory, Options, from, to);
 
     /// <summary>Removes an existing record.</summary>
     internal unsafe void Delete(StoreSpace space, ReadOnlySpan<byte> key)
     {
         ThrowIfFailed();
-        var stored = PinRecord(space.Incarnation, key, default, default, out _);
         using var slot = EpochSlot.Hold();
-        var status = _session.Delete(ref stored, default, ++_serial);
-        Invariant.That(!status.IsPending && !status.IsFaulted, $"a delete ended with {status}");
+        fixed (byte* record = EncodeRecord(space.Incarnation, key, default, default))
+        {
+            var stored = SpanByte.FromPointer(record, Incarnation.Size + key.Length);
+            var status = _session.Delete(ref stored, default, ++_serial);
+            Invariant.That(!status.IsPending && !status.IsFaulted, $"a delete ended with {status}");
+        }
+
+        _window.OnWritten();
         space.Remove(key);
     }
 
@@ -377,13 +396,20 @@ public sealed class FasterStateStore : IStateStore
         Invariant.That(
             StoreSpace.RecordSize(key.Length, value.Length) <= Options.PageBytes - FirstAddress,
             $"a record of {key.Length} and {value.Length} bytes is too long for pages of {Options.PageBytes}");
-        var storedKey = PinRecord(space, key, header, value, out var storedValue);
         var input = default(Empty);
         using var slot = EpochSlot.Hold();
-        var status = _session.Upsert(ref storedKey, ref input, ref storedValue, ref _noResult, out var metadata, default, ++_serial);
-        Invariant.That(!status.IsPending && !status.IsFaulted && metadata.Address > 0, $"an upsert ended with {status} at {metadata.Address}");
-        inPlace = status.Record.InPlaceUpdated;
-        return metadata.Address;
+        fixed (byte* record = EncodeRecord(space, key, header, value))
+        {
+            var storedKey = SpanByte.FromPointer(record, Incarnation.Size + key.Length);
+            var storedValue = SpanByte.FromPointer(record + storedKey.Length, RecordHeader.Size + value.Length);
+            var status = _session.Upsert(ref storedKey, ref input, ref storedValue, ref _noResult, out var metadata, default, ++_serial);
+            Invariant.That(!status.IsPending && !status.IsFaulted && metadata.Address > 0, $"an upsert ended with {status} at {metadata.Address}");
+            inPlace = status.Record.InPlaceUpdated;
+            if (_scratch.Capacity > MaxScratchBytes)
+                _scratch.Dispose();
+            _window.OnWritten();
+            return metadata.Address;
+        }
     }
 
     /// <summary>Reads a record. Any thread.</summary>
@@ -450,7 +476,6 @@ public sealed class FasterStateStore : IStateStore
                 + "start this node with an empty data directory and --join, so that its peers send the data again"));
         }
 
-        _pages?.OnGrown(tail);
         if (CompactionHolds == 0)
             _compactor.StepAfterEntry();
     }
@@ -487,15 +512,33 @@ public sealed class FasterStateStore : IStateStore
     /// <summary>Bytes of the log that are in memory only. Any thread.</summary>
     private long CountUnwritten() => Math.Max(0, _kv.Log.TailAddress - Math.Max(_written.End, _kv.Log.BeginAddress));
 
-    /// <summary>Lets FASTER recover the log up to the manifest's tail, and verifies the result.</summary>
+    /// <summary>Verifies the log of a checkpoint, and fills the indexes and the pages from it.</summary>
+    private void Load(IFileSystem files, StoreManifest manifest)
+    {
+        if (manifest.Tail == 0)
+            return;
+        // An earlier version writes no copy, and no redundancy. It may have left that of blocks which it has replaced.
+        if (!manifest.HasCopy(files, _directory))
+            _device.Verify(StoreRecovery.BlockStart(manifest.Begin), StoreRecovery.BlockStart(manifest.Tail), protects: true);
+        CheckpointLoader.LoadRecords(_kv, manifest, _device, _memory, _window, _spaces, _maintenance);
+        foreach (var group in _groups.Values)
+            group.UpdateEarliestExpiries();
+    }
+
+    /// <summary>Makes a loaded store ready for writes.</summary>
+    private void Start(StoreManifest manifest)
+    {
+        StoreRecovery.RestoreLog(_device, manifest);
+        _window.Trim();
+        if (Options.UnwrittenBytesByStore is { } neighbours)
+            neighbours[_directory] = CountUnwritten;
+        MeasureSpace();
+    }
+
+    /// <summary>Lets FASTER continue at the manifest's tail, and verifies the result.</summary>
     private ClientSession<SpanByte, SpanByte, Empty, ReadResult, Empty, StoreFunctions> Recover(StoreManifest manifest)
     {
-        _metadata.SetMetadata(manifest.Token, manifest.Metadata);
-        _kv.Recover(default, manifest.Token);
-        _metadata.TakeMetadata();
-        ThrowIfFailed();
-        if (HybridLogDevice.TakeDamage() is { } damage)
-            throw damage;
+        CheckpointLoader.RecoverMetadata(_kv, _metadata, manifest);
         var session = _kv.For(new StoreFunctions()).ResumeSession<StoreFunctions>(SessionName, out var commit);
         if (commit.UntilSerialNo != manifest.Serial || _kv.Log.TailAddress != manifest.Tail)
         {
@@ -519,8 +562,8 @@ public sealed class FasterStateStore : IStateStore
             IndexSize = _indexBytes,
             EqualityComparer = new StoreKeyComparer(),
             LogDevice = _device,
-            PageSize = Options.PageBytes,
-            MemorySize = Options.MemoryBytes,
+            PageSize = LogMemory.InitialPageBytes,
+            MemorySize = Options.MemoryBytes / Options.PageBytes * LogMemory.InitialPageBytes,
             MutableFraction = MutableShare,
             SegmentSize = Options.SegmentBytes,
             CheckpointManager = _metadata,
@@ -528,25 +571,15 @@ public sealed class FasterStateStore : IStateStore
             ConcurrencyControlMode = ConcurrencyControlMode.RecordIsolation,
         });
 
-    /// <summary>Copies a key and a value to pinned memory in FASTER's layout.</summary>
-    private unsafe SpanByte PinRecord(
-        Incarnation space, ReadOnlySpan<byte> key, RecordHeader header, ReadOnlySpan<byte> value, out SpanByte storedValue)
+    /// <summary>Returns the stored key, followed by the stored value. Valid until the next call.</summary>
+    private Span<byte> EncodeRecord(Incarnation space, ReadOnlySpan<byte> key, RecordHeader header, ReadOnlySpan<byte> value)
     {
         var keyLength = Incarnation.Size + key.Length;
-        var valueLength = RecordHeader.Size + value.Length;
-        if (_scratch.Length < keyLength + valueLength)
-        {
-            var capacity = (int)BitOperations.RoundUpToPowerOf2((uint)(keyLength + valueLength));
-            _scratch = GC.AllocateUninitializedArray<byte>(capacity, pinned: true);
-        }
-
-        space.Write(_scratch);
-        key.CopyTo(_scratch.AsSpan(Incarnation.Size));
-        var body = _scratch.AsSpan(keyLength);
-        header.Write(body);
-        value.CopyTo(body[RecordHeader.Size..]);
-        var start = (byte*)Unsafe.AsPointer(ref _scratch[0]);
-        storedValue = SpanByte.FromPointer(start + keyLength, valueLength);
-        return SpanByte.FromPointer(start, keyLength);
+        var record = _scratch.GetSpan(keyLength + RecordHeader.Size + value.Length);
+        space.Write(record);
+        key.CopyTo(record[Incarnation.Size..]);
+        header.Write(record[keyLength..]);
+        value.CopyTo(record[(keyLength + RecordHeader.Size)..]);
+        return record;
     }
 }

@@ -10,8 +10,7 @@ namespace RaftKv.Engine.Store.HybridLog;
 
 /// <summary>
 /// The device of FASTER's log. <see cref="HybridLogBlocks"/> has the block format, <see cref="HybridLogSegments"/> the files.
-/// The writer thread writes. Records are read on the calling thread, and whole pages on a thread pool thread. Without a writer
-/// thread, all I/O runs on the calling thread.
+/// The writer thread writes, and the calling thread reads. Without a writer thread, all I/O runs on the calling thread.
 /// </summary>
 /// <remarks>
 /// FASTER's own device uses <c>O_SYNC</c> and has no checksums.
@@ -58,7 +57,6 @@ internal sealed unsafe class HybridLogDevice : StorageDeviceBase
     private readonly WorkerThread? _writer;
     private readonly long _segmentBytes;
     private readonly DiskReserve? _reserve;
-    private readonly long _maxThrottledBytes;
     private readonly ManualResetEventSlim _closing = new();
     private readonly Lock _syncing = new();
     private Exception? _failure;
@@ -71,21 +69,22 @@ internal sealed unsafe class HybridLogDevice : StorageDeviceBase
     /// <param name="segmentBytes">Bytes of log in a segment, a power of two.</param>
     /// <param name="writer">The writer thread; null to write on the caller's thread.</param>
     /// <param name="reserve">Released when the disk is full; null for none.</param>
-    /// <param name="maxThrottledBytes">With more unwritten bytes than this, the writer stops pausing.</param>
     /// <param name="keys">Keys of an encrypted log; null for a plain one.</param>
     /// <param name="keptFreeBytes">Disk space that parities never take.</param>
     public HybridLogDevice(
-        IFileSystem files, string directory, long segmentBytes, WorkerThread? writer, DiskReserve? reserve = null, long maxThrottledBytes = 0,
+        IFileSystem files, string directory, long segmentBytes, WorkerThread? writer, DiskReserve? reserve = null,
         KeyRing? keys = null, long keptFreeBytes = 0)
         : base(Path.Combine(directory, "log"), BlockSize, -1)
     {
         _segmentBytes = segmentBytes;
         _writer = writer;
         _reserve = reserve;
-        _maxThrottledBytes = maxThrottledBytes;
         _segments = new HybridLogSegments(files, directory, segmentBytes, keys, keptFreeBytes);
         _blocks = new HybridLogBlocks(_segments, segmentBytes);
     }
+
+    /// <summary>With more unwritten bytes than this, the writer stops pausing.</summary>
+    public long MaxThrottledBytes { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
 
     /// <summary>The error that ended the store, or null.</summary>
     public Exception? Failure => Volatile.Read(ref _failure);
@@ -119,7 +118,7 @@ internal sealed unsafe class HybridLogDevice : StorageDeviceBase
             ExceptionDispatchInfo.Throw(failure);
     }
 
-    /// <summary>Damage that a scan has met; null if there is none. FASTER takes the page for an empty one.</summary>
+    /// <summary>Damage that a scan has met; null if there is none.</summary>
     public StoreDamagedException? ScanDamage => Volatile.Read(ref _scanDamage);
 
     /// <summary>The epoch of the FASTER instance that uses this device.</summary>
@@ -191,6 +190,9 @@ internal sealed unsafe class HybridLogDevice : StorageDeviceBase
     /// <inheritdoc cref="HybridLogBlocks.ReadBlock"/>
     public byte[] ReadBlock(long address, int length) => _blocks.ReadBlock(address, length);
 
+    /// <inheritdoc cref="HybridLogBlocks.Read"/>
+    public void ReadBlocks(long address, Span<byte> into) => _blocks.Read(address, into);
+
     /// <summary>Cuts the log behind the block that contains its tail. Call it before FASTER uses the device.</summary>
     public void CutAt(long tail)
     {
@@ -241,6 +243,13 @@ internal sealed unsafe class HybridLogDevice : StorageDeviceBase
     /// </summary>
     public void RemoveBelow(long address) => _segments.RemoveBelow(address);
 
+    /// <summary>Reads from the start of a block on. False if that has set <see cref="ScanDamage"/> or <see cref="Failure"/>.</summary>
+    public bool TryReadForScan(long address, Span<byte> into)
+    {
+        fixed (byte* destination = into)
+            return TryRead(address, (IntPtr)destination, (uint)into.Length, ref _scanDamage);
+    }
+
     public override void WriteAsync(
         IntPtr sourceAddress, int segmentId, ulong destinationAddress, uint numBytesToWrite, DeviceIOCompletionCallback callback, object context)
     {
@@ -258,28 +267,11 @@ internal sealed unsafe class HybridLogDevice : StorageDeviceBase
         int segmentId, ulong sourceAddress, IntPtr destinationAddress, uint readLength, DeviceIOCompletionCallback callback, object context)
     {
         var address = segmentId * _segmentBytes + (long)sourceAddress;
-        if (context is PageAsyncReadResult<Empty>)
-        {
-            // A page of a scan. FASTER may ask for it on any thread, also on the shard's, which must not wait. A scan would wait
-            // forever after an error, so the read is reported as done and the store's failure has the error.
-            if (_writer is null)
-                ReadAndReport();
-            else
-                ThreadPool.UnsafeQueueUserWorkItem<Action>(static read => read(), ReadAndReport, preferLocal: false);
-            return;
-        }
-
         var read = new RecordRead(address, destinationAddress, readLength, callback, context);
         if (s_isReporting)
             s_next = read;
         else
             Read(read);
-
-        void ReadAndReport()
-        {
-            TryRead(address, destinationAddress, readLength, ref _scanDamage);
-            callback(0, readLength, context);
-        }
     }
 
     /// <summary>
@@ -401,7 +393,7 @@ internal sealed unsafe class HybridLogDevice : StorageDeviceBase
             WriteWhenThereIsSpace(source, address, part);
             (source, address, left) = (source + (nint)part, address + part, left - part);
             // No pause after the last part: FASTER may wait for the completion.
-            var isUrgent = Interlocked.Add(ref _unwritten, -part) > _maxThrottledBytes;
+            var isUrgent = Interlocked.Add(ref _unwritten, -part) > MaxThrottledBytes;
             if (left == 0 || _closing.IsSet)
                 continue;
             TrySync();

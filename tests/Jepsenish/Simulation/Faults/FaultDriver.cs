@@ -57,6 +57,7 @@ internal sealed class FaultDriver(Cluster cluster)
             machine.PausedUntil = Math.Min(machine.PausedUntil, cluster.Scheduler.Now);
             machine.Process?.Mend();
             FreeDisk(machine);
+            machine.IndexBytes = 0;
             machine.Faults.Answer();
             if (!machine.Faults.HasFailed)
                 machine.Faults.Mend();
@@ -215,6 +216,12 @@ internal sealed class FaultDriver(Cluster cluster)
                 return true;
             case FaultKind.FullDisk:
                 FillDisk(machine, fault.For, random);
+                return true;
+            case FaultKind.ShortMemory:
+                if (machine.Process?.Node.Runtime.Memory is not { } budget)
+                    return false;
+                machine.IndexBytes = random.Pick([budget.ShortAt, budget.FullAt]);
+                Later(fault.For, () => machine.IndexBytes = 0);
                 return true;
             case FaultKind.FailedSync:
                 machine.Faults.ArmSync();
@@ -458,7 +465,7 @@ internal sealed class FaultDriver(Cluster cluster)
     /// <summary>True if all nodes run, and all replicas of a group have a state and can get the following entries from the log.</summary>
     private bool AllKeepTheirStates(uint group)
     {
-        if (cluster.Options.RetainedLogBytes < 16 << 10
+        if (cluster.Options.RetainedLogBytes / (cluster.Options.FollowsData ? 16 : 1) < 16 << 10
             || cluster.Machines.Any(m => m.IsDamaged || m.HasBadState || m.Faults.HasFailed || m.Process is not { IsAlive: true }))
             return false;
         var replicas = cluster.Running.Where(p => p.Holds(group)).Select(p => p.Replica(group)).ToList();

@@ -49,6 +49,28 @@ public class SpareFollowerTests : CoreFixture
         Assert.Equal((1UL, 4UL), Assert.Single(_sent, s => s.To == 1));
     }
 
+    [Theory]
+    [InlineData(1, 30, 5)]
+    [InlineData(20, 30, 20)]
+    [InlineData(128, 30, 8)]
+    [InlineData(20, 7, 12)]
+    public void A_spare_follower_waits_longer_only_while_a_busy_group_commits(int entriesInMillisecond, int busyMilliseconds, int expected)
+    {
+        _sent.Clear();
+        var milliseconds = 0;
+        while (milliseconds < 30 && _sent.All(sent => sent.To != 1))
+        {
+            Tick(Now + Millisecond);
+            if (++milliseconds > busyMilliseconds)
+                continue;
+            for (var i = 0; i < entriesInMillisecond; i++)
+                Propose();
+            Acknowledge(3);
+        }
+
+        Assert.Equal(expected, milliseconds);
+    }
+
     [Fact]
     public void A_spare_follower_replaces_a_disconnected_one()
     {
@@ -113,6 +135,24 @@ public class SpareFollowerTests : CoreFixture
         Assert.Equal(_last - 1, Node.LowestSentIndex);
         Tick(Now + SpareDelay);
         Assert.False(Node.StatusOf(1).IsCaughtUp);
+    }
+
+    [Fact]
+    public void Applied_entries_stay_in_memory_until_the_spare_follower_was_sent_them_or_memory_is_short()
+    {
+        for (var i = 0; i < 10; i++)
+        {
+            Propose(new byte[100_000], out _last);
+            Acknowledge(3);
+        }
+
+        Node.ReleaseApplied(long.MaxValue);
+        Assert.InRange(Node.CachedBytes, 1_000_000, 1_100_000);
+        Node.ReleaseApplied(650_000);
+        Assert.InRange(Node.CachedBytes, 600_000, 650_000);
+        Tick(Now + SpareDelay);
+        Node.ReleaseApplied(long.MaxValue);
+        Assert.InRange(Node.CachedBytes, 200_000, 256 << 10);
     }
 
     /// <summary>Otherwise the reader would wait for entries that the leader is holding back.</summary>
