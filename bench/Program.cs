@@ -7,6 +7,7 @@ using RaftKv.Bench.Load;
 using RaftKv.Bench.Locks;
 using RaftKv.Bench.Memory;
 using RaftKv.Bench.Micro;
+using RaftKv.Bench.Neighbours;
 using RaftKv.Bench.Peers;
 using RaftKv.Bench.Peers.Embedded;
 using RaftKv.Bench.Pipelines;
@@ -23,6 +24,7 @@ var root = new RootCommand("RaftKv's measurements")
     MemoryCommand.Create(),
     LoadCommand.Create(), LocksCommand.Create(), FailoverCommand.Create(), CurvesCommand.Create(), PeersCommand.Create(), CompareCommand.Create(),
         EmbeddedWorker.Create(), MicroCommand.Create(), RestoreCommand.Create(), RingCommand.Create(), ScaleCommand.Create(),
+        NeighbourCommand.Create(),
         ScaleNode.Create(), SlowCommand.Create(), WatchCommand.Create(), CutsCommand.Create(), BackupCommand.Create(), QueueCommand.Create(),
         RestartCommand.Create(), StartCommand.Create(), PipelineCommand.Create(),
 };

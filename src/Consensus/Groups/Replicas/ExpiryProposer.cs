@@ -1,4 +1,5 @@
 using RaftKv.Consensus.Groups.Proposing;
+using RaftKv.Consensus.Groups.Turns;
 using RaftKv.Consensus.Raft;
 using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
@@ -13,7 +14,7 @@ namespace RaftKv.Consensus.Groups.Replicas;
 /// Invariant: a key expires when an entry with a later stamp is applied, never by a clock alone. A later leader with a
 /// slower clock cannot bring it back (simulation: ExpiryWorkload).
 /// </remarks>
-internal sealed class ExpiryProposer(Replica replica) : IProposer
+internal sealed class ExpiryProposer(Replica replica, FairQueue queue) : IProposer
 {
     /// <summary>Maximum number of keys that one entry removes. The next entry continues.</summary>
     private const uint KeysPerEntry = 1000;
@@ -66,6 +67,7 @@ internal sealed class ExpiryProposer(Replica replica) : IProposer
         var ended = new CommandResult(result);
         if (ended.Status != ResultStatus.Ok || ended.Number == 0)
             _notBefore = replica.Now + RetryAfter;
+        _notBefore = Math.Max(_notBefore, queue.BackgroundResumesAt);
         if (ended.Status != ResultStatus.Ok)
             return;
         var searchedAll = _resumeAfter.Length == 0;
