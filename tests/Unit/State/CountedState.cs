@@ -58,6 +58,14 @@ internal sealed class CountedState : InterposedState, IGroupState
 
     bool IGroupState.Remove(Space space, ReadOnlySpan<byte> key) => Counted(_state.Remove(space, key), 4, key.Length);
 
+    Action IGroupState.RemoveRange(Space space, long first, long count)
+    {
+        var restore = Counted(_state.RemoveRange(space, first, count), 4 + (int)(count / 16), 0);
+        return () => Counted(restore, (int)count, 0)();
+    }
+
+    long IGroupState.RangeBytes(Space space, long first, long count) => Counted(_state.RangeBytes(space, first, count), 1 + (int)(count / 16), 0);
+
     void IGroupState.Move(Space source, Space target) => _state.Move(source, Counted(target, 4, 0));
 
     CapturedRecord IGroupState.CaptureRecord(Space space, ReadOnlySpan<byte> key, PooledBuffer copy)

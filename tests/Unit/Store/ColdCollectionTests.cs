@@ -70,7 +70,7 @@ public sealed class ColdCollectionTests : IDisposable
                 SortedSetCombineCommand.AddSource(into, "z"u8);
             },
             RemoveMembers(150), MoveValue("l", "m"), into => ListRemoveCommand.Encode(into, "l"u8, ListEnd.First, 1, "x"u8),
-            into => ListTrimCommand.Encode(into, "l"u8, 0, 499), StreamDriver.Trim("s", new() { MaxLength = 500 }),
+            into => ListTrimCommand.Encode(into, "l"u8, 0, 499),
         ];
         Assert.All(commands, command =>
         {
@@ -79,6 +79,11 @@ public sealed class ColdCollectionTests : IDisposable
             Assert.Equal(ResultStatus.Ok, new CommandResult(_group.Apply(command)).Status);
             Assert.InRange(_group.Machine.TouchedBytes, 5_000, 2 * cost);
         });
+
+        // A range is removed without touching its entries.
+        Evict();
+        Assert.Equal(400, new CommandResult(_group.Apply(StreamDriver.Trim("s", new() { MaxLength = 500 }))).Number);
+        Assert.InRange(_group.Machine.TouchedBytes, 1, 500);
     }
 
     [Fact]

@@ -20,6 +20,9 @@ internal sealed class QuotaCheck(StagedState state, KeyHolds holds, LargeCollect
     private bool _isReserved;
     private bool _isWaived;
 
+    /// <summary>True if a group of this feature level reports and reserves numbers of elements.</summary>
+    public static bool CountsElements(int level) => level >= PartitionQuota.ElementsLevel;
+
     public void Reset() => (_freed, _shrunk, _movedElements, _mayOverdraw, _isReserved, _isWaived) = (0, 0, 0, false, false, false);
 
     /// <summary>Admits all writes of the command.</summary>

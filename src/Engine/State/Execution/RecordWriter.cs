@@ -189,6 +189,9 @@ internal sealed class RecordWriter(StagedState state, PartitionTable partitions,
         EndTransfer(partition);
     }
 
+    /// <summary>True while the changes of a partition are listed for a move or a split.</summary>
+    public bool IsExporting(uint partition) => partitions.IsExporting(partition);
+
     /// <summary>True while a partition is exported to two halves.</summary>
     public bool IsSplitting(uint partition) => partitions.FindAny(partition) is { Transfer: { Phase: PartitionPhase.Exporting, Peer: 0 } };
 

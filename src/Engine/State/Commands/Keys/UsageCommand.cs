@@ -1,7 +1,6 @@
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
-using RaftKv.Engine.State.Partitions;
 
 namespace RaftKv.Engine.State.Commands.Keys;
 
@@ -22,7 +21,7 @@ public static class UsageCommand
             return false;
         context.Reply.WriteNumber(context.Keys.Count());
         context.Reply.Buffer.WriteInt64(context.Keys.CountBytes());
-        if (context.Level >= PartitionQuota.ElementsLevel)
+        if (QuotaCheck.CountsElements(context.Level))
             context.Reply.Buffer.WriteInt64(context.Garbage.CountLiveElements(context.PartitionNumber));
         return true;
     }

@@ -1,7 +1,6 @@
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
-using RaftKv.Engine.State.Partitions;
 using RaftKv.Engine.State.Streams;
 
 namespace RaftKv.Engine.State.Commands.Streams;
@@ -92,7 +91,7 @@ internal ref struct StreamChanges(CommandContext context, OpenStream stream)
         foreach (var range in ranges)
             all += range.Count;
         var canUseRanges = all >= CollectionWriter.MinRange && context.CollectionWriter.CanRemoveRange;
-        if (canUseRanges && context.Partition.Transfer.Phase != PartitionPhase.Exporting)
+        if (canUseRanges && !context.Records.IsExporting(context.PartitionNumber))
             return RemoveAsRanges(ranges, all);
         var kept = context.Collection.Count - all;
         var shouldCopy = context.Meter.HasRoom && (ShouldCopy(all, kept) || (all > MaxKept && kept <= MaxKept && HaveLongNames(ranges)));

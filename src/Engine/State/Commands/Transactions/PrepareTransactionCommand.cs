@@ -2,7 +2,6 @@ using System.Buffers.Binary;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
-using RaftKv.Engine.State.Partitions;
 using RaftKv.Engine.State.Transactions;
 
 namespace RaftKv.Engine.State.Commands.Transactions;
@@ -123,7 +122,7 @@ public readonly ref struct PrepareTransactionCommand
             Locks = context.Level >= 3 ? context.Tracker.Locks() : [],
             LeaseTime = context.Locks.Now,
             Growth = [.. growth.Select(g => new PartitionGrowth(g.Partition, Math.Max(0, g.Keys), Math.Max(0, g.Bytes),
-                context.Level >= PartitionQuota.ElementsLevel ? Math.Max(0, g.Elements) : 0))],
+                QuotaCheck.CountsElements(context.Level) ? Math.Max(0, g.Elements) : 0))],
         };
         context.Prepared.Prepare(transaction, changes);
         return true;
