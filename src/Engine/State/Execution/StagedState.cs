@@ -134,11 +134,22 @@ internal sealed class StagedState(SlicedState state) : IGroupState
         return state.Clear(space);
     }
 
+    public Action RemoveRange(Space space, long first, long count)
+    {
+        Invariant.That(!IsActive, "a transaction that is being prepared removes a range");
+        return state.RemoveRange(space, first, count);
+    }
+
+    public long RangeBytes(Space space, long first, long count) => state.RangeBytes(space, first, count);
+
     public void Move(Space source, Space target) => state.Move(source, target);
 
     public long Count(Space space) => state.Count(space) + GrowthOf(space).Keys;
 
     public long DataBytes(Space space) => state.DataBytes(space) + GrowthOf(space).Bytes;
+
+    /// <summary>Returns the number of elements that the staged keys of a partition have gained.</summary>
+    public long AddedElements(uint partition) => _growth.Count > 0 && PlaceOfGrowth(partition) is var place and >= 0 ? _growth[place].Elements : 0;
 
     public CapturedRecord CaptureRecord(Space space, ReadOnlySpan<byte> key, PooledBuffer copy) => state.CaptureRecord(space, key, copy);
 
@@ -191,8 +202,8 @@ internal sealed class StagedState(SlicedState state) : IGroupState
         }
         else
         {
-            Grow(space.Partition, key.Length, CollectionHead.BytesOfStored(this, space, key),
-                value is null ? -1 : CollectionHead.BytesOf(header.Kind, value));
+            Grow(space.Partition, key.Length, CollectionHead.BytesOfStored(this, space, key, out var elements),
+                value is null ? -1 : CollectionHead.BytesOf(header.Kind, value), CollectionHead.ElementsOf(header.Kind, value) - elements);
         }
 
         var hash = HeldKey.HashOf(space.Partition, key);
@@ -223,15 +234,15 @@ internal sealed class StagedState(SlicedState state) : IGroupState
         return place;
     }
 
-    private void Grow(uint partition, int keyLength, long before, long after)
+    private void Grow(uint partition, int keyLength, long before, long after, long elements)
     {
         var keys = (after >= 0 ? 1 : 0) - (before >= 0 ? 1 : 0);
         var bytes = ((long)keys * keyLength) + Math.Max(0, after) - Math.Max(0, before);
         var place = PlaceOfGrowth(partition);
         if (place < 0)
-            _growth.Add(new PartitionGrowth(partition, keys, bytes));
+            _growth.Add(new PartitionGrowth(partition, keys, bytes, elements));
         else
-            _growth[place] = new PartitionGrowth(partition, _growth[place].Keys + keys, _growth[place].Bytes + bytes);
+            _growth[place] = new(partition, _growth[place].Keys + keys, _growth[place].Bytes + bytes, _growth[place].Elements + elements);
     }
 
     private (long Keys, long Bytes) GrowthOf(Space space)

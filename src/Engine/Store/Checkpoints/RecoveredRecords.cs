@@ -52,7 +52,7 @@ internal sealed class RecoveredRecords : IDisposable
             _spaces.TryGetValue(incarnation, out _lastSpace);
         }
 
-        if (_lastSpace is null)
+        if (_lastSpace is null || _lastSpace.Removed.Contains(storedKey[Incarnation.Size..], entry.Address))
             return;
         _hasExpiries |= entry.HasExpiry;
         _pipeline.Add(storedKey, entry);

@@ -3,6 +3,7 @@ using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Commands.Strings;
+using RaftKv.Hosting;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Redis.Commands;
 using RaftKv.Tests.Harness;
@@ -182,6 +183,22 @@ public sealed class DatabaseTests : IDisposable
         await RunAsync(client, "DEL a / SELECT 0 / DEL a b");
         await quotas.ReconcileAsync(default, default);
         Assert.Equal("+OK +OK", await RunAsync(client, "SELECT 1 / SET c v"));
+    }
+
+    [Fact]
+    public async Task All_databases_of_a_tenant_share_its_quota_of_elements()
+    {
+        var client = await ConnectAsync("small", 1);
+        await Assert.ThrowsAsync<UnavailableException>(() => _fixture.Tenants.AlterAsync("small", s => s with { MaxElements = 1 }));
+        _fixture.Executor.FeatureLevel = 4;
+        await _fixture.Tenants.AlterAsync("small", s => s with { MaxElements = 140 });
+        var add = $"SADD s {string.Join(' ', Enumerable.Range(0, 70))}";
+        Assert.Equal(":70 +OK :70", await RunAsync(client, $"{add} / SELECT 1 / {add}"));
+        await new DatabaseQuotas(_fixture.Tenants.Parts.Databases).ReconcileAsync(default, default);
+        Assert.Contains("70|elements", await RunAsync(client, "SADD s x"), StringComparison.Ordinal);
+        Assert.Contains("70|elements", await RunAsync(client, "SELECT 0 / SADD s x"), StringComparison.Ordinal);
+        var described = await _fixture.Tenants.DescribeAsync("small");
+        Assert.Equal((140, 140), (described.Elements, described.Settings.MaxElements));
     }
 
     [Theory]

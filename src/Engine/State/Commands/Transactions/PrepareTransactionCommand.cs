@@ -121,7 +121,8 @@ public readonly ref struct PrepareTransactionCommand
             Keys = context.Tracker.Keys(),
             Locks = context.Level >= 3 ? context.Tracker.Locks() : [],
             LeaseTime = context.Locks.Now,
-            Growth = [.. growth.Select(g => new PartitionGrowth(g.Partition, Math.Max(0, g.Keys), Math.Max(0, g.Bytes)))],
+            Growth = [.. growth.Select(g => new PartitionGrowth(g.Partition, Math.Max(0, g.Keys), Math.Max(0, g.Bytes),
+                QuotaCheck.CountsElements(context.Level) ? Math.Max(0, g.Elements) : 0))],
         };
         context.Prepared.Prepare(transaction, changes);
         return true;
