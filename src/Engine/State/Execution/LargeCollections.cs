@@ -20,6 +20,9 @@ internal sealed class LargeCollections(CommandContext context, StagedState state
     /// <summary>Feature level from which collections can be large.</summary>
     public const int Level = 3;
 
+    /// <summary>Feature level from which a split learns of renames: <see cref="CollectionHead.MarksRename"/>.</summary>
+    public const int RenameMarkLevel = 4;
+
     private readonly PooledBuffer _value = new();
 
     // Bytes by partition. Each write under a quota needs them, and their record may be on disk.
@@ -99,7 +102,21 @@ internal sealed class LargeCollections(CommandContext context, StagedState state
         _known = (partition, id);
     }
 
+    /// <summary>
+    /// Call it for each key of an exported partition that a rollback has restored. A split may have taken the mark of a rename while this key
+    /// seemed absent, so the mark is repeated.
+    /// </summary>
+    public void OnRestored(uint partition, ReadOnlySpan<byte> key)
+    {
+        if (!MarksRenames(partition) || !CollectionHead.TryReadStored(state, new Space(partition, Keyspace.User), key, out var head))
+            return;
+        CollectionHead.WriteElementKey(_value, head.Id, []);
+        context.Records.ListAsChanged(partition, _value.Span, isElement: true);
+    }
+
     public void Dispose() => _value.Dispose();
+
+    private bool MarksRenames(uint partition) => context.Level >= RenameMarkLevel && context.Records.IsSplitting(partition);
 
     private bool IsKnown(uint partition, ulong id)
     {
@@ -113,6 +130,8 @@ internal sealed class LargeCollections(CommandContext context, StagedState state
         Span<byte> key = stackalloc byte[CollectionHead.IdSize];
         BinaryPrimitives.WriteUInt64BigEndian(key, id);
         var before = Read(partition, key);
+        if (keys > 0 && MarksRenames(partition) && IsKnown(partition, id))
+            context.Records.ListAsChanged(partition, key, isElement: true);
         Write(partition, key, before + keys);
         if (before + keys <= 0)
             context.Garbage.Add(partition, key);

@@ -24,11 +24,14 @@ namespace RaftKv.Engine.State.Execution;
 /// </remarks>
 internal sealed class RecordWriter(StagedState state, PartitionTable partitions, ChangeHistory history, LargeCollections collections)
 {
+    /// <summary>Feature level from which elements are removed as ranges.</summary>
+    public const int RangeLevel = 4;
+
     private UndoLog? _undo;
     private ulong _index;
     private long _time;
 
-    // Exported partitions whose keys the entry has removed all at once.
+    // Exported partitions from which the entry has removed records without listing them as changed.
     private readonly List<uint> _emptied = [];
 
     /// <summary>Latest changes of user records, for watchers.</summary>
@@ -164,6 +167,34 @@ internal sealed class RecordWriter(StagedState state, PartitionTable partitions,
             Remove(elements with { Keyspace = Keyspace.ChangedElements }, key, revision: 0);
     }
 
+    /// <summary>
+    /// Removes elements, or notes of changed elements, at consecutive positions. A move does not learn of it: unless they are garbage, call
+    /// <see cref="RestartExport"/> too.
+    /// </summary>
+    public void RemoveRange(Space space, long first, long count)
+    {
+        var restore = state.RemoveRange(space, first, count);
+        WrittenHash += HashOf(space, [], HashOf(space, [], (ulong)first) + (ulong)count);
+        _undo?.RememberClear(restore);
+        HasIrreversibleChange |= _undo is null;
+    }
+
+    /// <summary>Ends the transfer of an exported partition, also if the entry is rolled back: the sender may have found records absent.</summary>
+    public void RestartExport(uint partition)
+    {
+        if (!partitions.IsExporting(partition))
+            return;
+        if (!_emptied.Contains(partition))
+            _emptied.Add(partition);
+        EndTransfer(partition);
+    }
+
+    /// <summary>True while the changes of a partition are listed for a move or a split.</summary>
+    public bool IsExporting(uint partition) => partitions.IsExporting(partition);
+
+    /// <summary>True while a partition is exported to two halves.</summary>
+    public bool IsSplitting(uint partition) => partitions.FindAny(partition) is { Transfer: { Phase: PartitionPhase.Exporting, Peer: 0 } };
+
     /// <summary>Adds a key, or an element, to the list of changed ones of a moving partition.</summary>
     public void ListAsChanged(uint partition, ReadOnlySpan<byte> key, bool isElement = false) =>
         Write(new Space(partition, isElement ? Keyspace.ChangedElements : Keyspace.Changes), key, new RecordHeader(_index, 0), []);
@@ -266,7 +297,11 @@ internal sealed class RecordWriter(StagedState state, PartitionTable partitions,
         foreach (var keys in exported.GroupBy(c => (c.Space.Partition, IsElement: c.Space.Keyspace is Keyspace.Elements or Keyspace.ChangedElements)))
         {
             foreach (var key in keys.Select(changed => changed.Key).Distinct(BytesComparer.Instance))
+            {
                 ListAsChanged(keys.Key.Partition, key, keys.Key.IsElement);
+                if (!keys.Key.IsElement)
+                    collections.OnRestored(keys.Key.Partition, key);
+            }
         }
 
         // The sender may have found any of the keys absent.
