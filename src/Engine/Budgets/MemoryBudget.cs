@@ -48,7 +48,8 @@ public sealed class MemoryBudget(Func<long> limit, int shards)
     public MemoryShortage? Shortage => _shortage;
 
     /// <summary>Returns the bytes of requests that may wait in one kind of queue, for a budget.</summary>
-    public static long WaitingBytesOf(long budget) => Math.Max(32 << 20, budget / 8);
+    /// <remarks>One tenant gets half of them. In a container of 512 MiB, that is enough for two of the longest values.</remarks>
+    public static long WaitingBytesOf(long budget) => Math.Max(Math.Min(budget / 2, 512 << 20), budget / 8);
 
     public long BytesOf(MemoryPart part)
     {

@@ -71,6 +71,15 @@ public sealed class MemoryBudgetTests
     }
 
     [Fact]
+    public void Two_of_the_longest_values_can_wait_in_a_container_of_512_MiB()
+    {
+        const long write = (16 * Mebibyte) + 1024;
+        var allowance = new FairAllowance<int>(MemoryBudget.WaitingBytesOf(MemoryDefaults.Budget(384 * Mebibyte, ownsProcess: false)));
+        allowance.Add(0, write);
+        Assert.True(allowance.HasRoom(0, write));
+    }
+
+    [Fact]
     public void The_nodes_of_a_process_share_the_default_but_not_a_budget_of_their_own()
     {
         var process = new ProcessMemory(8192 * Mebibyte);

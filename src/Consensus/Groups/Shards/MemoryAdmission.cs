@@ -36,18 +36,15 @@ internal sealed class MemoryAdmission(ShardContext context)
         // Operators need the catalogue to drop a tenant or to add a node.
         if (operation.Group == NodeConfiguration.MetaGroup)
             return null;
-        CommandGrowth.FindPartitions(command, _partitions);
-        if (_partitions.Count == 0)
-            return null;
         var refusal = RefusalBy(context.Configuration.Self, _memory.Budget.Shortage, operation);
         foreach (var (peer, shortage) in _memory.Peers)
             refusal ??= RefusalBy(peer, shortage, operation);
-        return refusal ?? RefusalByLength(command.Length);
+        return refusal ?? RefusalByLength(command);
     }
 
     private string? RefusalBy(ulong node, MemoryShortage? shortage, Operation write)
     {
-        if (shortage is null || context.Groups.Find(write.Group)?.IsOn(node) is not true)
+        if (shortage is null || context.Groups.Find(write.Group)?.IsOn(node) is not true || !AddsData(write.Command.Span, shortage.IsSevere))
             return null;
         if (shortage.IsFull)
             return Describe(node, "has used up its memory budget");
@@ -63,11 +60,21 @@ internal sealed class MemoryAdmission(ShardContext context)
         return null;
     }
 
-    private string? RefusalByLength(int length)
+    private string? RefusalByLength(ReadOnlySpan<byte> command)
     {
-        var longest = Math.Max(ShortCommand, (_memory.Budget.Ceiling - _memory.Budget.DataBytes) / Copies);
-        return length <= longest ? null
+        var length = command.Length;
+        // A value that was accepted beside little data must still be moved and restored beside much.
+        var data = CommandEnvelope.Kind(command) == CommandKind.Import ? 0 : _memory.Budget.DataBytes;
+        var longest = Math.Max(ShortCommand, (_memory.Budget.Ceiling - data) / Copies);
+        return length <= longest || !AddsData(command, isSevere: false) ? null
             : $"{MemoryShortage.ReasonPrefix}the command has {length} bytes, and the process of this node has memory for one of {longest} bytes";
+    }
+
+    /// <summary>True if a command adds data. Leaves its partitions in <see cref="_partitions"/>.</summary>
+    private bool AddsData(ReadOnlySpan<byte> command, bool isSevere)
+    {
+        CommandGrowth.FindPartitions(command, isSevere, _partitions);
+        return _partitions.Count > 0;
     }
 
     private string Describe(ulong node, string state) =>

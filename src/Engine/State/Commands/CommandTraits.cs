@@ -58,6 +58,11 @@ internal enum CommandTraits
     KeepsData = 2048,
 
     /// <summary>
+    /// Can enlarge the indexes, but clients need it to get rid of data. Is accepted until a shortage of memory is severe.
+    /// </summary>
+    LeadsToRemoval = 1 << 13,
+
+    /// <summary>
     /// Is accepted even if memory is short: the number of records stays about the same, or the library bounds it. Commands with
     /// <see cref="NeedsNoSpace"/> or <see cref="Internal"/> are accepted without this trait.
     /// </summary>

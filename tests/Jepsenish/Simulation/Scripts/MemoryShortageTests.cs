@@ -3,6 +3,7 @@ using RaftKv.Consensus.Tenants;
 using RaftKv.Engine;
 using RaftKv.Engine.Budgets;
 using RaftKv.Engine.State.Commands.Control;
+using RaftKv.Engine.State.Commands.Locks;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.Store;
 using RaftKv.Tests.Jepsenish.Simulation.Machines;
@@ -56,6 +57,39 @@ public sealed class MemoryShortageTests
         Fill(stage, other, BudgetOf(other).ShortAt);
         Assert.Contains("among its largest", Write(stage, home, "more", orders).Reason, StringComparison.Ordinal);
         Assert.Equal("OK", stage.Ask(home, "SET", "b", "1")?.Text);
+    });
+
+    [Fact]
+    public void The_largest_tenant_consumes_and_expires_its_data_but_cannot_fill_the_node_with_that() => Stage.Play(Three, stage =>
+    {
+        var home = stage.AwaitLeader();
+        var other = stage.Others(home)[0];
+        stage.AskUntilDone(home, "XGROUP", "CREATE", "events", "g", "0", "MKSTREAM");
+        stage.AskUntilDone(home, "XADD", "events", "1-1", "a", "1");
+        string[][] commands =
+        [
+            ["XREADGROUP", "GROUP", "g", "c", "STREAMS", "events", ">"], ["XCLAIM", "events", "g", "d", "0", "1-1"], ["EXPIRE", "events", "999"],
+            ["GETEX", "a", "EX", "999"], ["SMOVE", "a", "b", "c"], ["RPOPLPUSH", "a", "b"],
+        ];
+        Fill(stage, other, BudgetOf(other).ShortAt);
+        Assert.True(IsRefused(["SET", "a", "1"]));
+        Assert.DoesNotContain(commands, IsRefused);
+        Fill(stage, other, BudgetOf(other).FullAt / 20 * 19);
+        Assert.All(commands, command => Assert.True(IsRefused(command)));
+        Assert.Equal("1", stage.Ask(home, "XACK", "events", "g", "1-1")?.Text);
+
+        bool IsRefused(string[] command) => stage.Ask(home, command)?.Text?.StartsWith("OOM", StringComparison.Ordinal) is true;
+    });
+
+    [Fact]
+    public void Guarded_keys_can_be_removed_from_a_full_node() => Stage.Play(Three, stage =>
+    {
+        var home = stage.AwaitLeader();
+        stage.AskUntilDone(home, "SET", "a", "1");
+        stage.Execute(home, new(1, 0), into => SetGuardCommand.Encode(into, "a"u8, "lock"u8));
+        Fill(stage, home, BudgetOf(home).FullAt);
+        stage.Execute(home, new(1, 0), into => SetGuardCommand.Encode(into, "a"u8, [], isGuarded: false));
+        Assert.Equal("1", stage.Ask(home, "DEL", "a")?.Text);
     });
 
     [Fact]

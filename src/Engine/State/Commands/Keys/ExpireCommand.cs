@@ -37,7 +37,7 @@ public enum ExpireCondition : byte
 public readonly ref struct ExpireCommand : IRecordCommand<ExpireCommand>
 {
     internal static CommandDefinition Definition { get; } =
-        CommandDefinition.ForRecord<ExpireCommand>(CommandKind.Expire, CommandTraits.InBatch | CommandTraits.NeedsNoMemory)
+        CommandDefinition.ForRecord<ExpireCommand>(CommandKind.Expire, CommandTraits.InBatch | CommandTraits.LeadsToRemoval)
             with { FindExpiry = static _ => 1 };
 
     public ReadOnlySpan<byte> Key { get; private init; }

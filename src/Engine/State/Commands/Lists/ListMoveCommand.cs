@@ -13,7 +13,7 @@ public readonly ref struct ListMoveCommand : ICommand<ListMoveCommand>
 {
     internal static CommandDefinition Definition { get; } =
         CommandDefinition.For<ListMoveCommand>(CommandKind.ListMove,
-            CommandTraits.NeedsNoMemory | CommandTraits.InBatch | CommandTraits.ChangesSeveral) with
+            CommandTraits.LeadsToRemoval | CommandTraits.InBatch | CommandTraits.ChangesSeveral) with
         {
             ReadKeys = static body => TryRead(body, out var command) ? new CommandKeys(command.From, command.To) : default,
             EstimateCost = static (records, body) => TryRead(body, out var command) ? command.EstimateCost(records) : 0,

@@ -17,7 +17,7 @@ namespace RaftKv.Engine.State.Commands.Locks;
 /// </summary>
 public static class SetGuardCommand
 {
-    internal static CommandDefinition Definition { get; } = new(CommandKind.SetGuard, CommandTraits.None, TryApply);
+    internal static CommandDefinition Definition { get; } = new(CommandKind.SetGuard, CommandTraits.NeedsNoMemory, TryApply);
 
     private const byte GuardedFlag = 1, TaggedFlag = 2;
 

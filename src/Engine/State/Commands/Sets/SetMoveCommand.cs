@@ -14,7 +14,7 @@ public readonly ref struct SetMoveCommand : ICommand<SetMoveCommand>
 {
     internal static CommandDefinition Definition { get; } =
         CommandDefinition.For<SetMoveCommand>(CommandKind.SetMove,
-            CommandTraits.NeedsNoMemory | CommandTraits.InBatch | CommandTraits.ChangesSeveral) with
+            CommandTraits.LeadsToRemoval | CommandTraits.InBatch | CommandTraits.ChangesSeveral) with
         {
             ReadKeys = static body => TryRead(body, out var command) ? new CommandKeys(command.From, command.To) : default,
             EstimateCost = static (records, body) =>

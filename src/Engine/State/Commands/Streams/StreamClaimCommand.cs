@@ -16,7 +16,7 @@ public readonly ref struct StreamClaimCommand : IRecordCommand<StreamClaimComman
 {
     internal static CommandDefinition Definition { get; } =
         CommandDefinition.ForRecord<StreamClaimCommand>(CommandKind.StreamClaim,
-            CommandTraits.NeedsNoMemory | CommandTraits.InBatch | CommandTraits.ChangesSeveral) with
+            CommandTraits.LeadsToRemoval | CommandTraits.InBatch | CommandTraits.ChangesSeveral) with
         {
             EstimateCost = static (records, body) => TryRead(body, out var command) ? command.EstimateCost(records) : 0,
             FindExpiry = static _ => 0,

@@ -19,7 +19,8 @@ namespace RaftKv.Engine.State.Commands.Streams;
 public readonly ref struct StreamDeliverCommand : IRecordCommand<StreamDeliverCommand>
 {
     internal static CommandDefinition Definition { get; } =
-        CommandDefinition.ForRecord<StreamDeliverCommand>(CommandKind.StreamDeliver, CommandTraits.InBatch | CommandTraits.ChangesSeveral) with
+        CommandDefinition.ForRecord<StreamDeliverCommand>(
+            CommandKind.StreamDeliver, CommandTraits.LeadsToRemoval | CommandTraits.InBatch | CommandTraits.ChangesSeveral) with
         {
             EstimateCost = static (records, body) => TryRead(body, out var command) ? command.EstimateCost(records) : 0,
             FindExpiry = static _ => 0,

@@ -13,7 +13,7 @@ namespace RaftKv.Engine.State.Commands.Strings;
 public readonly ref struct GetExpireCommand : IRecordCommand<GetExpireCommand>
 {
     internal static CommandDefinition Definition { get; } =
-        CommandDefinition.ForRecord<GetExpireCommand>(CommandKind.GetExpire, CommandTraits.InBatch | CommandTraits.NeedsNoMemory)
+        CommandDefinition.ForRecord<GetExpireCommand>(CommandKind.GetExpire, CommandTraits.InBatch | CommandTraits.LeadsToRemoval)
             with { FindExpiry = static _ => 0 };
 
     public ReadOnlySpan<byte> Key { get; private init; }
