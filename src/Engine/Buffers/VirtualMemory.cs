@@ -3,7 +3,7 @@ using System.Runtime.InteropServices;
 namespace RaftKv.Engine.Buffers;
 
 /// <summary>
-/// A range of addresses outside the managed heap. Its bytes are zero at first, and a part takes memory only from its first write until
+/// A range of addresses, usually outside the managed heap. Its bytes are zero at first, and a part takes memory only from its first write until
 /// <see cref="TryDiscard"/>. Thread-safe.
 /// </summary>
 /// <remarks>The addresses stay valid as long as this object is reachable, so a late access cannot end the process.</remarks>
@@ -16,22 +16,26 @@ internal sealed unsafe partial class VirtualMemory
     private const int ReadWriteOnWindows = 4; // PAGE_READWRITE
     private const int Commit = 0x1000, Reserve = 0x2000, Decommit = 0x4000, Release = 0x8000; // MEM_COMMIT and so on
 
+    private readonly byte[]? _array;
     private readonly nint _mapped;
     private readonly nint _mappedBytes;
     private readonly nint _start;
 
+    /// <param name="bytes">Length of the range.</param>
+    /// <param name="isOnHeap">True to take the addresses from the managed heap, whose limit then counts them all. Linux only.</param>
     /// <exception cref="InsufficientMemoryException">The system has refused the addresses.</exception>
-    public VirtualMemory(long bytes)
+    public VirtualMemory(long bytes, bool isOnHeap = false)
     {
         var alignment = bytes >= MemoryAdvice.HugePageBytes ? MemoryAdvice.HugePageBytes : Environment.SystemPageSize;
         _mappedBytes = (nint)bytes + alignment;
-        var mapped = OperatingSystem.IsWindows()
-            ? VirtualAlloc(0, _mappedBytes, Reserve | Commit, ReadWriteOnWindows)
-            : mmap(0, _mappedBytes, ReadWrite, OperatingSystem.IsLinux() ? PrivateOnLinux : PrivateOnMac, -1, 0);
-        if (mapped is 0 or -1)
-            throw new InsufficientMemoryException($"the system has refused {bytes >> 20} MiB of virtual memory");
-        _mapped = mapped;
-        _start = (mapped + alignment - 1) & -alignment;
+        if (isOnHeap)
+            _array = GC.AllocateUninitializedArray<byte>((int)_mappedBytes, pinned: true);
+        else
+            _mapped = Map(_mappedBytes);
+        var first = _array is null ? _mapped : Marshal.UnsafeAddrOfPinnedArrayElement(_array, 0);
+        _start = (first + alignment - 1) & -alignment;
+        if (isOnHeap)
+            TryDiscard(0, bytes);
         MemoryAdvice.UseHugePages(_start, bytes);
     }
 
@@ -64,6 +68,14 @@ internal sealed unsafe partial class VirtualMemory
         NativeMemory.Clear((void*)address, (nuint)bytes);
         GC.KeepAlive(this);
         return true;
+    }
+
+    private static nint Map(nint bytes)
+    {
+        var mapped = OperatingSystem.IsWindows()
+            ? VirtualAlloc(0, bytes, Reserve | Commit, ReadWriteOnWindows)
+            : mmap(0, bytes, ReadWrite, OperatingSystem.IsLinux() ? PrivateOnLinux : PrivateOnMac, -1, 0);
+        return mapped is 0 or -1 ? throw new InsufficientMemoryException($"the system has refused {bytes >> 20} MiB of virtual memory") : mapped;
     }
 
     [LibraryImport("kernel32.dll")]

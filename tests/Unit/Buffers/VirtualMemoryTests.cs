@@ -13,10 +13,12 @@ public sealed unsafe partial class VirtualMemoryTests
 {
     private const int Bytes = 8 << 20;
 
-    [SkippableFact]
-    public void Discarded_memory_is_zero_and_returns_in_advance()
+    [SkippableTheory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Discarded_memory_is_zero_and_returns_in_advance(bool isOnHeap)
     {
-        var memory = new VirtualMemory(Bytes);
+        var memory = new VirtualMemory(Bytes, isOnHeap);
         var content = new Span<byte>((void*)memory.AddressOf(0), Bytes);
         Assert.Equal(0, ResidentPart(memory));
         content.Fill(1);

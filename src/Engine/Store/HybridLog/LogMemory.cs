@@ -1,6 +1,7 @@
 using System.Numerics;
 using FASTER.core;
 using RaftKv.Engine.Buffers;
+using RaftKv.Engine.Io;
 
 namespace RaftKv.Engine.Store.HybridLog;
 
@@ -32,7 +33,9 @@ internal sealed unsafe class LogMemory : IObserver<IFasterScanIterator<SpanByte,
         _device = device;
         _ringBytes = options.MemoryBytes;
         _stepBytes = options.StepBytes;
-        _ring = new VirtualMemory(_ringBytes);
+        // Under a limit of address space, the runtime reserves much of it for the heap, and threads need the rest.
+        var fitsHeap = _ringBytes <= Math.Min(Array.MaxLength, GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / 2);
+        _ring = new VirtualMemory(_ringBytes, isOnHeap: fitsHeap && ProcessLimits.MaxAddressSpace is not null);
         var allocator = FasterInternals.Get(kv, "hlog")!;
         var pageBytes = (int)options.PageBytes;
         FasterInternals.Set(allocator, "PageSize", pageBytes);
