@@ -27,10 +27,19 @@ internal sealed class CollectionWriter(CommandContext context, CollectionReader 
     /// </summary>
     public const int FewValues = 1_000;
 
+    /// <summary>Elements from which a range is cheaper to remove than each of them. A constant of the format.</summary>
+    public const int MinRange = 16;
+
     /// <summary>Accesses for a key and the search of a range, and bytes that any record takes. Constants of the format, too.</summary>
     private const int KeyAccesses = 8, RecordBytes = 64;
 
+    /// <summary>So many elements of a range count as one access. A constant of the format.</summary>
+    private const int RangeElementsPerAccess = 1_024;
+
     private readonly ElementChanges _changes = new();
+
+    // Ranges to remove, by their positions among all elements of the partition.
+    private readonly List<(long First, long Count, long Bytes)> _ranges = [];
     private readonly PooledBuffer _merged = new();
     private readonly PooledBuffer _key = new();
     private ValueKind _kind;
@@ -41,6 +50,9 @@ internal sealed class CollectionWriter(CommandContext context, CollectionReader 
 
     /// <summary>Number of elements that it has removed.</summary>
     public long Removed { get; private set; }
+
+    /// <summary>True if <see cref="RemoveRange"/> is possible. A transaction that is being prepared must name each element.</summary>
+    public bool CanRemoveRange => opened.Head is not null && context.Level >= RecordWriter.RangeLevel && !context.Staged.IsActive;
 
     /// <summary>True if a command may have so many accesses to elements.</summary>
     public static bool CanAccess(long accesses) => accesses <= CommandLimits.AccessCeiling - KeyAccesses;
@@ -65,6 +77,17 @@ internal sealed class CollectionWriter(CommandContext context, CollectionReader 
 
     /// <summary>Like <see cref="Put"/>, for a removal.</summary>
     public bool Remove(ReadOnlySpan<byte> name) => name.Length > CommandLimits.NameCeiling || TryAdd(name, [], isRemoval: true, isCopy: false);
+
+    /// <summary>
+    /// Removes any number of elements at consecutive positions. Ranges must be added in ascending order, and no other change may name their
+    /// elements. A move of the partition starts again.
+    /// </summary>
+    public void RemoveRange(long first, long count)
+    {
+        var start = opened.First + first;
+        if (count > 0 && meter.CountAccess(1 + (int)(count / RangeElementsPerAccess)))
+            _ranges.Add((start, count, context.Staged.RangeBytes(opened.Elements, start, count) - (count * CollectionHead.IdSize)));
+    }
 
     /// <summary>Writes the changes; the key keeps its expiry. Returns false if the command ends here; its result is written then.</summary>
     public bool Save(ReadOnlySpan<byte> key) => Save(key, Expiry.Keep, opened.Header);
@@ -115,6 +138,7 @@ internal sealed class CollectionWriter(CommandContext context, CollectionReader 
     private void Begin(ValueKind kind)
     {
         _changes.Clear();
+        _ranges.Clear();
         (_kind, _isTooLarge, Added, Removed) = (kind, false, 0, 0);
     }
 
@@ -192,7 +216,14 @@ internal sealed class CollectionWriter(CommandContext context, CollectionReader 
 
     private void SaveLarge(ReadOnlySpan<byte> key, Expiry expiry, in RecordHeader before, CollectionHead head)
     {
-        var (bytes, isChanged) = (head.Bytes, false);
+        var bytes = head.Bytes;
+        var isChanged = _ranges.Count > 0;
+        foreach (var range in _ranges)
+        {
+            Removed += range.Count;
+            bytes -= range.Bytes;
+        }
+
         for (var i = 0; i < _changes.Count; i++)
         {
             var name = _changes.NameAt(i);
@@ -213,6 +244,9 @@ internal sealed class CollectionWriter(CommandContext context, CollectionReader 
 
         if (!TryWriteHead(key, expiry, before, head with { Count = count, Bytes = bytes }))
             return;
+        // From the end, and before the other changes, so that the positions stay valid.
+        for (var i = _ranges.Count - 1; i >= 0; i--)
+            context.Records.RemoveRange(opened.Elements, _ranges[i].First, _ranges[i].Count);
         for (var i = 0; i < _changes.Count; i++)
         {
             if (_changes.IsRemovalAt(i))
@@ -222,6 +256,8 @@ internal sealed class CollectionWriter(CommandContext context, CollectionReader 
         }
 
         context.Garbage.MakeRoom(context.PartitionNumber, Added, bytes - head.Bytes);
+        if (_ranges.Count > 0)
+            context.Records.RestartExport(context.PartitionNumber);
     }
 
     /// <summary>Counts a change of an element whose value has a length, or -1 if it is absent. Returns false if the change has no effect.</summary>
