@@ -4,7 +4,10 @@ using RaftKv.Consensus.Tenants;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Control;
+using RaftKv.Engine.State.Commands.Keys;
+using RaftKv.Engine.State.Commands.Transactions;
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Transactions;
 using RaftKv.Engine.Store;
 using RaftKv.Tests.Harness.State;
 using RaftKv.Tests.Unit.State;
@@ -34,7 +37,37 @@ public sealed class SplitCollectionTests
     [Fact]
     public void Endless_renames_do_not_keep_a_split_from_ending() => Assert.Equal([300, 300], Split(4, renamesAt: _ => true).Elements);
 
-    private static (long[] Elements, int Steps) Split(int level, Func<int, bool> renamesAt)
+    [Fact]
+    public void A_renamed_collection_arrives_whole_if_a_transaction_prolongs_it_while_it_seems_expired()
+    {
+        var key = Bytes(KeyIn(1, "moves"));
+        var isKeySent = false;
+        VoteId? vote = null;
+        var split = Split(4, renamesAt: _ => isKeySent && vote is null, (source, next) =>
+        {
+            if (isKeySent && vote is null)
+            {
+                var session = source.OpenSession();
+                source.Apply(into => ExpireCommand.Encode(into, key, Expiry.After(10)));
+                var batch = CommandSample.BothPartitions([into => ExpireCommand.Encode(into, key, Expiry.After(60_000))])[0].Batch;
+                source.Apply(into => PrepareTransactionCommand.Encode(into, new(8, 3, 4), [], mayWait: false, 1_000, [(1, batch)]), session, 1);
+                vote = new VoteId(1, session, 1);
+                source.Time += 20;
+            }
+
+            isKeySent |= next == CommandKind.Import;
+            if (next != CommandKind.Release)
+                return;
+            source.Apply(into =>
+            {
+                EndTransactionsCommand.Encode(into);
+                EndTransactionsCommand.Add(into, vote!.Value, TransactionEnding.Committed);
+            });
+        });
+        Assert.Equal([200, 200], split.Elements);
+    }
+
+    private static (long[] Elements, int Steps) Split(int level, Func<int, bool> renamesAt, Action<CommandDriver, CommandKind>? beforeStep = null)
     {
         using var source = CreateGroup(1, level);
         using var first = CreateGroup(2, level);
@@ -55,6 +88,7 @@ public sealed class SplitCollectionTests
                 half = 1 - half;
             var group = groups[step.Route.Group - 1];
             var command = step.Command.Span.ToArray();
+            beforeStep?.Invoke(source, CommandEnvelope.Kind(command));
             step.Result.Write(step.Kind == OperationKind.Write ? group.Apply(into => into.Write(command)) : group.Query(into => into.Write(command)));
             step.Complete(OperationStatus.Completed, null);
         }

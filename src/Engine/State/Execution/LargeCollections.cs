@@ -85,6 +85,8 @@ internal sealed class LargeCollections(CommandContext context, StagedState state
             context.Records.EnsureUndo();
         if (has && !(had && before.Id == after.Id))
             AddKeys(partition, after.Id, 1);
+        else if (has && MarksRenames(partition) && state.TryGetListed(users, key, out var old) && old.ExpireAt != 0 && context.Time > old.ExpireAt)
+            OnRestored(partition, key);
         if (had && !(has && before.Id == after.Id))
             AddKeys(partition, before.Id, -1);
         if (after.Bytes != before.Bytes)
@@ -103,8 +105,8 @@ internal sealed class LargeCollections(CommandContext context, StagedState state
     }
 
     /// <summary>
-    /// Call it for each key of an exported partition that a rollback has restored. A split may have taken the mark of a rename while this key
-    /// seemed absent, so the mark is repeated.
+    /// Call it for each key of an exported partition that a rollback has restored, or that a commit writes after its expiry. A split may have
+    /// taken the mark of a rename while this key seemed absent, so the mark is repeated.
     /// </summary>
     public void OnRestored(uint partition, ReadOnlySpan<byte> key)
     {
