@@ -257,6 +257,34 @@ public sealed class LargeCollectionTests : IDisposable
     }
 
     [Fact]
+    public void At_a_full_quota_a_moved_element_can_make_its_target_large()
+    {
+        _group.Run(SetDriver.Add("from", SetDriver.Range(0, 70)));
+        _group.Run(SetDriver.Add("to", SetDriver.Range(100, 64)));
+        LimitElements(170);
+        Assert.Equal(ResultStatus.Ok, _group.Run(SetDriver.Move("from", "to", "m000001")).Status);
+        Assert.Equal(234, _group.Run(UsageCommand.Encode).UsedElements);
+        Assert.Equal(ResultStatus.QuotaExceeded, _group.Run(SetDriver.Add("from", "x")).Status);
+    }
+
+    [Fact]
+    public void Level_3_keeps_its_steps_of_garbage_until_the_level_rises()
+    {
+        using var group = new CommandDriver(1);
+        group.Apply(into => SetFeatureLevelCommand.Encode(into, 3));
+        group.Run(Put("h", Numbered(9_000)));
+        group.Run(Delete("h"));
+        group.ExpireDue();
+        Assert.Equal(7_000, group.CountElements());
+        group.Run(Put("long", $"a={new string('v', 700_000)}"));
+        Assert.Equal(4_999, group.CountElements());
+        group.Apply(into => SetFeatureLevelCommand.Encode(into, 4));
+        group.MoveBySnapshot();
+        group.ExpireDue();
+        Assert.Equal(1, group.CountElements());
+    }
+
+    [Fact]
     public void A_prepared_transaction_reserves_its_number_of_elements()
     {
         LimitElements(200);

@@ -137,6 +137,22 @@ public sealed class StreamCommandTests : IDisposable
     }
 
     [Theory]
+    [InlineData(20)]
+    [InlineData(100)]
+    public void A_delivery_is_shortened_to_fit_twice_the_quota_of_elements(int size)
+    {
+        _group.AddEntries("s", size);
+        _group.Run(Group("s", GroupChange.Create));
+        SetQuota(new() { MaxElements = size + 2 });
+        Assert.Equal(ResultStatus.Ok, _group.Run(Deliver("s")).Status);
+        Assert.Equal(ResultStatus.Ok, _group.Run(Claim("s")).Status);
+        for (var i = 0; i < 6; i++)
+            _group.Run(Deliver("s"));
+        Assert.Equal(QuotaKind.Elements, _group.Run(Deliver("s")).Quota);
+        Assert.Equal(2 * (size + 2), _group.Run(UsageCommand.Encode).UsedElements);
+    }
+
+    [Theory]
     [InlineData(GroupChange.Destroy, true)]
     [InlineData(GroupChange.RemoveConsumer, true)]
     [InlineData(GroupChange.Create, false)]

@@ -51,6 +51,19 @@ internal sealed class QuotaCheck(StagedState state, KeyHolds holds, LargeCollect
         return partition.Quota.MaxBytes == 0 ? long.MaxValue : MaxBytesOf(partition.Quota) - UsedBytesOf(partition);
     }
 
+    /// <summary>Returns how many of the wanted elements the command may add. Negative if the partition has too many already.</summary>
+    public long RoomForElements(Partition partition, long wanted)
+    {
+        var quota = partition.Quota.MaxElements;
+        if (quota == 0)
+            return wanted;
+        // A moved element can make its target large, so that all elements there begin to count.
+        var limit = _mayOverdraw || _movedElements > 0 ? Twice(quota) : quota;
+        // Staged removals add room, which must not overflow.
+        var room = Math.Min(limit, long.MaxValue / 2) - state.AddedElements(partition.Number) - holds.GrowthOf(partition.Number).Elements;
+        return Math.Min(wanted, room - garbage.CountLiveElements(partition.Number, enough: room - wanted));
+    }
+
     /// <summary>Counts a record of this size as removed, because the command removes it after its write.</summary>
     public void WillRemove(long bytes) => _freed = bytes;
 
@@ -113,16 +126,12 @@ internal sealed class QuotaCheck(StagedState state, KeyHolds holds, LargeCollect
     /// </summary>
     private static bool Fits(long quota, long before, long after) => quota == 0 || after <= quota || after <= before;
 
-    private bool AdmitsElements(Partition partition, long added)
-    {
-        var number = partition.Number;
-        var room = WithOverdraft(partition.Quota.MaxElements) - added - state.AddedElements(number) - holds.GrowthOf(number).Elements;
-        return added <= 0 || garbage.CountLiveElements(number, enough: room) <= room || Refuse(QuotaKind.Elements);
-    }
+    private static long Twice(long quota) => 2 * Math.Min(quota, long.MaxValue / 2);
 
-    private long MaxBytesOf(PartitionQuota quota) => WithOverdraft(quota.MaxBytes);
+    private bool AdmitsElements(Partition partition, long added) =>
+        added <= 0 || RoomForElements(partition, added) == added || Refuse(QuotaKind.Elements);
 
-    private long WithOverdraft(long quota) => _mayOverdraw ? 2 * Math.Min(quota, long.MaxValue / 2) : quota;
+    private long MaxBytesOf(PartitionQuota quota) => _mayOverdraw ? Twice(quota.MaxBytes) : quota.MaxBytes;
 
     private long UsedKeysOf(Partition partition) => state.Count(new Space(partition.Number, Keyspace.User)) + holds.GrowthOf(partition.Number).Keys;
 

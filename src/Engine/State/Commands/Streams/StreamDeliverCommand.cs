@@ -95,11 +95,21 @@ public readonly ref struct StreamDeliverCommand : IRecordCommand<StreamDeliverCo
         changes.Save();
     }
 
+    /// <summary>Returns how many of the entries may become pending under the quota of elements; at least one.</summary>
+    private static long CountFitting(CommandContext context, long entries)
+    {
+        // Each has two elements, and a third leaves room for consumers. The elements of a small stream begin to count when it becomes large.
+        var uncounted = context.Collection.Head is null ? context.Collection.Count : 0;
+        return Math.Max(1, (context.Quota.RoomForElements(context.Partition, (3 * entries) + uncounted) - uncounted) / 3);
+    }
+
     private void DeliverNew(CommandContext context, OpenStream stream, StreamChanges changes, StreamGroup group, long now, long room)
     {
         var (entries, start) = (stream.Find(StreamNames.Entries, StreamRange.After(group.LastId)).Take(MaxCount), context.Reply.Buffer.Length);
         if (entries.Count == 0)
             return;
+        if (NeedsAcknowledgement)
+            entries = entries.Take(CountFitting(context, entries.Count));
         // A third of the quota's room leaves enough for the last entry and the consumer.
         var (progress, maxWritten) = (stream.ReadProgress(stream.Entries), context.Meter.WrittenBytes + Math.Max(room / 3, 0));
         for (var at = entries.Start; at < entries.End && context.Meter.WrittenBytes <= maxWritten && stream.HasRoom(start, MaxBytes)
