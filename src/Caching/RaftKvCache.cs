@@ -146,7 +146,7 @@ internal sealed class RaftKvCache(Tenant tenant, string keyPrefix, TimeProvider 
             var put = new Put(encodedKey, revision, record.AsMemory(0, length), new WriteOptions { ExpiresAfter = header.TimeToLive(now) });
             return await PutAsync(put, mayBlock, token).ConfigureAwait(false);
         }
-        catch (QuotaExceededException e) when (e.Quota != TenantQuota.Operations)
+        catch (RaftKvException e) when (e is QuotaExceededException { Quota: not TenantQuota.Operations } || e.IsLackOfMemory())
         {
             // The former value is out of date, and a repeated call cannot replace it. An earlier invalidation of a tag stays true.
             if (TagOf(key) is null)

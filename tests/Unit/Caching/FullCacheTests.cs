@@ -161,6 +161,20 @@ public sealed class FullCacheTests : IAsyncLifetime
         Assert.Null(await tenant.GetAsync("cache:k"));
     }
 
+    [Fact]
+    public async Task A_value_that_is_refused_for_memory_leaves_no_outdated_one()
+    {
+        using var group = new FakeExecutor();
+        var executor = new HeldUpExecutor(group);
+        var tenant = new Tenant(executor, new FixedRoute(new PartitionRoute(1, 0)), CommandLimits.Default, TimeSpan.FromMinutes(1));
+        var cache = new RaftKvCache(tenant, "cache:", TimeProvider.System);
+        await cache.SetStringAsync("k", "old");
+        var writes = 0;
+        executor.Before = _ => ++writes == 1 ? throw new UnavailableException("not enough memory: node a has used up its memory budget") : null;
+        await Assert.ThrowsAsync<UnavailableException>(() => cache.SetStringAsync("k", "new"));
+        Assert.Null(await cache.GetStringAsync("k"));
+    }
+
     /// <summary>The rate allows requests again just after two refusals.</summary>
     [Fact]
     public async Task A_refusal_for_the_rate_removes_no_entry()

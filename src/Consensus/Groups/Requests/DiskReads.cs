@@ -1,4 +1,5 @@
 using RaftKv.Consensus.Groups.Turns;
+using RaftKv.Engine.Budgets;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Machine;
@@ -65,6 +66,11 @@ internal sealed class DiskReads(StateMachine machine, ShardContext context)
         {
             context.Defects.OnQuery(operation.Group, e);
             defect = $"the read failed because of a defect ({e.Message})";
+        }
+        catch (OutOfMemoryException)
+        {
+            // A query changes nothing, so the node continues.
+            defect = $"{MemoryShortage.ReasonPrefix}the process of this node has no room for the records that were to be read";
         }
 #pragma warning disable CA1031 // any failure stops the node and ends the waiting requests
         catch (Exception e)

@@ -1,7 +1,7 @@
-using System.Buffers;
 using System.Numerics;
 using System.Runtime.InteropServices;
 using RaftKv.Engine;
+using RaftKv.Engine.Buffers;
 
 namespace RaftKv.Consensus.Raft;
 
@@ -65,7 +65,7 @@ internal sealed class EntryCache
             Release(First++);
         var free = 0;
         while (free < _chunks.Count && _chunks[free].LastIndex < First)
-            ArrayPool<byte>.Shared.Return(_chunks[free++].Array);
+            PooledArrays.Return(_chunks[free++].Array);
         _chunks.RemoveRange(0, free);
     }
 
@@ -92,7 +92,7 @@ internal sealed class EntryCache
     {
         RemoveUpTo(Next);
         foreach (var chunk in _chunks)
-            ArrayPool<byte>.Shared.Return(chunk.Array);
+            PooledArrays.Return(chunk.Array);
         _chunks.Clear();
         First = Next = next;
     }
@@ -123,7 +123,7 @@ internal sealed class EntryCache
     private void AddChunk(int needed)
     {
         var size = (int)Math.Clamp(Bytes / 4, SmallestChunk, LargestChunk);
-        _chunks.Add(new Chunk { Array = ArrayPool<byte>.Shared.Rent(Math.Max(size, needed)), LastIndex = Next });
+        _chunks.Add(new Chunk { Array = PooledArrays.Rent(Math.Max(size, needed)), LastIndex = Next });
     }
 
     private void ResizeRing(int entries)

@@ -1,4 +1,3 @@
-using System.Buffers;
 using System.Buffers.Binary;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Encoding;
@@ -154,7 +153,7 @@ internal sealed class Session(ulong number)
         if (_retained is null)
             return;
         foreach (var retained in _retained.Values)
-            ArrayPool<byte>.Shared.Return(retained.Array);
+            PooledArrays.Return(retained.Array);
         _retained = null;
     }
 
@@ -289,7 +288,7 @@ internal sealed class Session(ulong number)
 
     private void Retain(ulong sequence, ReadOnlySpan<byte> body)
     {
-        var array = ArrayPool<byte>.Shared.Rent(body.Length);
+        var array = PooledArrays.Rent(body.Length);
         body.CopyTo(array);
         (_retained ??= []).Add(sequence, new Retained(array, body.Length));
         RetainedBytes += body.Length;
@@ -300,7 +299,7 @@ internal sealed class Session(ulong number)
         if (_retained is null || !_retained.Remove(sequence, out var retained))
             return;
         RetainedBytes -= retained.Length;
-        ArrayPool<byte>.Shared.Return(retained.Array);
+        PooledArrays.Return(retained.Array);
         _ring.Change(sequence).Body = OutcomeBody.Dropped;
         _dirty.Set(Page(sequence), true);
     }

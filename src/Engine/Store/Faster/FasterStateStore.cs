@@ -462,7 +462,12 @@ public sealed class FasterStateStore : IStateStore
     {
         ThrowIfFailed();
         using var rented = _readers.Rent();
-        return rented.Reader.ReadAt(address, value);
+        var start = value?.Length;
+        var header = rented.Reader.ReadAt(address, value);
+        // FASTER would keep a buffer of up to twice this length, which a backup needs for its further copies.
+        if (value?.Length - start > PooledArrays.Threshold)
+            _readBuffers?.Free();
+        return header;
     }
 
     /// <summary>Runs a step of compaction between two entries.</summary>

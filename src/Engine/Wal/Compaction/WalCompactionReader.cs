@@ -1,4 +1,4 @@
-using System.Buffers;
+using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Wal.Index;
 using RaftKv.Engine.Wal.Read;
 
@@ -130,7 +130,7 @@ internal sealed class WalCompactionReader(WalIndex index)
             end = location.Offset + location.Size;
         }
 
-        var buffer = ArrayPool<byte>.Shared.Rent((int)(end - from));
+        var buffer = PooledArrays.Rent((int)(end - from));
         try
         {
             var run = buffer.AsSpan(0, WalRecordBytes.Read(oldest, from, buffer.AsSpan(0, (int)(end - from))));
@@ -149,7 +149,7 @@ internal sealed class WalCompactionReader(WalIndex index)
         }
         finally
         {
-            ArrayPool<byte>.Shared.Return(buffer);
+            PooledArrays.Return(buffer);
         }
 
         return count;

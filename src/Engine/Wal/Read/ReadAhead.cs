@@ -1,4 +1,4 @@
-using System.Buffers;
+using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Io;
 
 namespace RaftKv.Engine.Wal.Read;
@@ -16,7 +16,7 @@ internal sealed class ReadAhead : IDisposable
 
     public ReadAhead(IFile file, long start, int length)
     {
-        (_file, _start, _bytes) = (file, start, ArrayPool<byte>.Shared.Rent(length));
+        (_file, _start, _bytes) = (file, start, PooledArrays.Rent(length));
         _length = TryReadFromDisk(start, _bytes.AsSpan(0, length)) ? length : 0;
     }
 
@@ -29,7 +29,7 @@ internal sealed class ReadAhead : IDisposable
         return true;
     }
 
-    public void Dispose() => ArrayPool<byte>.Shared.Return(_bytes);
+    public void Dispose() => PooledArrays.Return(_bytes);
 
     private bool TryReadFromDisk(long offset, Span<byte> buffer)
     {

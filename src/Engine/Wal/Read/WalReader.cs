@@ -1,4 +1,5 @@
 using System.Buffers;
+using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Wal.Format;
 using RaftKv.Engine.Wal.Index;
 
@@ -76,7 +77,7 @@ internal sealed class WalReader(WalIndex index)
             segment.Pins++;
         }
 
-        var buffer = ArrayPool<byte>.Shared.Rent((int)Math.Max(end - from, 1));
+        var buffer = PooledArrays.Rent((int)Math.Max(end - from, 1));
         try
         {
             var read = WalRecordBytes.Read(segment, from, buffer.AsSpan(0, (int)(end - from)));
@@ -99,7 +100,7 @@ internal sealed class WalReader(WalIndex index)
         }
         finally
         {
-            ArrayPool<byte>.Shared.Return(buffer);
+            PooledArrays.Return(buffer);
             ArrayPool<WalEntryLocation>.Shared.Return(locations);
             lock (index.Gate)
                 segment.Pins--;

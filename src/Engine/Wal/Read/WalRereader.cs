@@ -1,4 +1,4 @@
-using System.Buffers;
+using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Io;
 using RaftKv.Engine.Wal.Format;
 using RaftKv.Engine.Wal.Index;
@@ -127,7 +127,7 @@ internal sealed class WalRereader(WalIndex index, Func<WalSegment[]> getSpares, 
         if (!IsHeader(segment, reader, offset, head, out var header))
             return false;
         size = header.FrameSize;
-        var buffer = ArrayPool<byte>.Shared.Rent(Math.Max(header.BodyLength, 1));
+        var buffer = PooledArrays.Rent(Math.Max(header.BodyLength, 1));
         try
         {
             var body = buffer.AsSpan(0, header.BodyLength);
@@ -138,7 +138,7 @@ internal sealed class WalRereader(WalIndex index, Func<WalSegment[]> getSpares, 
         }
         finally
         {
-            ArrayPool<byte>.Shared.Return(buffer);
+            PooledArrays.Return(buffer);
         }
     }
 }

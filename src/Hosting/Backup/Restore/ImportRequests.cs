@@ -1,5 +1,4 @@
 using RaftKv.Consensus.Groups;
-using RaftKv.Engine.Budgets;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Hosting.Requests;
@@ -55,7 +54,7 @@ internal sealed class ImportRequests(IOperationExecutor executor, TimeSpan timeo
             {
                 return Check(await _requests.SendAsync(route, kind, encode, cancellationToken).ConfigureAwait(false));
             }
-            catch (UnavailableException e) when (e.Message.Contains(MemoryShortage.ReasonPrefix, StringComparison.OrdinalIgnoreCase))
+            catch (UnavailableException e) when (e.IsLackOfMemory())
             {
                 // Waiting would keep the node full, and stop the writes of all tenants.
                 throw new RestoreException($"The restore has ended, because its data does not fit. {e.Message}");

@@ -22,6 +22,9 @@ internal sealed class PartitionImport(ImportRequests requests, PartitionRoute ro
     /// <summary>Milliseconds by which times to live differ at most within one digest.</summary>
     private const long LifeStep = 60_000;
 
+    /// <summary>Bytes of records that one read compares. Their keys are in memory several times, when the node is at its fullest.</summary>
+    private const uint DigestPageBytes = 1 << 20;
+
     // Number and digest of the sent records, by their time to live in steps; -1 if they have no expiry.
     private readonly Dictionary<long, (long Count, ContentDigest Digest)> _sent = [];
     private PooledBuffer _records = new();
@@ -165,7 +168,7 @@ internal sealed class PartitionImport(ImportRequests requests, PartitionRoute ro
             var answer = await requests.SendAsync(
                 route,
                 OperationKind.Read,
-                into => DigestCommand.Encode(into, clock, shortLife, ExportCommand.PageCeiling, behind),
+                into => DigestCommand.Encode(into, clock, shortLife, DigestPageBytes, behind),
                 cancellationToken).ConfigureAwait(false);
             sum.Add(DigestCommand.ReadResult(answer.Result, out var count, out hasMore, out var last));
             lastKey = last;

@@ -4,6 +4,7 @@ using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Engine;
 using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Transfers;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Hosting;
 using RaftKv.Redis.Channels;
@@ -151,6 +152,22 @@ public sealed class CommandDefectTests
         node.Run(10);
         Assert.Contains("because of a defect", failed.Reason, StringComparison.Ordinal);
         Assert.Equal(OperationStatus.Completed, next.Status);
+        Assert.Null(node.Failure);
+    }
+
+    [Fact]
+    public void A_lack_of_memory_in_a_long_query_ends_only_this_read()
+    {
+        using var node = new ShardFixture();
+        node.Write("k", "v");
+        node.Run(1000);
+        node.Background = new();
+        var failed = node.Query(into => DigestCommand.Encode(into, 0, 0, 1 << 20, null));
+        node.Run(10);
+        node.Store.State!.BeforeRead = static () => throw new InsufficientMemoryException();
+        while (node.Background.TryDequeue(out var read))
+            read();
+        Assert.StartsWith("not enough memory", failed.Reason, StringComparison.Ordinal);
         Assert.Null(node.Failure);
     }
 
