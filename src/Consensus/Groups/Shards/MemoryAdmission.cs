@@ -63,9 +63,7 @@ internal sealed class MemoryAdmission(ShardContext context)
     private string? RefusalByLength(ReadOnlySpan<byte> command)
     {
         var length = command.Length;
-        // A value that was accepted beside little data must still be moved and restored beside much.
-        var data = CommandEnvelope.Kind(command) == CommandKind.Import ? 0 : _memory.Budget.DataBytes;
-        var longest = Math.Max(ShortCommand, (_memory.Budget.Ceiling - data) / Copies);
+        var longest = Math.Max(ShortCommand, (_memory.Budget.Ceiling - _memory.Budget.DataBytes) / Copies);
         return length <= longest || !AddsData(command, isSevere: false) ? null
             : $"{MemoryShortage.ReasonPrefix}the command has {length} bytes, and the process of this node has memory for one of {longest} bytes";
     }
