@@ -40,6 +40,9 @@ internal sealed class TenantShare(ulong key, long defaultQuantum)
     /// <summary>True if the first of <see cref="Line"/> could continue when this round began.</summary>
     public bool IsFirstCalled { get; set; }
 
+    /// <summary>When <see cref="Line"/> began, or its first one was last called; monotonic nanoseconds.</summary>
+    public long LineMovedAt { get; set; }
+
     /// <summary>
     /// True if the tenant has time left in a round. Time that earlier rounds left unused is lost. An excess is reduced by one quantum for
     /// each round.

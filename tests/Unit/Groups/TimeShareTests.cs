@@ -165,6 +165,27 @@ public sealed class TimeShareTests : IDisposable
         Assert.InRange((next.CompletedAt - began) / Millisecond, 1_900, 2_200);
     }
 
+    /// <summary>The charges stand for entries that a leader on another node has admitted, in another group of the tenant.</summary>
+    [Theory]
+    [InlineData(OperationKind.Read)]
+    [InlineData(OperationKind.Write)]
+    public void A_debt_that_is_always_renewed_starves_no_command(OperationKind kind)
+    {
+        WriteQuietly();
+        Await(SubmitLong(kind));
+        var next = SubmitLong(kind);
+        var began = _node.Now;
+        while (next.Status == OperationStatus.Pending && _node.Now - began < 5_000 * Millisecond)
+        {
+            Put(Quiet);
+            _node.Shard.Context.Queue.ChargeAttempt(1, Noisy, _node.Now - (Millisecond * 3 / 4));
+            _node.Run(1);
+        }
+
+        Assert.Equal(OperationStatus.Completed, next.Status);
+        Assert.InRange((_node.Now - began) / Millisecond, 3_000, 3_200);
+    }
+
     [Fact]
     public void An_interruption_of_the_thread_leaves_no_debt()
     {

@@ -18,6 +18,12 @@ internal sealed class TimeDebts(ShardTime time, ActiveTenants active)
     /// <summary>Nanoseconds after which any debt is paid. Otherwise the requests of a tenant with a low weight would miss their deadlines.</summary>
     private const long LongestWait = 2_000_000_000;
 
+    /// <summary>
+    /// Nanoseconds after which the first of a line continues in spite of a debt. Work that does not wait here, such as entries from a leader
+    /// on another node, can renew the debt for ever.
+    /// </summary>
+    private const long LongestStandstill = 3_000_000_000;
+
     private readonly List<TenantShare> _debtors = [];
 
     // Time of the long commands since the last payment.
@@ -46,7 +52,10 @@ internal sealed class TimeDebts(ShardTime time, ActiveTenants active)
         var share = flow.Share;
         var place = share.Line.IndexOf((flow, lane));
         AddDebtor(share);
-        if (share is { Debt: 0, Reserved: 0 } && (place == 0 || share.Line.Count == 0))
+        if (share.Line.Count == 0)
+            share.LineMovedAt = time.Now;
+        // Entries are applied between the call and the reads of a turn, and may have left a new debt.
+        if ((place == 0 && share.IsFirstCalled) || (share is { Debt: 0, Reserved: 0 } && (place == 0 || share.Line.Count == 0)))
         {
             share.Line.Remove((flow, lane));
             share.IsFirstCalled = false;
@@ -94,7 +103,7 @@ internal sealed class TimeDebts(ShardTime time, ActiveTenants active)
             share.Debt = Math.Clamp(share.Debt - paid, 0, greatest);
             share.Reserved = Math.Clamp(share.Reserved - paid, 0, greatest);
             var owed = Math.Max(share.Debt, share.Reserved);
-            if (owed == 0)
+            if (owed == 0 || time.Now - share.LineMovedAt >= LongestStandstill)
                 CallFirst(share);
             if (share.Line.Count > 0)
                 NextDeadline = Math.Min(NextDeadline, time.Now + Math.Min((long)(owed / part), ActiveTenants.CheckInterval));
@@ -110,6 +119,7 @@ internal sealed class TimeDebts(ShardTime time, ActiveTenants active)
         if (share.IsFirstCalled)
             share.Line.RemoveAt(0);
         share.IsFirstCalled = share.Line.Count > 0;
+        share.LineMovedAt = time.Now;
         HasCalledReads |= share.Line is [{ Lane: not Lane.Writes }, ..];
     }
 
