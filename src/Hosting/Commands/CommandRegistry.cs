@@ -49,7 +49,7 @@ public sealed partial class CommandRegistry
         {
             handler(new CommandContext(call, argument));
         }
-        catch (Exception e)
+        catch (Exception e) when (e is not CommandInterruptedException)
         {
             // The caller gets only the type of the exception, which is the same on each replica.
             LogFailed(logger, e, name);
