@@ -51,6 +51,9 @@ public class InterposedState(IGroupState state) : IGroupState
     /// <summary>True to report that user records are on disk.</summary>
     public bool IsOnDisk { get; set; }
 
+    /// <summary>With <see cref="IsOnDisk"/>, true makes entries read their records on another thread, too.</summary>
+    public bool HasRecordsOnDisk { get; set; }
+
     /// <summary>True to report that records are in the part of the store's log that no longer changes.</summary>
     public bool IsImmutable { get; set; }
 

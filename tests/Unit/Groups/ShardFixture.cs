@@ -78,6 +78,9 @@ internal sealed class ShardFixture : IShardHost, IClock, ITransport, IDisposable
     /// <summary>Feature level of the cluster.</summary>
     public int FeatureLevel { get; set; }
 
+    /// <summary>True if the shard stops waiting for a long command that makes no access.</summary>
+    public bool IsRealTime { get; set; }
+
     /// <summary>The weights of the tenants.</summary>
     public TenantWeights Weights { get; set; } = TenantWeights.Equal;
 

@@ -45,6 +45,7 @@ internal sealed partial class Shard : IWalCompletion
     private readonly ILogger _logger;
     private readonly LogQueue _log;
     private readonly SpaceKeeper _space;
+    private readonly StoreReadWatch _storeReads;
     private readonly MemoryKeeper _memory;
     private readonly MemoryAdmission _admission;
     private readonly FrameDispatch _frames;
@@ -109,6 +110,7 @@ internal sealed partial class Shard : IWalCompletion
             Space = _space,
         };
         Context.LongCommands = new LongCommands(Context, store, clock);
+        _storeReads = new StoreReadWatch(Context, logger);
         Remotes = new RemoteGroups(Context);
         Balancer = new LeaderBalancer(Context);
         Clocks = new ClockExchange(number, Context);
@@ -155,7 +157,7 @@ internal sealed partial class Shard : IWalCompletion
             var next = Math.Min(Math.Min(_nextTick, _nextSweep), Math.Min(_delayed.NextDeadline, _log.NextDeadline));
             next = Math.Min(next, Math.Min(Context.Leadership.NextDeadline, _space.NextDeadline));
             next = Math.Min(next, Math.Min(Context.LongCommands.NextDeadline, Queue.Debts.NextDeadline));
-            next = Math.Min(next, _memory.NextDeadline);
+            next = Math.Min(next, Math.Min(_memory.NextDeadline, _storeReads.NextDeadline));
             return Math.Min(next, Checkpoints.NextDeadline(Now, CheckpointPollInterval, Context.LongCommands));
         }
     }
@@ -221,6 +223,7 @@ internal sealed partial class Shard : IWalCompletion
         _space.Update();
         _memory.Update();
         _log.CheckProgress();
+        _storeReads.Update();
         if (Now >= _nextTick)
             Tick();
         if (Now >= _nextSweep)

@@ -24,7 +24,7 @@ internal sealed class DiskHealth(Action<bool> onLogRefuses, Action onMayLeadChan
     private const string LogFull = "this node's disk is full";
     private const string NoFiles = "this node can open no more files";
     private const string LogInUse = "a file of this node's log is open in another program";
-    private const string LogSilent = "this node's disk does not answer";
+    private const string Silent = "this node's disk does not answer";
 
     /// <summary>
     /// Longest command for the catalogue that is accepted while the store is nearly full. A tenant's record is shorter.
@@ -34,6 +34,7 @@ internal sealed class DiskHealth(Action<bool> onLogRefuses, Action onMayLeadChan
     private readonly HashSet<int> _otherShards = [];
     private volatile string? _logRefusal;
     private volatile bool _logHangs;
+    private volatile bool _storeHangs;
     private volatile bool _storeIsFull;
     private volatile bool _storeRefuses;
     private bool _stopping;
@@ -45,7 +46,10 @@ internal sealed class DiskHealth(Action<bool> onLogRefuses, Action onMayLeadChan
     /// The reason why this node proposes nothing now; null if it does. From any thread.
     /// While the log does not answer, writes of callers are not refused: they wait for the disk, or for another leader.
     /// </summary>
-    public string? RefusalOfProposals => _logHangs ? LogSilent : RefusalOfWrites;
+    public string? RefusalOfProposals => _logHangs || _storeHangs ? Silent : RefusalOfWrites;
+
+    /// <summary>True while the disk of the store does not answer a read. Groups that do not need it still accept writes.</summary>
+    public bool IsStoreSilent => _storeHangs;
 
     /// <summary>
     /// True while the disk of the store is full. New writes are refused, and committed entries are applied while there
@@ -119,6 +123,13 @@ internal sealed class DiskHealth(Action<bool> onLogRefuses, Action onMayLeadChan
         (IsStoreShort, IsGracePeriod) = (isShort, isGrace);
         _storeIsFull = isFull;
         _storeRefuses = isShort && !isGrace;
+        Update();
+    }
+
+    /// <summary>Sets <see cref="IsStoreSilent"/>.</summary>
+    public void SetStoreSilent(bool isSilent)
+    {
+        _storeHangs = isSilent;
         Update();
     }
 

@@ -53,6 +53,13 @@ internal sealed class CommandThread(bool isRealTime, Action wake) : ISlices
     private int _accessesToLook;
     private bool _isDiskSlow;
 
+    // Odd during a read from disk, and different for each one.
+    private volatile int _diskSteps;
+
+    // Used by the shard's thread only.
+    private int _seenDiskSteps;
+    private long _diskWait;
+
     // Moving average of the nanoseconds that a slice loses by changing threads.
     private long _switchTime;
     private long _wokenAt;
@@ -132,6 +139,16 @@ internal sealed class CommandThread(bool isRealTime, Action wake) : ISlices
         }
     }
 
+    /// <summary>Returns the nanoseconds for which the command has been waiting for one read from disk.</summary>
+    /// <param name="passed">Nanoseconds since the last call.</param>
+    public long MeasureDiskWait(long passed)
+    {
+        var steps = _diskSteps;
+        _diskWait = steps == _seenDiskSteps && int.IsOddInteger(steps) ? _diskWait + passed : 0;
+        _seenDiskSteps = steps;
+        return _diskWait;
+    }
+
     /// <summary>Makes the command throw in its next slice, before any further access.</summary>
     public void Cancel() => _isCancelled = true;
 
@@ -194,10 +211,17 @@ internal sealed class CommandThread(bool isRealTime, Action wake) : ISlices
         }
 
         var began = Stopwatch.GetTimestamp();
-        var header = records.Read(address, value);
-        _isDiskSlow = isRealTime && IsOver(began);
-        _accessesToLook = 0;
-        return header;
+        _diskSteps++;
+        try
+        {
+            return records.Read(address, value);
+        }
+        finally
+        {
+            _diskSteps++;
+            _isDiskSlow = isRealTime && IsOver(began);
+            _accessesToLook = 0;
+        }
     }
 
     private static bool IsOver(long began) => Stopwatch.GetElapsedTime(began).TotalNanoseconds >= SliceTime;

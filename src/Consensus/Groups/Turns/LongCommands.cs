@@ -103,6 +103,15 @@ internal sealed class LongCommands(ShardContext context, IStateStore store, IClo
             ChargeUntil(clock.Now);
     }
 
+    /// <summary>Returns the longest <see cref="CommandThread.MeasureDiskWait"/> of the running commands.</summary>
+    public long MeasureDiskWait(long passed)
+    {
+        var longest = 0L;
+        foreach (var running in _running)
+            longest = Math.Max(longest, running.Runner.MeasureDiskWait(passed));
+        return longest;
+    }
+
     /// <summary>Call it in each turn. Returns true if a checkpoint is wanted and no command runs.</summary>
     public bool TryPause(bool isWanted)
     {
