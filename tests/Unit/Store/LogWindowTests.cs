@@ -20,14 +20,28 @@ public sealed class LogWindowTests
         CompactionFloor = new FasterStoreOptions().CompactionFloor / 256,
     };
 
-    [Theory]
-    [InlineData(3, Page)]
-    [InlineData(4, Step)]
-    public void Overwritten_data_stays_in_memory_and_takes_about_twice_its_size(int level, int freedUnit)
+    [Fact]
+    public void The_log_begins_at_a_page_while_an_earlier_version_may_open_it()
+    {
+        using var fixture = new StoreFixture(Options);
+        fixture.Store.DirectoryLevel = () => 3;
+        var begins = new HashSet<long>();
+        for (var i = 0; i < 5000; i++)
+        {
+            fixture.Put(i % 400, StoreFixture.Value(i, 250 + (i % 7)));
+            begins.Add(fixture.Store.TailAddress - fixture.Store.LogBytes);
+        }
+
+        Assert.True(begins.Count > 5);
+        Assert.All(begins.Order().Skip(1), begin => Assert.Equal(0, begin % Page));
+    }
+
+    [Fact]
+    public void Overwritten_data_stays_in_memory_and_takes_about_twice_its_size()
     {
         const int Keys = 400;
         using var fixture = new StoreFixture(Options);
-        fixture.Store.DirectoryLevel = () => level;
+        fixture.Store.DirectoryLevel = () => 4;
         var random = new SeededRandom(1);
         for (var i = 0; i < 100 * Keys; i++)
         {
@@ -37,8 +51,8 @@ public sealed class LogWindowTests
             if (i % Keys != 0)
                 continue;
             fixture.Checkpoint();
-            Assert.InRange(fixture.Store.DiskBytes, 0, (3 * fixture.Store.LiveBytes) + freedUnit + Step);
-            Assert.Equal(0, fixture.Store.ReclaimedEnd % freedUnit);
+            Assert.InRange(fixture.Store.DiskBytes, 0, (3 * fixture.Store.LiveBytes) + (2 * Step));
+            Assert.Equal(0, fixture.Store.ReclaimedEnd % Step);
         }
 
         fixture.Checkpoint();
@@ -51,6 +65,7 @@ public sealed class LogWindowTests
     public void Garbage_leaves_the_memory_without_checkpoints()
     {
         using var fixture = new StoreFixture(Options);
+        fixture.Store.DirectoryLevel = () => 4;
         for (var i = 0; i < 3000; i++)
         {
             fixture.Put(i % 3, StoreFixture.Value(i, 500 + (i % 7)));

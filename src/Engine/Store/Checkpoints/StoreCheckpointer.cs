@@ -42,8 +42,8 @@ internal sealed class StoreCheckpointer(
     /// <summary>True while a checkpoint is being taken.</summary>
     public bool IsRunning => _current is not null;
 
-    /// <summary>Unit in which the disk space below the log's begin is freed: a power of two. Set between checkpoints.</summary>
-    public long FreedUnitBytes { get; set; } = last.PageBytes;
+    /// <summary>Unit in which the disk space below the log's begin is freed: a power of two.</summary>
+    public required long FreedUnitBytes { get; init; }
 
     /// <summary>Starts a checkpoint of all records written so far.</summary>
     public void Begin(IReadOnlyList<ManifestGroup> groups, long serial, long keys, long indexBytes, uint nextIncarnation)

@@ -108,7 +108,10 @@ public sealed class FasterStateStore : IStateStore
         _prefetcher = RecordPrefetcher.Create(_kv, options);
         _compactor = new HybridLogCompactor(this, _kv.Log, _window, _tickets, _maintenance);
         _checkpointer = new StoreCheckpointer(
-            files, directory, manifest, _kv, _session, _metadata, _device, _written, options.Keys, _reserve, _writer, _maintenance);
+            files, directory, manifest, _kv, _session, _metadata, _device, _written, options.Keys, _reserve, _writer, _maintenance)
+        {
+            FreedUnitBytes = options.StepBytes,
+        };
     }
 
     public IReadOnlyCollection<uint> Groups => _groups.Keys;
@@ -144,6 +147,12 @@ public sealed class FasterStateStore : IStateStore
     public string? CompactionDamage => ScanDamage?.Message;
 
     internal FasterStoreOptions Options { get; }
+
+    /// <summary>
+    /// True while an earlier version may open the store. It frees the disk up to the log's begin, but reads whole pages. So it would lose the
+    /// records of a page that has the begin in its middle.
+    /// </summary>
+    internal bool MustBeginAtPage => DirectoryLevel?.Invoke() is not >= 4;
 
     /// <summary>Live bytes of each page of the log.</summary>
     internal LogUsage Usage => _usage;
@@ -229,8 +238,6 @@ public sealed class FasterStateStore : IStateStore
         ThrowIfFailed();
         if (_checkpointer.IsRunning)
             return false;
-        // The recovery of earlier versions reads the log's first page from its start.
-        _checkpointer.FreedUnitBytes = DirectoryLevel?.Invoke() >= 4 ? Options.StepBytes : Options.PageBytes;
         // FASTER would keep the buffers of its longest reads from disk forever.
         _readBuffers?.Free();
         _compactor.TruncateIfCopied();

@@ -175,7 +175,7 @@ internal sealed class HybridLogCompactor(
         var begin = log.BeginAddress;
         var length = log.TailAddress - begin;
         var piece = store.LiveBytes < length / 8 ? length : store.IsDiskTight ? Math.Min(length / 4, store.FreeBytes / 4) : length / 4;
-        var unit = store.IsDiskTight ? _pageBytes : _stepBytes;
+        var unit = store.IsDiskTight || store.MustBeginAtPage ? _pageBytes : _stepBytes;
         return Math.Min(limit, begin + Math.Max(unit, piece)) & -unit;
     }
 
