@@ -43,7 +43,8 @@ public sealed record NodeConfiguration
     public long? MinCheckpointCost { get; init; }
 
     /// <summary>
-    /// If set, a group keeps as much log as its state is large, from this value to <see cref="RetainedLogBytes"/>, and none without followers.
+    /// If set, a group keeps as much log as its state is large, from this value to <see cref="RetainedLogBytes"/>.
+    /// A group without followers keeps the entries since the previous checkpoint, within the same upper limit.
     /// </summary>
     public long? MinRetainedLogBytes { get; init; }
 

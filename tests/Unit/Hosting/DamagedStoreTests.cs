@@ -38,6 +38,21 @@ public sealed class DamagedStoreTests
     }
 
     [Fact]
+    public async Task A_single_node_replays_its_log_if_only_the_newest_checkpoint_is_damaged()
+    {
+        await using var cluster = new TestCluster(1, o => o.Shards = 1);
+        await cluster.StartAllAsync();
+        await cluster[0].DefaultTenant.PutAsync("first", "1");
+        await cluster[0].Runtime.CheckpointAsync(Patience);
+        await FillAsync(cluster);
+        await cluster.StopAsync(0);
+        Damage(cluster.DirectoryOf(0));
+        var node = await cluster.StartAsync(0);
+        await node.FirstReady.WaitAsync(Patience);
+        Assert.Equal(Keys, await CountAsync(node));
+    }
+
+    [Fact]
     public async Task A_store_that_no_other_node_has_is_refused_and_stays()
     {
         await using var cluster = new TestCluster(1, o => (o.Shards, o.RetainedLogBytes) = (1, 0));

@@ -45,6 +45,7 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
     private readonly KeyValuePair<string, object?> _groupTag = NodeInstruments.TagOf(replica.Group);
     private readonly LogRetention _retention =
         new(context.Configuration.RetainedLogBytes, replica.Machine.Applied.Index, context.Configuration.MinRetainedLogBytes);
+    private ulong _lastCheckpoint = replica.Machine.Applied.Index;
     private ulong _skippedIndex;
     private bool _hasPostponed;
 
@@ -127,11 +128,15 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
     }
 
     /// <summary>
-    /// Returns the index above which entries are retained for followers. The slowest connected follower needs the
+    /// Notes a durable checkpoint, and returns the index above which entries are retained. The slowest connected follower needs the
     /// entries above <paramref name="wanted"/>.
     /// </summary>
-    public ulong OldestRetained(ulong wanted) => _retention.OldestRetained(
-        wanted, Machine.Applied.Index, replica.View.MeasureBytes(), isAlone: replica.Core.Configuration.Members().Count == 1);
+    public ulong RetainBehind(ulong checkpoint, ulong wanted)
+    {
+        ulong? fallback = replica.Core.Configuration.Members().Count == 1 ? _lastCheckpoint : null;
+        _lastCheckpoint = checkpoint;
+        return _retention.OldestRetained(wanted, Machine.Applied.Index, replica.View.MeasureBytes(), fallback);
+    }
 
     /// <summary>
     /// Reports to the core which of its committed entries are applied. After a snapshot the state may be further ahead,

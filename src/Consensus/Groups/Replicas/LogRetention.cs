@@ -41,10 +41,12 @@ internal sealed class LogRetention
     /// <param name="wanted">Connected followers need only entries above this index.</param>
     /// <param name="applied">Index of the last applied entry.</param>
     /// <param name="stateBytes">Approximate size of a snapshot.</param>
-    /// <param name="isAlone">True if the group has no other replica.</param>
-    public ulong OldestRetained(ulong wanted, ulong applied, long stateBytes, bool isAlone = false)
+    /// <param name="fallback">
+    /// For a group without other replicas, its index in the previous checkpoint. Only the entries since then can replace a damaged checkpoint.
+    /// </param>
+    public ulong OldestRetained(ulong wanted, ulong applied, long stateBytes, ulong? fallback = null)
     {
-        var usual = _minBytes is not { } least ? _oldest : isAlone ? applied : IndexBefore(Math.Max(least, stateBytes));
+        var usual = _minBytes is not { } least ? _oldest : Math.Max(_oldest, fallback ?? IndexBefore(Math.Max(least, stateBytes)));
         if (wanted >= _oldest)
             return Math.Min(wanted, usual);
         // The length of earlier entries is estimated by that of the retained ones, or by the last one if none is retained.

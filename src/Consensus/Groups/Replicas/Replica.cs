@@ -451,7 +451,7 @@ internal sealed class Replica : IReplicaAccess
         // A damaged log keeps nothing for followers. They get snapshots.
         var isDamaged = _context.Host.IsLogDamaged;
         var index = isDamaged ? position.Index
-            : Math.Min(position.Index, _applier.OldestRetained(Math.Min(Core.LowestSentIndex, _snapshotSender.ResumeIndex)));
+            : Math.Min(position.Index, _applier.RetainBehind(position.Index, Math.Min(Core.LowestSentIndex, _snapshotSender.ResumeIndex)));
         // A snapshot that is being installed replaces the log soon.
         if (_snapshotReceiver.IsInstalling || index < Core.FirstIndex)
             return;

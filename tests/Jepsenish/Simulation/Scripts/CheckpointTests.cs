@@ -56,7 +56,7 @@ public sealed class CheckpointTests
     [Theory]
     [InlineData(1)]
     [InlineData(3)]
-    public void An_idle_node_keeps_log_entries_only_for_followers(int nodes) =>
+    public void An_idle_node_keeps_log_entries_only_for_followers_or_for_its_previous_checkpoint(int nodes) =>
     Stage.Play(Stage.Nodes(nodes) with { FollowsData = true, CheckpointBytes = 1 << 20 }, stage =>
     {
         var leader = stage.AwaitLeader();
@@ -65,8 +65,16 @@ public sealed class CheckpointTests
         var core = Stage.Replica(leader).Core;
         var last = core.LastIndex;
         Stage.Assert(core.FirstIndex == 1, "the log was cut while the node was busy");
+        if (nodes == 1)
+        {
+            stage.Until(() => Stage.Replica(leader).IsInCheckpoint, "the idle node takes its first checkpoint");
+            for (var i = 0; i < 100; i++)
+                stage.AskUntilDone(leader, "INCR", "n");
+        }
+
         stage.Until(() => core.FirstIndex > 1, "the idle node cuts its log");
-        Stage.Assert(nodes == 1 ? core.FirstIndex > last : core.FirstIndex < last - 20, $"the log has entries {core.FirstIndex} to {last}");
+        Stage.Assert(nodes == 1 ? core.FirstIndex > last && core.FirstIndex < last + 20 : core.FirstIndex < last - 20,
+            $"the log has entries {core.FirstIndex} to {last}");
     });
 
     [Fact]
