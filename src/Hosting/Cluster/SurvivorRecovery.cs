@@ -121,7 +121,7 @@ internal sealed class SurvivorRecovery
     private void RefuseMissingEntries(DataDirectory directory, IEnumerable<WalRecoveredGroup> logs)
     {
         // New parities would stay in memory: 3 % of the store.
-        var options = new FasterStoreOptions { IsSynchronous = true, MemoryBytes = 128L << 20, Keys = directory.Keys, WritesParities = false };
+        var options = FasterStoreOptions.ForTools with { IsSynchronous = true, Keys = directory.Keys, WritesParities = false };
         foreach (var ofStore in logs.Where(g => g.StartIndex > 0).GroupBy(g => NodeConfiguration.ShardOf(g.Group, directory.Stores)))
         {
             using var store = FasterStateStore.Open(new OverlayFileSystem(_files), directory.StorePath(ofStore.Key), options);
@@ -265,7 +265,7 @@ internal sealed class SurvivorRecovery
                 stores.Add(
                     FasterStateStore.Open(
                         _files, directory.StorePath(i),
-                        new FasterStoreOptions { MemoryBytes = NodeStarter.PowerOfTwo(options.StoreMemoryBytes), Keys = directory.Keys }));
+                        FasterStoreOptions.ForTools with { MemoryBytes = NodeStarter.PowerOfTwo(options.StoreMemoryBytes), Keys = directory.Keys }));
             var machines = replicas.Select(r => (Replica: r, Machine: new StateMachine(stores[r.Store].Open(r.Group)))).ToList();
             if (machines.Exists(m => m.Machine.Applied.Index != m.Replica.LastIndex))
                 return false;

@@ -73,6 +73,27 @@ public class RecoveredRecordsTests
     }
 
     [Fact]
+    public void Long_keys_that_were_removed_do_not_pile_up()
+    {
+        const int Keys = 10_000, Lifetime = 100;
+        var space = new Incarnation(1);
+        var kept = Enumerable.Range(0, Keys).Select(i => Stored(space, $"key:{i}")).ToArray();
+        var removed = Enumerable.Range(0, Keys).Select(i => Stored(space, $"{i}".PadRight(1000))).ToArray();
+        var before = GC.GetAllocatedBytesForCurrentThread();
+        using var records = new RecoveredRecords(CreateSpaces(new LogUsage(1 << 20)), Keys + Lifetime, 2000, _ => { }, null);
+        for (var i = 0; i < Keys; i++)
+        {
+            records.Add(kept[i], new IndexEntry(64 + (24 * i), 1));
+            records.Add(removed[i], new IndexEntry(72 + (24 * i), 1));
+            if (i >= Lifetime)
+                records.Add(removed[i - Lifetime], new IndexEntry(80 + (24 * i), KeySorter.Removed));
+        }
+
+        records.Finish();
+        Assert.InRange(GC.GetAllocatedBytesForCurrentThread() - before, 0, 4 << 20);
+    }
+
+    [Fact]
     public void A_failure_of_the_worker_reaches_the_caller()
     {
         using var worker = new WorkerThread("test");

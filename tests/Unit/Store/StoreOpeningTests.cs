@@ -35,6 +35,41 @@ public sealed class StoreOpeningTests
     }
 
     [Fact]
+    public void Keys_that_lived_only_in_memory_take_no_memory_after_a_start()
+    {
+        using var fixture = new StoreFixture(StoreFixture.Small with { CompactionFloor = 1 << 30 });
+        for (var key = 0; key < 5_000; key++)
+        {
+            fixture.Put(key, [1]);
+            fixture.Group.Remove(Keyspace.User, StoreFixture.Key(key));
+        }
+
+        fixture.Complete();
+        fixture.Checkpoint();
+        var before = fixture.Store.IndexBytes;
+        fixture.Restart();
+        Assert.InRange(fixture.Store.IndexBytes, 0, before);
+        Assert.Equal(0, fixture.Group.Count(Keyspace.User));
+    }
+
+    [Theory]
+    [InlineData(200, 1000, false)]
+    [InlineData(4000, 1, true)]
+    public void The_pages_get_the_memory_that_the_indexes_leave(int keys, int valueBytes, bool needsDisk)
+    {
+        const int Memory = 320 << 10;
+        using var fixture = new StoreFixture(StoreFixture.Small with { MemoryBytes = 1 << 20, PageLimit = 32 << 10, OpeningBytes = Memory });
+        for (var key = 0; key < keys; key++)
+            fixture.Put(key, StoreFixture.Value(key, valueBytes));
+        fixture.Checkpoint();
+        fixture.Restart();
+        Assert.Equal(needsDisk, fixture.Group.HasRecordsOnDisk);
+        Assert.InRange(fixture.Store.PageBytes + fixture.Store.IndexBytes, Memory / 2, Memory + fixture.Options.PageBytes);
+        for (var key = 0; key < keys; key++)
+            Assert.Equal(StoreFixture.Value(key, valueBytes), fixture.Get(key));
+    }
+
+    [Fact]
     public void A_log_may_end_at_the_end_of_a_block_or_of_a_page()
     {
         using var fixture = new StoreFixture();

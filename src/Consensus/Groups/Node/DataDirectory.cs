@@ -105,6 +105,19 @@ public sealed class DataDirectory : IDisposable
     /// <summary>Returns the directory of a store.</summary>
     public string StorePath(int store) => Path.Combine(FullPath, $"{StorePrefix}{store}");
 
+    /// <summary>Returns the number of stores in a directory that is not open; 0 if it cannot be listed, which opening it reports.</summary>
+    public static int CountStores(IFileSystem files, string path)
+    {
+        try
+        {
+            return files.DirectoryExists(path) ? files.List(path).Count(name => name.StartsWith(StorePrefix, StringComparison.Ordinal)) : 0;
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            return 0;
+        }
+    }
+
     /// <summary>
     /// Opens the data directory of a node. Creates an identity if the directory is missing or empty, or if its identity
     /// is provisional.

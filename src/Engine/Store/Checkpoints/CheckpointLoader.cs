@@ -37,17 +37,19 @@ internal static class CheckpointLoader
     }
 
     /// <summary>Fills the indexes, and as much of the pages as the window allows.</summary>
+    /// <param name="sharedBytes">Memory for key indexes and pages together. It raises the window's limit to what the indexes leave.</param>
     /// <exception cref="StoreDamagedException">A block is missing or damaged, and cannot be restored.</exception>
     public static void LoadRecords(
         FasterKV<SpanByte, SpanByte> kv, StoreManifest manifest, HybridLogDevice device, LogMemory memory, LogWindow window,
-        IReadOnlyDictionary<Incarnation, StoreSpace> spaces, WorkerThread? worker)
+        IReadOnlyDictionary<Incarnation, StoreSpace> spaces, long sharedBytes, WorkerThread? worker)
     {
         var firstPageInMemory = (manifest.Tail / manifest.PageBytes) + 1 - kv.Log.BufferSize;
-        var wantedHead = Math.Max(manifest.Tail - window.Limit, firstPageInMemory * manifest.PageBytes);
         var batchRecords = (int)Math.Clamp((manifest.Tail - manifest.Begin) / LogBytesPerBatchRecord, 16, MaxBatchRecords);
         var reader = new CheckpointReader(device, manifest);
         using var records = new RecoveredRecords(spaces, manifest.Keys, batchRecords, new RecoveredHashIndex(kv, manifest.Keys).Add, worker);
-        var head = reader.ReadRecords(records, wantedHead);
+        reader.ReadRecords(records, firstPageInMemory * manifest.PageBytes);
+        window.Limit = Math.Max(window.Limit, sharedBytes - records.MaxIndexBytes);
+        var head = reader.FindHead(manifest.Tail - window.Limit);
         // The merge keeps less than two processors busy.
         var pages = worker is null ? null : Task.Run(() => reader.LoadPages(head, memory, window));
         try

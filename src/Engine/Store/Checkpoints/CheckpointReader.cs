@@ -19,20 +19,28 @@ internal sealed class CheckpointReader(HybridLogDevice device, StoreManifest man
 
     // Few enough bytes for the processor's cache.
     private readonly int _readBytes = (int)Math.Clamp(manifest.PageBytes / 4, HybridLogDevice.BlockSize, 128 << 10);
+
+    // Some boundaries between records in the part of the log that the pages can hold, in ascending order.
+    private readonly List<long> _boundaries = [];
     private byte[] _buffer = [];
     private long _bufferStart = StoreRecovery.BlockStart(manifest.Begin);
     private long _bufferEnd = StoreRecovery.BlockStart(manifest.Begin);
 
-    /// <summary>Passes on all records. Returns the last boundary between records that is not above <paramref name="wantedHead"/>.</summary>
+    /// <summary>Passes on all records. No page below <paramref name="lowestHead"/> can be loaded later.</summary>
     /// <exception cref="StoreDamagedException">A block is missing or damaged, and cannot be restored.</exception>
     [MethodImpl(MethodImplOptions.AggressiveOptimization)]
-    public long ReadRecords(RecoveredRecords into, long wantedHead)
+    public void ReadRecords(RecoveredRecords into, long lowestHead)
     {
-        var head = Math.Max(manifest.Begin, wantedHead & -manifest.PageBytes);
+        _boundaries.Add(Math.Max(manifest.Begin, lowestHead));
+        var nextBoundary = _boundaries[0] + _readBytes;
         for (var address = manifest.Begin; address < manifest.Tail;)
         {
-            if (address <= wantedHead)
-                head = Math.Max(head, address);
+            if (address >= nextBoundary)
+            {
+                _boundaries.Add(address);
+                nextBoundary = address + _readBytes;
+            }
+
             var info = MemoryMarshal.Read<RecordInfo>(Buffer(address, Word));
             if (info.IsNull())
             {
@@ -52,14 +60,17 @@ internal sealed class CheckpointReader(HybridLogDevice device, StoreManifest man
                 entry = new IndexEntry(address, valueLength - RecordHeader.Size, header.ExpireAt, header.Kind);
             }
 
-            if (!info.Invalid)
+            // A tombstone at the end of its chain hides nothing. The running store had no entry for it in its hash index either.
+            if (!info.Invalid && !(info.Tombstone && info.PreviousAddress < manifest.Begin))
                 into.Add(record.Slice(KeyOffset, keyLength), entry);
             address += (uint)Pad(valueOffset + valueLength);
         }
 
         Fill(manifest.Tail, 0);
-        return head;
     }
+
+    /// <summary>Returns a boundary between records shortly below an address, or else the lowest head.</summary>
+    public long FindHead(long wanted) => _boundaries[Math.Max(0, _boundaries.FindLastIndex(boundary => boundary <= wanted))];
 
     /// <summary>Reads the log from a boundary between records on into FASTER's pages.</summary>
     /// <exception cref="StoreDamagedException">A block is missing or damaged, and cannot be restored.</exception>

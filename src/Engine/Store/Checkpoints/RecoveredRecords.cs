@@ -39,6 +39,9 @@ internal sealed class RecoveredRecords : IDisposable
         _pipeline = new BatchPipeline(batchRecords, worker) { Consumer = addToHashIndex + _sorter.Add };
     }
 
+    /// <summary>Memory that the key indexes would take if all added records were live.</summary>
+    public long MaxIndexBytes { get; private set; }
+
     /// <summary>Adds the next record of the log, unless it is known to be garbage.</summary>
     /// <param name="storedKey">The key as stored in FASTER.</param>
     /// <param name="entry">Address and properties of the record. A tombstone has the length <see cref="KeySorter.Removed"/>.</param>
@@ -55,6 +58,7 @@ internal sealed class RecoveredRecords : IDisposable
         if (_lastSpace is null || _lastSpace.Removed.Contains(storedKey[Incarnation.Size..], entry.Address))
             return;
         _hasExpiries |= entry.HasExpiry;
+        MaxIndexBytes += StoreSpace.IndexSize(storedKey.Length - Incarnation.Size, entry.HasExpiry);
         _pipeline.Add(storedKey, entry);
     }
 

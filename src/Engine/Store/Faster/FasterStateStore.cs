@@ -527,7 +527,7 @@ public sealed class FasterStateStore : IStateStore
         // An earlier version writes no copy, and no redundancy. It may have left that of blocks which it has replaced.
         if (!manifest.HasCopy(files, _directory))
             _device.Verify(StoreRecovery.BlockStart(manifest.Begin), StoreRecovery.BlockStart(manifest.Tail), protects: true);
-        CheckpointLoader.LoadRecords(_kv, manifest, _device, _memory, _window, _spaces, _maintenance);
+        CheckpointLoader.LoadRecords(_kv, manifest, _device, _memory, _window, _spaces, Options.OpeningBytes - _indexBytes, _maintenance);
         foreach (var group in _groups.Values)
             group.UpdateEarliestExpiries();
     }

@@ -7,6 +7,15 @@ namespace RaftKv.Engine.Store.HybridLog;
 /// <summary>Options of a <c>FasterStateStore</c>. The sizes of pages and segments are fixed when the store is created.</summary>
 public sealed record FasterStoreOptions
 {
+    /// <summary>Options for a tool that must fit into the memory of the stopped node: few pages, and a hash index that keeps its size.</summary>
+    public static FasterStoreOptions ForTools { get; } = new()
+    {
+        MemoryBytes = 128 << 20,
+        PageLimit = 16 << 20,
+        IndexBytes = 1 << 20,
+        MaxIndexBytes = 0,
+    };
+
     /// <summary>
     /// Maximum memory for the newest part of the log: a power of two, at least four pages. A shorter log takes less. Older records are
     /// read from disk. Defaults to 256 MiB, because a process may have several stores and an application beside them.
@@ -15,6 +24,12 @@ public sealed record FasterStoreOptions
 
     /// <summary>The store's <see cref="IStateStore.PageLimit"/> while it opens, and until it is set. Defaults to no limit.</summary>
     public long PageLimit { get; init => field = Allowed.AtLeast(value, 0); } = long.MaxValue;
+
+    /// <summary>
+    /// Memory for indexes and pages together while the store opens. If the indexes leave more than <see cref="PageLimit"/>, the pages get it,
+    /// because records that stay on disk at the start return to the memory only when they are written. Defaults to 0.
+    /// </summary>
+    public long OpeningBytes { get; init => field = Allowed.AtLeast(value, 0); }
 
     /// <summary>
     /// Bytes of a page: a power of two. A record must fit into a page.

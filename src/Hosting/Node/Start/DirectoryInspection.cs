@@ -198,7 +198,7 @@ internal sealed class DirectoryInspection
         {
             var newest = Checkpoints().LastOrDefault();
             // New parities would stay in memory: 3 % of the store.
-            var options = new FasterStoreOptions { IsSynchronous = true, MemoryBytes = 128L << 20, Keys = _keys, WritesParities = false };
+            var options = FasterStoreOptions.ForTools with { IsSynchronous = true, Keys = _keys, WritesParities = false };
             using var store = FasterStateStore.Open(_files, directory, options);
             // A start deletes damaged checkpoints that are newer than the one that it uses.
             if (newest is not null && !_files.FileExists(Path.Combine(directory, newest)))

@@ -88,12 +88,16 @@ internal static class NodeStarter
 
         var clock = MonotonicClock.Instance;
         var neighbours = new ConcurrentDictionary<string, Func<long>>();
-        var budgetOfStore = ProcessMemory.Current.BudgetOf(options) / ShardsOf(options);
+        // A directory can have more stores than this machine would get.
+        var storeCount = Math.Max(ShardsOf(options), DataDirectory.CountStores(files, options.DataDirectory));
+        var budgetOfStore = ProcessMemory.Current.BudgetOf(options, storeCount) / storeCount;
         var storeOptions = new FasterStoreOptions
         {
             MemoryBytes = PowerOfTwo(options.StoreMemoryBytes),
             // The budget raises the limit when it knows the size of the indexes.
             PageLimit = budgetOfStore / 8,
+            // The other half is for stores with more than their share of the keys.
+            OpeningBytes = budgetOfStore / 2,
             IndexBytes = Math.Min(new FasterStoreOptions().IndexBytes, PowerOfTwo(budgetOfStore / 32)),
             // A start must not make the indexes of a full node larger than they were.
             MaxIndexBytes = budgetOfStore / 8,

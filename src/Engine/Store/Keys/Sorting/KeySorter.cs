@@ -16,6 +16,9 @@ internal sealed class KeySorter(SlabPool pool, long expectedKeys)
     /// <summary>Bytes that a leaf needs for a key, without the key itself.</summary>
     private const int LeafBytesPerKey = 17;
 
+    /// <summary>Limits the estimate of a remaining key's length, because the long keys may be the removed ones.</summary>
+    private const int MaxExpectedKeyBytes = 64;
+
     private const int MinMergedRuns = 4;
 
     private readonly List<SortedRun> _runs = [];
@@ -32,7 +35,7 @@ internal sealed class KeySorter(SlabPool pool, long expectedKeys)
         _addedKeyBytes += batch.KeyBytes;
         batch.Sort();
         AddRun(RunOf(batch));
-        var indexBytes = expectedKeys * (LeafBytesPerKey + (_addedKeyBytes / _addedKeys));
+        var indexBytes = expectedKeys * (LeafBytesPerKey + Math.Min(MaxExpectedKeyBytes, _addedKeyBytes / _addedKeys));
         // The first run is the result of the last merge. The others must be worth reading it again.
         if (_runs.Count >= MinMergedRuns && _runBytes > Math.Max(indexBytes, _runs[0].Bytes * 4 / 3))
             AddRun(RunOf(Merge()));
