@@ -55,7 +55,7 @@ internal sealed class TenantLoad(Login login, RealNode node, bool isLarge)
     private async Task<RespClient> ConnectAsync(Login tenant) =>
         await RespClient.TryConnectAsync(node.RespPort, Patience, tenant) ?? throw new IOException($"{tenant.Tenant} cannot log in at {node.Name}");
 
-    private IEnumerable<string> CommandsOf(int round)
+    private string[] CommandsOf(int round)
     {
         var slot = round % Slots;
         var value = new string('v', 200 + (round * 37 % 200));

@@ -444,7 +444,16 @@ public sealed class LargeCollectionTests : IDisposable
 
         // Each page begins with the elements that the transaction has removed.
         Action<PooledBuffer> first = into => ElementScanCommand.Encode(into, ValueKind.Hash, "h"u8, ElementPage.All with { MaxCount = 1 });
-        var (_, result) = Prepare([Remove("h", [.. Numbered(99).Select(f => f[..6])]), .. Enumerable.Repeat(first, 3_000)]);
+        Action<PooledBuffer>[] commands = [Remove("h", [.. Numbered(99).Select(f => f[..6])]), .. Enumerable.Repeat(first, 3_000)];
+        Assert.Equal(ResultStatus.Ok, new CommandResult(Prepare(commands).Result).Status);
+
+        // Level 3 counts those elements, so its votes have a lower limit than its batches.
+        using var earlier = new CommandDriver(3);
+        earlier.Apply(into => SetFeatureLevelCommand.Encode(into, 3));
+        earlier.Run(Put("h", Numbered(100)));
+        var voted = CommandSample.BothPartitions(commands)[0].Batch;
+        var result = earlier.Apply(
+            into => PrepareTransactionCommand.Encode(into, new VoteId(8, 3, 4), [], mayWait: false, 1_000, [(0, voted)]), earlier.OpenSession(), 1);
         Assert.Equal(ResultStatus.LimitExceeded, new CommandResult(result).Status);
     }
 

@@ -240,6 +240,12 @@ internal sealed class SlicedState(IGroupState state, Func<bool> canUndo) : IGrou
         return state.CountOfKind(space, kind);
     }
 
+    public long IndexBytesOf(Space space)
+    {
+        using var access = EnterUninterrupted(0);
+        return state.IndexBytesOf(space);
+    }
+
     public long DataBytes(Space space)
     {
         using var access = EnterUninterrupted(0);
