@@ -15,11 +15,14 @@ internal static class FaultReplies
     ];
 
     /// <summary>Describes the first error in the replies to a pipeline that no fault explains; null if there is none.</summary>
-    public static string? FindMistake(IReadOnlyList<string[]> requests, IReadOnlyList<RespReply>? replies) => FindError(replies) is { } error
-        ? $"{string.Join(", ", requests.Select(words => string.Join(' ', words.Take(2))))} is answered \"{error}\"" : null;
+    public static string? FindMistake(IReadOnlyList<string[]> requests, IReadOnlyList<RespReply>? replies, bool mayLackMemory = false) =>
+        ErrorsIn(replies).FirstOrDefault(text => !IsExpected(text, mayLackMemory)) is { } error
+            ? $"{string.Join(", ", requests.Select(words => string.Join(' ', words.Take(2))))} is answered \"{error}\"" : null;
 
-    private static string? FindError(IReadOnlyList<RespReply>? replies) =>
-        replies?.Select(reply => reply.IsError && !IsExpected(reply.Text!) ? reply.Text : FindError(reply.Items)).OfType<string>().FirstOrDefault();
+    private static IEnumerable<string> ErrorsIn(IReadOnlyList<RespReply>? replies) =>
+        replies?.SelectMany(reply => reply.IsError ? [reply.Text!] : ErrorsIn(reply.Items)) ?? [];
 
-    private static bool IsExpected(string error) => Beginnings.Any(beginning => error.StartsWith(beginning, StringComparison.Ordinal));
+    private static bool IsExpected(string error, bool mayLackMemory) =>
+        (mayLackMemory && error.StartsWith("OOM ", StringComparison.Ordinal))
+        || Beginnings.Any(beginning => error.StartsWith(beginning, StringComparison.Ordinal));
 }

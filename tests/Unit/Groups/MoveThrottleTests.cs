@@ -139,7 +139,9 @@ public sealed class MoveThrottleTests : IDisposable
         Submit(Busy, SetDriver.Add("set", SetDriver.Range(0, 1_000)));
         StartMove(longestCommand: 4);
         Run(50);
-        Submit(Busy, SetDriver.Add("other", SetDriver.Range(0, 33_000)));
+        var sliced = Submit(Busy, SetDriver.Add("other", SetDriver.Range(0, 33_000)));
+        while (sliced.CompletedAt < 0)
+            Run(1);
         var client = StartClients(Busy, 1, 1, 1_000)[0];
         Run(200);
         Assert.InRange(client.LongestWait, 1, 5);

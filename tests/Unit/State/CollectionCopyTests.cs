@@ -20,14 +20,9 @@ namespace RaftKv.Tests.Unit.State;
 /// <summary>Commands that copy or move stored elements: when a trim copies the rest, and what quotas allow.</summary>
 public sealed class CollectionCopyTests : IDisposable
 {
-    private readonly CommandDriver _group = new();
+    private CommandDriver _group = new();
 
-    public CollectionCopyTests()
-    {
-        _group.Apply(into => SetFeatureLevelCommand.Encode(into, FeatureLevel.Current));
-        _group.Partition = 5;
-        SetQuota(default);
-    }
+    public CollectionCopyTests() => StartAt(FeatureLevel.Current);
 
     public void Dispose() => _group.Dispose();
 
@@ -41,18 +36,21 @@ public sealed class CollectionCopyTests : IDisposable
         Assert.Equal(2 + 40, _group.CountElements());
     }
 
-    /// <summary>After a copy, the old elements are still there as garbage.</summary>
+    /// <summary>After a copy, the old elements are still there as garbage. From level 4, a stream removes a range instead.</summary>
     [Theory]
-    [InlineData(990, true)]
-    [InlineData(1_010, false)]
-    public void A_trim_copies_only_few_values_by_choice(int kept, bool isCopied)
+    [InlineData(3, 990, true)]
+    [InlineData(3, 1_010, false)]
+    [InlineData(4, 990, true)]
+    [InlineData(4, 1_010, false)]
+    public void A_trim_copies_only_few_values_by_choice(int level, int kept, bool isCopied)
     {
+        StartAt(level);
         Succeed(PushValues("l", 3_000, 1), into => ListTrimCommand.Encode(into, "l"u8, -kept, -1));
         Assert.Equal(isCopied, _group.CountElements() > kept);
         _group.CollectGarbage();
         _group.AddEntries("s", 11_100);
         Succeed(StreamDriver.Trim("s", new() { MaxLength = kept }));
-        Assert.Equal(isCopied, _group.CountElements() > (2 * kept) + 1);
+        Assert.Equal(isCopied && level == 3, _group.CountElements() > (2 * kept) + 1);
     }
 
     [Fact]
@@ -65,8 +63,9 @@ public sealed class CollectionCopyTests : IDisposable
     }
 
     [Fact]
-    public void The_removal_of_a_group_with_very_long_names_copies_the_stream()
+    public void The_removal_of_a_group_with_very_long_names_copies_the_stream_at_level_3()
     {
+        StartAt(3);
         var name = new byte[1_024];
         _group.AddEntries("s", 5_500);
         Succeed(into => StreamGroupCommand.Encode(into, "s"u8, name, GroupChange.Create, default(StreamId)), Deliver, Deliver,
@@ -151,6 +150,15 @@ public sealed class CollectionCopyTests : IDisposable
 
     private void Succeed(params Action<PooledBuffer>[] commands) =>
         Assert.All(commands, command => Assert.Equal(ResultStatus.Ok, new CommandResult(_group.Apply(command)).Status));
+
+    private void StartAt(int level)
+    {
+        _group.Dispose();
+        _group = new CommandDriver();
+        _group.Apply(into => SetFeatureLevelCommand.Encode(into, level));
+        _group.Partition = 5;
+        SetQuota(default);
+    }
 
     private void SetQuota(PartitionQuota quota) => _group.Apply(into => SetPartitionCommand.Encode(into, quota));
 }

@@ -151,9 +151,13 @@ internal sealed class Client
     public async Task<RespReply?> AskCheckedAsync(params IReadOnlyList<string[]> requests)
     {
         var replies = await AskAllAsync(requests);
-        return FaultReplies.FindMistake(requests, replies) is { } mistake
+        return FindMistake(requests, replies) is { } mistake
             ? throw new SimulationViolationException($"{Name} of group {Group}: {mistake}") : replies?[^1];
     }
+
+    /// <inheritdoc cref="FaultReplies.FindMistake"/>
+    public string? FindMistake(IReadOnlyList<string[]> requests, IReadOnlyList<RespReply>? replies) =>
+        FaultReplies.FindMistake(requests, replies, _cluster.Options.Faults.Any(fault => fault.Kind == Faults.FaultKind.ShortMemory));
 
     /// <summary>Repeats a final check until it returns true. Gives up only if this client's node or a group that it needs is lost.</summary>
     /// <exception cref="SimulationViolationException">The check does not succeed in time.</exception>

@@ -64,6 +64,6 @@ internal sealed class PipelineWorkload : IWorkload
     private static async Task<IReadOnlyList<RespReply>?> AskAsync(Client client, List<string[]> requests)
     {
         var replies = await client.AskAllAsync(requests);
-        return FaultReplies.FindMistake(requests, replies) is { } mistake ? throw new SimulationViolationException($"pipeline: {mistake}") : replies;
+        return client.FindMistake(requests, replies) is { } mistake ? throw new SimulationViolationException($"pipeline: {mistake}") : replies;
     }
 }

@@ -28,6 +28,9 @@ internal sealed class DiskFaults(SeededRandom random, Action<bool> onDeath)
     /// <summary>True while unwritten records take all memory of the stores. A little space on the disk does not change that.</summary>
     public bool IsStoreMemoryUsedUp { get; set; }
 
+    /// <summary>True if a store without room for entries still has its reserve, so that a write would not block.</summary>
+    public bool HasStoreReserve { get; set; }
+
     /// <summary>No sync ends before this time.</summary>
     public long HungUntil { get; set; }
 

@@ -28,7 +28,7 @@ internal sealed class ObservedStore(IStateStore store, Machine machine, StateCha
         return hasRoom;
     }
 
-    public bool WouldBlock(long bytes) => !HasRoomFor(bytes);
+    public bool WouldBlock(long bytes) => !machine.Faults.HasStoreReserve && !HasRoomFor(bytes);
 
     public IGroupState Open(uint group)
     {

@@ -32,8 +32,11 @@ public sealed class StoreRoomTests
         Stage.Assert(stage.AskUntilDone(full, "GET", "k").Text == "4", "a write is lost");
     });
 
-    [Fact]
-    public void A_snapshot_arrives_no_faster_than_the_disk_writes() => Stage.Play(Stage.NodesWithShortLogs(3), stage =>
+    /// <summary>Without a reserve the follower drops the chunks, so it has to wait until the leader repeats them.</summary>
+    [Theory]
+    [InlineData(true, 1)]
+    [InlineData(false, 4)]
+    public void A_snapshot_arrives_no_faster_than_the_disk_writes(bool hasReserve, int seconds) => Stage.Play(Stage.NodesWithShortLogs(3), stage =>
     {
         var leader = stage.AwaitLeader();
         var slow = stage.Others(leader)[0];
@@ -42,11 +45,12 @@ public sealed class StoreRoomTests
         for (var i = 0; i < 20; i++)
             stage.AskUntilDone(leader, "SET", $"key {i}", new string('x', 1000));
         stage.FillBeyond(leader, slow);
+        slow.Faults.HasStoreReserve = hasReserve;
         slow.Faults.IsStoreMemoryUsedUp = true;
         stage.Heal();
         stage.Pass(5 * Second);
         Stage.Assert(stage.Saw(Sometimes.SnapshotInstalled) == 0, "a store without room has got a whole snapshot");
         slow.Faults.FreeStores();
-        stage.Until(() => stage.Saw(Sometimes.SnapshotInstalled) > 0, "the snapshot arrives", Second);
+        stage.Until(() => stage.Saw(Sometimes.SnapshotInstalled) > 0, "the snapshot arrives", seconds * Second);
     });
 }
