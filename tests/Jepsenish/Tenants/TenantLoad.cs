@@ -29,7 +29,7 @@ internal sealed class TenantLoad(Login login, RealNode node, bool isLarge)
     /// <param name="phase">Part of a pause, from 0 to 1, that passes before the first pipeline.</param>
     public async Task RunAsync(TimeSpan perCommand, double phase, CancellationToken stop)
     {
-        await RealTime.Pass(perCommand * CommandsOf(0).Count() * phase, stop);
+        await RealTime.Pass(perCommand * CommandsOf(0).Length * phase, stop);
         using var client = await ConnectAsync(login);
         while (!stop.IsCancellationRequested)
         {
