@@ -21,7 +21,8 @@ public sealed class MoveThrottleTests : IDisposable
 {
     private const uint Busy = 7, Quiet = 8;
 
-    private readonly ShardFixture _node = new();
+    // The fixture runs one slice in a millisecond, so writes in slices would be slower than the mover.
+    private readonly ShardFixture _node = new(sliceWork: 1 << 20);
     private readonly ShardExecutor _executor;
     private readonly Replica _target;
     private readonly HashSet<string> _written = [];
@@ -139,9 +140,7 @@ public sealed class MoveThrottleTests : IDisposable
         Submit(Busy, SetDriver.Add("set", SetDriver.Range(0, 1_000)));
         StartMove(longestCommand: 4);
         Run(50);
-        var sliced = Submit(Busy, SetDriver.Add("other", SetDriver.Range(0, 33_000)));
-        while (sliced.CompletedAt < 0)
-            Run(1);
+        Submit(Busy, SetDriver.Add("other", SetDriver.Range(0, 33_000)));
         var client = StartClients(Busy, 1, 1, 1_000)[0];
         Run(200);
         Assert.InRange(client.LongestWait, 1, 5);
