@@ -88,7 +88,8 @@ internal sealed class TenantDescriptions(Catalogue catalogue, GroupRequests requ
         return await AddDatabasesAsync(
             new TenantDescription(
                 TenantRecord.Default, TenantRules.SettingsOf(record), record.TokenHashes.Count + named.GetValueOrDefault(0u), usage.Keys, usage.Bytes,
-                [route.Group]) { Elements = usage.Elements },
+                [route.Group])
+            { Elements = usage.Elements },
             0,
             cancellationToken).ConfigureAwait(false);
     }
@@ -134,7 +135,8 @@ internal sealed class TenantDescriptions(Catalogue catalogue, GroupRequests requ
                     record.TokenHashes.Count,
                     usages.Sum(u => u.Keys),
                     usages.Sum(u => u.Bytes),
-                    [.. record.Partitions.Select(p => p.Group)]) { Elements = usages.Sum(u => u.Elements) };
+                    [.. record.Partitions.Select(p => p.Group)])
+                { Elements = usages.Sum(u => u.Elements) };
             if (catalogue.Executor.Now >= until)
                 throw new UnavailableException(
                     $"A partition of tenant {name} did not answer within {catalogue.Timeout.TotalSeconds:0.#} s, "

@@ -38,7 +38,8 @@ public readonly ref struct ExpireCommand : IRecordCommand<ExpireCommand>
 {
     internal static CommandDefinition Definition { get; } =
         CommandDefinition.ForRecord<ExpireCommand>(CommandKind.Expire, CommandTraits.InBatch | CommandTraits.LeadsToRemoval)
-            with { FindExpiry = static _ => 1 };
+            with
+        { FindExpiry = static _ => 1 };
 
     public ReadOnlySpan<byte> Key { get; private init; }
 

@@ -14,7 +14,8 @@ public readonly ref struct GetExpireCommand : IRecordCommand<GetExpireCommand>
 {
     internal static CommandDefinition Definition { get; } =
         CommandDefinition.ForRecord<GetExpireCommand>(CommandKind.GetExpire, CommandTraits.InBatch | CommandTraits.LeadsToRemoval)
-            with { FindExpiry = static _ => 0 };
+            with
+        { FindExpiry = static _ => 0 };
 
     public ReadOnlySpan<byte> Key { get; private init; }
 
