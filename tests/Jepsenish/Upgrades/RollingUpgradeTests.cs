@@ -99,14 +99,26 @@ public class RollingUpgradeTests(ITestOutputHelper output)
     }
 
     /// <summary>Operators may use the command line of one version with nodes of another.</summary>
-    private static async Task<IReadOnlyList<string>> AskWithAsync(string program, RealNode node)
+    private async Task<IReadOnlyList<string>> AskWithAsync(string program, RealNode node)
     {
+        const int NoLeader = 6;
         var problems = new List<string>();
         foreach (var command in new[] { "status", "node list", "group list", "tenant list" })
         {
-            using var process = ServerProcess.Start(program, [.. command.Split(' '), "--endpoint", $"127.0.0.1:{node.HttpPort}"], node.LogFile);
-            if (!await process.WaitAsync(Patience) || process.ExitCode != 0)
-                problems.Add($"{program} {command} cannot read the answer of {node.Name}, which runs {node.Executable}: {process.LastError}");
+            string[] arguments = [.. command.Split(' '), "--endpoint", $"127.0.0.1:{node.HttpPort}"];
+            int? code = NoLeader;
+            var error = "";
+            // Groups are added, removed and transferred meanwhile, so one of them can be without a leader for a moment.
+            for (var attempt = 0; attempt < 5 && code == NoLeader; attempt++)
+            {
+                using var process = ServerProcess.Start(program, arguments, node.LogFile);
+                code = await process.WaitAsync(Patience) ? process.ExitCode : null;
+                error = process.LastError;
+                output.WriteLine($"{program} {command} exits with {code}");
+            }
+
+            if (code != 0)
+                problems.Add($"{program} {command} exits with {code} at {node.Name}, which runs {node.Executable}: {error}");
         }
 
         return problems;
