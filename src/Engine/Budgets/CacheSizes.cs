@@ -9,7 +9,7 @@ public readonly record struct CacheSizes(long Pages, long Entries, long History,
     /// <summary>The sum. A setting can be as large as <see cref="long.MaxValue"/>.</summary>
     public double Total => (double)Pages + Entries + History + Pools;
 
-    /// <summary>Returns sizes that fit into a number of bytes. Each cache loses the same share of what it has above its smallest size.</summary>
+    /// <summary>Returns sizes that fit into a number of bytes. Each cache loses the same share of its bytes above its smallest size.</summary>
     public CacheSizes FitInto(long bytes)
     {
         if (Total <= bytes)

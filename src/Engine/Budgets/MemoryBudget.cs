@@ -1,7 +1,7 @@
 namespace RaftKv.Engine.Budgets;
 
 /// <summary>
-/// The sum of a node's memory. Data and work take what they need, and the caches get the rest. When the data nearly fills its room, the
+/// The sum of a node's memory. Data and work have priority, and the caches get the rest. When the data nearly fills its room, the
 /// budget names the tenants that may add no more. See docs/inside/memory.md. Thread-safe.
 /// </summary>
 /// <remarks>

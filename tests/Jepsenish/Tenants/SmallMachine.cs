@@ -3,7 +3,7 @@ using RaftKv.Tests.Jepsenish.Nemesis;
 
 namespace RaftKv.Tests.Jepsenish.Tenants;
 
-/// <summary>Runs a node with the heap limit of a container and on a small file system, and records what it uses. Sizes are in MiB.</summary>
+/// <summary>Runs a node with the heap limit of a container and on a small file system, and records its usage. Sizes are in MiB.</summary>
 internal sealed class SmallMachine(RealCluster cluster, RealNode node, long memory, long disk)
 {
     /// <summary>Growth that does not count, because files and heaps grow in steps.</summary>
