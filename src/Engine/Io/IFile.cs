@@ -25,6 +25,9 @@ public interface IFile : IDisposable
     /// </summary>
     int ReadFromDisk(long offset, Span<byte> buffer) => Read(offset, buffer);
 
+    /// <summary>Fills the buffer from the page cache. False if that would wait for the disk, or if the system cannot tell.</summary>
+    bool TryReadCached(long offset, Span<byte> buffer) => false;
+
     /// <summary>Writes the whole buffer and extends the file if necessary.</summary>
     /// <exception cref="DiskFullException">The disk is full. The content of the range is undefined.</exception>
     void Write(long offset, ReadOnlySpan<byte> data);

@@ -41,6 +41,8 @@ internal sealed class PhysicalFile(string path, SafeFileHandle handle) : IFile
         return total;
     }
 
+    public bool TryReadCached(long offset, Span<byte> buffer) => NativeMethods.TryReadCached(handle, offset, buffer);
+
     public unsafe int ReadFromDisk(long offset, Span<byte> buffer)
     {
         if (!OperatingSystem.IsLinux() || buffer.Length == 0)

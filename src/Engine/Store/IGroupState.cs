@@ -48,6 +48,16 @@ public interface IGroupState
     }
 
     /// <summary>
+    /// Reads a record that <see cref="MustReadDisk"/> has just found, if the system's page cache has it. Appends the value to
+    /// <paramref name="value"/> unless that is null. Never waits for the disk.
+    /// </summary>
+    bool TryReadCached(long address, PooledBuffer? value, out RecordHeader header)
+    {
+        header = default;
+        return false;
+    }
+
+    /// <summary>
     /// Lets other threads read the records that <see cref="MustReadDisk"/> has found since the last entry. Dispose the result soon: it delays
     /// compaction.
     /// </summary>

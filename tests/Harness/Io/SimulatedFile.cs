@@ -20,6 +20,8 @@ internal sealed class SimulatedFile(SimulatedFileSystem files, SimulatedInode in
         }
     }
 
+    public bool TryReadCached(long offset, Span<byte> buffer) => files.IsCached?.Invoke() == true && Read(offset, buffer) == buffer.Length;
+
     public void Write(long offset, ReadOnlySpan<byte> data)
     {
         CheckOpen();

@@ -57,6 +57,9 @@ public sealed class SimulatedFileSystem : IFileSystem
     /// <summary>Capacity for all files. Beyond it, writes throw <see cref="DiskFullException"/>.</summary>
     public long Capacity { get; set; } = long.MaxValue;
 
+    /// <summary>Decides about each <see cref="IFile.TryReadCached"/>; null if all fail.</summary>
+    public Func<bool>? IsCached { get; set; }
+
     /// <summary>Disk space in use.</summary>
     public long Used
     {

@@ -52,6 +52,26 @@ public sealed class InterruptedCommandTests
         Assert.Equal(Describe(plain, sample.Run(plain)), Describe(group, run.Run(group, sample)));
     }
 
+    [Theory]
+    [MemberData(nameof(Kinds))]
+    public void Nothing_shows_which_records_the_page_cache_had(CommandKind kind)
+    {
+        var sample = CommandSample.All[kind];
+        using var plain = CommandSample.CreateGroup();
+        var expected = Describe(plain, sample.Run(plain));
+        var left = -1;
+        for (var cached = 1; left < 0; cached *= 2)
+        {
+            using var fixture = new StoreFixture(OpenCommandTests.Options);
+            using var group = CommandSample.CreateGroup(state => fixture.Store.Open(state.Group));
+            sample.Before?.Invoke(group);
+            OpenCommandTests.Churn(fixture);
+            left = cached;
+            fixture.Disk.IsCached = () => --left >= 0;
+            Assert.Equal(expected, Describe(group, new SlicedRun(1024).Run(group, sample)));
+        }
+    }
+
     /// <summary>A default implementation would bypass the store's own, and the count of work.</summary>
     [Fact]
     public void Every_member_of_a_state_is_passed_on() => Assert.All(

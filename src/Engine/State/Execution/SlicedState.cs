@@ -21,7 +21,7 @@ internal sealed class SlicedState(IGroupState state, Func<bool> canUndo) : IGrou
 
     public const int BytesPerWork = 512;
 
-    private const int WriteWork = 4, DiskWork = 16;
+    private const int WriteWork = 4, CachedWork = 8, DiskWork = 16;
 
     /// <summary>A range is handled in pieces of so many records. Restoring a piece takes half a slice, and removing it far less.</summary>
     private const int PieceRecords = 512, RangeRecordsPerWork = 16;
@@ -130,6 +130,12 @@ internal sealed class SlicedState(IGroupState state, Func<bool> canUndo) : IGrou
         return isOnDisk;
     }
 
+    public bool TryReadCached(long address, PooledBuffer? value, out RecordHeader header)
+    {
+        using var access = Enter(CachedWork);
+        return state.TryReadCached(address, value, out header);
+    }
+
     public IPinnedRecords PinRecords()
     {
         using var access = EnterUninterrupted(0);
@@ -209,8 +215,12 @@ internal sealed class SlicedState(IGroupState state, Func<bool> canUndo) : IGrou
         // To undo the attempt, the shard's thread would have to read and write this version.
         if (captured.Address != 0)
             _work += state.GetValueLength(space, key) / BytesPerWork;
-        if (_work > _maxWork || (captured.Address != 0 && _avoidsDisk && state.MustReadDisk(space, key, out _)))
-            Interrupt();
+        Expect(_work);
+        if (captured.Address == 0 || !_avoidsDisk || !state.MustReadDisk(space, key, out var record))
+            return captured;
+        if (TryReadInAttempt(record, copy, out var header))
+            return new CapturedRecord(true, header, 0);
+        Interrupt();
         return captured;
     }
 
@@ -312,8 +322,18 @@ internal sealed class SlicedState(IGroupState state, Func<bool> canUndo) : IGrou
                 return value is null ? state.TryGetHeader(space, key, out header) : state.Read(space, key, value, out header);
         }
 
-        header = record.Address == 0 ? default : ReadDisk(record.Address, value);
+        header = default;
+        if (record.Address != 0 && !TryReadInAttempt(record, value, out header))
+            header = ReadDisk(record.Address, value);
         return record.Address != 0;
+    }
+
+    /// <summary>An attempt continues with a record from the page cache, because a change of threads takes much longer than that read.</summary>
+    private bool TryReadInAttempt(in DiskRecord record, PooledBuffer? value, out RecordHeader header)
+    {
+        header = default;
+        Expect(_work + (value is null ? 0 : record.ValueLength / BytesPerWork));
+        return IsAttempt && TryReadCached(record.Address, value, out header);
     }
 
     private RecordHeader ReadDisk(long address, PooledBuffer? value)

@@ -86,6 +86,9 @@ internal sealed class FasterGroupState : IGroupState, IDisposable
         return true;
     }
 
+    public bool TryReadCached(long address, PooledBuffer? value, out RecordHeader header) =>
+        _store.TryReadEvicted(address, canWait: false, value, out header);
+
     public IPinnedRecords PinRecords() => _command?.Pin() ?? _store.PinRecords();
 
     public IOpenCommand OpenCommand() => _command = new FasterOpenCommand(_store, () => _command = null);

@@ -56,6 +56,7 @@ public sealed class FasterStateStore : IStateStore
     private readonly ClientSession<SpanByte, SpanByte, Empty, ReadResult, Empty, StoreFunctions> _session;
     private readonly WrittenLog _written;
     private readonly ReaderPool _readers;
+    private readonly EvictedRecords _evicted;
     private readonly RecordPrefetcher? _prefetcher;
     private readonly LogMemory _memory;
     private readonly LogWindow _window;
@@ -98,6 +99,7 @@ public sealed class FasterStateStore : IStateStore
         _session = manifest.Tail > 0 ? Recover(manifest) : _kv.For(new StoreFunctions()).NewSession<StoreFunctions>(SessionName);
         _serial = manifest.Serial;
         _nextIncarnation = manifest.NextIncarnation;
+        _evicted = new EvictedRecords(_device);
         _readers = new ReaderPool(options.Readers, () => new StoreReader(_kv, _device));
         foreach (var group in manifest.Groups)
         {
@@ -294,6 +296,7 @@ public sealed class FasterStateStore : IStateStore
         _maintenance?.Dispose();
         // Before everything that readers use: other threads may still be reading, and none may read afterwards.
         _readers.Dispose();
+        _evicted.Close();
         using var slot = EpochSlot.Hold();
         _session.Dispose();
         _compactor.Dispose();
@@ -463,6 +466,14 @@ public sealed class FasterStateStore : IStateStore
 
     /// <summary>Keeps the records that the key indexes name now, for reads on other threads.</summary>
     internal PinnedRecords PinRecords() => new(this, _tickets.Open());
+
+    /// <inheritdoc cref="EvictedRecords.TryRead"/>
+    /// <returns>Also false for a record that is in the store's memory.</returns>
+    internal bool TryReadEvicted(long address, bool canWait, PooledBuffer? value, out RecordHeader header)
+    {
+        header = default;
+        return address < _kv.Log.HeadAddress && _evicted.TryRead(address, canWait, value, out header);
+    }
 
     /// <summary>Reads the record at an address from a key index. Any thread.</summary>
     internal RecordHeader ReadAt(long address, PooledBuffer? value)

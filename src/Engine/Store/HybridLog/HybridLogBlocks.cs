@@ -150,6 +150,34 @@ internal sealed unsafe class HybridLogBlocks
         }
     }
 
+    /// <summary>Like <see cref="Read"/>, within one segment. False unless the system's page cache has all the blocks, intact.</summary>
+    public bool TryReadCached(long address, Span<byte> into)
+    {
+        var blocks = (into.Length + BlockSize - 1) / BlockSize;
+        if (_segments.Acquire((int)(address / _segmentBytes), create: false) is not { } segment)
+            return false;
+        var stored = ArrayPool<byte>.Shared.Rent(blocks * _storedBlock);
+        try
+        {
+            if (!segment.File.TryReadCached(OffsetOf(address % _segmentBytes, _segments.IsEncrypted), stored.AsSpan(0, blocks * _storedBlock)))
+                return false;
+            for (var i = 0; i < blocks; i++)
+            {
+                var block = stored.AsSpan(i * _storedBlock, _storedBlock);
+                if (!IsIntact(segment.Cipher, (address / BlockSize) + i, block))
+                    return false;
+                block[..Math.Min(BlockSize, into.Length - (i * BlockSize))].CopyTo(into[(i * BlockSize)..]);
+            }
+
+            return true;
+        }
+        finally
+        {
+            ArrayPool<byte>.Shared.Return(stored);
+            _segments.Release(segment);
+        }
+    }
+
     /// <summary>
     /// Writes whole blocks. Copies each block before computing its checksum, because readers change lock bits in
     /// FASTER's pages meanwhile.

@@ -193,6 +193,9 @@ internal sealed unsafe class HybridLogDevice : StorageDeviceBase
     /// <inheritdoc cref="HybridLogBlocks.Read"/>
     public void ReadBlocks(long address, Span<byte> into) => _blocks.Read(address, into);
 
+    /// <inheritdoc cref="HybridLogBlocks.TryReadCached"/>
+    public bool TryReadCached(long address, Span<byte> into) => _blocks.TryReadCached(address, into);
+
     /// <summary>Cuts the log behind the block that contains its tail. Call it before FASTER uses the device.</summary>
     public void CutAt(long tail)
     {

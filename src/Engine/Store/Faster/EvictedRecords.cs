@@ -1,0 +1,107 @@
+using System.Runtime.InteropServices;
+using RaftKv.Engine.Buffers;
+using RaftKv.Engine.Store.HybridLog;
+
+namespace RaftKv.Engine.Store.Faster;
+
+/// <summary>
+/// Reads records below the log's head from its files, by address. That needs none of the store's few readers, so any number of threads can wait
+/// for the disk. <see cref="LogScan"/> describes the layout of a record. Thread-safe.
+/// </summary>
+/// <remarks>Invariant: no thread reads after <see cref="Close"/> has returned (EvictedRecordsTests).</remarks>
+internal sealed class EvictedRecords(HybridLogDevice device)
+{
+    private const int Word = 8, BlockSize = HybridLogDevice.BlockSize;
+
+    private int _reading;
+    private bool _isClosed;
+
+    /// <summary>Reads a record, and appends its value unless <paramref name="value"/> is null.</summary>
+    /// <param name="canWait">False to return false, and append nothing, unless the system's page cache has the intact record.</param>
+    public bool TryRead(long address, bool canWait, PooledBuffer? value, out RecordHeader header)
+    {
+        Interlocked.Increment(ref _reading);
+        try
+        {
+            ObjectDisposedException.ThrowIf(Volatile.Read(ref _isClosed), typeof(IStateStore));
+            device.ThrowIfFailed();
+            return new Cursor(device, canWait, stackalloc byte[BlockSize]).TryReadRecord(address, value, out header);
+        }
+        catch (StoreDamagedException damage) when (device.Failure is null)
+        {
+            throw new UnreadableRecordException(damage.Message, damage);
+        }
+        finally
+        {
+            Interlocked.Decrement(ref _reading);
+        }
+    }
+
+    /// <summary>Waits for the current reads.</summary>
+    public void Close()
+    {
+        Interlocked.Exchange(ref _isClosed, true);
+        SpinWait.SpinUntil(() => Volatile.Read(ref _reading) == 0);
+    }
+
+    /// <summary>Keeps the last block, which usually has the whole record.</summary>
+    private ref struct Cursor(HybridLogDevice device, bool canWait, Span<byte> block)
+    {
+        private readonly Span<byte> _block = block;
+        private long _blockAddress = -1;
+
+        public bool TryReadRecord(long address, PooledBuffer? value, out RecordHeader header)
+        {
+            header = default;
+            Span<byte> head = stackalloc byte[sizeof(int) + RecordHeader.Size];
+            if (!TryCopy(address + Word, head[..sizeof(int)]))
+                return false;
+            var valueAddress = address + Word + ((sizeof(int) + MemoryMarshal.Read<int>(head) + Word - 1) & -Word);
+            if (!TryCopy(valueAddress, head))
+                return false;
+            var length = MemoryMarshal.Read<int>(head) - RecordHeader.Size;
+            Invariant.That(length >= 0, $"no record at {address} of the store's log");
+            header = RecordHeader.Read(head[sizeof(int)..]);
+            if (value is null || length == 0)
+                return true;
+            if (!TryCopy(valueAddress + head.Length, value.GetSpan(length)[..length]))
+                return false;
+            value.Advance(length);
+            return true;
+        }
+
+        private bool TryCopy(long address, scoped Span<byte> into)
+        {
+            while (!into.IsEmpty)
+            {
+                var offset = (int)(address % BlockSize);
+                var isLong = offset == 0 && into.Length > BlockSize;
+                var part = into[..Math.Min(into.Length, isLong ? HybridLogBlocks.BlocksPerTransfer / 2 * BlockSize : BlockSize - offset)];
+                if (!(isLong ? TryReadBlocks(address, part) : TryLoad(address - offset)))
+                    return false;
+                if (!isLong)
+                    _block.Slice(offset, part.Length).CopyTo(part);
+                address += part.Length;
+                into = into[part.Length..];
+            }
+
+            return true;
+        }
+
+        private bool TryLoad(long address)
+        {
+            if (address != _blockAddress && !TryReadBlocks(address, _block))
+                return false;
+            _blockAddress = address;
+            return true;
+        }
+
+        private readonly bool TryReadBlocks(long address, scoped Span<byte> into)
+        {
+            if (!canWait)
+                return device.TryReadCached(address, into);
+            device.ReadBlocks(address, into);
+            return true;
+        }
+    }
+}
