@@ -3,6 +3,7 @@ using RaftKv.Consensus.Groups.Replicas;
 using RaftKv.Consensus.Groups.Turns;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Locks;
 using RaftKv.Engine.State.Encoding;
@@ -16,6 +17,7 @@ namespace RaftKv.Tests.Unit.Groups;
 public sealed class LongCommandTests : IDisposable
 {
     private const int Keys = 6_000;
+    private const uint OtherTenant = 7;
 
     private static readonly Action<PooledBuffer> LongWrite = StreamDriver.Batch(LargestCommands.Puts(Keys));
 
@@ -88,28 +90,51 @@ public sealed class LongCommandTests : IDisposable
     }
 
     [Fact]
-    public void Few_commands_run_at_once_and_a_checkpoint_begins_between_them()
+    public void Few_large_commands_of_a_tenant_advance_and_neither_its_small_ones_nor_other_tenants_wait_for_them()
     {
-        var replicas = AddGroups(LongCommands.MaxRunning + 1);
-        var writes = replicas.SelectMany(r => Enumerable.Range(0, 4).Select(_ => _shard.Ask(LongWrite, r.Group))).ToArray();
-        RunUntil(() => replicas.All(r => r.IsBusy));
-        Assert.Equal(0, KeysOf(Assert.Single(replicas, r => !r.Machine.IsInSlices)));
-        var checkpoints = _shard.Shard.Checkpoints.Completed;
-        _shard.Shard.Checkpoints.Request();
-        // Saving a state in the middle of a command would throw.
-        RunUntil(() => _shard.Shard.Checkpoints.Completed > checkpoints);
-        Assert.InRange(writes.Count(w => w.CompletedAt >= 0), LongCommands.MaxRunning, 2 * LongCommands.MaxRunning);
+        var replicas = AddGroups(LongCommands.MaxLarge + 1);
+        Await(Ask(1, OtherTenant, into => SetPartitionCommand.Encode(into, default)));
+        var writes = replicas.Select(r => Put(r.Group, 0, 3 * Keys)).ToArray();
+        RunUntil(() => replicas.Count(r => KeysOf(r) > Keys) == LongCommands.MaxLarge);
+        Await(Put(1, 0, Keys / 10), Put(1, OtherTenant, Keys));
+        Assert.All(writes, write => Assert.Equal(-1, write.CompletedAt));
+        Assert.Single(replicas, r => KeysOf(r) < Keys);
         Await(writes);
     }
 
     [Fact]
-    public void A_checkpoint_that_waits_for_a_command_does_not_hold_up_those_of_other_groups()
+    public void Commands_that_overlap_do_not_prevent_a_checkpoint()
     {
-        AddGroups(1);
-        var batch = Begin();
+        var replicas = AddGroups(3);
+        var writes = replicas.SelectMany(r => Enumerable.Range(0, 6).Select(_ => Put(r.Group, 0, 1_000 + (400 * (int)r.Group)))).ToArray();
+        RunUntil(() => replicas.All(r => r.IsBusy));
+        var checkpoints = _shard.Shard.Checkpoints.Completed;
         _shard.Shard.Checkpoints.Request();
-        Await(_shard.Ask(StreamDriver.Batch(LargestCommands.Puts(Keys / 10)), group: 2));
-        Assert.Equal(-1, batch.CompletedAt);
+        // Saving a state in the middle of a command would throw.
+        RunUntil(() => _shard.Shard.Checkpoints.Completed > checkpoints);
+        Assert.InRange(writes.Count(w => w.CompletedAt >= 0), 3, 6);
+        Await(writes);
+    }
+
+    [Fact]
+    public void A_checkpoint_holds_no_command_for_a_much_slower_one_that_began_before_or_after_it_became_due()
+    {
+        AddGroups(2);
+        Await(Ask(3, OtherTenant, into => SetPartitionCommand.Encode(into, default)));
+        var earlier = Begin();
+        var checkpoints = _shard.Shard.Checkpoints.Completed;
+        _shard.Shard.Checkpoints.Request();
+        _shard.Run(2);
+        var later = Put(2, 0, 3 * Keys);
+        foreach (var slow in new[] { earlier, later })
+        {
+            for (var i = 0; i < 3; i++)
+                Await(Put(3, OtherTenant, Keys / 10));
+            Assert.Equal((-1, checkpoints), (slow.CompletedAt, _shard.Shard.Checkpoints.Completed));
+            Await(slow);
+        }
+
+        RunUntil(() => _shard.Shard.Checkpoints.Completed > checkpoints);
     }
 
     [Fact]
@@ -165,6 +190,21 @@ public sealed class LongCommandTests : IDisposable
         var replicas = Enumerable.Range(2, count).Select(group => _shard.AddGroup((uint)group)).ToArray();
         _shard.Run(700);
         return replicas;
+    }
+
+    private ShardFixture.TestOperation Put(uint group, uint partition, int keys) =>
+        Ask(group, partition, StreamDriver.Batch(LargestCommands.Puts(keys)));
+
+    private ShardFixture.TestOperation Ask(uint group, uint partition, Action<PooledBuffer> encode)
+    {
+        var operation = new ShardFixture.TestOperation
+        {
+            Route = new PartitionRoute(group, partition), Kind = OperationKind.Write, Deadline = _shard.Now + 60_000_000_000, Shard = _shard.Shard,
+        };
+        encode(operation.Command);
+        CommandEnvelope.SetPartition(operation.Command.WritableSpan, partition);
+        _shard.Shard.Inbox.Post(operation);
+        return operation;
     }
 
     private ShardFixture.TestOperation Begin()

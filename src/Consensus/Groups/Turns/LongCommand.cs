@@ -31,7 +31,7 @@ internal sealed class LongCommand : IDisposable
     /// <summary>Called on the shard's thread when <see cref="Run"/> has ended, unless the command was cancelled.</summary>
     public required Action<LongCommand> OnEnded { get; set; }
 
-    /// <summary>Called after each slice of this command, or of one for whose thread it waits.</summary>
+    /// <summary>Called after each slice of this command, or of another one while it waits.</summary>
     public Action? OnProgress { get; set; }
 
     /// <summary>The exception that <see cref="Run"/> has thrown, or null.</summary>

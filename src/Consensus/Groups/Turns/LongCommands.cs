@@ -8,14 +8,17 @@ namespace RaftKv.Consensus.Groups.Turns;
 
 /// <summary>Gives threads and slices to the long commands of a shard, at most one of each group. Used by the shard's thread only.</summary>
 /// <remarks>
-/// Invariant: a command that waits for a thread has changed nothing (LongCommandTests).
-/// Invariant: a checkpoint begins while no command runs, and waits for at most two commands in succession (LongCommandTests).
+/// Invariant: no command waits for the end of another tenant's, except as <see cref="CheckpointPause"/> allows (LongCommandTests).
+/// Invariant: a checkpoint begins while no command runs. A command that waits for it has changed nothing (LongCommandTests).
 /// Invariant: a slice of an entry runs only if the store has memory for its writes (LongCommandTests).
 /// </remarks>
 internal sealed class LongCommands(ShardContext context, IStateStore store, IClock clock)
 {
-    /// <summary>Limits the memory of running commands, and leaves one of the store's readers to the shard's thread.</summary>
-    public const int MaxRunning = 3;
+    /// <summary>Number of large commands from which only the first one of each tenant advances. This limits their memory.</summary>
+    public const int MaxLarge = 3;
+
+    /// <summary>A command is large when it has done the work of so many slices: by default 4,096 accesses, or 2 MiB.</summary>
+    private const int LargeSlices = 4;
 
     /// <summary>Nanoseconds of slices in one turn of a busy shard.</summary>
     private const long LongestTurn = 3_000_000;
@@ -23,26 +26,36 @@ internal sealed class LongCommands(ShardContext context, IStateStore store, IClo
     /// <summary>Nanoseconds between two checks while a command waits for room in the store.</summary>
     private const long RoomPollInterval = 2_000_000;
 
+    private readonly CheckpointPause _pause = new();
+
+    // Commands that have not begun.
     private readonly List<LongCommand> _waiting = [];
+
+    // The running commands that are large and advance.
+    private readonly List<Running> _large = [];
 
     // The command that has waited longest for a slice comes first.
     private readonly List<Running> _running = [];
     private readonly Stack<CommandThread> _idle = new();
     private long _lastSliceEnd;
     private long _chargedUntil;
-    private bool _isPauseWanted;
     private bool _isStopped;
 
     /// <summary>True if the state of a group is in the middle of a command.</summary>
     public bool IsAnyRunning => _running.Count > 0;
 
     /// <summary>When <see cref="RunSlices"/> must be called next. A command that computes or reads the disk wakes the shard by itself.</summary>
-    public long NextDeadline =>
-        (_waiting.Count > 0 && CanBegin) || FindReady() is not null ? context.Now
-        : _running.Exists(static r => r.Runner.IsReady) ? context.Now + RoomPollInterval : long.MaxValue;
-
-    /// <summary>While a checkpoint has to wait for an earlier command anyway, new ones need not wait for it.</summary>
-    private bool CanBegin => !_isStopped && _running.Count < MaxRunning && (!_isPauseWanted || _running.Exists(static r => r.IsBeforePause));
+    public long NextDeadline
+    {
+        get
+        {
+            var next = FindReady() is not null ? context.Now
+                : _running.Exists(static r => r.Runner.IsReady) ? context.Now + RoomPollInterval : long.MaxValue;
+            foreach (var command in _waiting)
+                next = Math.Min(next, Math.Max(context.Now, FindStart(command)));
+            return next;
+        }
+    }
 
     /// <summary>
     /// Adds a command and takes ownership of it. Returns true if it has ended already: an entry gets its first slice at once, which is
@@ -50,7 +63,7 @@ internal sealed class LongCommands(ShardContext context, IStateStore store, IClo
     /// </summary>
     public bool Add(LongCommand command)
     {
-        if (command.IsEntry && _waiting.Count == 0 && CanBegin)
+        if (command.IsEntry && FindStart(command) <= context.Now)
             return Continue(Begin(command));
         _waiting.Add(command);
         return false;
@@ -71,8 +84,14 @@ internal sealed class LongCommands(ShardContext context, IStateStore store, IClo
     /// <param name="hasOtherWork">True if the turn has received events.</param>
     public void RunSlices(bool hasOtherWork)
     {
-        for (; _waiting.Count > 0 && CanBegin; _waiting.RemoveAt(0))
-            Begin(_waiting[0]);
+        for (var i = 0; i < _waiting.Count; i++)
+        {
+            if (FindStart(_waiting[i]) > context.Now)
+                continue;
+            Begin(_waiting[i]);
+            _waiting.RemoveAt(i--);
+        }
+
         if (_running.Count == 0)
             return;
         var end = long.MinValue;
@@ -115,10 +134,8 @@ internal sealed class LongCommands(ShardContext context, IStateStore store, IClo
     /// <summary>Call it in each turn. Returns true if a checkpoint is wanted and no command runs.</summary>
     public bool TryPause(bool isWanted)
     {
-        if (isWanted && !_isPauseWanted)
-            _running.ForEach(static r => r.IsBeforePause = true);
-        _isPauseWanted = isWanted && IsAnyRunning;
-        if (_isPauseWanted)
+        _pause.IsWanted = isWanted && IsAnyRunning;
+        if (_pause.IsWanted)
             Sometimes.Reached(Sometimes.CheckpointAwaitsCommand);
         return isWanted && !IsAnyRunning;
     }
@@ -141,11 +158,22 @@ internal sealed class LongCommands(ShardContext context, IStateStore store, IClo
         _chargedUntil = now;
     }
 
+    private uint TenantOf(LongCommand command) => context.Host.Weights.Of(command.Payer).Tenant;
+
+    /// <summary>Returns the time from which a command may begin.</summary>
+    private long FindStart(LongCommand command)
+    {
+        var oldest = context.Now;
+        foreach (var running in _running)
+            oldest = Math.Min(oldest, running.BeganAt);
+        return _isStopped ? long.MaxValue : _pause.FindStart(TenantOf(command), command.Kind, oldest);
+    }
+
     private Running Begin(LongCommand command)
     {
         ChargeUntil(clock.Now);
         var thread = _idle.TryPop(out var idle) ? idle : new CommandThread(context.Host.IsRealTime, () => context.Inbox.Post(static () => { }));
-        var running = new Running(command, thread, command.Machine.State.OpenCommand());
+        var running = new Running(command, thread, command.Machine.State.OpenCommand()) { Tenant = TenantOf(command), BeganAt = context.Now };
         command.Machine.BeginSlices(thread, context.Configuration.SliceWork);
         thread.Begin(() => command.Run(command));
         if (!IsAnyRunning)
@@ -158,11 +186,27 @@ internal sealed class LongCommands(ShardContext context, IStateStore store, IClo
     {
         foreach (var running in _running)
         {
-            if (running.Runner.HasEnded || (running.Runner.IsReady && (running.IsCancelled || HasRoom(running))))
+            if (running.Runner.HasEnded || (running.Runner.IsReady && (running.IsCancelled || (!MustYield(running) && HasRoom(running)))))
                 return running;
         }
 
         return null;
+    }
+
+    /// <summary>
+    /// True if a command has become large, and waits for an earlier one of its tenant. A query waits for no entry, which may need the disk.
+    /// </summary>
+    private bool MustYield(Running running)
+    {
+        if (!running.IsLarge || _large.Count < MaxLarge || _large.Contains(running))
+            return false;
+        foreach (var large in _large)
+        {
+            if (large.Tenant == running.Tenant && large.Command.IsEntry == running.Command.IsEntry)
+                return true;
+        }
+
+        return false;
     }
 
     /// <summary>Other groups may have used the room that the entry had at its start.</summary>
@@ -174,6 +218,8 @@ internal sealed class LongCommands(ShardContext context, IStateStore store, IClo
     {
         var command = running.Command;
         context.Watch.Enter(command.IsEntry ? TurnStep.ApplyingEntry : TurnStep.ServingRead, command.Group, command.Kind);
+        if (running.IsLarge && !_large.Contains(running))
+            _large.Add(running);
         running.Runner.RunSlice(canJoin: HasRoom(running, CommandThread.MaxJoinedBytes));
         if (command.IsEntry)
             running.Open?.OnSliceEnded();
@@ -182,6 +228,12 @@ internal sealed class LongCommands(ShardContext context, IStateStore store, IClo
         _running.Remove(running);
         command.OnProgress?.Invoke();
         _waiting.ForEach(static waiting => waiting.OnProgress?.Invoke());
+        foreach (var other in _running)
+        {
+            if (MustYield(other))
+                other.Command.OnProgress?.Invoke();
+        }
+
         if (running.Runner.HasEnded)
         {
             End(running);
@@ -189,6 +241,8 @@ internal sealed class LongCommands(ShardContext context, IStateStore store, IClo
         }
 
         Sometimes.Reached(Sometimes.CommandContinuesLater);
+        var work = command.Machine.Accesses + (command.Machine.TouchedBytes / StateMachine.BytesPerWork);
+        running.IsLarge |= work >= (long)LargeSlices * context.Configuration.SliceWork;
         _running.Add(running);
         return false;
     }
@@ -200,6 +254,8 @@ internal sealed class LongCommands(ShardContext context, IStateStore store, IClo
         using var open = running.Open;
         command.Failure = running.Runner.Failure;
         _idle.Push(running.Runner);
+        _large.Remove(running);
+        _pause.OnEnded(running.Tenant, command.Kind, context.Now - running.BeganAt);
         if (running.IsCancelled)
             return;
         command.Machine.EndSlices();
@@ -220,7 +276,10 @@ internal sealed class LongCommands(ShardContext context, IStateStore store, IClo
 
         public bool IsCancelled { get; set; }
 
-        /// <summary>True if the command was running when a checkpoint became due.</summary>
-        public bool IsBeforePause { get; set; }
+        public required uint Tenant { get; init; }
+
+        public required long BeganAt { get; init; }
+
+        public bool IsLarge { get; set; }
     }
 }
