@@ -25,8 +25,11 @@ internal sealed class TenantShare(ulong key, long defaultQuantum)
 
     public CommandTimes Times { get; } = new();
 
-    /// <summary>Time of long commands that the tenant has used beyond its share.</summary>
+    /// <summary>Time of long commands that the tenant has used beyond its share. Negative for a credit.</summary>
     public long Debt { get; set; }
+
+    /// <summary>When a credit ends, by the clock of <c>ActiveTenants</c>.</summary>
+    public long CreditUntil { get; set; }
 
     /// <summary>True while <c>TimeDebts</c> lists the tenant.</summary>
     public bool IsDebtor { get; set; }

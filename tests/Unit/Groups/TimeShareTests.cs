@@ -79,6 +79,37 @@ public sealed class TimeShareTests : IDisposable
         Assert.InRange(isBusy.Average(busy => busy ? 1.0 : 0), 0.2, 0.32);
     }
 
+    /// <summary>Both tenants send their next command a moment after the reply. Their commands differ in length.</summary>
+    [Theory]
+    [InlineData(OperationKind.Read, 100, 0.5)]
+    [InlineData(OperationKind.Read, 300, 0.75)]
+    [InlineData(OperationKind.Write, 300, 0.75)]
+    public void A_tenant_loses_no_time_by_waiting_for_a_longer_command_of_its_group(OperationKind kind, int weight, double share)
+    {
+        _node.FeatureLevel = FeatureLevel.Current;
+        _node.Weights = new TenantWeights([(weight, [Quiet])]);
+        _node.Run(1_000);
+        uint[] tenants = [Quiet, Noisy];
+        int[] sizes = [8_000, 20_000];
+        var encode = kind == OperationKind.Read
+            ? SetDriver.Count(SetOperator.Difference, long.MaxValue, "s", "s") : SetDriver.CombineInto(SetOperator.Difference, "t", "s", "s");
+        foreach (var (tenant, size) in tenants.Zip(sizes))
+            Await(Submit(tenant, OperationKind.Write, SetDriver.Add("s", SetDriver.Range(0, size))));
+        var last = Array.ConvertAll(tenants, tenant => Submit(tenant, kind, encode));
+        var work = new double[2];
+        for (; work.Sum() < 600_000; _node.Run(1))
+        {
+            if (Array.FindIndex(last, o => o.Status == OperationStatus.Completed) is var i and >= 0)
+            {
+                work[i] += sizes[i];
+                last[i] = Submit(tenants[i], kind, encode);
+            }
+        }
+
+        _node.Shard.Stop("the test has ended");
+        Assert.InRange(work[0] / work.Sum(), share - 0.03, share + 0.03);
+    }
+
     [Fact]
     public void Long_writes_from_other_nodes_get_the_same_share()
     {

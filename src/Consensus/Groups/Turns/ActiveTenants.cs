@@ -21,6 +21,9 @@ internal sealed class ActiveTenants
     /// <summary>True while several tenants are active. A single tenant may use the whole shard.</summary>
     public bool AreSeveral { get; private set; }
 
+    /// <summary>Nanoseconds so far in which no long command ran.</summary>
+    public long FreeTime => _freeTime;
+
     public bool HasOtherThan(TenantShare share) => AreSeveral || (_flows.Count > 0 && _flows[0].Share != share);
 
     /// <summary>Notes a request for a partition.</summary>

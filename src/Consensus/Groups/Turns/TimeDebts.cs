@@ -24,6 +24,12 @@ internal sealed class TimeDebts(ShardTime time, ActiveTenants active)
     /// </summary>
     private const long LongestStandstill = 3_000_000_000;
 
+    /// <summary>
+    /// Nanoseconds without any long command for which a tenant that has paid still gets its part of the time, as a credit. Its next command may
+    /// be waiting for another tenant's, in the same group.
+    /// </summary>
+    private const long CreditTime = 20_000_000;
+
     private readonly List<TenantShare> _debtors = [];
 
     // Time of the long commands since the last payment.
@@ -41,6 +47,7 @@ internal sealed class TimeDebts(ShardTime time, ActiveTenants active)
     public void Charge(TenantShare share, long nanoseconds)
     {
         share.Debt += nanoseconds;
+        share.CreditUntil = active.FreeTime + CreditTime;
         _charged += nanoseconds;
         AddDebtor(share);
     }
@@ -55,7 +62,7 @@ internal sealed class TimeDebts(ShardTime time, ActiveTenants active)
         if (share.Line.Count == 0)
             share.LineMovedAt = time.Now;
         // Entries are applied between the call and the reads of a turn, and may have left a new debt.
-        if ((place == 0 && share.IsFirstCalled) || (share is { Debt: 0, Reserved: 0 } && (place == 0 || share.Line.Count == 0)))
+        if ((place == 0 && share.IsFirstCalled) || (share is { Debt: <= 0, Reserved: 0 } && (place == 0 || share.Line.Count == 0)))
         {
             share.Line.Remove((flow, lane));
             share.IsFirstCalled = false;
@@ -85,7 +92,8 @@ internal sealed class TimeDebts(ShardTime time, ActiveTenants active)
     public void Pay()
     {
         var passed = time.Now - _paidAt;
-        active.Pass(Math.Max(0, passed - _charged));
+        var free = Math.Max(0, passed - _charged);
+        active.Pass(free);
         _paidAt = time.Now;
         _charged = 0;
         HasCalledReads = false;
@@ -100,14 +108,17 @@ internal sealed class TimeDebts(ShardTime time, ActiveTenants active)
             var part = (double)share.Weight / weights;
             var paid = (long)Math.Ceiling(passed * part);
             var greatest = share.Weight == weights ? 0 : (long)(LongestWait * part);
-            share.Debt = Math.Clamp(share.Debt - paid, 0, greatest);
+            if (share.Debt > 0)
+                share.CreditUntil = active.FreeTime - free + (long)Math.Min(free, share.Debt / part) + CreditTime;
+            var hasCredit = greatest > 0 && active.FreeTime < share.CreditUntil;
+            share.Debt = Math.Clamp(share.Debt - paid, hasCredit ? -greatest : 0, greatest);
             share.Reserved = Math.Clamp(share.Reserved - paid, 0, greatest);
             var owed = Math.Max(share.Debt, share.Reserved);
             if (owed == 0 || time.Now - share.LineMovedAt >= LongestStandstill)
                 CallFirst(share);
             if (share.Line.Count > 0)
                 NextDeadline = Math.Min(NextDeadline, time.Now + Math.Min((long)(owed / part), ActiveTenants.CheckInterval));
-            share.IsDebtor = owed > 0 || share.Line.Count > 0;
+            share.IsDebtor = owed > 0 || hasCredit || share.Line.Count > 0;
         }
 
         _debtors.RemoveAll(static share => !share.IsDebtor);
