@@ -117,6 +117,19 @@ public sealed class CustomCall
     /// <summary>Refuses the call: its changes are undone, and the caller gets the reason.</summary>
     public void Refuse(string reason) => SetResult(ResultStatus.Refused, System.Text.Encoding.UTF8.GetBytes(reason));
 
+    /// <summary>Makes the call start again on another thread if it is on the shard's.</summary>
+    public void LeaveShard()
+    {
+        try
+        {
+            _context.Work.Expect(long.MaxValue);
+        }
+        catch (Exception e) when (IsNoted(e))
+        {
+            throw;
+        }
+    }
+
     /// <summary>Runs the code of a command and writes its result.</summary>
     /// <param name="keys">The declared keys: <see cref="ByteReader.TryReadBytes"/> to the end.</param>
     internal void Run(CustomCode code, ByteReader keys, ReadOnlySpan<byte> argument)
