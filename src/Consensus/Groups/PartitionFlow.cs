@@ -25,6 +25,9 @@ internal sealed class PartitionFlow(uint group, uint partition, long maxUnderWay
     /// <summary>Bytes that the unfinished writes make this node read and write.</summary>
     public long BytesUnderWay { get; private set; }
 
+    /// <summary>The last estimate of a write that has not begun.</summary>
+    public (int Length, long Cost) NextWrite { get; set; }
+
     /// <summary>Set while the changes of the partition are sent to another group.</summary>
     public MoveThrottle? Throttle { get; set; }
 
@@ -48,6 +51,7 @@ internal sealed class PartitionFlow(uint group, uint partition, long maxUnderWay
 
     public void Begin(long cost, long bytes)
     {
+        NextWrite = default;
         BytesUnderWay += cost;
         _largest = Math.Max(_largest, bytes);
     }

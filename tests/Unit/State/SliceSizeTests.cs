@@ -1,3 +1,4 @@
+using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Encoding;
@@ -34,6 +35,30 @@ public sealed class SliceSizeTests
     {
         var batch = LargestCommands.Puts(LargestCommands.Most / 2).Append(into => IncrementCommand.Encode(into, "text"u8, 1));
         Assert.InRange(Run(new CommandSample(StreamDriver.Batch(batch)), ResultStatus.NotAnInteger), 1_000, 2_000);
+    }
+
+    [Fact]
+    public void The_largest_prepared_transaction_leaves_a_checkpoint_little_to_save()
+    {
+        using var fixture = new StoreFixture(new() { IsSynchronous = true, ReserveBytes = 1 << 20 });
+        var counted = new CountedState(fixture.Store.Open(7));
+        using var group = CommandSample.CreateGroup(_ => counted);
+        LargestCommands.Of(CommandKind.PrepareTransaction)!.Run(group);
+        counted.TakeWork();
+        group.Machine.Save();
+        Assert.Equal(1, group.Machine.PreparedCount);
+        Assert.InRange(counted.TakeWork(), 0, 1_024);
+    }
+
+    [Fact]
+    public void The_estimate_of_a_long_batch_looks_at_few_records()
+    {
+        CountedState counted = null!;
+        using var group = CommandSample.CreateGroup(state => counted = new CountedState(state));
+        var appends = Enumerable.Repeat<Action<PooledBuffer>>(into => AppendCommand.Encode(into, "text"u8, "x"u8), 50_000);
+        counted.TakeWork();
+        Assert.Equal(CommandLimits.ReadCeiling, CommandCost.OfAnySize(new CommandSample(StreamDriver.Batch(appends)).Encoded(), counted));
+        Assert.InRange(counted.TakeWork(), 1, 5_000);
     }
 
     /// <summary>Returns the command's work, in slices.</summary>

@@ -10,6 +10,7 @@ using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Io;
 using RaftKv.Engine.State.Changes;
+using RaftKv.Engine.State.Machine;
 using RaftKv.Engine.Store;
 using RaftKv.Engine.Wal.Write;
 
@@ -341,10 +342,12 @@ internal sealed partial class Shard : IWalCompletion
     {
         for (var count = 0; count < MaxEventsPerTurn && Inbox.TryTake(out var @event); count++)
         {
+            var canTakeLong = @event.Kind is ShardEventKind.Frame or ShardEventKind.Work;
             switch (@event.Kind)
             {
                 case ShardEventKind.Operation:
                     var operation = (Operation)@event.Subject!;
+                    canTakeLong = operation.Command.Length >= CommandCost.LongBytes;
                     if (!_delayed.TryAdd(operation, Now))
                         Admit(operation);
                     SweepWithin(SweepInterval);
@@ -371,7 +374,7 @@ internal sealed partial class Shard : IWalCompletion
                     throw (Exception)@event.Subject!;
             }
 
-            if (@event.Kind is ShardEventKind.Frame or ShardEventKind.Work && Context.Budget.HasReceivedEnough)
+            if (canTakeLong && Context.Budget.HasReceivedEnough)
                 return;
         }
     }

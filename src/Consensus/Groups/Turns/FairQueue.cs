@@ -369,7 +369,7 @@ internal sealed class FairQueue(NodeConfiguration configuration, IClock clock, S
             return false;
         // The cost of its elements and its time say nothing about the length of a record that later writes may read.
         flow.Begin(cost, cost <= flow.EstimateCost(SmallestCost) ? cost
-            : !CommandCost.IsLength(command) && stateOf(flow.Group) is { } state ? CommandCost.Of(command, state) : command.Length);
+            : !CommandCost.IsLength(command) && stateOf(flow.Group) is { } state ? CommandCost.OfAnySize(command, state) : command.Length);
         ChargeRound(flow, RequestTime + command.Length);
         return true;
     }
@@ -434,10 +434,18 @@ internal sealed class FairQueue(NodeConfiguration configuration, IClock clock, S
         flow.Share.ChargeRound(nanoseconds);
     }
 
+    /// <summary>The first waiting write of a partition is checked in every turn, so a long one is read only once.</summary>
+    private static long Estimate(PartitionFlow flow, ReadOnlySpan<byte> command, IGroupState state)
+    {
+        if (command.Length < CommandCost.LongBytes || command.Length != flow.NextWrite.Length)
+            flow.NextWrite = (command.Length, CommandCost.OfAnySize(command, state, ElementCost));
+        return flow.NextWrite.Cost;
+    }
+
     private long CostOf(PartitionFlow flow, ReadOnlySpan<byte> command)
     {
         var bytes = CommandCost.IsLength(command) || stateOf(flow.Group) is not { } state
-            ? command.Length : flow.EstimateCost(CommandCost.Of(command, state, changeCost: ElementCost));
+            ? command.Length : flow.EstimateCost(Estimate(flow, command, state));
         // With the default limit, slow writes for 8 ms are under way, or for 32 ms if the tenant is alone. A node without a replica measures none.
         var expected = flow.Share.Times.Expect(CommandEnvelope.Kind(command));
         if (expected >= SlowTime && stateOf(flow.Group) is not null)

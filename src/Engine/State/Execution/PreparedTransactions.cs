@@ -37,6 +37,12 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
     /// </summary>
     private const int MaxBytesInMemory = 32 << 20, MaxTotalBytesInMemory = 64 << 20;
 
+    /// <summary>
+    /// Number of prepared writes that <see cref="Save()"/> may have to write, in one step. A transaction beyond it is saved by its own entry,
+    /// which has slices.
+    /// </summary>
+    private const int MaxUnsavedChanges = 16_384;
+
     private static readonly Space Prepared = new(0, Keyspace.Prepared);
     private static readonly Space Decisions = new(0, Keyspace.Decisions);
 
@@ -55,6 +61,7 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
     private readonly PooledBuffer _key = new();
     private readonly PooledBuffer _value = new();
     private long _bytes;
+    private int _unsavedChanges;
 
     /// <summary>Prepared transactions that have not ended.</summary>
     public IReadOnlyCollection<PreparedTransaction> All => [.. _prepared.Values.Select(h => h.Transaction)];
@@ -77,6 +84,7 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
         _committedVotes.Clear();
         _changes.Clear();
         _bytes = 0;
+        _unsavedChanges = 0;
         context.Holds.Clear();
         Withdrawn.Clear();
         Load(Prepared, _prepared);
@@ -88,6 +96,7 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
     {
         foreach (var held in _prepared.Values.Where(h => !h.IsSaved))
             Save(held, (space, key, header, value) => state.Write(space, key, header, value));
+        _unsavedChanges = 0;
         foreach (var held in _committed.Values.Where(h => !h.IsSaved))
         {
             state.Write(Decisions, KeyOf(held.Transaction.Vote), new RecordHeader(held.Index, 0), Encode(held.Transaction));
@@ -149,6 +158,10 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
             Save(held, context.Records.Write);
             (held.Changes, held.Bytes) = (null, 0);
         }
+        else if (_unsavedChanges + changes.Count > MaxUnsavedChanges)
+        {
+            Save(held, context.Records.Write);
+        }
 
         Add(_prepared, held);
     }
@@ -205,10 +218,11 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
             (long)l.Name.Length + PreparedChange.Overhead + state.GetValueLength(new Space(l.Partition, Keyspace.User), l.Name));
         if (!held.IsSaved)
             return cost;
+        if (held.Changes is { } changes)
+            return cost + changes.Sum(c => (2L * (VoteSize + (2 * sizeof(uint)) + c.Key.Length)) + PreparedChange.Overhead);
         for (_key.Clear(), _key.Write(KeyOf(vote));
             state.TryGetNextKey(Prepared, _key.Span.ToArray(), exclusive: true, _key) && IsOf(vote, _key.Span);)
-            cost += (2 * _key.Length) + PreparedChange.Overhead
-                + (isCommitted && held.Changes is null ? state.GetValueLength(Prepared, _key.Span) : 0);
+            cost += (2 * _key.Length) + PreparedChange.Overhead + (isCommitted ? state.GetValueLength(Prepared, _key.Span) : 0);
         return cost;
     }
 
@@ -253,6 +267,7 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
     {
         table.Add(stored.Vote, stored);
         _bytes += stored.Bytes;
+        _unsavedChanges += stored.UnsavedChanges;
         if (table == _prepared)
             context.Holds.Add(stored.Transaction, stored.Index);
         else
@@ -263,6 +278,7 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
     {
         table.Remove(stored.Vote);
         _bytes -= stored.Bytes;
+        _unsavedChanges -= stored.UnsavedChanges;
         if (table == _prepared)
             context.Holds.Remove(stored.Transaction);
         else
@@ -405,5 +421,7 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
 
         /// <summary>True if the state contains the transaction.</summary>
         public bool IsSaved { get; set; }
+
+        public int UnsavedChanges => IsSaved ? 0 : Changes?.Count ?? 0;
     }
 }

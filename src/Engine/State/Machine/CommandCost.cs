@@ -11,6 +11,11 @@ namespace RaftKv.Engine.State.Machine;
 /// </summary>
 public static class CommandCost
 {
+    /// <summary>Length from which a command can have so many operands that a look at each takes long.</summary>
+    public const int LongBytes = 16 << 10;
+
+    private const int MaxLookups = 4096;
+
     /// <summary>True if the length of an encoded command is its cost.</summary>
     public static bool IsLength(ReadOnlySpan<byte> command) =>
         CommandTable.Find(CommandEnvelope.Kind(command)) is { EstimateCost: null, ReadBatches: null, Kind: not CommandKind.Batch };
@@ -30,6 +35,23 @@ public static class CommandCost
         while (batches.TryReadNext(out var partition, out var batch))
             cost += Of(batch, new StoredRecords(state, partition, isWorstCase, changeCost));
         return cost;
+    }
+
+    /// <summary>Estimates the likely cost with few lookups. A command that needs more has the greatest cost.</summary>
+    public static long OfAnySize(ReadOnlySpan<byte> command, IGroupState state, int changeCost = StoredRecords.ElementOverhead)
+    {
+        if (command.Length < LongBytes)
+            return Of(command, state, changeCost: changeCost);
+        var limited = new SlicedState(state, static () => true);
+        limited.BeginAttempt(MaxLookups, fetchesRecords: true);
+        try
+        {
+            return Of(command, limited, changeCost: changeCost);
+        }
+        catch (CommandInterruptedException)
+        {
+            return CommandLimits.ReadCeiling;
+        }
     }
 
     private static long Of(in BatchCommand batch, StoredRecords records)
