@@ -17,9 +17,10 @@ public static class NeighbourCommand
         var rounds = new Option<int>("--rounds") { Description = "how often each load is measured", DefaultValueFactory = _ => 2 };
         var seconds = new Option<double>("--seconds") { Description = "duration of one measurement", DefaultValueFactory = _ => 3 };
         var connections = new Option<int>("--connections") { Description = "noisy clients, spread over the nodes", DefaultValueFactory = _ => 1 };
+        var only = new Option<string[]>("--load") { Description = "measure only the loads whose names begin so; can be repeated" };
         var command = new Command("neighbour", "measure quiet tenants alone and beside the longest commands, in turns")
         {
-            server, members, rounds, seconds, connections,
+            server, members, rounds, seconds, connections, only,
         };
         command.SetAction(async (parsed, cancellation) =>
         {
@@ -27,6 +28,10 @@ public static class NeighbourCommand
                 return Fail($"--members must be between 1 and {MaxMembers}");
             if (parsed.GetValue(rounds) < 1 || parsed.GetValue(seconds) <= 0 || parsed.GetValue(connections) < 1)
                 return Fail("--rounds, --seconds and --connections must be above 0");
+            var prefixes = parsed.GetValue(only) is [_, ..] given ? given : [""];
+            var loads = NoisyLoad.All.Where(load => prefixes.Any(p => load.Name.StartsWith(p, StringComparison.OrdinalIgnoreCase))).ToList();
+            if (loads.Count == 0)
+                return Fail($"--load must name one of: {string.Join("; ", NoisyLoad.All.Select(load => load.Name))}");
             var directory = Directory.CreateTempSubdirectory("raftkv-neighbour-");
             try
             {
@@ -35,7 +40,7 @@ public static class NeighbourCommand
                 var run = new NeighbourRun(cluster, TimeSpan.FromSeconds(parsed.GetValue(seconds)), parsed.GetValue(connections), cancellation);
                 await run.PrepareAsync(parsed.GetValue(members));
                 var console = PeersConsole.For(Console.Out, Console.IsOutputRedirected);
-                console.Write(await run.MeasureLatenciesAsync(parsed.GetValue(rounds)));
+                console.Write(await run.MeasureLatenciesAsync(loads, parsed.GetValue(rounds)));
                 console.Write(await run.MeasureSharesAsync());
                 return run.Errors == 0 ? 0 : Fail($"{run.Errors} commands were answered with an error");
             }

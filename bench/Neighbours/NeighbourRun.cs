@@ -36,13 +36,13 @@ internal sealed class NeighbourRun(NeighbourCluster cluster, TimeSpan duration, 
     }
 
     /// <summary>Measures the quiet tenants alone and beside each load, in turns.</summary>
-    public async Task<Table> MeasureLatenciesAsync(int rounds)
+    public async Task<Table> MeasureLatenciesAsync(IReadOnlyList<NoisyLoad> loads, int rounds)
     {
         List<(NoisyLoad Load, LatencyHistogram[] Alone, LatencyHistogram[] Beside, long Commands, long Elections)> results = [];
         for (var round = 1; round <= rounds; round++)
         {
             await Console.Error.WriteLineAsync($"round {round} of {rounds}");
-            foreach (var load in NoisyLoad.All)
+            foreach (var load in loads)
             {
                 var alone = await MeasureQuietAsync(Task.Delay(duration / 3, cancellation));
                 var terms = await cluster.SumTermsAsync();
@@ -109,13 +109,14 @@ internal sealed class NeighbourRun(NeighbourCluster cluster, TimeSpan duration, 
     private async Task<LatencyHistogram> RepeatAsync(string tenant, int number, string[] commands, TimeSpan pause, Task end)
     {
         var times = new LatencyHistogram();
+        var words = Array.ConvertAll(commands, command => command.Split(' '));
         while (!end.IsCompleted)
         {
             // A connection is unusable after an error.
             using var connection = await cluster.ConnectAsync(tenant, number);
             for (var isUsable = true; isUsable && !end.IsCompleted; await Task.Delay(pause, cancellation))
             {
-                connection.Add(commands[times.Count % commands.Length].Split(' '));
+                connection.Add(words[times.Count % words.Length]);
                 var began = Stopwatch.GetTimestamp();
                 try
                 {

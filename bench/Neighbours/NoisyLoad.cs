@@ -18,6 +18,9 @@ internal sealed record NoisyLoad(string Name, params string[] Commands)
         new("LINSERT", "LINSERT list BEFORE absent x"),
         new("ZUNION", "ZUNION 2 sorted other"),
         Intersection,
+        new("MSET", "MSET " + string.Join(' ', Enumerable.Range(0, 100_000).Select(i => $"key:{i} v"))),
+        new("SET of 16 MiB", "SET long " + new string('v', 16 << 20)),
+        new("SETRANGE in 16 MiB", $"SETRANGE long {(16 << 20) - 1} v"),
     ];
 
     /// <summary>Writes a sorted set with a number of members, two sets with twice as many, and a list with four times as many.</summary>
