@@ -161,7 +161,8 @@ internal sealed class LocalCopies
 
         if (_memory is not MemoryCache memory)
             return false;
-        foreach (var key in memory.Keys.OfType<string>())
+        // Without the list, the loop would also drop copies that are made while it runs.
+        foreach (var key in memory.Keys.OfType<string>().ToList())
             Drop(key);
         return true;
     }
