@@ -365,7 +365,9 @@ public sealed class FasterStateStore : IStateStore
         // record of the space expires now, so the old one did only if hadExpiry is set.
         if (inPlace && header.ExpireAt == 0 && !hadExpiry && space.Expiries.Count == 0)
             return;
-        space.Set(key, new IndexEntry(address, value.Length, header.ExpireAt, header.Kind));
+        var former = space.Set(key, new IndexEntry(address, value.Length, header.ExpireAt, header.Kind));
+        if (former != 0 && former < address)
+            _compactor.Replaced.Add(former);
         if (header.ExpireAt != 0)
             space.AddExpiry(header.ExpireAt, key, value.Length, header.Kind);
     }

@@ -73,6 +73,8 @@ internal sealed class HybridLogCompactor(
     private bool _hasMuchNewGarbage;
     private Exception? _error;
 
+    public ReplacedRecords Replaced { get; } = new(Math.Min(store.Options.MemoryBytes, 128 << 20), log.BeginAddress);
+
     /// <summary>True if space should be reclaimed without waiting for entries.</summary>
     public bool IsUrgent => !_isStopped && (_hasMuchNewGarbage || (store.IsDiskTight && (HasGarbage(tight: true) || HasUnreclaimedPages)));
 
@@ -191,6 +193,7 @@ internal sealed class HybridLogCompactor(
         Sometimes.Reached(Sometimes.StoreLogCut);
         using var slot = EpochSlot.Hold();
         log.ShiftBeginAddress(_truncateAt);
+        Replaced.MoveBegin(_truncateAt);
         _truncateAt = 0;
     }
 
@@ -247,7 +250,7 @@ internal sealed class HybridLogCompactor(
     private long GetImmutablePageEnd(long address) => Math.Min(log.SafeReadOnlyAddress, address - address % _pageBytes + _pageBytes);
 
     /// <summary>
-    /// Reads the next records of the pages, except those of dropped spaces, in the format <c>address (8) key length
+    /// Reads the next records of the pages, except replaced ones and those of dropped spaces, in the format <c>address (8) key length
     /// (4) value length (4) key value</c>.
     /// The shard's thread checks later which records are live. Frozen key indexes could tell it here, but then every
     /// changed leaf would be copied, which loads the garbage collector.
@@ -267,7 +270,7 @@ internal sealed class HybridLogCompactor(
                 }
 
                 var key = scan.Key;
-                if (info.Tombstone || !_spaces.Contains(Incarnation.Read(key)))
+                if (info.Tombstone || Replaced.Contains(scan.Address) || !_spaces.Contains(Incarnation.Read(key)))
                     continue;
                 var value = scan.Value;
                 var head = _records.GetSpan(RecordHead);

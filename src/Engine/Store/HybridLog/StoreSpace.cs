@@ -67,12 +67,14 @@ internal sealed class StoreSpace(Incarnation incarnation, uint group, Space name
         log.Add(Usage);
     }
 
-    /// <summary>Adds a key or replaces its entry.</summary>
-    public void Set(ReadOnlySpan<byte> key, IndexEntry entry)
+    /// <summary>Adds a key or replaces its entry. Returns its former address; 0 for a new key.</summary>
+    public long Set(ReadOnlySpan<byte> key, IndexEntry entry)
     {
         UpdateUsage(key.Length, entry, 1);
-        if (Keys.Set(key, entry, out var old))
-            UpdateUsage(key.Length, old, -1);
+        if (!Keys.Set(key, entry, out var old))
+            return 0;
+        UpdateUsage(key.Length, old, -1);
+        return old.Address;
     }
 
     public void Remove(ReadOnlySpan<byte> key)
