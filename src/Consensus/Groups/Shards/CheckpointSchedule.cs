@@ -15,10 +15,14 @@ internal sealed class CheckpointSchedule(long maxCost, long? minCost)
     /// <summary>Each checkpoint lists all partitions, also the unchanged ones.</summary>
     private const int PartitionCost = 8 << 10;
 
+    /// <summary>Lengthens the shortest interval of a busy shard if no client has to wait for its restart.</summary>
+    private const int StandInFactor = 4;
+
     /// <summary>Nanoseconds with hardly any entries after which a shard is idle.</summary>
     private const long IdleAfter = 1_000_000_000;
 
     private long _limit = long.MaxValue;
+    private long _idleLimit = long.MaxValue;
     private long _cost;
     private long _costWhenBusy;
     private long _busyAt;
@@ -29,7 +33,7 @@ internal sealed class CheckpointSchedule(long maxCost, long? minCost)
     public bool IsNearlyDue => _cost >= _limit / 4 * 3;
 
     /// <summary>When a checkpoint is due if no further entry is applied; <see cref="long.MaxValue"/> for never.</summary>
-    public long DueAt => _cost >= _limit ? long.MinValue : minCost is not null && _cost > _limit / 16 ? _busyAt + IdleAfter : long.MaxValue;
+    public long DueAt => _cost >= _limit ? long.MinValue : minCost is not null && _cost > _idleLimit ? _busyAt + IdleAfter : long.MaxValue;
 
     /// <summary>Counts an applied entry.</summary>
     public void OnApplied(long bytes, int accesses, long now)
@@ -37,15 +41,22 @@ internal sealed class CheckpointSchedule(long maxCost, long? minCost)
         // The empty entry that begins a term is no reason for a checkpoint at a stop.
         _cost += minCost is null || bytes == 0 ? bytes : bytes + EntryCost + ((long)accesses * AccessCost);
         // A few entries, such as renewals of locks, do not make a shard busy.
-        if (_cost - _costWhenBusy < _limit / 256)
+        if (_cost - _costWhenBusy < _idleLimit / 16)
             return;
         _costWhenBusy = _cost;
         _busyAt = now;
     }
 
     /// <summary>Adapts the interval to the size of the shard's state.</summary>
-    public void SetState(long bytes, long partitions) =>
-        _limit = Math.Min(maxCost, Math.Max(minCost ?? maxCost, bytes + (partitions * PartitionCost)));
+    /// <param name="hasStandIns">True if other replicas serve all groups of the shard while it restarts.</param>
+    public void SetState(long bytes, long partitions, bool hasStandIns = false)
+    {
+        var least = minCost ?? maxCost;
+        _limit = Math.Min(maxCost, Math.Max(least, bytes + (partitions * PartitionCost)));
+        _idleLimit = _limit / 16;
+        if (hasStandIns && minCost is not null)
+            _limit = Math.Clamp(least * StandInFactor, _limit, maxCost);
+    }
 
     /// <summary>Starts the next interval.</summary>
     public void OnCheckpointBegun()

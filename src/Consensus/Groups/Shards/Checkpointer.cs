@@ -176,13 +176,15 @@ internal sealed partial class Checkpointer(ReplicaTable replicas, ShardTime time
     {
         var bytes = 0L;
         var partitions = 0L;
+        var hasStandIns = true;
         foreach (var replica in replicas)
         {
             bytes += replica.View.MeasureBytes();
             partitions += replica.Machine.State.Partitions.Count;
+            hasStandIns &= replica.Core.Configuration.Members().Count >= 3;
         }
 
-        schedule.SetState(bytes, partitions);
+        schedule.SetState(bytes, partitions, hasStandIns);
         _isStateMeasured = true;
     }
 
