@@ -61,6 +61,14 @@ public sealed class SliceSizeTests
         Assert.InRange(counted.TakeWork(), 1, 5_000);
     }
 
+    [Fact]
+    public void The_scope_of_a_batch_ends_at_the_ceiling_of_accesses()
+    {
+        var scope = new CommandScope();
+        scope.Read(new CommandSample(StreamDriver.Batch(LargestCommands.Puts(CommandLimits.AccessCeiling + 9))).Encoded());
+        Assert.Equal(CommandLimits.AccessCeiling, scope.Keys.Count);
+    }
+
     /// <summary>Returns the command's work, in slices.</summary>
     private static double Run(CommandSample sample, ResultStatus expected)
     {

@@ -66,13 +66,15 @@ public sealed class CommandScope
     private void Add(uint partition, in BatchCommand batch)
     {
         var parts = batch.Parts;
-        for (var i = 0u; i < batch.ConditionCount; i++)
+        // Each part is an access. A batch with more parts ends at the ceiling, without an effect.
+        var count = 0u;
+        for (; count < Math.Min(batch.ConditionCount, CommandLimits.AccessCeiling); count++)
         {
             BatchCommand.TryReadCondition(ref parts, out _, out var key);
             Add(partition, key);
         }
 
-        while (BatchCommand.TryReadCommand(ref parts, out var kind, out var body))
+        while (count++ < CommandLimits.AccessCeiling && BatchCommand.TryReadCommand(ref parts, out var kind, out var body))
             Add(partition, kind, body);
     }
 
