@@ -111,7 +111,8 @@ internal sealed class CommandThread(bool isRealTime, Action wake) : ISlices
 
     /// <summary>Lends the store to the command if it is ready, and returns when the shard has the store back.</summary>
     /// <param name="canJoin">True if the store has room for <see cref="MaxJoinedBytes"/> beside the slice.</param>
-    public void RunSlice(bool canJoin = false)
+    /// <param name="isShared">True beside another active tenant. Joined slices then take no longer than the change of threads.</param>
+    public void RunSlice(bool canJoin = false, bool isShared = false)
     {
         lock (_gate)
         {
@@ -119,7 +120,7 @@ internal sealed class CommandThread(bool isRealTime, Action wake) : ISlices
                 return;
             _thread ??= StartThread();
             var grantedAt = Stopwatch.GetTimestamp();
-            var slices = isRealTime && canJoin ? (int)Math.Clamp(4 * _switchTime / SliceTime, 1, MaxJoined) : 1;
+            var slices = isRealTime && canJoin ? (int)Math.Clamp((isShared ? 1 : 4) * _switchTime / SliceTime, 1, MaxJoined) : 1;
             var patience = isRealTime ? Patience + (int)(slices * SliceTime / 1_000_000) : Timeout.Infinite;
             _slicesLeft = slices;
             _joinedBytes = 0;

@@ -114,7 +114,7 @@ internal sealed class FairQueue(NodeConfiguration configuration, IClock clock, S
     }
 
     /// <inheritdoc cref="ActiveTenants.AreSeveral"/>
-    private bool IsShared => _active.AreSeveral;
+    public bool IsShared => _active.AreSeveral;
 
     /// <summary>Begins a round. <see cref="TryDequeue"/> returns the waiting requests that it admits.</summary>
     public void BeginRound(TenantWeights weights)

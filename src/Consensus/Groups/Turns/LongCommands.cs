@@ -220,7 +220,7 @@ internal sealed class LongCommands(ShardContext context, IStateStore store, IClo
         context.Watch.Enter(command.IsEntry ? TurnStep.ApplyingEntry : TurnStep.ServingRead, command.Group, command.Kind);
         if (running.IsLarge && !_large.Contains(running))
             _large.Add(running);
-        running.Runner.RunSlice(canJoin: HasRoom(running, CommandThread.MaxJoinedBytes));
+        running.Runner.RunSlice(canJoin: HasRoom(running, CommandThread.MaxJoinedBytes), context.Queue.IsShared);
         if (command.IsEntry)
             running.Open?.OnSliceEnded();
         _lastSliceEnd = clock.Now;
