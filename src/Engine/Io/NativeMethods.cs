@@ -30,25 +30,6 @@ internal static partial class NativeMethods
     private const int OwnerMask = 0x8 | 0x10, UserAt = 20, GroupAt = 24;
     private const int TypeMask = 1, ModeAt = 28, FileTypes = 0xF000, RegularFile = 0x8000, DirectoryFile = 0x4000;
 
-    private static bool s_canReadCached = OperatingSystem.IsLinux();
-
-    /// <inheritdoc cref="IFile.TryReadCached"/>
-    public static unsafe bool TryReadCached(SafeFileHandle file, long offset, Span<byte> buffer)
-    {
-        const int NoWait = 8;
-        try
-        {
-            fixed (byte* bytes = buffer)
-                return s_canReadCached && preadv2(file, [(nint)bytes, buffer.Length], 1, offset, NoWait) == buffer.Length;
-        }
-        catch (EntryPointNotFoundException)
-        {
-            // Old C libraries do not have this function.
-            s_canReadCached = false;
-            return false;
-        }
-    }
-
     /// <summary>Syncs the data of a file. Returns 0 or the error number.</summary>
     public static int SyncData(SafeFileHandle file) => OperatingSystem.IsMacOS() ? SyncOnMac(file) : Call(fdatasync, file);
 
@@ -240,9 +221,6 @@ internal static partial class NativeMethods
 
     [LibraryImport("libc", SetLastError = true)]
     private static partial int fdatasync(SafeFileHandle descriptor);
-
-    [LibraryImport("libc")]
-    private static partial nint preadv2(SafeFileHandle descriptor, ReadOnlySpan<nint> vectors, int count, long offset, int flags);
 
     // musl has no fallocate64. The offsets of fallocate have 64 bits on every 64-bit system.
     [LibraryImport("libc", SetLastError = true)]

@@ -41,7 +41,7 @@ internal sealed class PhysicalFile(string path, SafeFileHandle handle) : IFile
         return total;
     }
 
-    public bool TryReadCached(long offset, Span<byte> buffer) => NativeMethods.TryReadCached(handle, offset, buffer);
+    public bool TryReadCached(long offset, Span<byte> buffer) => PageCache.TryRead(handle, offset, buffer);
 
     public unsafe int ReadFromDisk(long offset, Span<byte> buffer)
     {

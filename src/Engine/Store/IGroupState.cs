@@ -57,6 +57,9 @@ public interface IGroupState
         return false;
     }
 
+    /// <summary>Gives the disk about 0.1 ms for the record that <see cref="TryReadCached"/> has missed. False, at once, if that is useless.</summary>
+    bool TryPauseForDisk() => false;
+
     /// <summary>
     /// Lets other threads read the records that <see cref="MustReadDisk"/> has found since the last entry. Dispose the result soon: it delays
     /// compaction.

@@ -21,7 +21,7 @@ internal sealed class SlicedState(IGroupState state, Func<bool> canUndo) : IGrou
 
     public const int BytesPerWork = 512;
 
-    private const int WriteWork = 4, CachedWork = 8, DiskWork = 16;
+    private const int WriteWork = 4, CachedWork = 8, DiskWork = 16, PauseWork = 192;
 
     /// <summary>A range is handled in pieces of so many records. Restoring a piece takes half a slice, and removing it far less.</summary>
     private const int PieceRecords = 512, RangeRecordsPerWork = 16;
@@ -134,6 +134,12 @@ internal sealed class SlicedState(IGroupState state, Func<bool> canUndo) : IGrou
     {
         using var access = Enter(CachedWork);
         return state.TryReadCached(address, value, out header);
+    }
+
+    public bool TryPauseForDisk()
+    {
+        _work += PauseWork;
+        return state.TryPauseForDisk() && _work <= _maxWork;
     }
 
     public IPinnedRecords PinRecords()
@@ -328,12 +334,18 @@ internal sealed class SlicedState(IGroupState state, Func<bool> canUndo) : IGrou
         return record.Address != 0;
     }
 
-    /// <summary>An attempt continues with a record from the page cache, because a change of threads takes much longer than that read.</summary>
+    /// <summary>An attempt continues with a record from the page cache or a fast disk, because a change of threads costs more.</summary>
     private bool TryReadInAttempt(in DiskRecord record, PooledBuffer? value, out RecordHeader header)
     {
         header = default;
         Expect(_work + (value is null ? 0 : record.ValueLength / BytesPerWork));
-        return IsAttempt && TryReadCached(record.Address, value, out header);
+        while (IsAttempt && !TryReadCached(record.Address, value, out header))
+        {
+            if (!TryPauseForDisk())
+                return false;
+        }
+
+        return IsAttempt;
     }
 
     private RecordHeader ReadDisk(long address, PooledBuffer? value)

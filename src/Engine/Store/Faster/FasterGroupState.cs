@@ -1,6 +1,7 @@
 using System.Buffers.Binary;
 using System.Collections.Concurrent;
 using RaftKv.Engine.Buffers;
+using RaftKv.Engine.Io;
 using RaftKv.Engine.Store.HybridLog;
 using RaftKv.Engine.Store.Keys;
 
@@ -88,6 +89,8 @@ internal sealed class FasterGroupState : IGroupState, IDisposable
 
     public bool TryReadCached(long address, PooledBuffer? value, out RecordHeader header) =>
         _store.TryReadEvicted(address, canWait: false, value, out header);
+
+    public bool TryPauseForDisk() => PageCache.TryPause();
 
     public IPinnedRecords PinRecords() => _command?.Pin() ?? _store.PinRecords();
 
