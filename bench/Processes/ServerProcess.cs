@@ -61,7 +61,11 @@ public sealed partial class ServerProcess(string name, string log, string progra
     /// <summary>Waits until a condition holds that depends on servers.</summary>
     /// <exception cref="InvalidOperationException">A server has ended.</exception>
     /// <exception cref="TimeoutException">The condition did not hold within a minute.</exception>
-    public static async Task UntilAsync(string what, Func<Task<bool>> condition, IReadOnlyCollection<ServerProcess> servers,
+    public static Task UntilAsync(string what, Func<Task<bool>> condition, IReadOnlyCollection<ServerProcess> servers,
+        CancellationToken cancellation) => UntilAsync(what, condition, servers, Limit, cancellation);
+
+    /// <summary>Waits until a condition holds that depends on servers, for at most <paramref name="limit"/>.</summary>
+    public static async Task UntilAsync(string what, Func<Task<bool>> condition, IReadOnlyCollection<ServerProcess> servers, TimeSpan limit,
         CancellationToken cancellation)
     {
         var began = Stopwatch.GetTimestamp();
@@ -69,8 +73,8 @@ public sealed partial class ServerProcess(string name, string log, string progra
         {
             foreach (var server in servers)
                 server.CheckAlive();
-            if (Stopwatch.GetElapsedTime(began) > Limit)
-                throw new TimeoutException($"waited {Limit.TotalSeconds} s until {what}, in vain");
+            if (Stopwatch.GetElapsedTime(began) > limit)
+                throw new TimeoutException($"waited {limit.TotalSeconds} s until {what}, in vain");
             await Task.Delay(10, cancellation);
         }
     }

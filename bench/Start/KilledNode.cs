@@ -1,7 +1,9 @@
 using System.Diagnostics;
+using System.Globalization;
 using System.Net;
 using System.Net.Sockets;
 using RaftKv.Bench.Load;
+using RaftKv.Bench.Peers.Collections;
 using RaftKv.Bench.Processes;
 
 namespace RaftKv.Bench.Start;
@@ -9,6 +11,9 @@ namespace RaftKv.Bench.Start;
 /// <summary>A single node that is killed after a load, and then started several times from the files that the kill left.</summary>
 internal sealed class KilledNode(string program, int keys, string directory) : IDisposable
 {
+    private const int Clients = 8, BatchBytes = 32 << 10, KeyBytes = 16;
+    private static readonly TimeSpan StartLimit = TimeSpan.FromMinutes(10);
+
     private readonly RaftKvServer _server = RaftKvServer.Cluster(program, 1, Directory.CreateDirectory(directory).FullName)[0];
 
     public int Keys => keys;
@@ -22,11 +27,13 @@ internal sealed class KilledNode(string program, int keys, string directory) : I
 
     private string Saved => Path.Combine(directory, "killed");
 
-    /// <summary>Creates the node, writes the keys with these numbers, and kills the node.</summary>
-    public async Task LoadAsync(int[] writes, int size, CancellationToken cancellation)
+    /// <summary>Creates the node and the keys with these numbers, overwrites keys one by one, and kills the node.</summary>
+    public async Task LoadAsync(int[] created, int[] overwritten, int size, CancellationToken cancellation)
     {
         await StartAsync(0, cancellation);
-        await LoadRun.PreloadAsync(new LoadOptions { EndPoints = [new("127.0.0.1", _server.RespPort)], Size = size }, writes, cancellation);
+        var load = new LoadOptions { EndPoints = [new("127.0.0.1", _server.RespPort)], Size = size };
+        await Task.WhenAll(Enumerable.Range(0, Clients).Select(client => CreateKeysAsync(load, created, client, cancellation)));
+        await LoadRun.PreloadAsync(load, overwritten, cancellation);
         RunningBytes = _server.Process.PeakResidentBytes;
         _server.Process.Kill();
         Directory.Move(Data, Saved);
@@ -45,6 +52,20 @@ internal sealed class KilledNode(string program, int keys, string directory) : I
 
     public void Dispose() => _server.Dispose();
 
+    /// <summary>Creates one client's share of the keys, with many keys in each command.</summary>
+    private static async Task CreateKeysAsync(LoadOptions load, int[] numbers, int client, CancellationToken cancellation)
+    {
+        using var connection = await RespConnection.OpenAsync(load, cancellation);
+        var value = new string('x', load.Size);
+        var batch = Math.Clamp(BatchBytes / (KeyBytes + load.Size), 1, 100);
+        for (var first = client * batch; first < numbers.Length; first += Clients * batch)
+        {
+            var names = numbers.Skip(first).Take(batch).Select(number => string.Create(CultureInfo.InvariantCulture, $"key:{number:D12}"));
+            connection.Add(["MSET", .. names.SelectMany(name => new[] { name, value })]);
+            await connection.ExchangeAsync(cancellation);
+        }
+    }
+
     private static void Copy(DirectoryInfo source, string target)
     {
         Directory.CreateDirectory(target);
@@ -61,7 +82,8 @@ internal sealed class KilledNode(string program, int keys, string directory) : I
     private Task StartAsync(int expected, CancellationToken cancellation)
     {
         _server.Process.Start();
-        return ServerProcess.UntilAsync("the node answers a read", () => CanReadAsync(expected, cancellation), [_server.Process], cancellation);
+        return ServerProcess.UntilAsync(
+            "the node answers a read", () => CanReadAsync(expected, cancellation), [_server.Process], StartLimit, cancellation);
     }
 
     private async Task<bool> CanReadAsync(int expected, CancellationToken cancellation)

@@ -15,8 +15,8 @@ public static class RestartCommand
         var server = new Option<FileInfo>("--server") { Description = "the host raftkv (program or .dll)", Required = true }.AcceptExistingOnly();
         var baseline = new Option<FileInfo>("--baseline") { Description = "another build to compare with" }.AcceptExistingOnly();
         var keys = new Option<int>("--keys") { Description = "number of keys", DefaultValueFactory = _ => 100_000 };
-        var overwrites = new Option<int?>("--overwrites") { Description = "further writes; by default half of the keys, at least 700,000" };
-        var size = new Option<int>("--size") { Description = "bytes of a value", DefaultValueFactory = _ => 256 };
+        var overwrites = new Option<int>("--overwrites") { Description = "further writes of random keys", DefaultValueFactory = _ => 700_000 };
+        var size = new Option<int?>("--size") { Description = "bytes of a value; by default 256, or 64 with more than a million keys" };
         var inOrder = new Option<bool>("--in-order") { Description = "create the keys in ascending instead of random order" };
         var rounds = new Option<int>("--rounds") { Description = "starts of each node", DefaultValueFactory = _ => 5 };
         var command = new Command("restart", "measure the start of a node after kill -9, in turns with an empty one and with another build")
@@ -26,14 +26,19 @@ public static class RestartCommand
         command.SetAction(async (parsed, cancellation) =>
         {
             var count = parsed.GetValue(keys);
-            var further = parsed.GetValue(overwrites) ?? Math.Max(700_000, count / 2);
-            if (count < 1 || parsed.GetValue(rounds) < 1 || further < 0 || parsed.GetValue(size) < 0)
+            var further = parsed.GetValue(overwrites);
+            var valueBytes = parsed.GetValue(size) ?? (count > 1_000_000 ? 64 : 256);
+            if (count < 1 || parsed.GetValue(rounds) < 1 || further < 0 || valueBytes < 0)
             {
                 await Console.Error.WriteLineAsync("--keys and --rounds must be above 0, and --overwrites and --size at least 0");
                 return 1;
             }
 
-            var writes = ChooseWrites(count, further, parsed.GetValue(inOrder));
+            var random = new Random(1);
+            int[] overwritten = [.. Enumerable.Range(0, further).Select(_ => random.Next(count))];
+            int[] created = [.. Enumerable.Range(0, count)];
+            if (!parsed.GetValue(inOrder))
+                random.Shuffle(created);
             var directory = Directory.CreateTempSubdirectory("raftkv-restart-").FullName;
             // For each program, the empty node and then the loaded one.
             var nodes = new List<KilledNode>();
@@ -60,7 +65,7 @@ public static class RestartCommand
                 foreach (var node in nodes)
                 {
                     onStep($"writing {node.Keys} keys");
-                    await node.LoadAsync(node.Keys == 0 ? [] : writes, parsed.GetValue(size), stop);
+                    await node.LoadAsync(node.Keys == 0 ? [] : created, node.Keys == 0 ? [] : overwritten, valueBytes, stop);
                 }
 
                 for (var round = 1; round <= parsed.GetValue(rounds); round++)
@@ -72,15 +77,6 @@ public static class RestartCommand
             }
         });
         return command;
-    }
-
-    private static int[] ChooseWrites(int keys, int overwrites, bool isInOrder)
-    {
-        var random = new Random(1);
-        int[] writes = [.. Enumerable.Range(0, keys), .. Enumerable.Range(0, overwrites).Select(_ => random.Next(keys))];
-        if (!isInOrder)
-            random.Shuffle(writes.AsSpan(0, keys));
-        return writes;
     }
 
     private static Table TableOf(List<KilledNode> nodes)
