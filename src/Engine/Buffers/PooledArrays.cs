@@ -1,21 +1,24 @@
 using System.Buffers;
+using System.Numerics;
 
 namespace RaftKv.Engine.Buffers;
 
 /// <summary>
-/// Pool of byte arrays. Arrays up to <see cref="Threshold"/> come from <see cref="ArrayPool{T}.Shared"/>. For larger ones the shared pool
-/// rounds up to powers of two and keeps dozens per size and core, which can hold gigabytes after a burst. This pool keeps a bounded number
+/// Pool of byte arrays. Arrays up to 64 KiB come from <see cref="ArrayPool{T}.Shared"/>. That pool keeps one array of each size for each
+/// thread and dozens for each core, which no budget can count or limit. So larger arrays stay here. This pool keeps a bounded number
 /// of bytes, and weak references to the other returned arrays, which can be reused until the next garbage collection.
 /// Large values need this: a value of 16 MiB passes through ten buffers, and the first use of new memory costs more than copying.
 /// Thread-safe.
 /// </summary>
 public static class PooledArrays
 {
-    /// <summary>Maximum length of arrays that come from the shared pool.</summary>
+    /// <summary>Length above which an array counts as long. Shorter lengths are rounded up to a power of two.</summary>
     public const int Threshold = 1 << 20;
 
     /// <summary>Maximum number of bytes kept for reuse.</summary>
     public const long MaxKeptBytes = 64 << 20;
+
+    private const int MaxSharedBytes = 64 << 10;
 
     private static readonly Lock Gate = new();
     private static readonly Dictionary<int, Stack<byte[]>> Kept = [];
@@ -47,9 +50,9 @@ public static class PooledArrays
     /// <summary>Returns an array with at least the given length and undefined content.</summary>
     public static byte[] Rent(int length)
     {
-        if (length <= Threshold)
+        if (length <= MaxSharedBytes)
             return ArrayPool<byte>.Shared.Rent(length);
-        var size = SizeFor(length);
+        var size = length <= Threshold ? (int)BitOperations.RoundUpToPowerOf2((uint)length) : SizeFor(length);
         lock (Gate)
         {
             if (Kept.TryGetValue(size, out var stack) && stack.TryPop(out var array))
@@ -82,7 +85,7 @@ public static class PooledArrays
     /// <summary>Returns a rented array to the pool. Empty arrays are ignored.</summary>
     public static void Return(byte[] array)
     {
-        if (array.Length <= Threshold)
+        if (array.Length <= MaxSharedBytes)
         {
             if (array.Length > 0)
                 ArrayPool<byte>.Shared.Return(array);

@@ -1,3 +1,4 @@
+using System.Buffers;
 using RaftKv.Engine.Buffers;
 using Xunit;
 
@@ -23,6 +24,17 @@ public sealed class PooledArraysTests
             buffer.Dispose();
             Assert.InRange(PooledArrays.KeptBytes, 0, PooledArrays.MaxKeptBytes);
         }
+    }
+
+    [Theory]
+    [InlineData(65 << 10)]
+    [InlineData(PooledArrays.Threshold)]
+    public void An_array_of_medium_size_does_not_stay_with_the_thread_that_returns_it(int length)
+    {
+        var array = PooledArrays.Rent(length);
+        PooledArrays.Return(array);
+
+        Assert.NotSame(array, ArrayPool<byte>.Shared.Rent(length));
     }
 
     [Fact]

@@ -1,5 +1,5 @@
-using System.Buffers;
 using System.Buffers.Binary;
+using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Encryption;
 using RaftKv.Engine.Io;
 
@@ -79,7 +79,7 @@ internal sealed unsafe class HybridLogBlocks
 
     private void Verify(long from, long to, BlockReading how)
     {
-        var stored = ArrayPool<byte>.Shared.Rent(TransferBytes);
+        var stored = PooledArrays.Rent(TransferBytes);
         var protects = how.HasFlag(BlockReading.Protects);
         var parities = protects ? new byte[_parity.RowBytes] : null;
         try
@@ -99,7 +99,7 @@ internal sealed unsafe class HybridLogBlocks
         }
         finally
         {
-            ArrayPool<byte>.Shared.Return(stored);
+            PooledArrays.Return(stored);
         }
     }
 
@@ -135,7 +135,7 @@ internal sealed unsafe class HybridLogBlocks
     public void Read(long address, Span<byte> into)
     {
         var blocks = (into.Length + BlockSize - 1) / BlockSize;
-        var stored = ArrayPool<byte>.Shared.Rent(blocks * _storedBlock);
+        var stored = PooledArrays.Rent(blocks * _storedBlock);
         try
         {
             fixed (byte* target = into)
@@ -146,7 +146,7 @@ internal sealed unsafe class HybridLogBlocks
         }
         finally
         {
-            ArrayPool<byte>.Shared.Return(stored);
+            PooledArrays.Return(stored);
         }
     }
 
@@ -211,21 +211,13 @@ internal sealed unsafe class HybridLogBlocks
     }
 
     /// <summary>Reads whole blocks for FASTER. A page may reach past the end of the log; that part is zero.</summary>
-    public void ReadForFaster(long address, Span<byte> destination, byte[] stored)
+    public void ReadForFaster(long address, Span<byte> destination)
     {
         var end = _segments.WrittenEnd;
         var blocks = (int)((Math.Min(end, address + destination.Length + BlockSize - 1) - address) / BlockSize);
-        if (blocks > 0)
-        {
-            fixed (byte* target = destination)
-            {
-                var sink = new BlockSink { Target = target, Length = destination.Length };
-                ReadBlocks(address, Math.Min(blocks, BlocksPerTransfer), stored, &sink);
-            }
-        }
-        var have = Math.Max(0, blocks) * BlockSize;
-        if (have < destination.Length)
-            destination[have..].Clear();
+        var written = Math.Min(Math.Max(0, blocks) * BlockSize, destination.Length);
+        Read(address, destination[..written]);
+        destination[written..].Clear();
     }
 
     /// <param name="parities">Receives the parities of the row; null for none.</param>

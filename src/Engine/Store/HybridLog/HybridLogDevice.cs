@@ -1,4 +1,3 @@
-using System.Buffers;
 using System.Diagnostics.CodeAnalysis;
 using System.Runtime.CompilerServices;
 using System.Runtime.ExceptionServices;
@@ -309,7 +308,6 @@ internal sealed unsafe class HybridLogDevice : StorageDeviceBase
     /// <summary>Reads whole blocks. Returns zeros and false on failure.</summary>
     private bool TryRead(long address, IntPtr destinationAddress, uint length, ref StoreDamagedException? damage)
     {
-        var stored = ArrayPool<byte>.Shared.Rent(HybridLogBlocks.TransferBytes);
         var destination = new Span<byte>((void*)destinationAddress, (int)length);
         try
         {
@@ -317,7 +315,7 @@ internal sealed unsafe class HybridLogDevice : StorageDeviceBase
             for (var done = 0; done < destination.Length;)
             {
                 var take = Math.Min(destination.Length - done, HybridLogBlocks.BlocksPerTransfer * BlockSize);
-                _blocks.ReadForFaster(address + done, destination.Slice(done, take), stored);
+                _blocks.ReadForFaster(address + done, destination.Slice(done, take));
                 done += take;
             }
 
@@ -341,10 +339,6 @@ internal sealed unsafe class HybridLogDevice : StorageDeviceBase
             Fail(exception);
             destination.Clear();
             return false;
-        }
-        finally
-        {
-            ArrayPool<byte>.Shared.Return(stored);
         }
     }
 
