@@ -1,13 +1,16 @@
 using RaftKv.Consensus.Groups;
+using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Encoding;
 
 namespace RaftKv.Hosting.Requests;
 
 /// <summary>A copy of the result of an operation, which stays valid after the operation has returned to its pool.</summary>
-internal sealed class GroupAnswer(Operation operation)
+/// <param name="operation">The completed operation.</param>
+/// <param name="owner">Takes over the result's memory, so that no copy is made. The answer is then valid until this buffer changes.</param>
+internal sealed class GroupAnswer(Operation operation, PooledBuffer? owner = null)
 {
-    private readonly byte[] _result = operation.Result.Span.ToArray();
+    private readonly ReadOnlyMemory<byte> _result = owner is null ? operation.Result.Span.ToArray() : Move(operation.Result, owner);
 
     public uint Group { get; } = operation.Group;
 
@@ -16,7 +19,7 @@ internal sealed class GroupAnswer(Operation operation)
 
     public string? Reason { get; } = operation.Reason;
 
-    public CommandResult Result => new(_result);
+    public CommandResult Result => new(_result.Span);
 
     public ResultStatus Status => Result.Status;
 
@@ -30,4 +33,10 @@ internal sealed class GroupAnswer(Operation operation)
 
     /// <summary>Number of elements in the answer to a read of the usage; 0 if it has failed.</summary>
     public long Elements => Status == ResultStatus.Ok ? Result.UsedElements : 0;
+
+    private static ReadOnlyMemory<byte> Move(PooledBuffer result, PooledBuffer owner)
+    {
+        owner.Swap(result);
+        return owner.Memory;
+    }
 }

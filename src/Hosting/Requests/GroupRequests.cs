@@ -21,7 +21,12 @@ internal sealed class GroupRequests(IOperationExecutor executor, TimeSpan timeou
 
     /// <summary>Sends a command that concerns a whole group. A missing answer is no exception: see <see cref="GroupAnswer.IsCompleted"/>.</summary>
     public Task<GroupAnswer> TrySendAsync(uint group, OperationKind kind, Action<PooledBuffer> encode, CancellationToken cancellationToken) =>
-        PendingOperation<GroupAnswer>.SendAsync(executor, new(group, 0), kind, timeout, encode, static o => new(o), cancellationToken).AsTask();
+        TrySendAsync(group, kind, encode, owner: null, cancellationToken);
+
+    /// <summary>Sends a command that concerns a whole group. If there is an <paramref name="owner"/>, it holds the bytes of the answer.</summary>
+    public Task<GroupAnswer> TrySendAsync(
+        uint group, OperationKind kind, Action<PooledBuffer> encode, PooledBuffer? owner, CancellationToken cancellationToken) =>
+        PendingOperation<GroupAnswer>.SendAsync(executor, new(group, 0), kind, timeout, encode, o => new(o, owner), cancellationToken).AsTask();
 
     /// <summary>Returns the keys, the bytes and the revision of a partition.</summary>
     public Task<GroupAnswer> ReadUsageAsync(PartitionRoute route, OperationKind kind, CancellationToken cancellationToken) =>

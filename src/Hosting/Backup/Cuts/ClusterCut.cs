@@ -63,7 +63,8 @@ internal sealed class ClusterCut : IClusterCut
         for (var length = into.Length; ;)
         {
             var space = new Space(partition, cursor.IsAtElements ? Keyspace.Elements : Keyspace.User);
-            var page = await _state.ReadAsync(group.Number, space, cursor.Behind, cursor.Since?.Id ?? 0, maxBytes, cancellationToken)
+            using var buffer = new PooledBuffer();
+            var page = await _state.ReadAsync(group.Number, space, cursor.Behind, cursor.Since?.Id ?? 0, maxBytes, buffer, cancellationToken)
                 .ConfigureAwait(false);
             if (page.AreChangesUnknown)
                 return CutPage.ChangesUnknown;

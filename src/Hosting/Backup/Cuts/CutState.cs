@@ -59,8 +59,9 @@ internal sealed class CutState(IOperationExecutor executor, IReadOnlyDictionary<
     /// <summary>Returns the feature level of a group at the cut. Every program that makes cuts can answer this read.</summary>
     private async Task<int> ReadLevelAsync(uint group, CancellationToken cancellationToken)
     {
+        using var buffer = new PooledBuffer();
         // The record is the first one behind a prefix of its key.
-        var page = await ReadAsync(group, Keyspace.System, FeatureLevel.RecordKey[..^1].ToArray(), since: 0, maxBytes: 1, cancellationToken)
+        var page = await ReadAsync(group, Keyspace.System, FeatureLevel.RecordKey[..^1].ToArray(), since: 0, maxBytes: 1, buffer, cancellationToken)
             .ConfigureAwait(false);
         var record = new TransferredRecords(page.Records);
         return record.MoveNext() && record.Key.SequenceEqual(FeatureLevel.RecordKey) && record.Value.Length == sizeof(int)
@@ -70,14 +71,14 @@ internal sealed class CutState(IOperationExecutor executor, IReadOnlyDictionary<
 
     /// <summary>
     /// Returns the records of a space behind a key; null begins with the first one. If <paramref name="since"/> is the number of an earlier cut,
-    /// only the changes since then.
+    /// only the changes since then. The page is valid until <paramref name="buffer"/> changes.
     /// </summary>
     public async Task<CutRecords> ReadAsync(
-        uint group, Space space, byte[]? behind, ulong since, int maxBytes, CancellationToken cancellationToken)
+        uint group, Space space, byte[]? behind, ulong since, int maxBytes, PooledBuffer buffer, CancellationToken cancellationToken)
     {
         await RenewAsync(cancellationToken).ConfigureAwait(false);
         // A read of this node's replica needs no leader: the frozen state never changes.
-        var answer = await AskAsync(group, OperationKind.StaleRead, Encode, cancellationToken).ConfigureAwait(false);
+        var answer = await AskAsync(group, OperationKind.StaleRead, Encode, buffer, cancellationToken).ConfigureAwait(false);
         if (answer.Result.Status == ResultStatus.Compacted)
             return new CutRecords(answer, HasMore: false, AreChangesUnknown: true);
         return new CutRecords(answer, ReadCutCommand.ReadResult(answer.Result, out _, out _), AreChangesUnknown: false);
@@ -104,7 +105,8 @@ internal sealed class CutState(IOperationExecutor executor, IReadOnlyDictionary<
         var found = new List<(byte[], RecordHeader, byte[])>();
         for (byte[]? behind = null; ;)
         {
-            var page = await ReadAsync(group, space, behind, since: 0, 1 << 20, cancellationToken).ConfigureAwait(false);
+            using var buffer = new PooledBuffer();
+            var page = await ReadAsync(group, space, behind, since: 0, 1 << 20, buffer, cancellationToken).ConfigureAwait(false);
             var records = new TransferredRecords(page.Records) { AllowsAnyLength = true };
             while (records.MoveNext())
                 found.Add((records.Key.ToArray(), records.Header, records.Value.ToArray()));
@@ -135,9 +137,13 @@ internal sealed class CutState(IOperationExecutor executor, IReadOnlyDictionary<
     private Task<GroupAnswer[]> UpdateAsync(Func<ulong, UpdateCutCommand> create, CancellationToken cancellationToken) =>
         Task.WhenAll(indexes.Select(cut => _updates.TrySendAsync(cut.Key, OperationKind.Write, create(cut.Value).Encode, cancellationToken)));
 
-    private async Task<GroupAnswer> AskAsync(uint group, OperationKind kind, Action<PooledBuffer> encode, CancellationToken cancellationToken)
+    private Task<GroupAnswer> AskAsync(uint group, OperationKind kind, Action<PooledBuffer> encode, CancellationToken cancellationToken) =>
+        AskAsync(group, kind, encode, owner: null, cancellationToken);
+
+    private async Task<GroupAnswer> AskAsync(
+        uint group, OperationKind kind, Action<PooledBuffer> encode, PooledBuffer? owner, CancellationToken cancellationToken)
     {
-        var answer = await _reads.TrySendAsync(group, kind, encode, cancellationToken).ConfigureAwait(false);
+        var answer = await _reads.TrySendAsync(group, kind, encode, owner, cancellationToken).ConfigureAwait(false);
         if (!answer.IsCompleted)
             throw new UnavailableException($"Group {group} could not be read: {answer.Reason}.");
         return answer.Result.Status switch
