@@ -39,6 +39,7 @@ internal sealed partial class HostRun(ClientEndpoints endpoints, IReadOnlyList<R
     public async Task<int> RunAsync(Func<RaftKvNode, ClientEndpoints, CancellationToken, Task> ready)
     {
         RefuseSharedPorts(endpoints, nodes);
+        NativeHeap.ReturnFreedBlocks();
         var certificate = OpenCertificate();
         using var signals = new TerminationSignals();
         while (true)
