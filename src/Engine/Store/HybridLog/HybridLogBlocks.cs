@@ -156,7 +156,7 @@ internal sealed unsafe class HybridLogBlocks
         var blocks = (into.Length + BlockSize - 1) / BlockSize;
         if (_segments.Acquire((int)(address / _segmentBytes), create: false) is not { } segment)
             return false;
-        var stored = ArrayPool<byte>.Shared.Rent(blocks * _storedBlock);
+        var stored = PooledArrays.Rent(blocks * _storedBlock);
         try
         {
             if (!segment.File.TryReadCached(OffsetOf(address % _segmentBytes, _segments.IsEncrypted), stored.AsSpan(0, blocks * _storedBlock)))
@@ -173,7 +173,7 @@ internal sealed unsafe class HybridLogBlocks
         }
         finally
         {
-            ArrayPool<byte>.Shared.Return(stored);
+            PooledArrays.Return(stored);
             _segments.Release(segment);
         }
     }
