@@ -85,6 +85,14 @@ public interface IStateStore : IDisposable
     /// </summary>
     bool IsShortOfSpace => IsDiskFull;
 
+    /// <summary>True if a store that is short of space has used half of the rest. The shard then keeps its write-ahead log short.</summary>
+    bool IsSpaceCritical => false;
+
+    /// <summary>
+    /// True if space is critical, and further tombstones would take the room that compaction needs to free the earlier ones.
+    /// </summary>
+    bool IsCompactionBehind => false;
+
     /// <summary>
     /// True if there is garbage or memory to reclaim without waiting for entries. The shard then calls <see cref="ReclaimSpace"/>
     /// every few milliseconds.

@@ -68,6 +68,59 @@ public sealed class FullStoreTests : IDisposable
         Assert.NotNull(_store.Get(0));
     }
 
+    /// <summary>The live records before the garbage are larger than the free space. A tenth of garbage is enough to accept writes again.</summary>
+    [Theory]
+    [InlineData(3, 40)]
+    [InlineData(4, 40)]
+    [InlineData(3, 10)]
+    [InlineData(4, 10)]
+    public void Removing_the_newest_records_frees_a_full_store(int level, int percent)
+    {
+        _store.Store.DirectoryLevel = () => level;
+        _store.Disk.Capacity = 2 * DiskBytes;
+        var keys = Fill();
+        var kept = keys - (keys * percent / 100);
+        _store.Group.RemoveRange(Keyspace.User, kept, keys - kept);
+        Complete();
+        Tend(3000);
+        Assert.False(_store.Store.IsShortOfSpace);
+        Assert.False(_store.Store.HasReclaimableSpace);
+        Restart();
+        Assert.All(Enumerable.Range(0, keys), key => Assert.Equal(key < kept ? StoreFixture.Value(key, 1500) : null, _store.Get(key)));
+    }
+
+    /// <summary>A tombstone is about as long as a record without a value. Compaction gets a turn only when the store asks removals to wait.</summary>
+    [Fact]
+    public void Tombstones_leave_compaction_the_space_that_it_needs()
+    {
+        _store.Store.DirectoryLevel = () => 4;
+        var keys = Fill(valueBytes: 0);
+        var waits = 0;
+        for (var key = keys - 1; key >= keys / 2; key--)
+        {
+            for (; _store.Store.IsCompactionBehind; Tend(1))
+                Assert.InRange(++waits, 0, 20_000);
+            Assert.True(_store.Group.Remove(Keyspace.User, StoreFixture.Key(key)));
+            Complete();
+        }
+
+        Tend(3000);
+        Assert.NotEqual(0, waits);
+        Assert.False(_store.Store.IsShortOfSpace);
+        Assert.Equal(keys / 2, _store.Group.Count(Keyspace.User));
+    }
+
+    /// <summary>Only one record fits into a page, so more than a third of the log stays unused after any compaction.</summary>
+    [Fact]
+    public void Unused_ends_of_pages_cause_no_endless_compaction()
+    {
+        Fill(valueBytes: 10_000);
+        Tend(3000);
+        var tail = _store.Store.TailAddress;
+        Tend(100);
+        Assert.Equal(tail, _store.Store.TailAddress);
+    }
+
     [Fact]
     public void A_removed_range_needs_no_space_and_frees_that_of_its_records()
     {
@@ -270,13 +323,13 @@ public sealed class FullStoreTests : IDisposable
     }
 
     /// <summary>Adds new keys until the store is short of space. Returns their number.</summary>
-    private int Fill()
+    private int Fill(int valueBytes = 1500)
     {
         for (var i = 0; ; i++)
         {
             if (_store.Store.IsShortOfSpace)
                 return i;
-            _store.Put(i, StoreFixture.Value(i, 1500));
+            _store.Put(i, StoreFixture.Value(i, valueBytes));
             Tend(1);
         }
     }

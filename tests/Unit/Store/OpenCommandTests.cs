@@ -52,6 +52,18 @@ public sealed class OpenCommandTests : IDisposable
     }
 
     [Fact]
+    public void A_disk_that_fills_while_compaction_waits_is_noticed()
+    {
+        _fixture.Put(1, Value);
+        _fixture.Disk.Capacity = 1 << 20;
+        using var command = _fixture.Group.OpenCommand();
+        _fixture.Group.Clear(Keyspace.User);
+        while (!_fixture.Store.IsShortOfSpace)
+            Churn(_fixture, 1);
+        Assert.True(_fixture.Disk.FileExists("/store/reserve"));
+    }
+
+    [Fact]
     public void An_address_from_an_early_slice_stays_readable_with_a_pin_from_the_last_one()
     {
         _fixture.Put(1, Value);

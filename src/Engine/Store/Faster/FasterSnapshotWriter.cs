@@ -18,6 +18,7 @@ internal sealed class FasterSnapshotWriter(FasterStateStore store, FasterGroupSt
         if (_spaces.Count == 0 || _spaces[^1].Name != space)
             _spaces.Add(store.CreateSpace(target.Group, space));
         store.PutRecord(_spaces[^1], key, header, value, hadExpiry: false);
+        store.MeasureSpaceIfGrown();
     }
 
     protected override void Install(AppliedPosition position) => target.Install(_spaces, position);

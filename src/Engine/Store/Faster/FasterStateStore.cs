@@ -71,6 +71,7 @@ public sealed class FasterStateStore : IStateStore
     private ReadResult _noResult = new();
     private uint _nextIncarnation;
     private long _serial;
+    private long _measuredTail;
     private bool _disposed;
 
     private FasterStateStore(IFileSystem files, string directory, FasterStoreOptions options, StoreManifest manifest)
@@ -140,9 +141,13 @@ public sealed class FasterStateStore : IStateStore
 
     public bool IsShortOfSpace => _device.IsDiskFull || _diskSpace.IsShortOfSpace;
 
+    public bool IsSpaceCritical => _diskSpace.IsCritical;
+
+    public bool IsCompactionBehind => _diskSpace.IsCritical && _compactor.IsBehind;
+
     public bool HasReclaimableSpace =>
         _diskSpace.IsShortOfSpace || _compactor.IsUrgent || (_diskSpace.IsTight && _diskSpace.UnwrittenBytes >= Options.PageBytes)
-        || _window.ShouldTrim;
+        || _compactor.HasBacklog || _window.ShouldTrim;
 
     public string? CompactionDamage => ScanDamage?.Message;
 
@@ -160,7 +165,11 @@ public sealed class FasterStateStore : IStateStore
     /// <summary>True if space should be reclaimed although that costs more work.</summary>
     internal bool IsDiskTight => _diskSpace.IsTight;
 
+    /// <inheritdoc cref="DiskSpaceMonitor.FreeBytes"/>
     internal long FreeBytes => _diskSpace.FreeBytes;
+
+    /// <inheritdoc cref="DiskSpaceMonitor.BytesForWrites"/>
+    internal long BytesForWrites => _diskSpace.BytesForWrites;
 
     /// <summary>Bytes of the log that are in memory only, as last measured.</summary>
     internal long UnwrittenBytes => _diskSpace.UnwrittenBytes;
@@ -211,6 +220,14 @@ public sealed class FasterStateStore : IStateStore
     /// </summary>
     internal bool HasRoomForCopy(long bytes) =>
         !_device.IsDiskFull && _written.HasRoomFor(bytes, Options.MemoryBytes / 16) && !_written.IsBehindBy(PageLimit + (PageLimit / 8));
+
+    /// <summary>True if the disk has space for the copy of a record, and for the rest of a page into which it does not fit.</summary>
+    internal bool HasDiskSpaceForCopy(long bytes)
+    {
+        MeasureSpaceIfGrown();
+        var restOfPage = -TailAddress & (Options.PageBytes - 1);
+        return TailAddress - _measuredTail + bytes + (bytes > restOfPage ? restOfPage : 0) <= _diskSpace.BytesForCopies;
+    }
 
     public IGroupState Open(uint group)
     {
@@ -328,6 +345,14 @@ public sealed class FasterStateStore : IStateStore
     {
         var others = Options.UnwrittenBytesByStore?.Sum(store => store.Key == _directory ? 0 : store.Value()) ?? 0;
         _diskSpace.Measure(CountUnwritten(), others, LiveBytes);
+        _measuredTail = TailAddress;
+    }
+
+    /// <summary>Measures the free disk space if the log has grown by a step since the last measurement.</summary>
+    internal void MeasureSpaceIfGrown()
+    {
+        if (TailAddress - _measuredTail >= Options.StepBytes)
+            MeasureSpace();
     }
 
     /// <summary>Undoes <see cref="DropSpace"/> within the same entry.</summary>
@@ -490,6 +515,8 @@ public sealed class FasterStateStore : IStateStore
 
         if (CompactionHolds == 0)
             _compactor.StepAfterEntry();
+        else
+            MeasureSpaceIfGrown();
     }
 
     /// <summary>Opens a snapshot of the current state of some spaces.</summary>

@@ -3,6 +3,7 @@ using FASTER.core;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Store.Checkpoints;
 using RaftKv.Engine.Store.HybridLog;
+using RaftKv.Engine.Store.Keys;
 
 namespace RaftKv.Engine.Store.Faster;
 
@@ -20,6 +21,7 @@ namespace RaftKv.Engine.Store.Faster;
 /// keeps its earlier begin. The next one contains the copies and the new begin (FasterStateStoreTests, FullStoreTests).
 /// Invariant: the log's begin moves only over written records. Otherwise FASTER would block the shard's thread until they are
 /// written (FullStoreTests).
+/// Invariant: copies never fill the disk, however many live records lie before the garbage (FullStoreTests).
 /// Older versions of a key, and versions hidden by a tombstone, have lower addresses.
 /// They are dropped before the newest version or with it.
 /// </remarks>
@@ -37,10 +39,14 @@ internal sealed class HybridLogCompactor(
     /// <summary>Bytes copied in one step without entries. Takes the shard's thread a millisecond or two.</summary>
     private const long UrgentStepBytes = 1 << 20;
 
-    /// <summary>Share of garbage from which compaction is worth its cost on a tight disk.</summary>
+    /// <summary>Limits the buffer, and the time of a step. The log can grow by gigabytes between two steps, as with a snapshot.</summary>
+    private const long MaxReadBytes = 4 << 20;
+
+    /// <summary>Share of garbage from which compaction is worth its cost on a tight disk, if writes do not need the space earlier.</summary>
     private const double MinGarbageOnTightDisk = 0.25;
 
     private readonly PooledBuffer _records = new();
+    private readonly CompactionPass _pass = new(store, log.BeginAddress);
     private readonly long _pageBytes = store.Options.PageBytes;
     private readonly long _stepBytes = store.Options.StepBytes;
 
@@ -48,8 +54,9 @@ internal sealed class HybridLogCompactor(
     private readonly int _readBytes = (int)Math.Min(512 << 10, store.Options.PageBytes / 4);
 
     // Bytes to copy for the last entry. If this is larger, it is read at once, because no second read may come before
-    // the next entry.
+    // the next entry. What exceeds MaxReadBytes is a backlog.
     private long _entryQuota;
+    private bool _hasBacklog;
     private long _lastTail = log.TailAddress;
     private long _lastLive = store.LiveBytes;
     private long _sinceCheck;
@@ -71,10 +78,21 @@ internal sealed class HybridLogCompactor(
     private LogScan? _scan;
     private HashSet<Incarnation> _spaces = [];
     private bool _hasMuchNewGarbage;
+    private bool _isWaitingForSpace;
     private Exception? _error;
 
     /// <summary>True if space should be reclaimed without waiting for entries.</summary>
-    public bool IsUrgent => !_isStopped && (_hasMuchNewGarbage || (store.IsDiskTight && (HasGarbage(tight: true) || HasUnreclaimedPages)));
+    public bool IsUrgent =>
+        !_isStopped && (_hasMuchNewGarbage || _isWaitingForSpace || (store.IsDiskTight && (HasGarbage(tight: true) || HasUnreclaimedPages)));
+
+    /// <summary>True if the log has grown by more than one step can make up for, so the piece continues without waiting for entries.</summary>
+    public bool HasBacklog => _hasBacklog && !_isStopped;
+
+    /// <summary>True if compaction has work, and entries have already written enough for the next pass over the log.</summary>
+    public bool IsBehind => _pass.WrittenBytes >= MinGarbageBytes && IsUrgent;
+
+    /// <summary>Less garbage is not worth a pass over the log, even on a full disk.</summary>
+    private long MinGarbageBytes => _pageBytes / 4;
 
     /// <summary>
     /// True if pages below the log's begin still take disk space. Compares pages, because the log begins behind the
@@ -115,6 +133,7 @@ internal sealed class HybridLogCompactor(
         }
 
         _credit += _entryQuota;
+        _hasBacklog |= _entryQuota > MaxReadBytes;
         ContinueCopying();
     }
 
@@ -143,7 +162,7 @@ internal sealed class HybridLogCompactor(
 
         _credit = Math.Max(_credit, UrgentStepBytes);
         ContinueCopying();
-        return false;
+        return _isWaitingForSpace && !store.IsCheckpointRunning && (log.BeginAddress & -_stepBytes) > store.ReclaimedEnd;
     }
 
     private void ContinueCopying()
@@ -152,8 +171,10 @@ internal sealed class HybridLogCompactor(
             return;
         if (Volatile.Read(ref _error) is { } error)
             throw new StoreFailedException("the store's log could not be read for compaction", error);
+        var tail = log.TailAddress;
         CopyLive();
         _lastTail = log.TailAddress;
+        _pass.OnCopied(_lastTail - tail);
     }
 
     private bool HasGarbage(bool tight)
@@ -161,7 +182,12 @@ internal sealed class HybridLogCompactor(
         var length = log.TailAddress - log.BeginAddress;
         var (floor, maxGarbage) = (store.Options.CompactionFloor, store.Options.MaxGarbage);
         if (tight)
-            return length >= 2 * _pageBytes && store.LiveBytes <= length * (1 - Math.Min(MinGarbageOnTightDisk, maxGarbage));
+        {
+            var enough = Math.Min(length * Math.Min(MinGarbageOnTightDisk, maxGarbage), Math.Max(MinGarbageBytes, store.BytesForWrites));
+            return length >= 2 * _pageBytes && length - store.LiveBytes >= enough
+                && (log.BeginAddress < _pass.End || _pass.NewGarbage >= MinGarbageBytes);
+        }
+
         // A start reads the whole log. So a short log is compacted too, if there is little to copy.
         return length >= floor / 4 && store.LiveBytes <= length * (1 - maxGarbage) / (length < floor ? 2 : 1);
     }
@@ -211,6 +237,8 @@ internal sealed class HybridLogCompactor(
         var end = GetPieceEnd(log.SafeReadOnlyAddress);
         if (end <= begin)
             return false;
+        if (begin >= _pass.End)
+            _pass.Begin();
         _next = begin;
         _end = end;
         _credit = 0;
@@ -237,7 +265,7 @@ internal sealed class HybridLogCompactor(
 
         _isReading = true;
         var scan = _scan;
-        var enough = Math.Max(_readBytes, _entryQuota);
+        var enough = Math.Clamp(_entryQuota, _readBytes, MaxReadBytes);
         if (maintenance is null)
             ReadRecords(scan, enough);
         else
@@ -310,6 +338,7 @@ internal sealed class HybridLogCompactor(
         _truncateAt = _next;
         _truncateTicket = tickets.Next;
         _end = 0;
+        _hasBacklog = false;
         // Releases the buffer that large values needed.
         if (_records.Capacity > 4 * _readBytes)
             _records.Dispose();
@@ -327,10 +356,19 @@ internal sealed class HybridLogCompactor(
         // On a full disk, copies would free nothing, and the remaining memory is for entries.
         if (!store.HasRoomForCopy(StoreSpace.RecordSize(keyLength, valueLength)))
             return false;
+        var entry = default(IndexEntry);
+        var isLive = StoreRecovery.TryGetSpace(store.Spaces, key, out var space)
+            && space.Keys.TryGet(key[Incarnation.Size..], out entry) && entry.Address == address;
+        _isWaitingForSpace = isLive && MustWaitForSpace(address, StoreSpace.RecordSize(keyLength, valueLength));
+        if (_isWaitingForSpace)
+        {
+            PauseAt(address);
+            return false;
+        }
+
         _nextRecord += RecordHead + keyLength + valueLength;
         _credit -= RecordHead + keyLength;
-        if (!StoreRecovery.TryGetSpace(store.Spaces, key, out var space)
-            || !space.Keys.TryGet(key[Incarnation.Size..], out var entry) || entry.Address != address)
+        if (!isLive)
             return true;
         Sometimes.Reached(Sometimes.StoreCompactionCopied);
         _credit -= valueLength;
@@ -339,4 +377,29 @@ internal sealed class HybridLogCompactor(
         space.Set(key[Incarnation.Size..], entry with { Address = copy });
         return true;
     }
+
+    /// <summary>
+    /// True if the copy of a record does not fit on the disk, or if checkpoints should first free the log before that record. Until they
+    /// have, each copied record takes its space twice.
+    /// </summary>
+    private bool MustWaitForSpace(long address, long bytes) =>
+        !store.HasDiskSpaceForCopy(bytes)
+        || (store.IsDiskTight && (BeginBefore(address) & -_stepBytes) - store.ReclaimedEnd > Math.Max(0, store.FreeBytes / 4));
+
+    /// <summary>Gives up the log before the next live record, although the piece has not ended.</summary>
+    private void PauseAt(long address)
+    {
+        // Saved credit would make one long step.
+        _credit = 0;
+        if (BeginBefore(address) > Math.Max(_truncateAt, log.BeginAddress))
+        {
+            _truncateAt = BeginBefore(address);
+            _truncateTicket = tickets.Next;
+        }
+
+        TruncateIfCopied();
+    }
+
+    /// <summary>Returns the highest begin of the log that keeps the record at an address.</summary>
+    private long BeginBefore(long address) => store.MustBeginAtPage ? address & -_pageBytes : address;
 }

@@ -25,11 +25,22 @@ internal sealed class DiskSpaceMonitor(IFileSystem files, string directory, Disk
     /// </summary>
     public bool IsShortOfSpace => _isShort || !reserve.IsHeld;
 
-    /// <summary>Free bytes, as last measured.</summary>
+    /// <summary>True if half of the space is used that was left when the store became short of it. Compaction needs the rest.</summary>
+    public bool IsCritical => !reserve.IsHeld || FreeBytes < RequiredBytes / 2;
+
+    /// <summary>Bytes that are free when all stores have written their memory, as last measured. Can be negative.</summary>
     public long FreeBytes { get; private set; } = long.MaxValue;
+
+    /// <summary>Bytes that can be written before the store is short of space. Can be negative.</summary>
+    public long BytesForWrites => FreeBytes - RequiredBytes;
+
+    /// <summary>Bytes that compaction can write, with the reserve. The last part stays for manifests and for dropping a tenant.</summary>
+    public long BytesForCopies { get; private set; } = long.MaxValue;
 
     /// <summary>Bytes of the log that were in memory only, as last measured.</summary>
     public long UnwrittenBytes { get; private set; }
+
+    private long RequiredBytes => logHeadroomBytes + (reserve.Bytes / 4);
 
     /// <summary>Measures the free space.</summary>
     /// <param name="unwritten">Bytes of the log that are in memory only.</param>
@@ -39,14 +50,16 @@ internal sealed class DiskSpaceMonitor(IFileSystem files, string directory, Disk
     {
         if (!reserve.IsHeld)
             reserve.TryAllocate();
-        FreeBytes = files.FreeBytes(directory);
+        var free = files.FreeBytes(directory);
+        FreeBytes = free - others - unwritten;
         UnwrittenBytes = unwritten;
-        var needed = others + unwritten + logHeadroomBytes + reserve.Bytes / 4;
-        _isTight = !reserve.IsHeld || FreeBytes / 2 < needed + reserve.Bytes;
+        var needed = others + unwritten + RequiredBytes;
+        _isTight = !reserve.IsHeld || free / 2 < needed + reserve.Bytes;
+        BytesForCopies = _isTight ? FreeBytes + (reserve.IsHeld ? reserve.Bytes : 0) - (reserve.Bytes / 8) : FreeBytes;
 
         // The limit for leaving the state is higher, so that it does not change with every write.
-        _isShort = !reserve.IsHeld || FreeBytes < (_isShort ? needed + reserve.Bytes / 2 : needed);
+        _isShort = !reserve.IsHeld || free < (_isShort ? needed + reserve.Bytes / 2 : needed);
         if (!_isTight)
-            reserve.Grow(FreeBytes, liveBytes);
+            reserve.Grow(free, liveBytes);
     }
 }
