@@ -20,6 +20,12 @@ public sealed class OwnerState
     public bool CanLead { get; set; } = true;
 
     /// <summary>
+    /// True while this node's disk has space for removals only. Heartbeat responses tell the leader. The group does not become quiescent
+    /// meanwhile, so the leader also learns of the end.
+    /// </summary>
+    public bool IsShortOfSpace { get; set; }
+
+    /// <summary>
     /// True before the node stops. The replica then starts no election, which the next leader would have to repeat. A
     /// single voter still campaigns: no other replica could lead.
     /// </summary>

@@ -419,6 +419,9 @@ public sealed class RaftCore
         _state.Leadership?.OnSnapshotEnded(peer);
     }
 
+    /// <summary>True if this replica leads, and can commit only with a follower that reports <see cref="OwnerState.IsShortOfSpace"/>.</summary>
+    public bool IsQuorumShortOfSpace => _state.Leadership is { IsQuorumShortOfSpace: true };
+
     /// <summary>Returns the status of a follower or learner; the default value if this replica does not lead.</summary>
     public FollowerStatus StatusOf(ulong replica) => _state.Leadership?.StatusOf(replica) ?? default;
 

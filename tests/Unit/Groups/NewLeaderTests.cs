@@ -21,6 +21,35 @@ public sealed class NewLeaderTests : IDisposable
 
     public void Dispose() => _node.Dispose();
 
+    [Fact]
+    public void A_leader_accepts_only_removals_while_no_majority_has_space()
+    {
+        BeElected();
+        Report(2, isShort: true);
+        Assert.Equal(OperationStatus.Completed, Outcome(_node.Write("k", "1")));
+        Report(3, isShort: true);
+        Assert.Equal(OperationStatus.Unavailable, Outcome(_node.Write("k", "2")));
+        Assert.Equal(OperationStatus.Completed, Outcome(_node.Delete("k")));
+        Report(3, isShort: false);
+        Assert.Equal(OperationStatus.Completed, Outcome(_node.Write("k", "3")));
+        _node.Disconnect(3);
+        Assert.Equal(OperationStatus.Unavailable, Outcome(_node.Write("k", "4")));
+
+        void Report(ulong peer, bool isShort) => _node.Hear(
+            new HeartbeatAcknowledged { From = peer, To = 1, Term = _node.Replica.Core.Term, SentAtEcho = _node.Now, IsShortOfSpace = isShort });
+
+        OperationStatus Outcome(Operation write)
+        {
+            for (var i = 0; i < 1000 && write.Status == OperationStatus.Pending; i++)
+            {
+                _node.Run(1);
+                Acknowledge();
+            }
+
+            return write.Status;
+        }
+    }
+
     /// <summary>If it were declined, it would return only after a while, perhaps after its caller's deadline.</summary>
     [Fact]
     public void A_forwarded_write_waits_until_the_leaders_term_has_started()

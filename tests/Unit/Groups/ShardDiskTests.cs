@@ -1,6 +1,9 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Raft;
+using RaftKv.Consensus.Raft.Messages;
+using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Io;
+using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
@@ -194,6 +197,61 @@ public class ShardDiskTests
         node.Run(10);
         Assert.Equal(OperationStatus.Completed, after.Status);
         Assert.Null(node.Failure);
+    }
+
+    [Fact]
+    public void While_compaction_is_behind_a_delete_is_refused_and_a_clear_is_accepted()
+    {
+        using var node = new ShardFixture();
+        node.Run(700);
+        node.Store.IsShortOfSpace = true;
+        node.Store.IsCompactionBehind = true;
+        node.Run(1100);
+        var refused = node.Delete("k");
+        var cleared = node.Ask(static into => ClearCommand.Encode(into));
+        node.Run(10);
+        Assert.Contains("further removals", refused.Reason, StringComparison.Ordinal);
+        Assert.Equal(OperationStatus.Completed, cleared.Status);
+        node.Store.IsCompactionBehind = false;
+        node.Run(10);
+        var removed = node.Delete("k");
+        node.Run(10);
+        Assert.Equal(OperationStatus.Completed, removed.Status);
+    }
+
+    [Fact]
+    public void Removals_cause_early_checkpoints_while_the_store_is_short_of_space()
+    {
+        using var node = new ShardFixture();
+        node.Run(700);
+        for (var i = 0; i < 1100; i++)
+            node.Delete(new string('k', 4000));
+        node.Run(500);
+        Assert.Equal(0, node.Shard.Checkpoints.Completed);
+        node.Store.IsShortOfSpace = true;
+        node.Run(100);
+        Assert.Equal(1, node.Shard.Checkpoints.Completed);
+    }
+
+    [Fact]
+    public void While_compaction_is_behind_a_follower_appends_only_removals()
+    {
+        using var node = new ShardFixture(members: 3);
+        node.Store.IsShortOfSpace = true;
+        node.Store.IsCompactionBehind = true;
+        node.Run(5);
+        Append(static into => PutCommand.Encode(into, "k"u8, "v"u8));
+        Assert.Equal(0UL, node.Replica.Core.LastIndex);
+        Append(static into => ClearCommand.Encode(into));
+        Assert.Equal(1UL, node.Replica.Core.LastIndex);
+
+        void Append(Action<PooledBuffer> encode)
+        {
+            using var command = new PooledBuffer();
+            encode(command);
+            LogEntry[] entries = [new LogEntry(1, 1, EntryKind.Command, 1_000_000, command.Span.ToArray())];
+            node.Hear(new AppendEntries { From = 3, To = 1, Term = 1, PreviousIndex = 0, PreviousTerm = 0, CommitIndex = 0, Entries = entries });
+        }
     }
 
     [Fact]

@@ -436,6 +436,10 @@ internal sealed class ShardFixture : IShardHost, IClock, ITransport, IDisposable
 
         public bool IsShortOfSpace { get; set; }
 
+        public bool IsSpaceCritical { get; set; }
+
+        public bool IsCompactionBehind { get; set; }
+
         /// <summary>Number of further checkpoints that find no space.</summary>
         public int RefusedCheckpoints { get; set; }
 

@@ -2,6 +2,7 @@ using RaftKv.Consensus.Raft;
 using RaftKv.Consensus.Raft.Messages;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Io;
+using RaftKv.Engine.Store;
 using RaftKv.Testing.Store;
 using Xunit;
 
@@ -45,6 +46,24 @@ public sealed class SnapshotReceiverTests
         Assert.Equal(1, node.Store.State.Installing);
     }
 
+    [Fact]
+    public void A_long_snapshot_is_given_up_before_it_fills_the_disk()
+    {
+        using var node = Follower();
+        node.Store.IsShortOfSpace = true;
+        node.Store.IsSpaceCritical = true;
+        node.Run(5);
+        using var store = new MemoryStateStore();
+        for (byte key = 0; key < 8; key++)
+            store.Open(1).Write(Keyspace.User, [key], new RecordHeader(1, 0), new byte[1 << 20]);
+        using var reader = store.Open(1).OpenSnapshot();
+        var offset = HearChunk(node, reader, 0);
+        Assert.Equal(1, node.Store.State!.Installing);
+        for (var i = 0; i < 4; i++)
+            offset = HearChunk(node, reader, offset);
+        Assert.Equal(0, node.Store.State.Installing);
+    }
+
     private static ShardFixture Follower()
     {
         var node = new ShardFixture(members: 3) { IsConnected = true };
@@ -55,10 +74,16 @@ public sealed class SnapshotReceiverTests
 
     private static void HearFirstChunk(ShardFixture node)
     {
+        using var store = new MemoryStateStore();
+        using var reader = store.Open(1).OpenSnapshot();
+        HearChunk(node, reader, 0);
+    }
+
+    /// <summary>Returns the offset of the next chunk.</summary>
+    private static long HearChunk(ShardFixture node, ISnapshotReader reader, long offset)
+    {
         using var data = new PooledBuffer();
-        using (var store = new MemoryStateStore())
-        using (var reader = store.Open(1).OpenSnapshot())
-            reader.ReadChunk(data, 1 << 20);
+        reader.ReadChunk(data, 1 << 20);
         node.Hear(new SnapshotChunk
         {
             From = 2,
@@ -69,10 +94,11 @@ public sealed class SnapshotReceiverTests
             SnapshotTerm = 1,
             SnapshotTime = 1_000_000,
             Configuration = node.Replica.Core.Configuration,
-            Offset = 0,
+            Offset = offset,
             Checksum = Crc32C.Compute(data.Span),
             IsLast = false,
             Data = data.Memory,
         });
+        return offset + data.Length;
     }
 }

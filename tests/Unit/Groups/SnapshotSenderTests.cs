@@ -10,8 +10,10 @@ namespace RaftKv.Tests.Unit.Groups;
 public sealed class SnapshotSenderTests
 {
     /// <summary>An open snapshot keeps the store from freeing space, and no other event wakes an idle group.</summary>
-    [Fact]
-    public void An_unanswered_snapshot_is_abandoned_also_in_an_idle_group()
+    [Theory]
+    [InlineData(false, 130)]
+    [InlineData(true, 6)]
+    public void An_unanswered_snapshot_is_abandoned_also_in_an_idle_group(bool isShortOfSpace, int withinSeconds)
     {
         using var node = new ShardFixture(members: 3, quiesceAfter: 1, retainedLogBytes: 0);
         Lead(node);
@@ -20,7 +22,8 @@ public sealed class SnapshotSenderTests
         for (var i = 0; i < 1_000 && node.Replica.Core.NextDeadline != long.MaxValue; i++)
             Acknowledge(node);
         Assert.Equal(long.MaxValue, node.Replica.Core.NextDeadline);
-        for (var seconds = 0; seconds < 130; seconds++)
+        node.Store.IsShortOfSpace = isShortOfSpace;
+        for (var seconds = 0; seconds < withinSeconds; seconds++)
         {
             node.Pass(1_000);
             node.Shard.RunTurn();

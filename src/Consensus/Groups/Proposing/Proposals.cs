@@ -45,7 +45,14 @@ internal sealed class Proposals(
     /// refused because of the halt that it resolves.
     /// </summary>
     public string? RefusalOf(ReadOnlySpan<byte> command) =>
-        SkipEntryCommand.TryReadCommand(command, out _) ? null : Halt?.Reason ?? health.RefusalOfProposal(_group, command) ?? RefusalByLevel(command);
+        SkipEntryCommand.TryReadCommand(command, out _) ? null
+        : Halt?.Reason ?? health.RefusalOfProposal(_group, command) ?? RefusalByFollowers(command) ?? RefusalByLevel(command);
+
+    /// <summary>
+    /// Returns a reason if a command needs space that no majority has, or null. With their disks full, the followers could commit no removal.
+    /// </summary>
+    public string? RefusalByFollowers(ReadOnlySpan<byte> command) =>
+        core.IsQuorumShortOfSpace && !DiskHealth.NeedsNoSpace(_group, command) ? "the disk is full on other nodes, and no majority has space" : null;
 
     /// <summary>
     /// True if a command skips an entry at which this leader has not halted. It is refused, because replicas that have

@@ -135,7 +135,9 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
     {
         ulong? fallback = replica.Core.Configuration.Members().Count == 1 ? _lastCheckpoint : null;
         _lastCheckpoint = checkpoint;
-        return _retention.OldestRetained(wanted, Machine.Applied.Index, replica.View.MeasureBytes(), fallback);
+        // Removals are entries too. A log that follows the state's size would leave them no space.
+        var stateBytes = context.Health.IsSpaceCritical ? 0 : replica.View.MeasureBytes();
+        return _retention.OldestRetained(wanted, Machine.Applied.Index, stateBytes, fallback);
     }
 
     /// <summary>

@@ -1,4 +1,5 @@
 using RaftKv.Consensus.Groups.Proposing;
+using RaftKv.Consensus.Groups.Status;
 using RaftKv.Consensus.Groups.Turns;
 using RaftKv.Consensus.Raft;
 using RaftKv.Engine;
@@ -14,12 +15,15 @@ namespace RaftKv.Consensus.Groups.Replicas;
 /// Invariant: a key expires when an entry with a later stamp is applied, never by a clock alone. A later leader with a
 /// slower clock cannot bring it back (simulation: ExpiryWorkload).
 /// </remarks>
-internal sealed class ExpiryProposer(Replica replica, FairQueue queue) : IProposer
+internal sealed class ExpiryProposer(Replica replica, FairQueue queue, DiskHealth health) : IProposer
 {
     /// <summary>Maximum number of keys that one entry removes. The next entry continues.</summary>
     private const uint KeysPerEntry = 1000;
 
     private const long RetryAfter = 5_000_000;
+
+    /// <summary>Nanoseconds between single removals while the disk has no room for more tombstones. Locks still have to expire.</summary>
+    private const long PauseForCompaction = 50_000_000;
 
     /// <summary>
     /// Expired keys that a transaction holds cannot be removed. They are searched for again after a pause that doubles
@@ -55,7 +59,7 @@ internal sealed class ExpiryProposer(Replica replica, FairQueue queue) : IPropos
         if (now >= _rescanAt)
             _resumeAfter = [];
         using var command = new PooledBuffer();
-        ExpireDueCommand.Encode(command, KeysPerEntry, _resumeAfter);
+        ExpireDueCommand.Encode(command, health.IsCompactionBehind ? 1 : KeysPerEntry, _resumeAfter);
         _isUnderWay = replica.Proposals.TryPropose(command.Span, this, default);
         if (!_isUnderWay)
             _notBefore = now + RetryAfter;
@@ -67,6 +71,8 @@ internal sealed class ExpiryProposer(Replica replica, FairQueue queue) : IPropos
         var ended = new CommandResult(result);
         if (ended.Status != ResultStatus.Ok || ended.Number == 0)
             _notBefore = replica.Now + RetryAfter;
+        if (health.IsCompactionBehind)
+            _notBefore = replica.Now + PauseForCompaction;
         _notBefore = Math.Max(_notBefore, queue.BackgroundResumesAt);
         if (ended.Status != ResultStatus.Ok)
             return;

@@ -70,7 +70,7 @@ internal sealed class Replica : IReplicaAccess
         _applier = new EntryApplier(this, context);
         _snapshotSender = new SnapshotSender(this, context);
         _snapshotReceiver = new SnapshotReceiver(this, context);
-        _expiryProposer = new ExpiryProposer(this, context.Queue);
+        _expiryProposer = new ExpiryProposer(this, context.Queue, context.Health);
         _levelProposer = new FeatureLevelProposer(this, context.Host);
         _stateComparer = new StateComparer(this);
         _replicaChanges = new ReplicaChanges(this, context);
@@ -207,7 +207,8 @@ internal sealed class Replica : IReplicaAccess
     /// never refused because of the halt that it resolves.
     /// </summary>
     public string? RefusalOf(ReadOnlySpan<byte> command) =>
-        IsSkip(command) ? null : (AwaitsState ? null : Halt?.Reason) ?? _context.Health.RefusalOf(Group, command);
+        IsSkip(command) ? null : (AwaitsState ? null : Halt?.Reason) ?? _context.Health.RefusalOf(Group, command)
+            ?? Proposals.RefusalByFollowers(command);
 
     /// <summary>Compares the replicas' states at once, because one waits to be sent.</summary>
     public void RequestComparison(ulong index) => _stateComparer.Request(index);
@@ -277,6 +278,11 @@ internal sealed class Replica : IReplicaAccess
         if (_context.Health.IsLogFull && message is AppendEntries { Entries: { Count: > 0 } entries }
             && entries.All(static e => e.Kind == EntryKind.Command))
             return;
+        // Likewise, new data must not take the space that compaction needs. The leader's disk may have less garbage.
+        if (_context.Health.IsCompactionBehind && message is AppendEntries append && append.Entries.All(static e => e.Kind == EntryKind.Command)
+            && append.Entries.Any(e => !DiskHealth.NeedsNoSpace(Group, e.Payload.Span)))
+            return;
+        Core.Owner.IsShortOfSpace = _context.Health.IsShortageLasting && FeatureLevel >= HeartbeatAcknowledged.SpaceLevel;
         Time.BeforeStep(message);
         if (message is HeartbeatAcknowledged { StateMark.Index: not 0 } acknowledged)
             _stateComparer.OnReported(acknowledged);

@@ -28,7 +28,10 @@ namespace RaftKv.Consensus.Groups.Replicas;
 /// </remarks>
 internal sealed partial class SnapshotReceiver(Replica replica, ReplicaContext context)
 {
-    /// <summary>Nanoseconds for which no snapshot is accepted after one did not fit into the memory.</summary>
+    /// <summary>Bytes of a snapshot that are accepted although the disk's space is critical.</summary>
+    private const long ShortSnapshot = 2 << 20;
+
+    /// <summary>Nanoseconds for which no snapshot is accepted after one did not fit into the memory or on the disk.</summary>
     private const long MemoryPause = 30_000_000_000;
 
     private ISnapshotWriter? _writer;
@@ -72,6 +75,15 @@ internal sealed partial class SnapshotReceiver(Replica replica, ReplicaContext c
             Sometimes.Reached(Sometimes.SnapshotChunkRejected);
             // Repeated, out of order or damaged: the acknowledgement names the offset at which the leader continues.
             Acknowledge(chunk);
+            return;
+        }
+
+        // On a full disk, not even the received part could be freed. A short snapshot still passes, because it may replace a large state.
+        if (context.Health.IsSpaceCritical && _nextOffset >= ShortSnapshot)
+        {
+            _pausedUntil = context.Now + MemoryPause;
+            LogNoSpace(context.Logger, replica.Group);
+            Refuse(chunk);
             return;
         }
 
@@ -181,6 +193,10 @@ internal sealed partial class SnapshotReceiver(Replica replica, ReplicaContext c
     [LoggerMessage(413, LogLevel.Error, "a snapshot of group {group} does not fit into the memory of this process, so this replica stays behind. "
         + "Remove data, or give the process more memory")]
     private static partial void LogNoMemory(ILogger logger, uint group);
+
+    [LoggerMessage(485, LogLevel.Error, "a snapshot of group {group} does not fit on the disk beside the present data, so this replica stays "
+        + "behind. Remove data, or add space")]
+    private static partial void LogNoSpace(ILogger logger, uint group);
 
     private void Refuse(SnapshotChunk chunk)
     {

@@ -35,7 +35,8 @@ internal sealed class SnapshotSender(Replica replica, ShardContext context)
     private const long GiveUpAfter = 120_000_000_000;
 
     /// <summary>
-    /// The same while other followers wait for a snapshot. The transfer to a disconnected follower then ends at once.
+    /// The same while other followers wait for a snapshot, or the store is short of space. The transfer to a disconnected follower then ends
+    /// at once.
     /// </summary>
     private const long YieldAfter = 5_000_000_000;
 
@@ -59,7 +60,8 @@ internal sealed class SnapshotSender(Replica replica, ShardContext context)
     private long _sentAt;
 
     private long ProgressTimeout =>
-        _waiting.Count == 0 ? GiveUpAfter : !context.IsConnected(ReplicaId.NodeOf(_peer)) ? 0 : _isConfirmed ? YieldAfter : GiveUpAfter;
+        _waiting.Count == 0 && !replica.IsStoreShort ? GiveUpAfter
+        : !context.IsConnected(ReplicaId.NodeOf(_peer)) ? 0 : _isConfirmed ? YieldAfter : GiveUpAfter;
 
     /// <summary>When the transfer has to be checked for progress. An open snapshot keeps the store from freeing space.</summary>
     public long NextDeadline => _reader is null ? long.MaxValue : _lastProgress + ProgressTimeout + 1;

@@ -12,6 +12,8 @@ internal sealed class CheckpointSchedule(long maxCost, long? minCost)
 {
     private const int EntryCost = 128, AccessCost = 128;
 
+    private const int CostWhenShort = 4 << 20;
+
     /// <summary>Each checkpoint lists all partitions, also the unchanged ones.</summary>
     private const int PartitionCost = 8 << 10;
 
@@ -25,6 +27,9 @@ internal sealed class CheckpointSchedule(long maxCost, long? minCost)
 
     /// <summary>True if a restart would repeat work.</summary>
     public bool HasReplay => _cost > 0;
+
+    /// <summary>True if a checkpoint is due on a nearly full disk, which has no room for the log of a whole interval.</summary>
+    public bool IsDueWhenShort => _cost >= CostWhenShort;
 
     public bool IsNearlyDue => _cost >= _limit / 4 * 3;
 

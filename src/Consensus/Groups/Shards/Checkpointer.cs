@@ -70,7 +70,7 @@ internal sealed partial class Checkpointer(ReplicaTable replicas, ShardTime time
         }
     }
 
-    private long DueAt => _isRequested ? _notBefore : Math.Max(_notBefore, schedule.DueAt);
+    private long DueAt => _isRequested || (schedule.IsDueWhenShort && store.IsShortOfSpace) ? _notBefore : Math.Max(_notBefore, schedule.DueAt);
 
     /// <summary>
     /// A checkpoint begins only while the disk has space, because the sessions are written into the store first, and

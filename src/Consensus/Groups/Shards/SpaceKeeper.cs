@@ -33,6 +33,9 @@ internal sealed partial class SpaceKeeper(ReplicaTable replicas, ShardTime time,
     /// <summary>Nanoseconds between two steps of reclaiming space.</summary>
     private const long ReclaimInterval = 2_000_000;
 
+    /// <summary>Nanoseconds between two checkpoints while writes are refused.</summary>
+    private const long CheckpointInterval = 10_000_000_000;
+
     /// <summary>Nanoseconds between two checks of a full disk, and of one that is slower than the writes.</summary>
     private const long FullPollInterval = 50_000_000, SlowPollInterval = 2_000_000;
 
@@ -47,6 +50,7 @@ internal sealed partial class SpaceKeeper(ReplicaTable replicas, ShardTime time,
     /// <summary>Actions that wait for room in the store, and the bytes that they need.</summary>
     private readonly List<(long Bytes, Action Action)> _waiting = [];
     private long _nextReclaim = long.MinValue;
+    private long _nextCheckpoint = long.MinValue;
     private long _shortSince;
     private bool _isFull;
     private bool _isShort;
@@ -124,6 +128,8 @@ internal sealed partial class SpaceKeeper(ReplicaTable replicas, ShardTime time,
             host.OnDamage(replicas[0].Group, damage);
         }
 
+        if (_isShort)
+            UpdateShortage();
         var (wasFull, wasShort, refused) = (_isFull, _isShort, _isRefusing);
         (_isFull, _isShort) = (store.IsDiskFull, store.IsShortOfSpace);
         if (_isShort && !wasShort)
@@ -147,6 +153,21 @@ internal sealed partial class SpaceKeeper(ReplicaTable replicas, ShardTime time,
         _nextReclaim = time.Now + ReclaimInterval;
         if (store.ReclaimSpace())
             checkpoints.Request();
+    }
+
+    private void UpdateShortage()
+    {
+        // Only a checkpoint drops the entries that were kept for followers, and refused writes cause none.
+        if ((_isRefusing && time.Now >= _nextCheckpoint) || (store.IsSpaceCritical && !health.IsSpaceCritical))
+        {
+            _nextCheckpoint = time.Now + CheckpointInterval;
+            checkpoints.Request();
+        }
+
+        if (health.IsCompactionBehind && !store.IsCompactionBehind)
+            replicas.ScheduleAll();
+        health.IsSpaceCritical = store.IsSpaceCritical;
+        health.IsCompactionBehind = store.IsCompactionBehind;
     }
 
     private void OnFullChanged()

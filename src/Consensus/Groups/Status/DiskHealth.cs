@@ -21,6 +21,7 @@ namespace RaftKv.Consensus.Groups.Status;
 internal sealed class DiskHealth(Action<bool> onLogRefuses, Action onMayLeadChanged)
 {
     private const string StoreFull = "the disk under this node's store is full";
+    private const string Compacting = StoreFull + "; further removals are accepted when the space of the earlier ones is free";
     private const string LogFull = "this node's disk is full";
     private const string NoFiles = "this node can open no more files";
     private const string LogInUse = "a file of this node's log is open in another program";
@@ -60,6 +61,15 @@ internal sealed class DiskHealth(Action<bool> onLogRefuses, Action onMayLeadChan
     /// <summary>True while the store is nearly full.</summary>
     public bool IsStoreShort { get; private set; }
 
+    /// <inheritdoc cref="Engine.Store.IStateStore.IsSpaceCritical"/>
+    public bool IsSpaceCritical { get; set; }
+
+    /// <inheritdoc cref="Engine.Store.IStateStore.IsCompactionBehind"/>
+    public bool IsCompactionBehind { get; set; }
+
+    /// <summary>True if the store is short of space, and that is not about to pass.</summary>
+    public bool IsShortageLasting => _storeRefuses || IsSpaceCritical;
+
     /// <summary>True while the store has been nearly full for a short time only. Writes that need space wait then.</summary>
     public bool IsGracePeriod { get; private set; }
 
@@ -77,16 +87,17 @@ internal sealed class DiskHealth(Action<bool> onLogRefuses, Action onMayLeadChan
 
     /// <summary>
     /// Returns the reason why a command of this node's callers is refused now, or null. Commands that remove data are
-    /// accepted while the store is only nearly full.
+    /// accepted while the store is only nearly full, as fast as compaction frees their tombstones.
     /// </summary>
     public string? RefusalOf(uint group, ReadOnlySpan<byte> command) =>
-        _storeRefuses && !_storeIsFull && NeedsNoSpace(group, command) ? _logRefusal : RefusalOfWrites;
+        _storeRefuses && !_storeIsFull && NeedsNoSpace(group, command) ? _logRefusal ?? RefusalOfRemoval(group, command) : RefusalOfWrites;
 
     /// <summary>Returns the reason why a command is not proposed now, or null.</summary>
     public string? RefusalOfProposal(uint group, ReadOnlySpan<byte> command) => _logHangs ? RefusalOfProposals : RefusalOf(group, command);
 
     /// <summary>True if a command must wait. It is accepted when there is space, or refused after the grace period.</summary>
-    public bool MustWait(uint group, ReadOnlySpan<byte> command) => IsStoreShort && IsGracePeriod && !NeedsNoSpace(group, command);
+    public bool MustWait(uint group, ReadOnlySpan<byte> command) =>
+        IsStoreShort && IsGracePeriod && (!NeedsNoSpace(group, command) || RefusalOfRemoval(group, command) is not null);
 
     /// <summary>
     /// True for a command that is accepted although the store is nearly full: one that removes data, or a short one for
@@ -149,6 +160,9 @@ internal sealed class DiskHealth(Action<bool> onLogRefuses, Action onMayLeadChan
         _stopping = true;
         Update();
     }
+
+    private string? RefusalOfRemoval(uint group, ReadOnlySpan<byte> command) =>
+        IsCompactionBehind && group != NodeConfiguration.MetaGroup && CommandTable.WritesTombstones(command) ? Compacting : null;
 
     private void Update()
     {

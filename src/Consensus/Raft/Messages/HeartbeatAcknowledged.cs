@@ -4,6 +4,9 @@ namespace RaftKv.Consensus.Raft.Messages;
 
 public sealed record HeartbeatAcknowledged : Message
 {
+    /// <summary>Feature level from which on followers set <see cref="IsShortOfSpace"/>.</summary>
+    public const int SpaceLevel = 4;
+
     /// <summary>SentAt of the heartbeat; <see cref="long.MinValue"/> if this response grants no lease.</summary>
     public required long SentAtEcho { get; set; }
 
@@ -23,4 +26,7 @@ public sealed record HeartbeatAcknowledged : Message
 
     /// <summary>Number of voters that the follower is not connected to, up to 255. 0 at feature level 0.</summary>
     public byte LostVoters { get; set; }
+
+    /// <summary>See <see cref="OwnerState.IsShortOfSpace"/>.</summary>
+    public bool IsShortOfSpace { get; set; }
 }

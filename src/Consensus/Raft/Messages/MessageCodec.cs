@@ -115,12 +115,15 @@ public static class MessageCodec
                 Fields(into, (ulong)m.SentAtEcho, m.ReadRound);
                 Flag(into, m.IsQuiesced);
                 Flag(into, m.CanLead);
-                if (m.StateMark.Index != 0 || m.StateRequest != StateRequest.None || m.LostVoters != 0)
+                var hasLostVoters = m.LostVoters != 0 || m.IsShortOfSpace;
+                if (m.StateMark.Index != 0 || m.StateRequest != StateRequest.None || hasLostVoters)
                     Fields(into, m.StateMark.Index, m.StateMark.Hash);
-                if (m.StateRequest != StateRequest.None || m.LostVoters != 0)
+                if (m.StateRequest != StateRequest.None || hasLostVoters)
                     U8(into, (byte)m.StateRequest);
-                if (m.LostVoters != 0)
+                if (hasLostVoters)
                     U8(into, m.LostVoters);
+                if (m.IsShortOfSpace)
+                    Flag(into, true);
                 break;
             case PreVoteRequest m:
                 Fields(into, m.LastIndex, m.LastTerm);
@@ -234,11 +237,12 @@ public static class MessageCodec
     {
         (message.From, message.To, message.Term) = route;
         (message.SentAtEcho, message.ReadRound, message.IsQuiesced, message.CanLead) = (r.Int64(), r.UInt64(), r.Flag(), r.Flag());
-        // Earlier versions and feature levels end here, behind the mark or behind the request.
+        // Earlier versions and feature levels end here, or before one of the later fields.
         var hasMark = r.Remaining >= 2 * sizeof(ulong);
         message.StateMark = hasMark ? new StateMark(r.UInt64(), r.UInt64()) : default;
         message.StateRequest = hasMark && r.Remaining > 0 ? (StateRequest)r.Byte() : StateRequest.None;
         message.LostVoters = hasMark && r.Remaining > 0 ? r.Byte() : (byte)0;
+        message.IsShortOfSpace = hasMark && r.Remaining > 0 && r.Flag();
         return message;
     }
 

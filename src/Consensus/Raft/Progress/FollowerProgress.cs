@@ -52,6 +52,9 @@ internal sealed class FollowerProgress(ulong id, ulong next, RaftOptions options
     /// <summary>Latest <see cref="HeartbeatAcknowledged.LostVoters"/> of the follower.</summary>
     public int LostVoters { get; set; }
 
+    /// <summary>Latest <see cref="OwnerState.IsShortOfSpace"/> of the follower.</summary>
+    public bool IsShortOfSpace { get; set; }
+
     public long LastAppendAt { get; private set; } = long.MinValue;
 
     /// <summary>True if the follower has not yet acknowledged all entries that were sent.</summary>

@@ -101,7 +101,7 @@ internal sealed class Follower(RaftState state)
         state.CommitTo(Math.Min(message.CommitIndex, Log.LastIndex));
         state.GrantedLease.ExtendTo(state.Now + message.LeaseDuration);
         IsQuiescent = message.Quiesce && message.LastIndex == Log.LastIndex && Log.CommitIndex == Log.LastIndex
-            && state.Owner.StateRequest == StateRequest.None;
+            && state.Owner.StateRequest == StateRequest.None && !state.Owner.IsShortOfSpace;
         AnswerHeartbeat(message.From, message.SentAt, message.ReadRound);
     }
 
@@ -175,6 +175,7 @@ internal sealed class Follower(RaftState state)
         (response.From, response.To, response.Term) = (state.Self, leader, state.Term);
         (response.SentAtEcho, response.ReadRound, response.IsQuiesced) = (sentAt, readRound, IsQuiescent);
         response.CanLead = state.Owner.CanLead && state.CanCampaign;
+        response.IsShortOfSpace = state.Owner.IsShortOfSpace;
         response.StateMark = state.Owner.StateMark;
         response.StateRequest = state.Owner.IsLeaderUpgraded ? state.Owner.StateRequest : StateRequest.None;
         response.LostVoters = state.Owner.IsLeaderUpgraded ? (byte)Math.Min(state.LostVoters, byte.MaxValue) : (byte)0;

@@ -34,6 +34,8 @@ internal sealed class Leader
     private readonly Func<ulong, long> _contactOf;
     private readonly Func<ulong, long> _roundOf;
     private readonly Func<ulong, long> _selfOnly;
+    private readonly Func<ulong, long> _spaceOf;
+    private bool _wasAnyFollowerShort;
     private long _heartbeatAt;
     private long _oldLeaseUntil;
     private long _renewLeaseUntil = long.MinValue;
@@ -53,6 +55,7 @@ internal sealed class Leader
         _contactOf = node => node == state.Self ? state.Now : Replicator.ProgressOf(node)?.LastContact ?? long.MinValue;
         _roundOf = node => node == state.Self ? (long)_reads.Round : (long)(Replicator.ProgressOf(node)?.ReadRound ?? 0);
         _selfOnly = node => node == state.Self ? 1 : 0;
+        _spaceOf = node => node == state.Self || (state.IsConnected(node) && Replicator.ProgressOf(node) is { IsShortOfSpace: false }) ? 1 : 0;
     }
 
     public Replicator Replicator { get; }
@@ -65,6 +68,10 @@ internal sealed class Leader
     public long LeaseUntil => _lease.Until;
 
     public long QuorumContactAt => Quorums.HighestReached(_state.Configuration, _echoOf);
+
+    /// <summary>See <see cref="RaftCore.IsQuorumShortOfSpace"/>.</summary>
+    public bool IsQuorumShortOfSpace =>
+        _wasAnyFollowerShort && Quorums.HighestReached(_state.Configuration, _spaceOf) == 0 && _quiescence.HasConnectedQuorum;
 
     public ulong TransferTarget => _transfer.Target;
 
@@ -220,6 +227,8 @@ internal sealed class Leader
         progress.CanLead = message.CanLead;
         progress.StateRequest = message.StateRequest;
         progress.LostVoters = message.LostVoters;
+        progress.IsShortOfSpace = message.IsShortOfSpace;
+        _wasAnyFollowerShort |= message.IsShortOfSpace;
         if (message.StateRequest != StateRequest.None)
             _state.Outbox.SendSnapshot(progress.Id);
         if (!message.CanLead && _transfer.Target == message.From)

@@ -168,22 +168,35 @@ public static class CommandTable
     public static bool NeedsNoSpace(this CommandKind kind) => kind.Has(CommandTraits.NeedsNoSpace);
 
     /// <summary>True if an encoded command needs no space. For a batch or a transaction, each of its commands must read or need none.</summary>
-    public static bool NeedsNoSpace(ReadOnlySpan<byte> command)
+    public static bool NeedsNoSpace(ReadOnlySpan<byte> command) =>
+        CommandBatches.TryRead(command, out _)
+            ? !HasKind(command, static kind => !kind.Has(CommandTraits.NeedsNoSpace | CommandTraits.ReadOnly))
+            : CommandEnvelope.Kind(command).NeedsNoSpace();
+
+    /// <summary>True if a single command matches, or any command of a batch or a transaction.</summary>
+    private static bool HasKind(ReadOnlySpan<byte> command, Predicate<CommandKind> matches)
     {
         if (!CommandBatches.TryRead(command, out var batches))
-            return CommandEnvelope.Kind(command).NeedsNoSpace();
+            return matches(CommandEnvelope.Kind(command));
         while (batches.TryReadNext(out _, out var batch))
         {
             for (var commands = batch.Commands; BatchCommand.TryReadCommand(ref commands, out var kind, out var body);)
             {
                 RequiredCommand.Unwrap(ref kind, ref body);
-                if (!kind.Has(CommandTraits.NeedsNoSpace | CommandTraits.ReadOnly))
-                    return false;
+                if (matches(kind))
+                    return true;
             }
         }
 
-        return true;
+        return false;
     }
+
+    /// <summary>
+    /// For a command that needs no space: true if it removes clients' records one by one, so that it takes space before compaction frees any.
+    /// </summary>
+    public static bool WritesTombstones(ReadOnlySpan<byte> command) =>
+        HasKind(command, static kind =>
+            kind == CommandKind.QueueClear || (kind != CommandKind.Clear && kind.Has(CommandTraits.InBatch) && !kind.Has(CommandTraits.ReadOnly)));
 
     public static bool IsInternal(this CommandKind kind) => kind.Has(CommandTraits.Internal);
 

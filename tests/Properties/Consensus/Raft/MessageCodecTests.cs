@@ -79,6 +79,7 @@ public class MessageCodecTests
             {
                 From = from, To = to, Term = term, SentAtEcho = Time(), ReadRound = Number(), IsQuiesced = Coin(),
                 LostVoters = Coin() ? (byte)Number() : (byte)0,
+                IsShortOfSpace = Coin(),
             },
             6 => new PreVoteRequest { From = from, To = to, Term = term, LastIndex = Number(), LastTerm = Number() },
             7 => new PreVoteResponse { From = from, To = to, Term = term, IsGranted = Coin() },
