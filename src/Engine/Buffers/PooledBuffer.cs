@@ -13,6 +13,8 @@ public sealed class PooledBuffer : IBufferWriter<byte>, IDisposable
 {
     private const int MaxPooled = 1024;
 
+    private const int MaxKeptBytes = 32 << 10;
+
     private static readonly ObjectPool<PooledBuffer> Pool = new(MaxPooled);
 
     private byte[] _array;
@@ -54,6 +56,14 @@ public sealed class PooledBuffer : IBufferWriter<byte>, IDisposable
 
     /// <summary>Removes the content and keeps the array.</summary>
     public void Clear() => _length = 0;
+
+    /// <summary>Removes the content, and returns a long array to the pool. No budget counts the buffers that each group keeps.</summary>
+    public void ClearAndTrim()
+    {
+        if (_array.Length > MaxKeptBytes)
+            Dispose();
+        _length = 0;
+    }
 
     /// <summary>Truncates or extends the content. Added bytes are undefined.</summary>
     public void SetLength(int length)

@@ -1,4 +1,3 @@
-using System.Runtime.InteropServices;
 using RaftKv.Engine.Buffers;
 
 namespace RaftKv.Engine.State.Execution;
@@ -6,10 +5,8 @@ namespace RaftKv.Engine.State.Execution;
 /// <summary>The elements that a command puts and removes, until it saves its collection.</summary>
 internal sealed class ElementChanges : IDisposable
 {
-    private const int KeptBytes = 1 << 20, KeptChanges = 4096;
-
     private readonly PooledBuffer _bytes = new();
-    private readonly List<Change> _changes = [];
+    private readonly PooledList<Change> _changes = new();
     private readonly Comparison<Change> _order;
 
     // The later change of a name comes first.
@@ -39,7 +36,7 @@ internal sealed class ElementChanges : IDisposable
     {
         if (_changes.Count < 2)
             return;
-        var changes = CollectionsMarshal.AsSpan(_changes);
+        var changes = _changes.Span;
         changes.Sort(_order);
         var kept = 1;
         foreach (var change in changes[1..])
@@ -48,20 +45,20 @@ internal sealed class ElementChanges : IDisposable
                 changes[kept++] = change;
         }
 
-        CollectionsMarshal.SetCount(_changes, kept);
+        _changes.Count = kept;
     }
 
     public void Clear()
     {
         _changes.Clear();
-        if (_changes.Capacity > KeptChanges)
-            _changes.Capacity = 0;
-        if (_bytes.Length > KeptBytes)
-            _bytes.Dispose();
-        _bytes.Clear();
+        _bytes.ClearAndTrim();
     }
 
-    public void Dispose() => _bytes.Dispose();
+    public void Dispose()
+    {
+        _changes.Dispose();
+        _bytes.Dispose();
+    }
 
     private ReadOnlySpan<byte> NameOf(Change change) => _bytes.Span.Slice(change.Start, change.NameLength);
 

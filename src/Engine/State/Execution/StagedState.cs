@@ -14,6 +14,9 @@ namespace RaftKv.Engine.State.Execution;
 /// <see cref="KeyTracker.IsPartitionWide"/>.</remarks>
 internal sealed class StagedState(SlicedState state) : IGroupState
 {
+    /// <summary>Each group keeps the memory for this many changes between two transactions.</summary>
+    private const int KeptChanges = 1024;
+
     private static readonly Comparer<byte[]> ByteOrder = Comparer<byte[]>.Create(static (a, b) => a.AsSpan().SequenceCompareTo(b));
 
     private readonly List<(PreparedChange Change, int Previous)> _changes = [];
@@ -56,6 +59,12 @@ internal sealed class StagedState(SlicedState state) : IGroupState
         IsActive = false;
         _changes.Clear();
         _last.Clear();
+        if (_changes.Capacity > KeptChanges)
+        {
+            _changes.TrimExcess();
+            _last.TrimExcess();
+        }
+
         _growth.Clear();
         _elements.Clear();
         return taken;

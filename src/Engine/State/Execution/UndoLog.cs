@@ -12,22 +12,27 @@ internal sealed class UndoLog : IDisposable
 {
     private const int LargeBytes = 64 << 10;
 
-    private readonly record struct Saved(Space Space, int Start, int KeyLength, int Length, CapturedRecord Captured, PooledBuffer? Large,
-        Action? Restore);
+    private readonly record struct Saved(Space Space, int Start, int KeyLength, int Length, CapturedRecord Captured, bool IsClear);
 
-    private readonly List<Saved> _saved = [];
+    private readonly PooledList<Saved> _saved = new();
+
+    // The values above LargeBytes, and the actions that undo clears, both in the order of _saved.
+    private readonly List<PooledBuffer> _large = [];
+    private readonly List<Action> _restores = [];
     private readonly PooledBuffer _bytes = new();
+
+    private IEnumerable<Saved> Records => Enumerable.Range(0, _saved.Count).Select(i => _saved[i]).Where(saved => !saved.IsClear);
 
     public void Clear()
     {
         if (_saved.Count == 0 && _bytes.Length == 0)
             return;
-        foreach (var saved in _saved)
-            saved.Large?.Dispose();
+        foreach (var large in _large)
+            large.Dispose();
+        _large.Clear();
+        _restores.Clear();
         _saved.Clear();
-        if (_bytes.Length > 16 * LargeBytes)
-            _bytes.Dispose();
-        _bytes.Clear();
+        _bytes.ClearAndTrim();
     }
 
     /// <summary>
@@ -48,39 +53,44 @@ internal sealed class UndoLog : IDisposable
             return;
         }
 
-        PooledBuffer? large = null;
         if (length > LargeBytes)
         {
-            large = new PooledBuffer(length);
+            var large = new PooledBuffer(length);
+            _large.Add(large);
             large.Write(_bytes.Span[(start + key.Length)..]);
             _bytes.SetLength(start + key.Length);
         }
 
-        _saved.Add(new Saved(space, start, key.Length, length, captured, large, null));
+        _saved.Add(new Saved(space, start, key.Length, length, captured, IsClear: false));
     }
 
     /// <summary>Saves the removal of all records of a space, or of a range. Call it after the change.</summary>
-    public void RememberClear(Action restore) => _saved.Add(new Saved(default, 0, 0, 0, default, null, restore));
+    public void RememberClear(Action restore)
+    {
+        _restores.Add(restore);
+        _saved.Add(new Saved { IsClear = true });
+    }
 
     /// <summary>True if a single record of a keyspace was changed.</summary>
-    public bool HasChanged(Keyspace keyspace) => _saved.Exists(s => s.Restore is null && s.Space.Keyspace == keyspace);
+    public bool HasChanged(Keyspace keyspace) => Records.Any(s => s.Space.Keyspace == keyspace);
 
     /// <summary>Returns the keys that were changed in the selected spaces.</summary>
     public List<(Space Space, byte[] Key)> KeysWhere(Func<Space, bool> isSelected) =>
-        [.. _saved.Where(s => s.Restore is null && isSelected(s.Space))
-            .Select(s => (s.Space, _bytes.Span.Slice(s.Start, s.KeyLength).ToArray()))];
+        [.. Records.Where(s => isSelected(s.Space)).Select(s => (s.Space, _bytes.Span.Slice(s.Start, s.KeyLength).ToArray()))];
 
     /// <summary>Undoes all changes, the last one first.</summary>
     public void Restore(IGroupState state)
     {
+        var large = _large.Count;
+        var restores = _restores.Count;
         for (var i = _saved.Count - 1; i >= 0; i--)
         {
             var saved = _saved[i];
-            if (saved.Restore is { } restore)
-                restore();
+            if (saved.IsClear)
+                _restores[--restores]();
             else
                 state.RestoreRecord(saved.Space, _bytes.Span.Slice(saved.Start, saved.KeyLength), saved.Captured,
-                    saved.Large is { } large ? large.Span : _bytes.Span.Slice(saved.Start + saved.KeyLength, saved.Length));
+                    saved.Length > LargeBytes ? _large[--large].Span : _bytes.Span.Slice(saved.Start + saved.KeyLength, saved.Length));
         }
 
         Clear();
@@ -89,6 +99,7 @@ internal sealed class UndoLog : IDisposable
     public void Dispose()
     {
         Clear();
+        _saved.Dispose();
         _bytes.Dispose();
     }
 }

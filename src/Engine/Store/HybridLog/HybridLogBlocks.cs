@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.Buffers.Binary;
+using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Encryption;
 using RaftKv.Engine.Io;
 
@@ -79,7 +80,8 @@ internal sealed unsafe class HybridLogBlocks
 
     private void Verify(long from, long to, BlockReading how)
     {
-        var stored = ArrayPool<byte>.Shared.Rent(TransferBytes);
+        // The shared pool would keep 2 MiB for each thread that has ever checked the disk.
+        var stored = PooledArrays.Rent(TransferBytes);
         var protects = how.HasFlag(BlockReading.Protects);
         var parities = protects ? new byte[_parity.RowBytes] : null;
         try
@@ -99,7 +101,7 @@ internal sealed unsafe class HybridLogBlocks
         }
         finally
         {
-            ArrayPool<byte>.Shared.Return(stored);
+            PooledArrays.Return(stored);
         }
     }
 

@@ -1,8 +1,8 @@
-using System.Buffers;
 using System.Diagnostics.CodeAnalysis;
 using System.Runtime.CompilerServices;
 using System.Runtime.ExceptionServices;
 using FASTER.core;
+using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Encryption;
 using RaftKv.Engine.Io;
 
@@ -309,7 +309,8 @@ internal sealed unsafe class HybridLogDevice : StorageDeviceBase
     /// <summary>Reads whole blocks. Returns zeros and false on failure.</summary>
     private bool TryRead(long address, IntPtr destinationAddress, uint length, ref StoreDamagedException? damage)
     {
-        var stored = ArrayPool<byte>.Shared.Rent(HybridLogBlocks.TransferBytes);
+        var blocks = (int)Math.Min(HybridLogBlocks.BlocksPerTransfer, (length + BlockSize - 1) / BlockSize);
+        var stored = PooledArrays.Rent(blocks * HybridLogBlocks.StoredBlock(_segments.IsEncrypted));
         var destination = new Span<byte>((void*)destinationAddress, (int)length);
         try
         {
@@ -344,7 +345,7 @@ internal sealed unsafe class HybridLogDevice : StorageDeviceBase
         }
         finally
         {
-            ArrayPool<byte>.Shared.Return(stored);
+            PooledArrays.Return(stored);
         }
     }
 

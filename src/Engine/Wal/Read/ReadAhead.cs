@@ -16,7 +16,10 @@ internal sealed class ReadAhead : IDisposable
 
     public ReadAhead(IFile file, long start, int length)
     {
-        (_file, _start, _bytes) = (file, start, PooledArrays.Rent(length));
+        _file = file;
+        _start = start;
+        // Up to the threshold, the pool would keep an array for each thread that has ever checked the disk.
+        _bytes = PooledArrays.Rent(Math.Max(length, PooledArrays.Threshold + 1));
         _length = TryReadFromDisk(start, _bytes.AsSpan(0, length)) ? length : 0;
     }
 
