@@ -51,19 +51,21 @@ internal sealed partial class ServerProcess : IDisposable
     public string LastError => Errors is { Count: > 0 } all ? all[^1] : "it said nothing";
 
     /// <summary>Resident memory in bytes; 0 if unknown.</summary>
-    public long ResidentBytes
+    public long ResidentBytes => ReadStatus("VmRSS:");
+
+    /// <summary>Highest resident memory so far in bytes; 0 if unknown.</summary>
+    public long PeakResidentBytes => ReadStatus("VmHWM:");
+
+    private long ReadStatus(string name)
     {
-        get
+        try
         {
-            try
-            {
-                var line = File.ReadLines($"/proc/{Id}/status").FirstOrDefault(l => l.StartsWith("VmRSS:", StringComparison.Ordinal));
-                return line is null ? 0 : long.Parse(line.Split(' ', StringSplitOptions.RemoveEmptyEntries)[1], CultureInfo.InvariantCulture) << 10;
-            }
-            catch (IOException)
-            {
-                return 0; // It has ended.
-            }
+            var line = File.ReadLines($"/proc/{Id}/status").FirstOrDefault(l => l.StartsWith(name, StringComparison.Ordinal));
+            return line is null ? 0 : long.Parse(line.Split(' ', StringSplitOptions.RemoveEmptyEntries)[1], CultureInfo.InvariantCulture) << 10;
+        }
+        catch (IOException)
+        {
+            return 0; // It has ended.
         }
     }
 

@@ -47,8 +47,8 @@ internal sealed class SmallMachine(RealCluster cluster, RealNode node, long memo
 
     public void Check(bool mustLevelOff)
     {
-        Check("memory", _resident, memory, mustLevelOff);
-        Check("disk", _stored, disk, mustLevelOff);
+        Check("memory", _resident, node.Process!.PeakResidentBytes >> 20, memory, mustLevelOff);
+        Check("disk", _stored, _stored.Max(), disk, mustLevelOff);
     }
 
     public async Task StopAsync()
@@ -60,12 +60,17 @@ internal sealed class SmallMachine(RealCluster cluster, RealNode node, long memo
             cluster.Report(error);
     }
 
-    private void Check(string what, List<long> samples, long limit, bool mustLevelOff)
+    private void Check(string what, List<long> samples, long peak, long limit, bool mustLevelOff)
     {
-        var peaks = samples.Index().GroupBy(sample => 4 * sample.Index / samples.Count, sample => sample.Item).Select(part => part.Max()).ToList();
-        Console.WriteLine($"{node.Name}, peak of {what} in each quarter: {string.Join(", ", peaks)} MiB");
-        if (peaks.Max() >= limit)
-            cluster.Report($"{node.Name} used {peaks.Max()} MiB of {what}, and has {limit}");
+        var quarters = samples.Index().GroupBy(sample => 4 * sample.Index / samples.Count, sample => sample.Item).ToList();
+        var peaks = quarters.ConvertAll(quarter => quarter.Max());
+        var means = quarters.ConvertAll(quarter => (long)quarter.Average());
+        Console.WriteLine($"{node.Name}, {what} in each quarter: peak {string.Join(", ", peaks)} MiB; mean {string.Join(", ", means)} MiB");
+        // The peak of a procedure would hide a steady leak.
+        if (mustLevelOff && means is [_, _, var third, var fourth] && fourth - third > Step)
+            cluster.Report($"the mean {what} of {node.Name} still grows: from {third} to {fourth} MiB in the last quarter");
+        if (peak >= limit)
+            cluster.Report($"{node.Name} used {peak} MiB of {what}, and has {limit}");
         if (mustLevelOff && peaks is [_, _, _, var last] && peaks[..3].Max() is var earlier && last - earlier > Math.Max(Step, earlier / 10))
             cluster.Report($"the {what} of {node.Name} still grows: from {earlier} to {last} MiB in the last quarter");
     }

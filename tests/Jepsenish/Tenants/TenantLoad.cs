@@ -17,9 +17,10 @@ internal sealed class TenantLoad(Login login, RealNode node, bool isLarge)
 
     public bool IsLarge => isLarge;
 
-    public long Sent { get; private set; }
+    /// <summary>Number of sent commands, by name.</summary>
+    public Dictionary<string, long> Sent { get; } = [];
 
-    public List<string> Errors { get; } = [];
+    public List<(string Command, string Text)> Errors { get; } = [];
 
     /// <summary>Number of acknowledged increments of the tenant's counter.</summary>
     public int Increments { get; private set; }
@@ -36,9 +37,9 @@ internal sealed class TenantLoad(Login login, RealNode node, bool isLarge)
             var commands = CommandsOf(_rounds++).Select(command => command.Split(' ')).ToList();
             var pause = RealTime.Pass(perCommand * commands.Count, stop);
             var replies = await client.AskAsync(commands);
-            Sent += commands.Count;
+            commands.ForEach(command => Sent[command[0]] = Sent.GetValueOrDefault(command[0]) + 1);
             Increments += replies[0].IsError ? 0 : 1;
-            Errors.AddRange(replies.Where(reply => reply.IsError).Select(reply => reply.Text!));
+            Errors.AddRange(commands.Zip(replies).Where(pair => pair.Second.IsError).Select(pair => (pair.First[0], pair.Second.Text!)));
             await pause;
         }
     }

@@ -55,18 +55,27 @@ internal sealed class TenantSoak(RealCluster cluster, List<SmallMachine> machine
         cancellation.ThrowIfCancellationRequested();
         if (_time.Elapsed < TimeToLevelOff)
             Say("the run is too short to check that memory and disk level off");
-        await CheckClientsAsync();
+        await CheckClientsAsync(planned: (long)(rate * duration.TotalSeconds));
     }
 
-    private async Task CheckClientsAsync()
+    private async Task CheckClientsAsync(long planned)
     {
-        var sent = _loads.Sum(load => load.Sent);
+        var sent = _loads.Sum(load => load.Sent.Values.Sum());
         var errors = _loads.SelectMany(load => load.Errors).ToList();
         Say($"{sent} commands, {errors.Count} errors");
-        foreach (var kind in errors.GroupBy(error => error.Split(' ')[0]))
-            Say($"{kind.Count()} like: {kind.First()}");
+        foreach (var kind in errors.GroupBy(error => error.Text.Split(' ')[0]))
+            Say($"{kind.Count()} like: {kind.First().Text}");
         if (errors.Count * 100L > sent)
             cluster.Report($"{errors.Count} of {sent} commands failed");
+        if (2 * sent < planned)
+            cluster.Report($"the nodes answered only {sent} of {planned} planned commands");
+        // The commands on large collections are too few for the check of all commands.
+        foreach (var (command, failed) in errors.CountBy(error => error.Command))
+        {
+            if (failed * 10L > _loads.Sum(load => load.Sent.GetValueOrDefault(command)))
+                cluster.Report($"{command} failed {failed} times, which is more than a tenth");
+        }
+
         foreach (var load in _loads)
             await load.CheckCounterAsync(load.Increments);
     }
