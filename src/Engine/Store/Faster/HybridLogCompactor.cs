@@ -118,8 +118,8 @@ internal sealed class HybridLogCompactor(
         if (isDue)
         {
             // Urgent compaction costs checkpoints, which a small queue would pay for all the time.
-            var isLarge = log.TailAddress - store.ReclaimedEnd >= store.Options.CompactionFloor;
-            if (_removedSinceCheck > 0 && isLarge && store.LiveBytes < (log.TailAddress - log.BeginAddress) / 8)
+            var stored = log.TailAddress - store.ReclaimedEnd;
+            if (_removedSinceCheck > 0 && stored >= store.Options.CompactionFloor && store.LiveBytes < stored / 8)
                 OnSpaceDropped();
             (_sinceCheck, _removedSinceCheck) = (0, 0);
             store.MeasureSpace();
