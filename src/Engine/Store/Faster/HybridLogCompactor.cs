@@ -214,6 +214,9 @@ internal sealed class HybridLogCompactor(
     public void TruncateIfCopied()
     {
         var isUnwritten = _truncateAt > store.WrittenEnd;
+        // After a pause, the piece can continue before the begin has moved. Its reads use the marks of replaced records.
+        if (_isReading)
+            return;
         if (_truncateAt == 0 || isUnwritten || store.IsDiskFull || tickets.HasOpenBefore(_truncateTicket))
             return;
         Sometimes.Reached(Sometimes.StoreLogCut);
