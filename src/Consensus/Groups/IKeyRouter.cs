@@ -1,3 +1,5 @@
+using RaftKv.Engine.Budgets;
+
 namespace RaftKv.Consensus.Groups;
 
 /// <summary>
@@ -19,6 +21,9 @@ public interface IKeyRouter
 
     /// <summary>True if the router leads to a later tenant of the same name. Keys that are apart now can be in one partition of that one.</summary>
     bool FollowsName => false;
+
+    /// <summary>The memory that counts the router's operations, and the name of their tenant; default if they have no limit.</summary>
+    (RequestMemory? Memory, string Tenant) Account => default;
 
     /// <summary>
     /// True if another router belongs to the same tenant on the same node. Operations of one can then use the other.

@@ -60,6 +60,9 @@ public sealed record NodeConfiguration
     /// </summary>
     public int MaxOutstandingWrites { get; init => field = Allowed.AtLeast(value, 1); } = 32_768;
 
+    /// <summary>Limit of the outstanding writes of all tenants of a group. Room remains when one tenant has all its writes waiting.</summary>
+    public int MaxGroupWrites => MaxOutstandingWrites + (MaxOutstandingWrites / 2);
+
     /// <summary>
     /// Nanoseconds of short commands that a tenant of default weight may have in a turn while other tenants are active.
     /// That is about sixty small requests, so requests of other tenants wait for a turn or two at

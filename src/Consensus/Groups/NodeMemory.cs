@@ -3,21 +3,11 @@ using RaftKv.Engine.Budgets;
 namespace RaftKv.Consensus.Groups;
 
 /// <summary>The memory budget of a node, and the shortages that its peers have reported. The shards share it. Thread-safe.</summary>
-public sealed class NodeMemory
+public sealed class NodeMemory(MemoryBudget budget)
 {
     private volatile (ulong Node, MemoryShortage Shortage)[] _peers = [];
 
-    public NodeMemory(MemoryBudget budget)
-    {
-        Budget = budget;
-        HeldWrites = new(MemoryBudget.WaitingBytesOf(budget.Limit));
-        budget.Track("held writes", MemoryPart.Requests, () => HeldWrites.Used);
-    }
-
-    public MemoryBudget Budget { get; }
-
-    /// <summary>Bytes of each tenant's writes that wait for a transaction or for the end of a pause.</summary>
-    public FairAllowance<uint> HeldWrites { get; }
+    public MemoryBudget Budget => budget;
 
     /// <summary>The connected peers that are short of memory.</summary>
     public ReadOnlySpan<(ulong Node, MemoryShortage Shortage)> Peers => _peers;

@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using RaftKv.Engine;
+using RaftKv.Engine.Budgets;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Encoding;
@@ -67,6 +68,13 @@ public enum OperationStatus : byte
 /// </remarks>
 public abstract class Operation
 {
+    /// <summary>The reason of a refusal after <see cref="TryReserveMemory"/>.</summary>
+    internal const string NoMemory = "too many requests of this tenant wait in the memory of this node; this one had no effect";
+
+    /// <summary>Approximate memory of an operation without its command.</summary>
+    private const int OwnBytes = 512;
+
+    private (RequestMemory? Memory, string Tenant, int Bytes) _reserved;
     private IKeyRouter? _router;
     private IReadOnlyList<IKeyRouter>? _routersOfParts;
     private uint[]? _groupsOfResults;
@@ -189,11 +197,8 @@ public abstract class Operation
     /// <summary>True while the operation waits at the leader for a transaction.</summary>
     internal bool IsHeld { get; set; }
 
-    /// <summary>The tenant whose allowance counts a held write, and the counted bytes.</summary>
-    internal (uint Tenant, int Bytes) HeldFor { get; set; }
-
-    /// <summary>Approximate memory of the operation while it waits.</summary>
-    internal int MemoryBytes => Command.Length + 512;
+    /// <summary>The tenant whose allowance counts a held write.</summary>
+    internal uint HeldFor { get; set; }
 
     /// <summary>Number of sends that a leader may have accepted, including this node. While it is 0, the operation has had no effect.</summary>
     internal int Attempts { get; set; }
@@ -344,6 +349,19 @@ public abstract class Operation
         Result.Clear();
     }
 
+    /// <summary>Counts the operation's memory for its tenant until it ends. False if there is no room: the operation must be refused.</summary>
+    internal bool TryReserveMemory()
+    {
+        if (_reserved.Memory is not null || _router?.Account is not ({ } memory, var tenant))
+            return true;
+        var bytes = Command.Capacity + OwnBytes;
+        if (!memory.HasRoom(tenant, bytes) && !CommandEnvelope.Kind(Command.Span).IsUrgent())
+            return false;
+        memory.Add(tenant, bytes);
+        _reserved = (memory, tenant, bytes);
+        return true;
+    }
+
     /// <summary>Writes the place into a command that has just got its identity. False if the operation has to be deferred.</summary>
     internal bool TryLink()
     {
@@ -392,7 +410,7 @@ public abstract class Operation
             return;
         var flight = Flight;
         Flight = null;
-        OnCompleted();
+        ReturnToCaller();
         flight?.Leave(isUnanswered: status is OperationStatus.Unavailable or OperationStatus.OutcomeUnknown);
     }
 
@@ -402,7 +420,7 @@ public abstract class Operation
         Begin();
         Status = OperationStatus.Unavailable;
         Reason = reason;
-        OnCompleted();
+        ReturnToCaller();
     }
 
     /// <summary>Ends the operation after an exception, so that a defect costs its caller the request, and no shard.</summary>
@@ -461,6 +479,17 @@ public abstract class Operation
     internal void CompleteUnrouted(string reason, bool metSplit = false, bool hasNoTenant = false)
     {
         (Status, Reason, IsPartitionDivided, IsTenantMissing) = (OperationStatus.Unavailable, reason, metSplit, hasNoTenant);
+        ReturnToCaller();
+    }
+
+    private void ReturnToCaller()
+    {
+        if (_reserved.Memory is { } memory)
+        {
+            memory.Add(_reserved.Tenant, -_reserved.Bytes);
+            _reserved = default;
+        }
+
         OnCompleted();
     }
 

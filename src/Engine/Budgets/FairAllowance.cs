@@ -1,10 +1,10 @@
 namespace RaftKv.Engine.Budgets;
 
 /// <summary>
-/// An amount that several owners share. An owner may have at most as much as remains free: a single owner gets half, the next one a quarter,
-/// and so on. An owner without anything gets its first request, however large. Thread-safe.
+/// An amount that several owners share. An owner may have at most a multiple of the amount that remains free. With a ratio of 2, a single owner
+/// gets two thirds, and the next one two thirds of the rest. An owner without anything gets its first request, however large. Thread-safe.
 /// </summary>
-public sealed class FairAllowance<TOwner>(long limit)
+public sealed class FairAllowance<TOwner>(int ratio)
     where TOwner : notnull
 {
     private readonly Lock _gate = new();
@@ -13,10 +13,10 @@ public sealed class FairAllowance<TOwner>(long limit)
 
     public long Used => Volatile.Read(ref _used);
 
-    public bool HasRoom(TOwner owner, long amount)
+    public bool HasRoom(TOwner owner, long amount, long limit)
     {
         lock (_gate)
-            return !_owned.TryGetValue(owner, out var owned) || owned + amount <= limit - _used - amount;
+            return !_owned.TryGetValue(owner, out var owned) || (owned + amount + ratio - 1) / ratio <= limit - _used - amount;
     }
 
     /// <summary>Takes an amount, also beyond the limit. A negative amount is given back.</summary>

@@ -47,9 +47,11 @@ public sealed class MemoryBudget(Func<long> limit, int shards)
     /// <summary>The tenants that may add no data; null if all may. The object is replaced only if its content changes.</summary>
     public MemoryShortage? Shortage => _shortage;
 
-    /// <summary>Returns the bytes of requests that may wait in one kind of queue, for a budget.</summary>
-    /// <remarks>One tenant gets half of them. In a container of 512 MiB, that is enough for two of the longest values.</remarks>
-    public static long WaitingBytesOf(long budget) => Math.Max(Math.Min(budget / 2, 512 << 20), budget / 8);
+    /// <summary>True if the user has not chosen the budget. A burst of requests may then exceed it, up to <see cref="Ceiling"/>.</summary>
+    public bool IsDefault { get; init; }
+
+    /// <summary>Bytes of the commands that the node holds for its callers at most.</summary>
+    public long RequestLimit => Math.Max((IsDefault ? Ceiling : Limit) - DataBytes, Limit / 8);
 
     public long BytesOf(MemoryPart part)
     {

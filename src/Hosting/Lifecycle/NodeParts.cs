@@ -37,9 +37,9 @@ internal sealed class NodeParts
         Renewer = new LockRenewer(_starting);
         Commands = new AnnouncedCommands(Options.Commands, _link.Level);
         Metrics = new NodeMetrics(Options.NodeName);
-        var waitingBytes = MemoryBudget.WaitingBytesOf(ProcessMemory.Current.BudgetOf(Options));
+        var requests = new RequestMemory(ProcessMemory.Current.CreateBudget(Options, shards: 1));
         // A write before the initial restore would prevent it.
-        Routers = new TenantRouters(_starting, ClientClock.Default, Options.RestoreFrom is null ? null : "the cluster was restored", waitingBytes);
+        Routers = new TenantRouters(_starting, ClientClock.Default, Options.RestoreFrom is null ? null : "the cluster was restored", requests);
         var context = new ClientContext(Clock)
         {
             Metrics = Metrics.Requests,

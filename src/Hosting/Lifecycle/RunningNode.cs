@@ -2,7 +2,6 @@ using Microsoft.Extensions.Logging;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Node;
 using RaftKv.Consensus.Raft;
-using RaftKv.Engine.Budgets;
 using RaftKv.Hosting.Backup;
 using RaftKv.Hosting.Cluster;
 using RaftKv.Hosting.Commands;
@@ -67,7 +66,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
         _membership = new MembershipKeeper(node.Members, open, node.Options, _logger);
         _keepers = new KeeperLoop(CreateKeepers(firstReady), CreateLeaderKeepers, Task.Run, LogDefect, stopping);
         node.Renewer.OnDefect = LogDefect;
-        Runtime.Memory.Track("routers", MemoryPart.Requests, () => node.Routers.Waiting.Used);
+        node.Routers.Memory.AttachTo(Runtime.Memory);
         ProcessMemory.Current.OnNodeStarted(node.Options);
     }
 

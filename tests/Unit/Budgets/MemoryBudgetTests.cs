@@ -56,7 +56,7 @@ public sealed class MemoryBudgetTests
     [Fact]
     public void An_owner_leaves_as_much_of_an_allowance_as_it_takes()
     {
-        var allowance = new FairAllowance<int>(64);
+        var allowance = new FairAllowance<int>(ratio: 1);
         Assert.Equal([32, 16, 8], Enumerable.Range(0, 3).Select(TakeAll).ToList());
         allowance.Add(0, -32);
         Assert.Equal(20, TakeAll(3));
@@ -64,19 +64,24 @@ public sealed class MemoryBudgetTests
         int TakeAll(int owner)
         {
             var taken = 0;
-            for (; allowance.HasRoom(owner, 1); taken++)
+            for (; allowance.HasRoom(owner, 1, limit: 64); taken++)
                 allowance.Add(owner, 1);
             return taken;
         }
     }
 
-    [Fact]
-    public void Two_of_the_longest_values_can_wait_in_a_container_of_512_MiB()
+    [Theory]
+    [InlineData(0, 0, 236)]
+    [InlineData(0, 92, 150)]
+    [InlineData(128, 0, 120)]
+    public void A_burst_may_take_the_free_memory_of_the_process_unless_the_user_has_set_a_budget(long setting, long data, long burst)
     {
-        const long write = (16 * Mebibyte) + 1024;
-        var allowance = new FairAllowance<int>(MemoryBudget.WaitingBytesOf(MemoryDefaults.Budget(384 * Mebibyte, ownsProcess: false)));
-        allowance.Add(0, write);
-        Assert.True(allowance.HasRoom(0, write));
+        var budget = new ProcessMemory(384 * Mebibyte).CreateBudget(new() { MemoryBytes = setting * Mebibyte }, shards: 1);
+        budget.Add(MemoryPart.Indexes, data * Mebibyte);
+        var requests = new RequestMemory(budget);
+        while (requests.HasRoom("a", Mebibyte))
+            requests.Add("a", Mebibyte);
+        Assert.Equal(burst * Mebibyte, requests.Used);
     }
 
     [Fact]

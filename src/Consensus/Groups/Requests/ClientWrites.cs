@@ -126,7 +126,7 @@ internal sealed partial class ClientWrites : IProposer
             return;
         }
 
-        if (_outstanding.Count >= _group.Configuration.MaxOutstandingWrites)
+        if (_outstanding.Count >= _group.Configuration.MaxGroupWrites)
         {
             var full = $"group {operation.Group} already has {_outstanding.Count} writes of this node outstanding";
             operation.Complete(OperationStatus.Unavailable, full);

@@ -174,7 +174,7 @@ internal sealed class FairQueue(NodeConfiguration configuration, IClock clock, S
         if (operation.Kind == OperationKind.Read || (flow.Waiting.Count == 0 && TryAdmitNow(flow, operation)) || IsUrgent(operation.Command.Span))
             return true;
         if (flow.Waiting.Count >= configuration.MaxOutstandingWrites
-            || (flow.Waiting.TryPeek(out var first) && time.Now - first.WaitsSince > OverloadedAfter))
+            || (flow.Waiting.TryPeek(out var first) && time.Now - first.WaitsSince > OverloadedAfter) || !operation.TryReserveMemory())
             operation.Complete(OperationStatus.Unavailable, flow.OverloadReason);
         else
             Enqueue(flow, operation);

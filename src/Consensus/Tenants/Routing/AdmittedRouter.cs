@@ -1,4 +1,5 @@
 using RaftKv.Consensus.Groups;
+using RaftKv.Engine.Budgets;
 
 namespace RaftKv.Consensus.Tenants;
 
@@ -14,6 +15,8 @@ internal sealed class AdmittedRouter(TenantRouter router, uint id) : IKeyRouter
     public int Partitions => Table.Slots.Count;
 
     public KeyLayout? Layout => Table.Layout;
+
+    public (RequestMemory? Memory, string Tenant) Account => router.Account;
 
     private TenantRouter Router => router;
 

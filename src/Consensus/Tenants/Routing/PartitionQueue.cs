@@ -7,8 +7,7 @@ namespace RaftKv.Consensus.Tenants;
 /// The operations that wait for a partition, in the order of their submission. A queue exists only while something is ahead of new
 /// operations. After a split it serves both halves, until its operations can be dealt out to them. Under the router's lock.
 /// </summary>
-/// <param name="countBytes">Called with the memory of added operations, and with the negative memory of removed ones.</param>
-internal sealed class PartitionQueue(Action<long> countBytes)
+internal sealed class PartitionQueue
 {
     /// <summary>Nanoseconds. A wave that takes longer has met an outage, which must count against all deadlines.</summary>
     private const long LongestWave = 1_000_000_000;
@@ -31,11 +30,7 @@ internal sealed class PartitionQueue(Action<long> countBytes)
 
     public long LastTicket => _waiting.Max(static w => w.Operation.Ticket);
 
-    public void Add(WaitingOperation waiting)
-    {
-        _waiting.Add(waiting);
-        countBytes(waiting.Bytes);
-    }
+    public void Add(WaitingOperation waiting) => _waiting.Add(waiting);
 
     /// <summary>Closes a flight, and makes the queue wait for its end.</summary>
     public void WaitFor(Flight flight, long abandonAt)
@@ -89,7 +84,6 @@ internal sealed class PartitionQueue(Action<long> countBytes)
         }
 
         _waiting.RemoveRange(kept, _waiting.Count - kept);
-        countBytes(-taken.Sum(static waiting => waiting.Bytes));
         return taken;
     }
 

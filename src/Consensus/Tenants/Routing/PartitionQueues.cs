@@ -1,5 +1,4 @@
 using RaftKv.Consensus.Groups;
-using RaftKv.Engine.Budgets;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Commands.Keys;
@@ -16,8 +15,7 @@ namespace RaftKv.Consensus.Tenants;
 /// </remarks>
 /// <param name="tenant">Name of the tenant, for messages.</param>
 /// <param name="onDoubt">Called if the tenant's record may be outdated.</param>
-/// <param name="allowance">Memory for the waiting operations of all tenants.</param>
-internal sealed class PartitionQueues(RouterWork work, string tenant, Action onDoubt, FairAllowance<string> allowance)
+internal sealed class PartitionQueues(RouterWork work, string tenant, Action onDoubt)
 {
     /// <summary>
     /// Nanoseconds for which a queue waits for answers of an ended tenure. The group may have lost its majority since, and never answer.
@@ -46,10 +44,10 @@ internal sealed class PartitionQueues(RouterWork work, string tenant, Action onD
     /// <summary>Adds a new operation, or refuses it if the tenant has used up its share of the memory.</summary>
     public void Add(Operation operation)
     {
-        if (allowance.HasRoom(tenant, operation.MemoryBytes))
+        if (operation.TryReserveMemory())
             Place(new WaitingOperation(operation));
         else
-            work.Refuse(operation, $"too many requests of tenant {tenant} wait for their group on this node; this one had no effect");
+            work.Refuse(operation, Operation.NoMemory);
     }
 
     /// <summary>Takes back an operation that its group has answered with Moved.</summary>
@@ -185,7 +183,7 @@ internal sealed class PartitionQueues(RouterWork work, string tenant, Action onD
 
     private PartitionQueue AddQueue(PartitionSlot slot)
     {
-        var queue = new PartitionQueue(bytes => allowance.Add(tenant, bytes)) { Slots = { slot } };
+        var queue = new PartitionQueue { Slots = { slot } };
         _queues.Add(queue);
         return slot.Queue = queue;
     }

@@ -1,5 +1,6 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Placement;
+using RaftKv.Engine.Budgets;
 using RaftKv.Engine.State;
 
 namespace RaftKv.Consensus.Tenants;
@@ -15,6 +16,9 @@ namespace RaftKv.Consensus.Tenants;
 /// </remarks>
 internal sealed class TenantRouter : IKeyRouter
 {
+    /// <summary>Commands up to this length are counted only when they have to wait, so that the usual request takes no lock.</summary>
+    private const int ShortCommand = 4096;
+
     private static readonly TimeSpan SweepInterval = TimeSpan.FromMilliseconds(20);
 
     private readonly IOperationExecutor _executor;
@@ -29,10 +33,11 @@ internal sealed class TenantRouter : IKeyRouter
     {
         Name = name;
         IsDefault = name == TenantRecord.Default;
+        Account = (node.Memory, Label);
         _executor = executor;
         _time = time;
         _work = new RouterWork(executor, Advance);
-        _queues = new PartitionQueues(_work, Label, () => _lookup!.IsInDoubt = true, node.Waiting);
+        _queues = new PartitionQueues(_work, Label, () => _lookup!.IsInDoubt = true);
         _lookup = new RecordLookup(this, _work, _queues, node);
     }
 
@@ -54,6 +59,8 @@ internal sealed class TenantRouter : IKeyRouter
 
     public bool FollowsName => true;
 
+    public (RequestMemory? Memory, string Tenant) Account { get; }
+
     public ulong HashOf(ReadOnlySpan<byte> key) => IsDefault ? 0 : KeyPartitioner.HashOf(key);
 
     public PartitionRoute RouteOf(ulong hash) => Table.SlotOf(hash).Route;
@@ -62,6 +69,12 @@ internal sealed class TenantRouter : IKeyRouter
 
     public bool TrySubmit(Operation operation)
     {
+        if (operation.Command.Length > ShortCommand && !operation.TryReserveMemory())
+        {
+            operation.Refuse(Operation.NoMemory);
+            return true;
+        }
+
         var table = Table;
         // Until the tenant is known, a caller has to address each batch as a transaction. Its keys may be in one partition after all.
         if (operation.IsTransaction && table.Slots.Count > 1)

@@ -26,10 +26,10 @@ public sealed class TenantRouters
     /// <param name="executor">Executes the operations.</param>
     /// <param name="time">Gives the timers that check deadlines.</param>
     /// <param name="awaited">See <see cref="Awaited"/>.</param>
-    /// <param name="waitingBytes">Memory for the waiting operations of all tenants.</param>
-    public TenantRouters(IOperationExecutor executor, TimeProvider time, string? awaited = null, long waitingBytes = long.MaxValue)
+    /// <param name="memory">Memory for the operations of all tenants; null for no limit.</param>
+    public TenantRouters(IOperationExecutor executor, TimeProvider time, string? awaited = null, RequestMemory? memory = null)
     {
-        Waiting = new(waitingBytes);
+        Memory = memory ?? new(new MemoryBudget(static () => long.MaxValue, shards: 1));
         _executor = executor;
         _time = time;
         _awaited = awaited;
@@ -41,8 +41,8 @@ public sealed class TenantRouters
     /// <summary>The router of the default tenant.</summary>
     public IKeyRouter Default => _default;
 
-    /// <summary>Bytes of the operations that wait in the routers, by tenant.</summary>
-    public FairAllowance<string> Waiting { get; }
+    /// <summary>Counts the operations that are long or have to wait.</summary>
+    public RequestMemory Memory { get; }
 
     /// <summary>
     /// Called with a name if its callers find no tenant. Returns null when it has created the tenant, else the reason for the failure and

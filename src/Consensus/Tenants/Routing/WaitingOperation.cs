@@ -12,8 +12,6 @@ internal sealed class WaitingOperation(Operation operation)
 {
     public Operation Operation => operation;
 
-    public long Bytes { get; } = operation.MemoryBytes;
-
     /// <summary>The slot that has all its keys; null if a split has separated them, so that it runs as a transaction.</summary>
     public PartitionSlot? Slot { get; set; }
 

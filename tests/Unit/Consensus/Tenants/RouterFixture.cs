@@ -19,7 +19,7 @@ internal sealed class RouterFixture : IOperationExecutor
 
     public RouterFixture(string? awaited = null)
     {
-        Routers = new TenantRouters(this, _clock, awaited, waitingBytes: 32 << 20);
+        Routers = new TenantRouters(this, _clock, awaited, new(new(static () => 16 << 20, shards: 1)));
         Keys = Routers.Of("orders");
     }
 

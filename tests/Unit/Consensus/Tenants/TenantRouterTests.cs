@@ -16,12 +16,12 @@ public sealed class TenantRouterTests
     public void A_tenant_whose_requests_wait_leaves_memory_for_other_tenants()
     {
         var writes = Enumerable.Range(0, 400).Select(_ => _node.Write(new string('k', 60_000))).ToList();
-        Assert.StartsWith("too many requests of tenant", writes[^1].Reason, StringComparison.Ordinal);
-        Assert.InRange(_node.Routers.Waiting.Used, 15 << 20, 16 << 20);
+        Assert.StartsWith("too many requests of this tenant", writes[^1].Reason, StringComparison.Ordinal);
+        Assert.InRange(_node.Routers.Memory.Used, 14 << 20, 15 << 20);
         for (var i = 0; i < 10; i++)
             Assert.Equal(OperationStatus.Pending, _node.Write(router: _node.Routers.Default).Status);
         _node.AnswerReads();
-        Assert.Equal(0, _node.Routers.Waiting.Used);
+        Assert.Equal(0, _node.Routers.Memory.Used);
     }
 
     [Fact]
