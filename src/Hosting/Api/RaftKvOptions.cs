@@ -5,7 +5,6 @@ using RaftKv.Consensus.Transport.Security;
 using RaftKv.Engine;
 using RaftKv.Engine.Encryption;
 using RaftKv.Engine.State;
-using RaftKv.Engine.Wal;
 using RaftKv.Hosting.Commands;
 using RaftKv.Hosting.Settings;
 
@@ -36,6 +35,7 @@ public sealed class RaftKvOptions
     /// <summary>Where <see cref="MasterKey"/> comes from, in words for a message.</summary>
     internal string KeySource { get; set; } = "the option MasterKey";
 
+    private const long DefaultSegmentBytes = 64L << 20, DefaultCheckpointBytes = 256L << 20, DefaultRetainedBytes = 64L << 20;
     private const string MemoryRule = "64 MiB or more, or 0 for the default";
     private const string AddressRule = "HOST:PORT";
     private const string AllowPlainPeers = "allow", PeerTlsRule = "allow or require";
@@ -44,7 +44,6 @@ public sealed class RaftKvOptions
     private static readonly RaftOptions Raft = new() { Self = 1 };
 
     private JoinAddresses? _join;
-    private long? _changeHistoryBytes;
 
     /// <summary>
     /// Name of this node, one of the members. Defaults to n1 for a single node. Allowed: 1 to 64 characters of A-Z a-z 0-9 _ . -,
@@ -341,7 +340,7 @@ public sealed class RaftKvOptions
     [Setting(
         "Size of a segment of the write-ahead log",
         Minimum = 1 << 20, Maximum = 1 << 30, Unit = SettingUnit.Bytes, Default = "8 to 64 MiB, by the size of the log")]
-    public long LogSegmentBytes { get => FixedLogSegmentBytes ?? new WalOptions().SegmentSize; set => FixedLogSegmentBytes = InRange(value); }
+    public long LogSegmentBytes { get; set => field = InRange(value); } = DefaultSegmentBytes;
 
     /// <summary>
     /// Log bytes that are applied between two checkpoints. Defaults to at most 256 MiB, by the cost of a restart. Allowed: 1 MiB or more.
@@ -350,7 +349,7 @@ public sealed class RaftKvOptions
     [Setting(
         "Log bytes that are applied between two checkpoints",
         Minimum = 1 << 20, Unit = SettingUnit.Bytes, Default = "at most 256 MiB, by the cost of a restart")]
-    public long CheckpointBytes { get => FixedCheckpointBytes ?? (256L << 20); set => FixedCheckpointBytes = InRange(value); }
+    public long CheckpointBytes { get; set => field = InRange(value); } = DefaultCheckpointBytes;
 
     /// <summary>
     /// Log bytes that each group keeps after a checkpoint, for followers that were away. Defaults to at most 64 MiB, by the size of the group.
@@ -362,16 +361,17 @@ public sealed class RaftKvOptions
     [Setting(
         "Log bytes that each group keeps after a checkpoint, for followers that were away",
         Minimum = 0, Unit = SettingUnit.Bytes, Default = "at most 64 MiB, by the size of the group")]
-    public long RetainedLogBytes { get => FixedRetainedLogBytes ?? (64L << 20); set => FixedRetainedLogBytes = InRange(value); }
+    public long RetainedLogBytes { get; set => field = InRange(value); } = DefaultRetainedBytes;
 
-    /// <summary><see cref="LogSegmentBytes"/> if it was set; null if the node chooses.</summary>
-    internal long? FixedLogSegmentBytes { get; private set; }
+    /// <summary><see cref="LogSegmentBytes"/> if it was changed; null if the node chooses.</summary>
+    /// <remarks>A call of the setter is no sign of a choice: the configuration binder assigns each property its own value.</remarks>
+    internal long? FixedLogSegmentBytes => LogSegmentBytes == DefaultSegmentBytes ? null : LogSegmentBytes;
 
-    /// <summary><see cref="CheckpointBytes"/> if it was set; null if the node chooses.</summary>
-    internal long? FixedCheckpointBytes { get; private set; }
+    /// <summary><see cref="CheckpointBytes"/> if it was changed; null if the node chooses.</summary>
+    internal long? FixedCheckpointBytes => CheckpointBytes == DefaultCheckpointBytes ? null : CheckpointBytes;
 
-    /// <summary><see cref="RetainedLogBytes"/> if it was set; null if the node chooses.</summary>
-    internal long? FixedRetainedLogBytes { get; private set; }
+    /// <summary><see cref="RetainedLogBytes"/> if it was changed; null if the node chooses.</summary>
+    internal long? FixedRetainedLogBytes => RetainedLogBytes == DefaultRetainedBytes ? null : RetainedLogBytes;
 
     /// <summary>
     /// Bytes per second at which the node reads its data again, to find damage on the disk. Defaults to 10 MB. Allowed: 0 or more.
@@ -389,16 +389,12 @@ public sealed class RaftKvOptions
     /// <remarks>
     /// 64 MiB hold some seconds of a busy node and hours of a calm one. A watch that falls further behind ends with a
     /// <see cref="Watches.HistoryCompactedException"/>. Partitions share the memory evenly: one with many writes cannot
-    /// displace the changes of others. Unless this option is set, a node keeps at most 16 MiB until it serves its first watch.
+    /// displace the changes of others. With the default value, a node keeps at most 16 MiB until it serves its first watch.
     /// </remarks>
     [Setting(
         "Memory for the latest changes of all partitions, from which watches read",
         Minimum = 1 << 20, Unit = SettingUnit.Bytes, Default = "64 MiB, less below 1 GiB of memory")]
-    public long ChangeHistoryBytes
-    {
-        get => _changeHistoryBytes ?? MemoryDefaults.HistoryBytes(MemoryDefaults.Available);
-        set => _changeHistoryBytes = InRange(value);
-    }
+    public long ChangeHistoryBytes { get; set => field = InRange(value); } = MemoryDefaults.HistoryBytes(MemoryDefaults.Available);
 
     /// <summary>
     /// File with the master key that encrypts this node's data. Defaults to none.
@@ -514,7 +510,8 @@ public sealed class RaftKvOptions
     internal long SizingBytes => MemoryBytes > 0 && MemoryBytes < MemoryDefaults.Available / 2 ? 2 * MemoryBytes : MemoryDefaults.Available;
 
     /// <summary>Memory for changes until a watch has read them.</summary>
-    internal long UnwatchedHistoryBytes => _changeHistoryBytes ?? MemoryDefaults.UnwatchedHistoryBytes;
+    internal long UnwatchedHistoryBytes =>
+        ChangeHistoryBytes == MemoryDefaults.HistoryBytes(MemoryDefaults.Available) ? MemoryDefaults.UnwatchedHistoryBytes : ChangeHistoryBytes;
 
     /// <summary>Changes settings of the transport that have no option. For tests.</summary>
     internal Func<TransportOptions, TransportOptions> AdjustTransport { get; init; } = static transport => transport;

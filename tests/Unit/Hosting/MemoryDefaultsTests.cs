@@ -1,3 +1,5 @@
+using Microsoft.Extensions.Configuration;
+using RaftKv.Hosting;
 using RaftKv.Hosting.Settings;
 using RaftKv.Redis.Connections;
 using Xunit;
@@ -27,6 +29,15 @@ public class MemoryDefaultsTests
     [InlineData(1, 16 << 10, 1)]
     public void The_stores_of_all_shards_take_half_of_the_memory_at_most(int cores, long available, int shards) =>
         Assert.Equal(shards, MemoryDefaults.Shards(cores, available * Mebibyte));
+
+    [Fact]
+    public void Binding_a_configuration_fixes_only_the_sizes_that_it_names()
+    {
+        var options = new RaftKvOptions();
+        new ConfigurationBuilder().AddInMemoryCollection([new("CheckpointBytes", "2000000")]).Build().Bind(options);
+        Assert.Equal((null, 2_000_000, null), (options.FixedLogSegmentBytes, options.FixedCheckpointBytes, options.FixedRetainedLogBytes));
+        Assert.Equal(MemoryDefaults.UnwatchedHistoryBytes, options.UnwatchedHistoryBytes);
+    }
 
     [Fact]
     public void Too_little_memory_is_refused_with_both_numbers()
