@@ -71,6 +71,7 @@ public static class Sometimes
     public const string LogsContradicted = "a leader's log contradicts the committed entries of a follower";
     public const string StoreAheadOfLog = "at recovery, the store is ahead of its log";
     public const string StoreSetAside = "a node starts without its damaged store";
+    public const string StateDropped = "a replica drops its state to make room for a snapshot";
     public const string StateRequested = "a replica without a sound state asks its leader for one";
     public const string StateReplaced = "the leader's state replaces a wrong or lost one, and the log stays";
     public const string ApplyHalted = "a defect prevents an entry from being applied, and its group halts";

@@ -270,6 +270,12 @@ internal sealed class MemoryGroupState(uint group) : IGroupState
         private readonly SortedDictionary<ulong, Records> _received = [];
         private readonly SortedSet<Expiry> _expiries = [];
 
+        public override void DropOldState()
+        {
+            using var empty = new Writer(target);
+            empty.Install(default);
+        }
+
         protected override void Add(Space space, ReadOnlySpan<byte> key, RecordHeader header, ReadOnlySpan<byte> value)
         {
             Put(_received, _expiries, space, key, new Record(header, value.ToArray()));

@@ -245,6 +245,8 @@ public class InterposedState(IGroupState state) : IGroupState
 
         public void Write(ReadOnlySpan<byte> chunk) => writer.Write(chunk);
 
+        public void DropOldState() => writer.DropOldState();
+
         public void Complete(AppliedPosition position) => writer.Complete(position);
 
         public void Dispose()

@@ -150,6 +150,8 @@ public class SnapshotVersionTests
 
         public int Installed { get; private set; }
 
+        public override void DropOldState() => Installed = 0;
+
         protected override void Add(Space space, ReadOnlySpan<byte> key, RecordHeader header, ReadOnlySpan<byte> value) => _added++;
 
         protected override void Install(AppliedPosition position) => Installed = _added;

@@ -25,11 +25,15 @@ namespace RaftKv.Consensus.Groups.Replicas;
 /// A replica that has its log and no sound state (<see cref="ApplyHalt.StateRequest"/>) keeps the log, and ends with step
 /// 3. After a crash before the next checkpoint, it finds its state missing or wrong again, because the log keeps the
 /// entries that show it (StateRepairTests).
+/// If memory is short, the old state is dropped during step 1, and the replica has no sound state from then on (MemoryShortageTests).
 /// </remarks>
 internal sealed partial class SnapshotReceiver(Replica replica, ReplicaContext context)
 {
     /// <summary>Nanoseconds for which no snapshot is accepted after one did not fit into the memory.</summary>
     private const long MemoryPause = 30_000_000_000;
+
+    /// <summary>Nanoseconds within which the shard measures its memory again.</summary>
+    private const long MeasuredWithin = 100_000_000;
 
     private ISnapshotWriter? _writer;
     private long _pausedUntil = long.MinValue;
@@ -48,7 +52,7 @@ internal sealed partial class SnapshotReceiver(Replica replica, ReplicaContext c
         // The leader sends the chunk again later. Delayed acknowledgements usually keep memory free, but not for the first chunks.
         if (IsInstalling || context.Health.IsStoreFull || context.Space.WouldBlock(chunk.Data.Length))
             return;
-        if (context.Now < _pausedUntil || TryRefuseForMemory(chunk))
+        if (context.Now < _pausedUntil)
             return;
         // Without a state, the first entry of the log has to follow the snapshot.
         if (chunk.SnapshotIndex <= replica.Machine.Applied.Index || chunk.SnapshotIndex < replica.Core.AppliedIndex)
@@ -64,6 +68,8 @@ internal sealed partial class SnapshotReceiver(Replica replica, ReplicaContext c
             _writer = replica.Machine.State.BeginInstall();
         }
 
+        if (!TryMakeRoom(chunk))
+            return;
         // Sent again, because the acknowledgement waits.
         if (_isAcknowledgementDelayed && chunk.Offset < _nextOffset)
             return;
@@ -166,16 +172,49 @@ internal sealed partial class SnapshotReceiver(Replica replica, ReplicaContext c
         _nextOffset = 0;
     }
 
-    /// <summary>A snapshot may exceed the budget, because the group needs the replica. It is given up before it would end the process.</summary>
-    private bool TryRefuseForMemory(SnapshotChunk chunk)
+    /// <summary>
+    /// Drops the old state if both states together would stop writes. The snapshot alone may exceed the budget, because the group needs the
+    /// replica. It is given up before it would end the process. Returns false if the chunk must not be written.
+    /// </summary>
+    private bool TryMakeRoom(SnapshotChunk chunk)
     {
         var budget = context.Configuration.Memory.Budget;
-        if (budget.DataBytes <= budget.Ceiling || replica.Group == NodeConfiguration.MetaGroup)
+        var data = budget.DataBytes;
+        // The margin is for the keys that arrive between two measurements.
+        var margin = budget.ShortAt / 8;
+        if (data < budget.ShortAt - margin || replica.Group == NodeConfiguration.MetaGroup)
+            return true;
+        // A long command uses the state. The leader sends the chunk again.
+        if (replica.IsBusy)
             return false;
+        if (replica.Machine.Applied.Index > 0 && (data > budget.Ceiling || MeasureOldState() >= margin))
+        {
+            DropOldState();
+            return false;
+        }
+
+        if (data <= budget.Ceiling)
+            return true;
         _pausedUntil = context.Now + MemoryPause;
         LogNoMemory(context.Logger, replica.Group);
         Refuse(chunk);
-        return true;
+        return false;
+    }
+
+    private long MeasureOldState()
+    {
+        var state = replica.Machine.State;
+        return state.Partitions.Sum(p => state.IndexBytesOf(new Space(p, Keyspace.User)) + state.IndexBytesOf(new Space(p, Keyspace.Elements)));
+    }
+
+    /// <summary>The replica continues like one whose store was lost: it keeps its log and its votes, and the leader serves its requests.</summary>
+    private void DropOldState()
+    {
+        Sometimes.Reached(Sometimes.StateDropped);
+        if (replica.Halt is not { StateRequest: StateRequest.Differs })
+            replica.OnStateLost();
+        replica.Machine.ReplaceState(_writer!.DropOldState);
+        _pausedUntil = context.Now + MeasuredWithin;
     }
 
     [LoggerMessage(413, LogLevel.Error, "a snapshot of group {group} does not fit into the memory of this process, so this replica stays behind. "

@@ -13,6 +13,8 @@ internal sealed class FasterSnapshotWriter(FasterStateStore store, FasterGroupSt
     // Records are ordered by space, so the last space is the current one.
     private readonly List<StoreSpace> _spaces = [];
 
+    public override void DropOldState() => target.Install([], default);
+
     protected override void Add(Space space, ReadOnlySpan<byte> key, RecordHeader header, ReadOnlySpan<byte> value)
     {
         if (_spaces.Count == 0 || _spaces[^1].Name != space)

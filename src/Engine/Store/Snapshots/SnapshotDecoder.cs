@@ -36,6 +36,8 @@ internal abstract class SnapshotDecoder(SnapshotVersions versions) : ISnapshotWr
         }
     }
 
+    public abstract void DropOldState();
+
     public void Complete(AppliedPosition position)
     {
         Check(_ended, "the last frame is missing");

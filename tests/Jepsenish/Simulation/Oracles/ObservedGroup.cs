@@ -247,6 +247,12 @@ internal sealed class ObservedGroup : IGroupState
     {
         public void Write(ReadOnlySpan<byte> chunk) => writer.Write(chunk);
 
+        public void DropOldState()
+        {
+            writer.DropOldState();
+            group._chains.Replaced++;
+        }
+
         public void Complete(AppliedPosition position)
         {
             writer.Complete(position);

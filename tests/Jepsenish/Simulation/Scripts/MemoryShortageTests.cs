@@ -128,6 +128,32 @@ public sealed class MemoryShortageTests
         stage.Until(() => stage.Saw(Sometimes.SnapshotInstalled) > 0, "the snapshot arrives", 40 * Second);
     });
 
+    [Theory]
+    [InlineData("none")]
+    [InlineData("leader")]
+    [InlineData("follower")]
+    public void A_snapshot_that_does_not_fit_beside_the_old_state_takes_its_place(string killed) => Stage.Play(Stage.NodesWithShortLogs(3), stage =>
+    {
+        var leader = stage.AwaitLeader();
+        var behind = stage.Others(leader)[0];
+        stage.AskUntilDone(behind, "SET", "a", "1");
+        stage.Isolate(behind);
+        stage.AwaitLost(leader, behind);
+        stage.FillBeyond(leader, behind);
+        var needed = Stage.Replica(leader).Machine.Applied.Index;
+        Fill(stage, behind, BudgetOf(behind).Ceiling + 1);
+        stage.Heal();
+        stage.Until(() => stage.Saw(Sometimes.StateDropped) > 0, "the old state is dropped");
+        Assert.Equal(0, Stage.Replica(behind).Machine.State.Count(new Space(0, Keyspace.User)));
+        behind.IndexBytes = 0;
+        if (killed != "none")
+            stage.Kill(killed == "leader" ? leader : behind);
+        if (killed == "follower")
+            stage.Start(behind);
+        Assert.Equal("1", stage.AskUntilDone(behind, "GET", "a").Text);
+        stage.Until(() => Stage.Replica(behind) is { Halt: null } replica && replica.Machine.Applied.Index >= needed, "the replica recovers");
+    });
+
     private static MemoryBudget BudgetOf(Machine machine) => machine.Process!.Node.Runtime.Memory;
 
     private static void Fill(Stage stage, Machine machine, long bytes)
