@@ -40,6 +40,7 @@ public static class Sometimes
     public const string JointEntered = "a joint configuration is appended";
     public const string JointLeft = "a joint configuration ends";
     public const string RemovedLeaderWent = "a removed leader transfers its leadership and stops";
+    public const string LargeWriteWaits = "a large write waits for those of other partitions";
     public const string ProposalOverloaded = "a proposal is refused because too many bytes are uncommitted";
     public const string GroupQuiesced = "an idle group becomes quiescent";
     public const string GroupWoke = "a quiescent group wakes up";

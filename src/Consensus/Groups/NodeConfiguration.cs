@@ -55,8 +55,8 @@ public sealed record NodeConfiguration
     public required long RetainedLogBytes { get; init => field = Allowed.AtLeast(value, 0); }
 
     /// <summary>
-    /// Maximum number of unfinished writes of this node's callers for each group. Further writes are refused. A session
-    /// remembers more results than this.
+    /// Maximum number of one tenant's writes that wait on this node for a partition, or for the transactions of a group. Further writes are
+    /// refused. A session remembers twice as many results.
     /// </summary>
     public int MaxOutstandingWrites { get; init => field = Allowed.AtLeast(value, 1); } = 32_768;
 
@@ -79,6 +79,9 @@ public sealed record NodeConfiguration
     /// that a leader sends to a follower before it needs an answer.
     /// </summary>
     public long MaxPartitionWriteBytes { get; init => field = Allowed.AtLeast(value, 1); } = 8 << 20;
+
+    /// <summary>Bytes of large writes under way on a shard from which further partitions wait. Follows the memory by default.</summary>
+    public long MaxLargeWriteBytes { get => field > 0 ? field : Memory.Budget.Ceiling / 32 / Shards; init; }
 
     /// <summary>
     /// Bytes of unanswered commands that this node may forward to the leader of one group; one command is always

@@ -17,6 +17,9 @@ public static class PooledArrays
     /// <summary>Maximum number of bytes kept for reuse.</summary>
     public const long MaxKeptBytes = 64 << 20;
 
+    /// <summary>Extra bytes of a large array, so that a value of 16 MiB with its key and headers does not need the next size.</summary>
+    private const int Slack = 128 << 10;
+
     private static readonly Lock Gate = new();
     private static readonly Dictionary<int, Stack<byte[]>> Kept = [];
     private static readonly List<WeakReference<byte[]>> LeftToCollector = [];
@@ -89,7 +92,7 @@ public static class PooledArrays
             return;
         }
 
-        if (array.Length > MaxKeptBytes / 2)
+        if (array.Length > (MaxKeptBytes / 2) + Slack)
             return;
         lock (Gate)
         {
@@ -119,7 +122,8 @@ public static class PooledArrays
     /// <summary>Rounds up to one of four sizes per power of two: at most a quarter of the memory is wasted, and sizes repeat.</summary>
     private static int SizeFor(int length)
     {
+        length -= Slack;
         var step = 1 << (29 - int.LeadingZeroCount(length - 1));
-        return (int)Math.Min(((long)length + step - 1) / step * step, Array.MaxLength);
+        return (int)Math.Min((((long)length + step - 1) / step * step) + Slack, Array.MaxLength);
     }
 }

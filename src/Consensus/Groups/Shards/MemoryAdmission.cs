@@ -21,6 +21,9 @@ internal sealed class MemoryAdmission(ShardContext context)
     /// <summary>Number of buffers in which a long command is at the same time, between the socket and the store.</summary>
     private const int Copies = 10;
 
+    /// <summary>The same for a part of a restore or a move, which passes neither a connection's buffers nor the history.</summary>
+    private const int CopiesOfImport = 5;
+
     private readonly NodeMemory _memory = context.Configuration.Memory;
     private readonly List<uint> _partitions = [];
 
@@ -63,7 +66,11 @@ internal sealed class MemoryAdmission(ShardContext context)
     private string? RefusalByLength(ReadOnlySpan<byte> command)
     {
         var length = command.Length;
-        var longest = Math.Max(ShortCommand, (_memory.Budget.Ceiling - _memory.Budget.DataBytes) / Copies);
+        var free = _memory.Budget.Ceiling - _memory.Budget.DataBytes;
+        // A value that an equal node has accepted while it was empty must arrive, also as the last one of a restore.
+        var longest = CommandEnvelope.Kind(command) == CommandKind.Import
+            ? Math.Max(ShortCommand + (_memory.Budget.Ceiling / Copies), free / CopiesOfImport)
+            : Math.Max(ShortCommand, free / Copies);
         return length <= longest || !AddsData(command, isSevere: false) ? null
             : $"{MemoryShortage.ReasonPrefix}the command has {length} bytes, and the process of this node has memory for one of {longest} bytes";
     }

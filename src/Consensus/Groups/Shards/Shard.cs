@@ -90,7 +90,10 @@ internal sealed partial class Shard : IWalCompletion
             WallClocks = wallClocks,
             Budget = new TurnBudget(clock),
             Watch = new TurnWatch(number, configuration.Raft.ElectionTimeout, logger),
-            Queue = new FairQueue(configuration, clock, time, group => replicas.Find(group)?.Machine.State),
+            Queue = new FairQueue(configuration, clock, time, group => replicas.Find(group)?.Machine.State)
+            {
+                LargeWrites = new(configuration.MaxLargeWriteBytes, time, group => replicas.Find(group)?.Core.Role == RaftRole.Leader),
+            },
             Readers = new StoreReaders(clock, inbox, host, store.MaxDiskReaders),
             Defects = new DefectLog(logger),
             Members = host.Members,

@@ -86,6 +86,8 @@ internal sealed class FairQueue(NodeConfiguration configuration, IClock clock, S
     // True until a request is charged in this round.
     private bool _isIdleRound;
 
+    public required LargeWrites LargeWrites { private get; init; }
+
     public TimeDebts Debts => field ??= new TimeDebts(time, _active);
 
     /// <summary>When the background work that has just ended should go on. Beside another active tenant it pauses for its own time.</summary>
@@ -105,7 +107,8 @@ internal sealed class FairQueue(NodeConfiguration configuration, IClock clock, S
             {
                 if (flow.Share.Line.Contains((flow, Lane.Writes)))
                     continue;
-                if (flow.Waiting.Peek() is not { Kind: OperationKind.Write } write || HasRoom(flow, CostOf(flow, write.Command.Span)))
+                if (flow.Waiting.Peek() is not { Kind: OperationKind.Write } write
+                    || HasRoom(flow, CostOf(flow, write.Command.Span), write.Command.Length))
                     return true;
             }
 
@@ -130,6 +133,7 @@ internal sealed class FairQueue(NodeConfiguration configuration, IClock clock, S
         if (weights != _weights)
             SetWeights(weights);
         Debts.Pay();
+        LargeWrites.BeginRound();
         _nextWaiting = _stillWaiting = 0;
     }
 
@@ -365,8 +369,9 @@ internal sealed class FairQueue(NodeConfiguration configuration, IClock clock, S
         if (!isLong && !HasShareLeft(flow))
             return false;
         cost = CostOf(flow, command);
-        if (!HasRoom(flow, cost) || (isLong && !Debts.TryBegin(flow, Lane.Writes, flow.Share.Times.Expect(kind))))
+        if (!HasRoom(flow, cost, command.Length) || (isLong && !Debts.TryBegin(flow, Lane.Writes, flow.Share.Times.Expect(kind))))
             return false;
+        LargeWrites.OnBeginning(flow, command.Length);
         // The cost of its elements and its time say nothing about the length of a record that later writes may read.
         flow.Begin(cost, cost <= flow.EstimateCost(SmallestCost) ? cost
             : !CommandCost.IsLength(command) && stateOf(flow.Group) is { } state ? CommandCost.Of(command, state) : command.Length);
@@ -374,8 +379,9 @@ internal sealed class FairQueue(NodeConfiguration configuration, IClock clock, S
         return true;
     }
 
-    private bool HasRoom(PartitionFlow flow, long cost) =>
-        flow.HasRoom(cost) && flow.Throttle?.MustWait(CountUnsent(flow, flow.Throttle.CopyPosition), flow.BytesUnderWay, time.Now) != true;
+    private bool HasRoom(PartitionFlow flow, long cost, int length) =>
+        flow.HasRoom(cost) && flow.Throttle?.MustWait(CountUnsent(flow, flow.Throttle.CopyPosition), flow.BytesUnderWay, time.Now) != true
+        && LargeWrites.CanBegin(flow, length);
 
     /// <summary>Counts the elements from a position of the first copy on; without one, the changes.</summary>
     private long CountUnsent(PartitionFlow flow, byte[]? copyPosition)

@@ -25,6 +25,9 @@ internal sealed class PartitionImport(ImportRequests requests, PartitionRoute ro
     /// <summary>Bytes of records that one read compares. Their keys are in memory several times, when the node is at its fullest.</summary>
     private const uint DigestPageBytes = 1 << 20;
 
+    /// <summary>A longer part has a long value, and is in memory several times. The restore reads on only when it is stored.</summary>
+    private const int LongPartBytes = 2 << 20;
+
     // Number and digest of the sent records, by their time to live in steps; -1 if they have no expiry.
     private readonly Dictionary<long, (long Count, ContentDigest Digest)> _sent = [];
     private PooledBuffer _records = new();
@@ -84,17 +87,20 @@ internal sealed class PartitionImport(ImportRequests requests, PartitionRoute ro
         Bytes += record.Key.Length + record.Value.Length;
     }
 
-    /// <summary>Sends the records that were added. Waits for the previous ones only.</summary>
+    /// <summary>Sends the records that were added. Waits for the previous ones only, unless the part is long.</summary>
     public async Task SendAsync(CancellationToken cancellationToken)
     {
         if (_records.Length == 0)
             return;
         await _send.ConfigureAwait(false);
         var sending = _records;
+        var isLong = sending.Length > LongPartBytes;
         _records = new();
         WaitingKeys = 0;
         // Wait here and not in the request, so that the memory for waiting records is limited.
         _send = await requests.BeginPartAsync(() => SendPartAsync(++_part, sending, cancellationToken)).ConfigureAwait(false);
+        if (isLong)
+            await _send.ConfigureAwait(false);
     }
 
     /// <summary>Waits until the group has all records.</summary>

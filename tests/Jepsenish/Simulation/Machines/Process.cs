@@ -104,6 +104,7 @@ internal sealed class Process
                     MaxTenantTurnTime = options.ForwardedBytes,
                     LongCommandTime = Math.Max(32, options.ForwardedBytes / 32),
                     MaxPartitionWriteBytes = options.ForwardedBytes,
+                    MaxLargeWriteBytes = options.ForwardedBytes,
                     MaxInboxBytes = options.InboxBytes,
                     MaxBatchBytes = options.BatchBytes,
                     SteadyBeforeLeading = options.SteadyBeforeLeading,

@@ -154,6 +154,23 @@ public sealed class MemoryShortageTests
         stage.Until(() => Stage.Replica(behind) is { Halt: null } replica && replica.Machine.Applied.Index >= needed, "the replica recovers");
     });
 
+    [Fact]
+    public void Large_writes_take_turns() => Stage.Play(Stage.Nodes(1) with { Groups = 2, Shards = 1, ForwardedBytes = 4096 }, stage =>
+    {
+        var home = stage.AwaitLeader();
+        var orders = CreateOrders(stage, home);
+        stage.AskUntilDone(home, "SET", "a", "1");
+        var value = new string('v', 5000);
+        var waits = stage.Saw(Sometimes.LargeWriteWaits);
+        var many = Enumerable.Range(0, 20).Select(i => stage.Write(home, $"k{i}", value, orders)).ToList();
+        var single = stage.Write(home, "a", value);
+        stage.Until(() => single.IsCompleted, "the other partition gets its turn");
+        Assert.False(many[^1].IsCompleted);
+        stage.Until(() => many[^1].IsCompleted, "all writes end");
+        Assert.All(many.Append(single), write => Assert.Equal(OperationStatus.Completed, write.Result!.Status));
+        Assert.True(stage.Saw(Sometimes.LargeWriteWaits) > waits);
+    });
+
     private static MemoryBudget BudgetOf(Machine machine) => machine.Process!.Node.Runtime.Memory;
 
     private static void Fill(Stage stage, Machine machine, long bytes)

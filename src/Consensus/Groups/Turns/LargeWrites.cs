@@ -1,0 +1,88 @@
+using RaftKv.Consensus.Groups.Clock;
+using RaftKv.Engine;
+
+namespace RaftKv.Consensus.Groups.Turns;
+
+/// <summary>
+/// Makes the partitions of a shard take turns with large writes. A waiting write is in memory once, but a write under way is also in the
+/// log's cache, in its batch, and in a frame for each follower. Used by the shard's thread.
+/// </summary>
+/// <remarks>
+/// Only the leader of a group makes its writes wait. Otherwise two nodes that forward writes to each other would wait in a circle.
+/// Invariant: partitions begin in the order in which they had to wait (MemoryShortageTests).
+/// </remarks>
+/// <param name="limit">A partition waits while other partitions have this many bytes under way.</param>
+/// <param name="leads">Returns true if this node leads a group.</param>
+internal sealed class LargeWrites(long limit, ShardTime time, Func<uint, bool> leads)
+{
+    /// <summary>Nanoseconds after which the writes of a slow group no longer delay other partitions.</summary>
+    private const long LongestTurn = 2_000_000_000;
+
+    /// <summary>Commands up to this length never wait.</summary>
+    private readonly long _shortCommand = limit / 2048;
+
+    /// <summary>Bytes that each partition may have under way without a turn.</summary>
+    private readonly long _fewBytes = limit / 64;
+
+    private readonly List<(PartitionFlow Flow, long Since)> _running = [];
+    private readonly List<PartitionFlow> _line = [];
+
+    // Partitions of the line that have asked in this round. The others wait for something else by now.
+    private readonly HashSet<PartitionFlow> _asking = [];
+
+    // The partition that has got the last turn of this round. Its next writes need not join the line.
+    private PartitionFlow? _current;
+
+    public void BeginRound()
+    {
+        _current = null;
+        for (var i = _line.Count - 1; i >= 0; i--)
+        {
+            if (!_asking.Contains(_line[i]))
+                _line.RemoveAt(i);
+        }
+
+        _asking.Clear();
+    }
+
+    /// <summary>True if a write may begin. Otherwise its partition has a place in the line, for as long as it asks in each round.</summary>
+    public bool CanBegin(PartitionFlow flow, int length)
+    {
+        if (!IsLarge(flow, length) || flow == _current || ((_line.Count == 0 || _line[0] == flow) && BytesBeside(flow) < limit))
+            return true;
+        Sometimes.Reached(Sometimes.LargeWriteWaits);
+        if (_asking.Add(flow) && !_line.Contains(flow))
+            _line.Add(flow);
+        return false;
+    }
+
+    /// <summary>Call before <see cref="PartitionFlow.Begin"/>.</summary>
+    public void OnBeginning(PartitionFlow flow, int length)
+    {
+        if (!IsLarge(flow, length) || flow == _current)
+            return;
+        _current = flow;
+        _line.Remove(flow);
+        _asking.Remove(flow);
+        for (var i = _running.Count - 1; i >= 0; i--)
+        {
+            if (_running[i].Flow == flow || BytesOf(_running[i]) == 0)
+                _running.RemoveAt(i);
+        }
+
+        _running.Add((flow, time.Now));
+    }
+
+    private bool IsLarge(PartitionFlow flow, int length) => length > _shortCommand && flow.BytesUnderWay + length > _fewBytes && leads(flow.Group);
+
+    private long BytesOf((PartitionFlow Flow, long Since) turn) =>
+        time.Now - turn.Since < LongestTurn && leads(turn.Flow.Group) ? turn.Flow.BytesUnderWay : 0;
+
+    private long BytesBeside(PartitionFlow flow)
+    {
+        var bytes = 0L;
+        foreach (var turn in _running)
+            bytes += turn.Flow == flow ? 0 : BytesOf(turn);
+        return bytes;
+    }
+}
