@@ -41,6 +41,9 @@ internal sealed partial class ChannelHub(
     private readonly Dictionary<string, KeyEventSetting> _settings = [];
     private long _waitingBytes;
 
+    /// <summary>Bytes of the messages that wait for their delivery to subscribers.</summary>
+    public long WaitingBytes => Interlocked.Read(ref _waitingBytes);
+
     /// <summary>The other nodes that answer a message with the number of their subscribers.</summary>
     public NodeQuestions Nodes { get; init; } = NodeQuestions.None;
 

@@ -70,7 +70,7 @@ internal sealed class RespServerBuilder(RaftKvNode node, ILogger logger, Adminis
         {
             MaxClients = MaxClients,
         };
-        runtime.Memory.Track("Redis connections", MemoryPart.Requests, () => server.HeldBytes);
+        runtime.Memory.Track("Redis connections", MemoryPart.Requests, () => server.HeldBytes + channels.WaitingBytes);
         return server;
     }
 }

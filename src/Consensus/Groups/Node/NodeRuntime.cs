@@ -94,6 +94,7 @@ public sealed class NodeRuntime : IOperationExecutor, IAsyncDisposable
         };
         _configuration = configuration;
         Memory.Track("log", MemoryPart.Log, () => log.MemoryBytes);
+        Memory.Track("peers", MemoryPart.Requests, CountBytesForPeers);
         Memory.Track("pools", MemoryPart.Pools, static () => PooledArrays.KeptBytes);
         var clockKeeper = new ClockKeeper(clocks, _wallClocks.Memory);
         _host = new ShardHost(this, configuration.Self, writer, driver, clockKeeper, logger) { Instruments = instruments };
@@ -205,6 +206,15 @@ public sealed class NodeRuntime : IOperationExecutor, IAsyncDisposable
         { IsFull: true } => $"{MemoryShortage.ReasonPrefix}its budget is used up, so its groups accept no more data",
         _ => $"{MemoryShortage.ReasonPrefix}its budget is nearly used up, so its groups accept no more data of its largest tenants",
     };
+
+    private long CountBytesForPeers()
+    {
+        var bytes = Messages.WaitingBytes;
+        var members = _members.Members;
+        for (var i = 0; i < members.Count; i++)
+            bytes += members[i].Number == _configuration.Self ? 0 : _transport.QueuedBytes(members[i].Number);
+        return bytes;
+    }
 
     private MemoryShortage? ShortageOf(ulong node) => node == _configuration.Self ? Memory.Shortage : _configuration.Memory.ShortageOfPeer(node);
 

@@ -20,6 +20,9 @@ public sealed class PeerMessages(NodeRuntime node, ulong self, ITransport transp
 
     private long _waitingBytes;
 
+    /// <summary>Bytes of the messages that wait for the shard.</summary>
+    internal long WaitingBytes => Interlocked.Read(ref _waitingBytes);
+
     /// <summary>
     /// Called by a shard's thread with a message from another node. Must be quick, and must not keep the bytes.
     /// </summary>

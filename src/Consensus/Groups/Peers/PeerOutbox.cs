@@ -91,6 +91,9 @@ internal sealed partial class PeerOutbox
     /// <summary>True if answers wait for a later <see cref="Flush"/>.</summary>
     public bool HasWaitingAnswers { get; private set; }
 
+    /// <summary>Bytes of the answers that wait.</summary>
+    public long WaitingBytes => HasWaitingAnswers ? _peers.Sum(static peer => peer.WaitingAnswers.Sum(static frame => (long)frame.Length)) : 0;
+
     /// <summary>Returns the longest command that fits into frames of a size.</summary>
     public static int LargestCommandIn(int maxFrameBytes) => maxFrameBytes - CommandOverhead;
 

@@ -35,6 +35,18 @@ internal sealed partial class LogQueue(ReplicaContext context, IWalCompletion co
     public long NextDeadline =>
         RetryAt ?? (_refusedCount == 0 && !context.Health.IsLogUnavailable && _inLog.Count > 0 ? _checkedAt + CheckInterval : long.MaxValue);
 
+    /// <summary>Bytes of the batches that wait for the disk.</summary>
+    public long Bytes
+    {
+        get
+        {
+            var bytes = 0L;
+            foreach (var batch in _inLog)
+                bytes += batch.Wal.BodyLength;
+            return bytes;
+        }
+    }
+
     private long? RetryAt => _refusedCount > 0 && _refusedCount == _inLog.Count ? _nextRetry : null;
 
     /// <summary>

@@ -29,12 +29,13 @@ internal sealed partial class MemoryKeeper(int shard, ReplicaContext context, IS
     public long NextDeadline { get; private set; } = long.MaxValue;
 
     /// <summary>Measures the shard if that is due.</summary>
-    public void Update()
+    public void Update(LogQueue log)
     {
         if (context.Now < _nextMeasurement)
             return;
         _nextMeasurement = context.Now + Interval;
         Measure();
+        Report(MemoryPart.Log, log.Bytes);
         FitCaches();
         if (!_budget.IsTight)
             _tenantSizes = null;
@@ -52,13 +53,13 @@ internal sealed partial class MemoryKeeper(int shard, ReplicaContext context, IS
         foreach (var replica in context.Replicas)
         {
             sessions += replica.Machine.SessionBytes;
-            results += replica.Machine.RetainedResultBytes;
+            results += replica.Machine.RetainedResultBytes + replica.Machine.PreparedBytes;
             cuts += replica.Cuts.KeptBytes;
         }
 
         Report(MemoryPart.Indexes, store.IndexBytes);
         Report(MemoryPart.Sessions, sessions);
-        Report(MemoryPart.Requests, results + context.Inbox.FrameBytes);
+        Report(MemoryPart.Requests, results + context.Inbox.FrameBytes + context.Outbox.WaitingBytes);
         Report(MemoryPart.Backups, cuts);
         Report(MemoryPart.Pages, store.PageBytes);
         Report(MemoryPart.Entries, context.CachedLog.Bytes);

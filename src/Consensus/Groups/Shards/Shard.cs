@@ -224,7 +224,7 @@ internal sealed partial class Shard : IWalCompletion
         Context.Time.Update();
         AdmitDelayed();
         _space.Update();
-        _memory.Update();
+        _memory.Update(_log);
         _log.CheckProgress();
         _storeReads.Update();
         if (Now >= _nextTick)

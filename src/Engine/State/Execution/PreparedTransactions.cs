@@ -56,6 +56,9 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
     private readonly PooledBuffer _value = new();
     private long _bytes;
 
+    /// <summary>Bytes of the prepared writes that are kept in memory.</summary>
+    public long MemoryBytes => _bytes;
+
     /// <summary>Prepared transactions that have not ended.</summary>
     public IReadOnlyCollection<PreparedTransaction> All => [.. _prepared.Values.Select(h => h.Transaction)];
 

@@ -189,6 +189,9 @@ public sealed partial class StateMachine : IDisposable
     /// <inheritdoc cref="SessionTable.RetainedBytes"/>
     public long RetainedResultBytes => _sessions.RetainedBytes;
 
+    /// <inheritdoc cref="PreparedTransactions.MemoryBytes"/>
+    public long PreparedBytes => _context.Prepared.MemoryBytes;
+
     /// <summary>
     /// True if the session of an encoded command has got so many later requests that it soon refuses this one as forgotten.
     /// </summary>

@@ -455,6 +455,8 @@ internal static class NodeStarter
             Listen = listen, Bound = bound ?? Listen(self, options.ListenAddress ?? self.Address, listen),
             Reactor = Reactor.HasSockets ? reactor : null,
             Security = security,
+            // The longest result has to fit.
+            MaxQueuedBytes = Math.Max(40 << 20, Fit(options, 128 << 20)),
         }.For(options.ElectionTimeout);
         transport = options.AdjustTransport(transport);
         return new TcpTransport(own, transport, registry, versions, starts, handler, loggers.CreateLogger<TcpTransport>());
