@@ -187,7 +187,7 @@ internal sealed partial class SnapshotReceiver(Replica replica, ReplicaContext c
         // A long command uses the state. The leader sends the chunk again.
         if (replica.IsBusy)
             return false;
-        if (replica.Machine.Applied.Index > 0 && (data > budget.Ceiling || MeasureOldState() >= margin))
+        if (replica.Machine.Applied.Index > 0 && (data >= budget.FullAt || MeasureOldState() >= margin))
         {
             DropOldState();
             return false;
