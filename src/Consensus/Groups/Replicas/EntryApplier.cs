@@ -1,3 +1,4 @@
+using RaftKv.Consensus.Groups.Requests;
 using RaftKv.Consensus.Groups.Status;
 using RaftKv.Consensus.Groups.Turns;
 using RaftKv.Consensus.Raft;
@@ -273,6 +274,8 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
         if (replica.Proposals.OnApplied(entry.Index, entry.Term, result.Span) is { } proposedAt
             && context.Instruments is { CommitDuration.Enabled: true } instruments)
             instruments.CommitDuration.Record((context.Now - proposedAt) / 1e9, _groupTag);
+        if (entry.Kind == EntryKind.Command && ClientWrites.IsUnlimitedPop(entry.Payload.Span))
+            replica.Writes.OnPopApplied(entry.Payload.Span, result.Span);
         // The next entry may prepare another transaction with the keys that this one has released.
         if (EndsTransactions(entry))
             replica.Reads.RetryHeld();

@@ -202,6 +202,31 @@ internal sealed partial class ClientWrites : IProposer
         Requeue(operation);
     }
 
+    /// <summary>True for a pop from .NET. Its result is the only copy of the element, and has no reserved room in the session.</summary>
+    public static bool IsUnlimitedPop(ReadOnlySpan<byte> command) =>
+        command.Length >= CommandEnvelope.Size && CommandEnvelope.Kind(command) == CommandKind.ListPop && !CommandLink.IsIn(command);
+
+    /// <summary>Completes a pop with the result of this node's replica, because the leader's answer may be lost (LongPopTests).</summary>
+    public void OnPopApplied(ReadOnlySpan<byte> command, ReadOnlySpan<byte> result)
+    {
+        if (_session == 0 || CommandEnvelope.Session(command) != _session || result is not [(byte)ResultStatus.Ok, ..])
+            return;
+        var sequence = CommandEnvelope.Sequence(command);
+        foreach (var operation in _outstanding)
+        {
+            if (operation.Request.Session != _session)
+                continue;
+            if (operation.Sequence == sequence)
+            {
+                CompleteWithResult(operation, result);
+                return;
+            }
+
+            if (operation.Sequence > sequence && !operation.HasNewIdentity)
+                return;
+        }
+    }
+
     /// <summary>A leader has answered a forwarded write.</summary>
     public void OnAnswer(ulong request, ForwardAnswer answer, ReadOnlySpan<byte> result)
     {
@@ -209,7 +234,11 @@ internal sealed partial class ClientWrites : IProposer
             return;
         if (answer == ForwardAnswer.Done)
         {
-            CompleteWithResult(operation, result);
+            // This node's replica has yet to apply the pop, and will have the element that the session has dropped.
+            if (result is [(byte)ResultStatus.Forgotten, ..] && _group is IReplicaAccess && IsUnlimitedPop(operation.Command.Span))
+                _forwarded.Remove(operation, _group);
+            else
+                CompleteWithResult(operation, result);
             return;
         }
 
