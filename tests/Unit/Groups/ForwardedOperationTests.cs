@@ -6,6 +6,8 @@ using RaftKv.Consensus.Raft;
 using RaftKv.Consensus.Raft.Messages;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Control;
+using RaftKv.Engine.State.Commands.Lists;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Commands.Watches;
 using RaftKv.Engine.State.Encoding;
@@ -53,6 +55,33 @@ public class ForwardedOperationTests
         node.Write("c", "1");
         node.Shard.RunTurn();
         Assert.Equal(3UL, CommandEnvelope.AcknowledgedBelow(Assert.Single(node.TakeForwards(Leader)).Command));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_pop_gets_its_element_although_the_answer_is_lost(bool isForgotten)
+    {
+        using var node = Follower();
+        var pop = node.Ask(static into => ListPopCommand.Encode(into, "jobs"u8, ListEnd.First));
+        node.Shard.RunTurn();
+        var opening = Assert.Single(node.TakeForwards(Leader));
+        node.HearAnswer(Leader, opening.Request, ForwardAnswer.Done, Result(ResultStatus.Ok, 1));
+        var sent = Assert.Single(node.TakeForwards(Leader));
+        if (isForgotten)
+            node.HearAnswer(Leader, sent.Request, ForwardAnswer.Done, Result(ResultStatus.Forgotten, 0));
+        using PooledBuffer level = new(), push = new();
+        SetFeatureLevelCommand.Encode(level, FeatureLevel.Current);
+        ListPushCommand.Encode(push, "jobs"u8, ListEnd.Last, "the job"u8);
+        byte[][] commands = [opening.Command, level.Span.ToArray(), push.Span.ToArray(), sent.Command];
+        node.Hear(new AppendEntries
+        {
+            From = Leader, To = 1, Term = 5, PreviousIndex = 0, PreviousTerm = 0, CommitIndex = 4,
+            Entries = [.. commands.Select(static (command, i) => new LogEntry((ulong)i + 1, 5, EntryKind.Command, 0, command))],
+        });
+        node.Run(20);
+        Assert.Equal(OperationStatus.Completed, pop.Status);
+        Assert.True(pop.Result.Span.EndsWith("the job"u8));
     }
 
     /// <summary>The leader declines all writes behind the first one: sent again one by one they could change places.</summary>

@@ -206,7 +206,7 @@ internal sealed partial class ClientWrites : IProposer
     public static bool IsUnlimitedPop(ReadOnlySpan<byte> command) =>
         command.Length >= CommandEnvelope.Size && CommandEnvelope.Kind(command) == CommandKind.ListPop && !CommandLink.IsIn(command);
 
-    /// <summary>Completes a pop with the result of this node's replica, because the leader's answer may be lost (LongPopTests).</summary>
+    /// <summary>Completes a pop with the result of this node's replica, because the leader's answer may be lost (ForwardedOperationTests).</summary>
     public void OnPopApplied(ReadOnlySpan<byte> command, ReadOnlySpan<byte> result)
     {
         if (_session == 0 || CommandEnvelope.Session(command) != _session || result is not [(byte)ResultStatus.Ok, ..])

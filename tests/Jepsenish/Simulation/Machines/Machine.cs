@@ -108,7 +108,7 @@ internal sealed class Machine
     /// <summary>Groups whose checkpointed state was damaged, until a checkpoint contains them again.</summary>
     public HashSet<uint> LostStates { get; } = [];
 
-    /// <summary>True if the machine ever had a damaged store.</summary>
+    /// <summary>True if the machine ever had a damaged store, or has dropped a state.</summary>
     public bool HadDamagedStore { get; private set; }
 
     /// <summary>True until all damaged and wrong states are replaced.</summary>
@@ -211,6 +211,13 @@ internal sealed class Machine
         }
 
         return true;
+    }
+
+    /// <summary>A replica has dropped its state to make room for a snapshot.</summary>
+    public void OnStateDropped(uint group)
+    {
+        HadDamagedStore = true;
+        LostStates.Add(group);
     }
 
     /// <summary>Makes the log unreadable as far as it is written now. Returns false if there is too little of it.</summary>

@@ -250,6 +250,7 @@ internal sealed class ObservedGroup : IGroupState
         public void DropOldState()
         {
             writer.DropOldState();
+            group._machine.OnStateDropped(group.Group);
             group._chains.Replaced++;
         }
 

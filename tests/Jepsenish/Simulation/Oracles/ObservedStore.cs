@@ -82,7 +82,8 @@ internal sealed class ObservedStore(IStateStore store, Machine machine, StateCha
         foreach (var (group, position) in completed.Groups)
             machine.Ledger.Group(group).OnCheckpointed(position.Index);
         machine.WrongStates.ExceptWith(_sound);
-        machine.LostStates.ExceptWith(_sound);
+        // A state may have been dropped since the checkpoint began.
+        machine.LostStates.ExceptWith(_sound.Where(group => _groups.GetValueOrDefault(group)?.Applied.Index != 0));
         return completed;
     }
 

@@ -380,10 +380,6 @@ internal sealed class Stage
         }
     }
 
-    /// <summary>Submits a command once, like a call from .NET. The result is null if the outcome is unknown.</summary>
-    public Task<byte[]?> Submit(Machine machine, PartitionRoute route, Action<Engine.Buffers.PooledBuffer> encode) =>
-        SimulatedOperation.AskAsync(_cluster, machine.Process!, route, OperationKind.Write, encode);
-
     /// <summary>Moves a partition, and waits until its tenant's record says so.</summary>
     public void Move(PartitionMoveRecord move)
     {
