@@ -21,6 +21,7 @@ public sealed class TenantRouterTests
         for (var i = 0; i < 10; i++)
             Assert.Equal(OperationStatus.Pending, _node.Write(router: _node.Routers.Default).Status);
         _node.AnswerReads();
+        _node.Requests.ForEach(request => _node.Answer(request));
         Assert.Equal(0, _node.Routers.Memory.Used);
     }
 
