@@ -40,6 +40,7 @@ public static class Sometimes
     public const string JointEntered = "a joint configuration is appended";
     public const string JointLeft = "a joint configuration ends";
     public const string RemovedLeaderWent = "a removed leader transfers its leadership and stops";
+    public const string LargeWriteWaits = "a large write waits for those of other partitions";
     public const string ProposalOverloaded = "a proposal is refused because too many bytes are uncommitted";
     public const string GroupQuiesced = "an idle group becomes quiescent";
     public const string GroupWoke = "a quiescent group wakes up";
@@ -71,6 +72,7 @@ public static class Sometimes
     public const string LogsContradicted = "a leader's log contradicts the committed entries of a follower";
     public const string StoreAheadOfLog = "at recovery, the store is ahead of its log";
     public const string StoreSetAside = "a node starts without its damaged store";
+    public const string StateDropped = "a replica drops its state to make room for a snapshot";
     public const string StateRequested = "a replica without a sound state asks its leader for one";
     public const string StateReplaced = "the leader's state replaces a wrong or lost one, and the log stays";
     public const string ApplyHalted = "a defect prevents an entry from being applied, and its group halts";

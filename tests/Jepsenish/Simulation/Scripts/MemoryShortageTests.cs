@@ -128,6 +128,49 @@ public sealed class MemoryShortageTests
         stage.Until(() => stage.Saw(Sometimes.SnapshotInstalled) > 0, "the snapshot arrives", 40 * Second);
     });
 
+    [Theory]
+    [InlineData("none")]
+    [InlineData("leader")]
+    [InlineData("follower")]
+    public void A_snapshot_that_does_not_fit_beside_the_old_state_takes_its_place(string killed) => Stage.Play(Stage.NodesWithShortLogs(3), stage =>
+    {
+        var leader = stage.AwaitLeader();
+        var behind = stage.Others(leader)[0];
+        stage.AskUntilDone(behind, "SET", "a", "1");
+        stage.Isolate(behind);
+        stage.AwaitLost(leader, behind);
+        stage.FillBeyond(leader, behind);
+        var needed = Stage.Replica(leader).Machine.Applied.Index;
+        Fill(stage, behind, BudgetOf(behind).Ceiling + 1);
+        stage.Heal();
+        stage.Until(() => stage.Saw(Sometimes.StateDropped) > 0, "the old state is dropped");
+        Assert.Equal(0, Stage.Replica(behind).Machine.State.Count(new Space(0, Keyspace.User)));
+        behind.IndexBytes = 0;
+        if (killed != "none")
+            stage.Kill(killed == "leader" ? leader : behind);
+        if (killed == "follower")
+            stage.Start(behind);
+        Assert.Equal("1", stage.AskUntilDone(behind, "GET", "a").Text);
+        stage.Until(() => Stage.Replica(behind) is { Halt: null } replica && replica.Machine.Applied.Index >= needed, "the replica recovers");
+    });
+
+    [Fact]
+    public void Large_writes_take_turns() => Stage.Play(Stage.Nodes(1) with { Groups = 2, Shards = 1, ForwardedBytes = 4096 }, stage =>
+    {
+        var home = stage.AwaitLeader();
+        var orders = CreateOrders(stage, home);
+        stage.AskUntilDone(home, "SET", "a", "1");
+        var value = new string('v', 5000);
+        var waits = stage.Saw(Sometimes.LargeWriteWaits);
+        var many = Enumerable.Range(0, 20).Select(i => stage.Write(home, $"k{i}", value, orders)).ToList();
+        var single = stage.Write(home, "a", value);
+        stage.Until(() => single.IsCompleted, "the other partition gets its turn");
+        Assert.False(many[^1].IsCompleted);
+        stage.Until(() => many[^1].IsCompleted, "all writes end");
+        Assert.All(many.Append(single), write => Assert.Equal(OperationStatus.Completed, write.Result!.Status));
+        Assert.True(stage.Saw(Sometimes.LargeWriteWaits) > waits);
+    });
+
     private static MemoryBudget BudgetOf(Machine machine) => machine.Process!.Node.Runtime.Memory;
 
     private static void Fill(Stage stage, Machine machine, long bytes)
