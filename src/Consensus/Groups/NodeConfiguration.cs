@@ -56,10 +56,13 @@ public sealed record NodeConfiguration
     public required long RetainedLogBytes { get; init => field = Allowed.AtLeast(value, 0); }
 
     /// <summary>
-    /// Maximum number of unfinished writes of this node's callers for each group. Further writes are refused. A session
-    /// remembers more results than this.
+    /// Maximum number of one tenant's writes that wait on this node for a partition, or for the transactions of a group. Further writes are
+    /// refused. A session remembers twice as many results.
     /// </summary>
     public int MaxOutstandingWrites { get; init => field = Allowed.AtLeast(value, 1); } = 32_768;
+
+    /// <summary>Limit of the outstanding writes of all tenants of a group. Room remains when one tenant has all its writes waiting.</summary>
+    public int MaxGroupWrites => MaxOutstandingWrites + (MaxOutstandingWrites / 2);
 
     /// <summary>
     /// Nanoseconds of short commands that a tenant of default weight may have in a turn while other tenants are active.
@@ -77,6 +80,9 @@ public sealed record NodeConfiguration
     /// that a leader sends to a follower before it needs an answer.
     /// </summary>
     public long MaxPartitionWriteBytes { get; init => field = Allowed.AtLeast(value, 1); } = 8 << 20;
+
+    /// <summary>Bytes of large writes under way on a shard from which further partitions wait. Follows the memory by default.</summary>
+    public long MaxLargeWriteBytes { get => field > 0 ? field : Memory.Budget.Ceiling / 32 / Shards; init; }
 
     /// <summary>
     /// Bytes of unanswered commands that this node may forward to the leader of one group; one command is always

@@ -1,3 +1,4 @@
+using RaftKv.Consensus.Groups.Requests;
 using RaftKv.Consensus.Groups.Status;
 using RaftKv.Consensus.Groups.Turns;
 using RaftKv.Consensus.Raft;
@@ -135,7 +136,9 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
     {
         ulong? fallback = replica.Core.Configuration.Members().Count == 1 ? _lastCheckpoint : null;
         _lastCheckpoint = checkpoint;
-        return _retention.OldestRetained(wanted, Machine.Applied.Index, replica.View.MeasureBytes(), fallback);
+        // Removals are entries too. A log that follows the state's size would leave them no space.
+        var stateBytes = context.Health.IsSpaceCritical ? 0 : replica.View.MeasureBytes();
+        return _retention.OldestRetained(wanted, Machine.Applied.Index, stateBytes, fallback);
     }
 
     /// <summary>
@@ -273,6 +276,8 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
         if (replica.Proposals.OnApplied(entry.Index, entry.Term, result.Span) is { } proposedAt
             && context.Instruments is { CommitDuration.Enabled: true } instruments)
             instruments.CommitDuration.Record((context.Now - proposedAt) / 1e9, _groupTag);
+        if (entry.Kind == EntryKind.Command && ClientWrites.IsUnlimitedPop(entry.Payload.Span))
+            replica.Writes.OnPopApplied(entry.Payload.Span, result.Span);
         // The next entry may prepare another transaction with the keys that this one has released.
         if (EndsTransactions(entry))
             replica.Reads.RetryHeld();

@@ -247,6 +247,13 @@ internal sealed class ObservedGroup : IGroupState
     {
         public void Write(ReadOnlySpan<byte> chunk) => writer.Write(chunk);
 
+        public void DropOldState()
+        {
+            writer.DropOldState();
+            group._machine.OnStateDropped(group.Group);
+            group._chains.Replaced++;
+        }
+
         public void Complete(AppliedPosition position)
         {
             writer.Complete(position);
