@@ -3,7 +3,7 @@ using System.Runtime.InteropServices;
 namespace RaftKv.Server.Cli.Processes;
 
 /// <summary>Configures the heap of the C library, which no memory budget counts.</summary>
-internal static unsafe class NativeHeap
+internal static partial class NativeHeap
 {
     private const int MapThreshold = -3; // M_MMAP_THRESHOLD
 
@@ -16,8 +16,18 @@ internal static unsafe class NativeHeap
     /// </summary>
     public static void ReturnFreedBlocks()
     {
-        // musl has neither arenas nor this function.
-        if (OperatingSystem.IsLinux() && NativeLibrary.TryGetExport(NativeLibrary.GetMainProgramHandle(), "mallopt", out var setOption))
-            _ = ((delegate* unmanaged<int, int, int>)setOption)(MapThreshold, CompilerBlockBytes);
+        try
+        {
+            if (OperatingSystem.IsLinux())
+                _ = SetOption(MapThreshold, CompilerBlockBytes);
+        }
+        catch (EntryPointNotFoundException)
+        {
+            // musl has neither arenas nor this function.
+        }
     }
+
+    [LibraryImport("libc", EntryPoint = "mallopt")]
+    [DefaultDllImportSearchPaths(DllImportSearchPath.SafeDirectories)]
+    private static partial int SetOption(int option, int value);
 }
