@@ -63,6 +63,9 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
     private long _bytes;
     private int _unsavedChanges;
 
+    /// <summary>Bytes of the prepared writes that are kept in memory.</summary>
+    public long MemoryBytes => _bytes;
+
     /// <summary>Prepared transactions that have not ended.</summary>
     public IReadOnlyCollection<PreparedTransaction> All => [.. _prepared.Values.Select(h => h.Transaction)];
 

@@ -13,11 +13,14 @@ internal sealed class FasterSnapshotWriter(FasterStateStore store, FasterGroupSt
     // Records are ordered by space, so the last space is the current one.
     private readonly List<StoreSpace> _spaces = [];
 
+    public override void DropOldState() => target.Install([], default);
+
     protected override void Add(Space space, ReadOnlySpan<byte> key, RecordHeader header, ReadOnlySpan<byte> value)
     {
         if (_spaces.Count == 0 || _spaces[^1].Name != space)
             _spaces.Add(store.CreateSpace(target.Group, space));
         store.PutRecord(_spaces[^1], key, header, value, hadExpiry: false);
+        store.MeasureSpaceIfGrown();
     }
 
     protected override void Install(AppliedPosition position) => target.Install(_spaces, position);
