@@ -217,6 +217,23 @@ public sealed class TimeShareTests : IDisposable
         Assert.InRange((_node.Now - began) / Millisecond, 3_000, 3_200);
     }
 
+    [Theory]
+    [InlineData(300 << 10, 0, 20)]
+    [InlineData(1 << 20, 70, 100)]
+    public void A_large_write_pays_for_its_time_in_the_log(int bytes, int leastPause, int longestPause)
+    {
+        WriteQuietly();
+        _node.DiskHangs = true;
+        var first = PutLarge();
+        _node.Run(80);
+        _node.DiskAnswers();
+        Await(first);
+        WriteQuietly();
+        Assert.InRange(Await(PutLarge()), leastPause, longestPause);
+
+        TestOperation PutLarge() => Submit(Noisy, OperationKind.Write, command => PutCommand.Encode(command, "k"u8, new byte[bytes]));
+    }
+
     [Fact]
     public void An_interruption_of_the_thread_leaves_no_debt()
     {

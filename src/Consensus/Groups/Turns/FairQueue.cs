@@ -31,6 +31,9 @@ internal sealed class FairQueue(NodeConfiguration configuration, IClock clock, S
     /// <summary>Nanoseconds that a request takes in sockets and in the log, where tenants are not measured apart. Each byte takes one more.</summary>
     private const long RequestTime = 4096;
 
+    /// <summary>Nanoseconds that each byte of a long entry takes later, when the store writes and compacts its log for all tenants.</summary>
+    private const long StoredByteTime = 8;
+
     /// <summary>Nanoseconds from which a command is slower than plain reads and writes, and the bytes that would explain it.</summary>
     private const long SlowTime = 64 << 10, ManyBytes = 16 << 10;
 
@@ -119,6 +122,8 @@ internal sealed class FairQueue(NodeConfiguration configuration, IClock clock, S
     /// <inheritdoc cref="ActiveTenants.AreSeveral"/>
     public bool IsShared => _active.AreSeveral;
 
+    private LogCharges LogCharges => field ??= new LogCharges(time, Debts);
+
     /// <summary>Begins a round. <see cref="TryDequeue"/> returns the waiting requests that it admits.</summary>
     public void BeginRound(TenantWeights weights)
     {
@@ -132,6 +137,7 @@ internal sealed class FairQueue(NodeConfiguration configuration, IClock clock, S
         _round += _roundStep * _roundScale;
         if (weights != _weights)
             SetWeights(weights);
+        LogCharges.Charge();
         Debts.Pay();
         LargeWrites.BeginRound();
         _nextWaiting = _stillWaiting = 0;
@@ -254,7 +260,12 @@ internal sealed class FairQueue(NodeConfiguration configuration, IClock clock, S
     }
 
     /// <summary>Charges the attempt which has shown that an entry needs slices.</summary>
-    public void ChargeAttempt(uint group, uint payer, long startedAt) => ChargeDebt(Find(group, payer), clock.Now - startedAt);
+    public void ChargeAttempt(uint group, uint payer, long startedAt)
+    {
+        var flow = Find(group, payer);
+        LogCharges.OnSlicesBegun(flow);
+        ChargeDebt(flow, clock.Now - startedAt);
+    }
 
     /// <summary>Charges time of a command that runs in slices.</summary>
     public void ChargeRunning(LongCommand command, long nanoseconds)
@@ -268,8 +279,10 @@ internal sealed class FairQueue(NodeConfiguration configuration, IClock clock, S
     {
         ChargeRunning(command, Math.Max(0, command.Machine.TouchedBytes - command.ChargedTime));
         // Reads need no prediction: their attempt shows whether they need slices.
-        if (command.IsEntry)
-            Record(FindForEntry(command.Group, command.Payer, command.Command.Span), command.Kind, command.ChargedTime);
+        if (!command.IsEntry)
+            return;
+        ChargeRunning(command, command.Machine.TouchedBytes * StoredByteTime);
+        Record(FindForEntry(command.Group, command.Payer, command.Command.Span), command.Kind, command.ChargedTime);
     }
 
     /// <summary>Returns the number of changed keys and elements that the move of a partition has not sent yet.</summary>
@@ -372,6 +385,7 @@ internal sealed class FairQueue(NodeConfiguration configuration, IClock clock, S
         if (!HasRoom(flow, cost, command.Length) || (isLong && !Debts.TryBegin(flow, Lane.Writes, flow.Share.Times.Expect(kind))))
             return false;
         LargeWrites.OnBeginning(flow, command.Length);
+        LogCharges.OnAdmitted(flow, command.Length);
         // The cost of its elements and its time say nothing about the length of a record that later writes may read.
         flow.Begin(cost, cost <= flow.EstimateCost(SmallestCost) ? cost
             : !CommandCost.IsLength(command) && stateOf(flow.Group) is { } state ? CommandCost.OfAnySize(command, state) : command.Length);
