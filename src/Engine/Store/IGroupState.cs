@@ -72,6 +72,11 @@ public interface IGroupState
     /// <summary>Writes or replaces a record. False if it has replaced one.</summary>
     bool Write(Space space, ReadOnlySpan<byte> key, RecordHeader header, ReadOnlySpan<byte> value);
 
+    /// <summary>Requests the memory for a long record from the system, so that its write is quick. Has no visible effect. Any thread.</summary>
+    void PrepareWrite(int bytes)
+    {
+    }
+
     /// <summary>Adds a record to the next prefetch, because it is about to be written. Has no visible effect.</summary>
     void QueuePrefetch(Space space, ReadOnlySpan<byte> key, int valueLength)
     {

@@ -215,6 +215,25 @@ public class FasterStateStoreTests
     }
 
     [Fact]
+    public void A_short_entry_does_not_copy_the_records_that_a_long_one_has_left()
+    {
+        using var fixture = new StoreFixture(
+            StoreFixture.Small with { IsSynchronous = true, PageBytes = 1 << 20, MemoryBytes = 16 << 20, SegmentBytes = 16 << 20 });
+        for (var i = 0; i < 20_000; i++)
+            fixture.Put(i, [1]);
+        var copied = new List<long>();
+        for (var round = 0; round < 30; round++)
+        {
+            fixture.Put(0, new byte[200_000]);
+            var before = fixture.Store.TailAddress;
+            fixture.Put(30_000 + round, [1]);
+            copied.Add(fixture.Store.TailAddress - before);
+        }
+
+        Assert.InRange(copied.Order().ElementAt(25), 500, 5_000);
+    }
+
+    [Fact]
     public void Damaged_blocks_are_never_served()
     {
         using var fixture = new StoreFixture();

@@ -26,6 +26,9 @@ internal sealed class SlicedState(IGroupState state, Func<bool> canUndo) : IGrou
     /// <summary>A range is handled in pieces of so many records. Restoring a piece takes half a slice, and removing it far less.</summary>
     private const int PieceRecords = 512, RangeRecordsPerWork = 16;
 
+    /// <summary>The system can take several times longer to provide the memory for such a value than its write takes.</summary>
+    private const int LongValueBytes = 4 << 20;
+
     private ISlices? _slices;
     private long _work;
     private long _maxWork = long.MaxValue;
@@ -156,6 +159,13 @@ internal sealed class SlicedState(IGroupState state, Func<bool> canUndo) : IGrou
 
     public bool Write(Space space, ReadOnlySpan<byte> key, RecordHeader header, ReadOnlySpan<byte> value)
     {
+        if (value.Length >= LongValueBytes)
+        {
+            // Before the access, so the shard does not wait for it.
+            Interrupt();
+            state.PrepareWrite(key.Length + value.Length);
+        }
+
         using var access = Enter(WriteWork, key.Length + value.Length);
         return state.Write(space, key, header, value);
     }

@@ -124,7 +124,7 @@ public sealed partial class StateMachine
         CheckNotInSlices();
         if (command.Length < CommandEnvelope.Size || CommandEnvelope.Kind(command).Has(CommandTraits.RunsAtOnce))
             return true;
-        // A long value is one operand and one write, which slices cannot shorten.
+        // A long value is one operand and one write, which interrupts the attempt itself if necessary.
         if (command.Length / CommandBytesPerWork > maxWork && CommandEnvelope.Kind(command) != CommandKind.Put)
             return false;
         _context.Work.BeginAttempt(maxWork, fetchesRecords);

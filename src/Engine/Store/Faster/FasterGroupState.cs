@@ -129,6 +129,8 @@ internal sealed class FasterGroupState : IGroupState, IDisposable
             _store.QueuePrefetch(target.Incarnation, key, valueLength);
     }
 
+    public void PrepareWrite(int bytes) => _store.PrepareWrite(bytes);
+
     public void PrefetchQueued() => _store.PrefetchQueued();
 
     public bool Remove(Space space, ReadOnlySpan<byte> key)

@@ -400,6 +400,9 @@ public sealed class FasterStateStore : IStateStore
             space.AddExpiry(header.ExpireAt, key, value.Length, header.Kind);
     }
 
+    /// <inheritdoc cref="IGroupState.PrepareWrite"/>
+    internal void PrepareWrite(int bytes) => _memory.PopulateForRecord(StoreSpace.RecordSize(0, bytes));
+
     /// <inheritdoc cref="IGroupState.QueuePrefetch"/>
     internal void QueuePrefetch(Incarnation space, ReadOnlySpan<byte> key, int valueLength) => _prefetcher?.QueuePrefetch(space, key, valueLength);
 

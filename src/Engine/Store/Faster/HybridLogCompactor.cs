@@ -42,6 +42,12 @@ internal sealed class HybridLogCompactor(
     /// <summary>Limits the buffer, and the time of a step. The log can grow by gigabytes between two steps, as with a snapshot.</summary>
     private const long MaxReadBytes = 4 << 20;
 
+    /// <summary>Most records of one step. Short records take far more time than their bytes suggest.</summary>
+    private const int MaxStepRecords = 2048;
+
+    /// <summary>Most records of a step without entries, while the disk has space. A request can wait for such a step in each of its turns.</summary>
+    private const int IdleStepRecords = 256;
+
     /// <summary>Share of garbage from which compaction is worth its cost on a tight disk, if writes do not need the space earlier.</summary>
     private const double MinGarbageOnTightDisk = 0.25;
 
@@ -136,7 +142,9 @@ internal sealed class HybridLogCompactor(
 
         _credit += _entryQuota;
         _hasBacklog |= _entryQuota > MaxReadBytes;
-        ContinueCopying();
+        // A short entry must not spend the credit that a long one has left.
+        var records = (int)Math.Clamp(_entryQuota / sizeof(long), 16, MaxStepRecords);
+        ContinueCopying(records);
     }
 
     /// <summary>Requests compaction without entries if most of the log, or a whole space, became garbage.</summary>
@@ -163,18 +171,18 @@ internal sealed class HybridLogCompactor(
         }
 
         _credit = Math.Max(_credit, UrgentStepBytes);
-        ContinueCopying();
+        ContinueCopying(store.IsDiskTight ? MaxStepRecords : IdleStepRecords);
         return _isWaitingForSpace && !store.IsCheckpointRunning && (log.BeginAddress & -_stepBytes) > store.ReclaimedEnd;
     }
 
-    private void ContinueCopying()
+    private void ContinueCopying(int maxRecords)
     {
         if (_isReading || _isStopped)
             return;
         if (Volatile.Read(ref _error) is { } error)
             throw new StoreFailedException("the store's log could not be read for compaction", error);
         var tail = log.TailAddress;
-        CopyLive();
+        CopyLive(maxRecords);
         _lastTail = log.TailAddress;
         _pass.OnCopied(_lastTail - tail);
     }
@@ -304,6 +312,8 @@ internal sealed class HybridLogCompactor(
                 if (info.Tombstone || Replaced.Contains(scan.Address) || !_spaces.Contains(Incarnation.Read(key)))
                     continue;
                 var value = scan.Value;
+                if (value.Length >= MaxReadBytes)
+                    store.PrepareWrite(key.Length + value.Length);
                 var head = _records.GetSpan(RecordHead);
                 BinaryPrimitives.WriteInt64LittleEndian(head, scan.Address);
                 BinaryPrimitives.WriteInt32LittleEndian(head[8..], key.Length);
@@ -325,13 +335,15 @@ internal sealed class HybridLogCompactor(
         _isReading = false;
     }
 
-    private void CopyLive()
+    private void CopyLive(int maxRecords)
     {
+        var records = 0;
         while (true)
         {
             while (_nextRecord < _records.Length)
             {
-                if (_credit <= 0 || !TryCopyNext())
+                _hasBacklog |= records == MaxStepRecords;
+                if (_credit <= 0 || records++ == maxRecords || !TryCopyNext())
                     return;
             }
             if (_next >= _end && _scan is null)

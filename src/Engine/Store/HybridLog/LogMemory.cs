@@ -24,6 +24,7 @@ internal sealed unsafe class LogMemory : IObserver<IFasterScanIterator<SpanByte,
     private readonly LogAccessor<SpanByte, SpanByte> _log;
     private readonly HybridLogDevice _device;
     private readonly long _ringBytes;
+    private readonly long _pageBytes;
     private readonly int _stepBytes;
 
     /// <summary>Replaces the pages of a FasterKV that has not been used yet.</summary>
@@ -32,6 +33,7 @@ internal sealed unsafe class LogMemory : IObserver<IFasterScanIterator<SpanByte,
         _log = kv.Log;
         _device = device;
         _ringBytes = options.MemoryBytes;
+        _pageBytes = options.PageBytes;
         _stepBytes = options.StepBytes;
         // Under a limit of address space, the runtime reserves much of it for the heap, and threads need the rest.
         var fitsHeap = _ringBytes <= Math.Min(Array.MaxLength, GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / 2);
@@ -79,6 +81,17 @@ internal sealed unsafe class LogMemory : IObserver<IFasterScanIterator<SpanByte,
     /// <summary>Requests the memory of the step behind the tail's, so that the shard's thread does not wait for the system.</summary>
     public void PopulateNextStep() =>
         MemoryAdvice.Populate(_ring.AddressOf(((_log.TailAddress & -_stepBytes) + _stepBytes) % _ringBytes), _stepBytes);
+
+    /// <summary>Requests the memory of the next record: at the tail, or in the next page if the tail's page has no room for it.</summary>
+    public void PopulateForRecord(long bytes)
+    {
+        var tail = _log.TailAddress;
+        var nextPage = (tail & -_pageBytes) + _pageBytes;
+        var start = tail + bytes <= nextPage ? tail : nextPage;
+        // In steps, because each call locks the address space of the process.
+        for (var step = start & -_stepBytes; step < start + bytes; step += _stepBytes)
+            MemoryAdvice.Populate(_ring.AddressOf(step % _ringBytes), _stepBytes);
+    }
 
     /// <summary>FASTER has evicted a part of one page.</summary>
     public void OnNext(IFasterScanIterator<SpanByte, SpanByte> value)
