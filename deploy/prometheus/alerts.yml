@@ -104,6 +104,13 @@ groups:
         annotations:
           summary: 'Tenant {{ $labels.db_namespace }} uses {{ $value | humanizePercentage }} of its quota of bytes'
 
+      - alert: RaftKvTenantNearElementQuota
+        expr: sum by (db_namespace) (raftkv_tenant_elements) / sum by (db_namespace) (raftkv_tenant_limit{raftkv_quota="elements"}) > 0.9
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Tenant {{ $labels.db_namespace }} uses {{ $value | humanizePercentage }} of its quota of elements'
+
       # Raise the limit if --archive-interval is longer than some minutes.
       - alert: RaftKvOldBackup
         expr: raftkv_backup_age_seconds > 900
