@@ -34,6 +34,9 @@ internal sealed class FairQueue(NodeConfiguration configuration, IClock clock, S
     /// <summary>Nanoseconds that each byte of a long entry takes later, when the store writes and compacts its log for all tenants.</summary>
     private const long StoredByteTime = 8;
 
+    /// <summary>Bytes of an entry whose later work delays no other tenant.</summary>
+    private const long FewStoredBytes = 1 << 20;
+
     /// <summary>Nanoseconds from which a command is slower than plain reads and writes, and the bytes that would explain it.</summary>
     private const long SlowTime = 64 << 10, ManyBytes = 16 << 10;
 
@@ -281,7 +284,7 @@ internal sealed class FairQueue(NodeConfiguration configuration, IClock clock, S
         // Reads need no prediction: their attempt shows whether they need slices.
         if (!command.IsEntry)
             return;
-        ChargeRunning(command, command.Machine.TouchedBytes * StoredByteTime);
+        ChargeRunning(command, Math.Max(0, command.Machine.TouchedBytes - FewStoredBytes) * StoredByteTime);
         Record(FindForEntry(command.Group, command.Payer, command.Command.Span), command.Kind, command.ChargedTime);
     }
 

@@ -163,12 +163,14 @@ internal sealed class SlicedState(IGroupState state, Func<bool> canUndo) : IGrou
         {
             // Before the access, so the shard does not wait for it.
             Interrupt();
-            state.PrepareWrite(key.Length + value.Length);
+            PrepareWrite(key.Length + value.Length);
         }
 
         using var access = Enter(WriteWork, key.Length + value.Length);
         return state.Write(space, key, header, value);
     }
+
+    public void PrepareWrite(int bytes) => state.PrepareWrite(bytes);
 
     public bool Remove(Space space, ReadOnlySpan<byte> key)
     {
