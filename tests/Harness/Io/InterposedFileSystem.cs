@@ -81,6 +81,8 @@ public sealed class InterposedFileSystem(IFileSystem files) : IFileSystem
             return file.Read(offset, buffer);
         }
 
+        public bool TryReadCached(long offset, Span<byte> buffer) => owner.BeforeRead is null && file.TryReadCached(offset, buffer);
+
         public void Write(long offset, ReadOnlySpan<byte> data)
         {
             owner.BeforeWrite?.Invoke(path);

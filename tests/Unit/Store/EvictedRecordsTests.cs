@@ -2,6 +2,8 @@ using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
+using RaftKv.Engine.Store.HybridLog;
+using RaftKv.Tests.Harness.Io;
 using RaftKv.Tests.Unit.State;
 using Xunit;
 
@@ -38,6 +40,28 @@ public sealed class EvictedRecordsTests : IDisposable
         }
 
         Assert.InRange(hits, 2_400, 2_600);
+    }
+
+    [Fact]
+    public void A_read_from_the_page_cache_does_not_wait_while_the_disk_deletes_a_segment()
+    {
+        const int SegmentBytes = 128 << 10;
+        var files = new InterposedFileSystem(new SimulatedFileSystem { IsCached = () => true });
+        files.CreateDirectory("/log");
+        using var segments = new HybridLogSegments(files, "/log", SegmentBytes, keys: null, keptFreeBytes: 0);
+        var blocks = new HybridLogBlocks(segments, SegmentBytes);
+        var block = new byte[HybridLogBlocks.BlockSize];
+        blocks.WriteLast(0, block);
+        blocks.WriteLast(SegmentBytes, block);
+        var isRead = false;
+        files.BeforeDelete = _ =>
+        {
+            var shard = new Thread(() => isRead = blocks.TryReadCached(SegmentBytes, block));
+            shard.Start();
+            Assert.True(shard.Join(TimeSpan.FromSeconds(10)));
+        };
+        segments.RemoveBelow(SegmentBytes);
+        Assert.True(isRead);
     }
 
     [Fact]

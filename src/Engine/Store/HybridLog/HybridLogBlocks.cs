@@ -150,11 +150,11 @@ internal sealed unsafe class HybridLogBlocks
         }
     }
 
-    /// <summary>Like <see cref="Read"/>, within one segment. False unless the system's page cache has all the blocks, intact.</summary>
+    /// <summary>Like <see cref="Read"/>, for a live record. False unless the system's page cache has all the blocks, intact.</summary>
     public bool TryReadCached(long address, Span<byte> into)
     {
         var blocks = (into.Length + BlockSize - 1) / BlockSize;
-        if (_segments.Acquire((int)(address / _segmentBytes), create: false) is not { } segment)
+        if (_segments.Find((int)(address / _segmentBytes)) is not { } segment)
             return false;
         var stored = PooledArrays.Rent(blocks * _storedBlock);
         try
@@ -174,7 +174,6 @@ internal sealed unsafe class HybridLogBlocks
         finally
         {
             PooledArrays.Return(stored);
-            _segments.Release(segment);
         }
     }
 

@@ -1,3 +1,4 @@
+using System.Collections.Immutable;
 using System.Globalization;
 using RaftKv.Engine.Encryption;
 using RaftKv.Engine.Io;
@@ -16,9 +17,9 @@ internal sealed class HybridLogSegments : IDisposable
     private readonly ObsoleteFiles _obsolete;
     private readonly string _directory;
     private readonly Lock _gate = new();
-    private readonly SortedDictionary<int, HybridLogSegment> _segments = [];
     private readonly long _segmentBytes;
     private readonly KeyRing? _keys;
+    private volatile ImmutableSortedDictionary<int, HybridLogSegment> _segments = ImmutableSortedDictionary<int, HybridLogSegment>.Empty;
     private long _end;
     private long _reclaimedEnd;
     private bool _hasUnsyncedNames;
@@ -30,7 +31,7 @@ internal sealed class HybridLogSegments : IDisposable
         _obsolete = new ObsoleteFiles(files);
         Parity = new HybridLogParity(files, directory, segmentBytes, HybridLogBlocks.StoredBlock(keys is not null), keptFreeBytes);
         foreach (var number in List(files, directory))
-            _segments.Add(number, HybridLogSegment.Open(files.Open(PathOf(number), OpenMode.Existing), number, keys, Parity));
+            _segments = _segments.Add(number, HybridLogSegment.Open(files.Open(PathOf(number), OpenMode.Existing), number, keys, Parity));
     }
 
     /// <summary>Redundancy of the segments.</summary>
@@ -71,13 +72,19 @@ internal sealed class HybridLogSegments : IDisposable
                 if (!create)
                     return null;
                 segment = HybridLogSegment.Create(_files.Open(PathOf(number), OpenMode.OpenOrCreate), _keys);
-                _segments.Add(number, segment);
+                _segments = _segments.Add(number, segment);
                 _hasUnsyncedNames = true;
             }
             segment.Users++;
             return segment;
         }
     }
+
+    /// <summary>
+    /// Returns a segment without the lock, which is held during calls to the disk; null if there is none. The log's begin must not pass the
+    /// segment while the caller uses it.
+    /// </summary>
+    public HybridLogSegment? Find(int number) => _segments.TryGetValue(number, out var segment) ? segment : null;
 
     public void Release(HybridLogSegment segment)
     {
@@ -107,7 +114,7 @@ internal sealed class HybridLogSegments : IDisposable
         var end = (tail + HybridLogBlocks.BlockSize - 1) / HybridLogBlocks.BlockSize * HybridLogBlocks.BlockSize;
         lock (_gate)
         {
-            foreach (var (number, segment) in _segments.ToList())
+            foreach (var (number, segment) in _segments)
             {
                 // Never postponed: the log will use these names again.
                 if (number * _segmentBytes >= end || (IsEncrypted && segment.Cipher is null))
@@ -213,7 +220,7 @@ internal sealed class HybridLogSegments : IDisposable
         {
             foreach (var segment in _segments.Values)
                 segment.File.Dispose();
-            _segments.Clear();
+            _segments = _segments.Clear();
         }
     }
 
@@ -227,8 +234,9 @@ internal sealed class HybridLogSegments : IDisposable
         // First, so that the next checkpoint repeats a deletion that failed for lack of space.
         delete(PathOf(number));
         _hasUnsyncedNames = true;
-        _segments.Remove(number, out var segment);
-        segment!.IsRemoved = true;
+        var segment = _segments[number];
+        _segments = _segments.Remove(number);
+        segment.IsRemoved = true;
         if (segment.Users == 0)
             segment.File.Dispose();
         // Last, because closing the segment frees space. The next start deletes a parity that is left.
