@@ -18,6 +18,7 @@ internal static class MachineShimSource
         #include <sys/stat.h>
         #include <sys/syscall.h>
         #include <sys/time.h>
+        #include <sys/uio.h>
         #include <time.h>
         #include <unistd.h>
 
@@ -178,6 +179,15 @@ internal static class MachineShimSource
         ssize_t pread64(int file, void *bytes, size_t n, off64_t offset) { return read_at(file, bytes, n, offset); }
         ssize_t pread(int file, void *bytes, size_t n, off_t offset) { return read_at(file, bytes, n, offset); }
 
+        /* The server uses it only for reads that must not wait. The page cache has nothing of a slow disk. */
+        ssize_t preadv2(int file, const struct iovec *vectors, int n, off_t offset, int flags)
+        {
+            count(&control->reads);
+            if (control->read_delay > 0)
+                return errno = EAGAIN, -1;
+            return ((ssize_t (*)(int, const struct iovec *, int, off_t, int))find("preadv2"))(file, vectors, n, offset, flags);
+        }
+
         int clock_gettime(clockid_t clock, struct timespec *time)
         {
             if (!real_clock_gettime)
@@ -216,6 +226,8 @@ internal static class MachineShimSource
                 return (void *)fdatasync;
             if (strcmp(name, "fsync") == 0)
                 return (void *)fsync;
+            if (strcmp(name, "preadv2") == 0)
+                return (void *)preadv2;
             if (strcmp(name, "syscall") == 0)
                 return (void *)syscall;
             if (strcmp(name, "clock_gettime") == 0)

@@ -39,6 +39,11 @@ public class SlowReadTests
                 // The key is on disk, and its old value is not needed.
                 Assert.Equal("1", (await client.AskAsync("DEL", Key(200 + i))).Text);
             }
+
+            // This write needs the old value. Its group waits, but not the thread that serves the sockets.
+            cold.Add(ReadAsync(node, 60, "GETDEL"));
+            await RealTime.Pass(TimeSpan.FromMilliseconds(200));
+            Assert.Equal("PONG", (await client.AskAsync("PING")).Text);
         }
         // Checks the order instead of the time: everything else was done while these reads were still waiting for the disk.
         Assert.DoesNotContain(cold, c => c.IsCompleted);
@@ -46,10 +51,10 @@ public class SlowReadTests
         await Task.WhenAll(cold);
     }
 
-    private static async Task ReadAsync(RealNode node, int key)
+    private static async Task ReadAsync(RealNode node, int key, string command = "GET")
     {
         using var client = await Bench.ConnectAsync(node, TimeSpan.FromMinutes(1));
-        Assert.Equal(Value(key), (await client.AskAsync("GET", Key(key))).Text);
+        Assert.Equal(Value(key), (await client.AskAsync(command, Key(key))).Text);
     }
 
     private static async Task ReadAllAsync(RealNode node, int[] keys)
