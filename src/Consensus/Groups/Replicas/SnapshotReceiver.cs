@@ -199,7 +199,7 @@ internal sealed partial class SnapshotReceiver(Replica replica, ReplicaContext c
         // A long command uses the state. The leader sends the chunk again.
         if (replica.IsBusy)
             return false;
-        if (replica.Machine.Applied.Index > 0 && (data >= budget.FullAt || MeasureOldState() >= margin))
+        if (CanDropOldState(chunk) && (data >= budget.FullAt || MeasureOldState() >= margin))
         {
             DropOldState();
             return false;
@@ -213,6 +213,13 @@ internal sealed partial class SnapshotReceiver(Replica replica, ReplicaContext c
         return false;
     }
 
+    /// <summary>
+    /// A replica that only lacks a custom command has acknowledged the snapshot's entries. Its state and its log may be one of the majority's copies.
+    /// </summary>
+    private bool CanDropOldState(SnapshotChunk chunk) =>
+        replica.Machine.Applied.Index > 0
+        && !(replica.Halt is { IsOfUnknownCommand: true } && replica.Core.CanReplaceState(chunk.SnapshotIndex, chunk.SnapshotTerm));
+
     private long MeasureOldState()
     {
         var state = replica.Machine.State;
@@ -225,6 +232,7 @@ internal sealed partial class SnapshotReceiver(Replica replica, ReplicaContext c
         Sometimes.Reached(Sometimes.StateDropped);
         if (replica.Halt is not { StateRequest: StateRequest.Differs })
             replica.OnStateLost();
+        replica.Reads.OnDroppingState();
         replica.Machine.ReplaceState(_writer!.DropOldState);
         _pausedUntil = context.Now + MeasuredWithin;
     }

@@ -337,8 +337,16 @@ internal sealed class ClientReads
     /// </summary>
     public IReadOnlyList<Operation> Close()
     {
-        _disk.Close();
+        _disk.OnDeleting();
         return TakeAll();
+    }
+
+    /// <summary>Call before the state is dropped. Reads that were confirmed for it start again, because they would find no records.</summary>
+    public void OnDroppingState()
+    {
+        _disk.OnDeleting();
+        _newReads.AddRange(_heldReads);
+        _heldReads.Clear();
     }
 
     /// <summary>Completes all waiting reads, because the node stops or the group has halted.</summary>

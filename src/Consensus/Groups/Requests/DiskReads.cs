@@ -18,7 +18,7 @@ namespace RaftKv.Consensus.Groups.Requests;
 internal sealed class DiskReads(StateMachine machine, ShardContext context)
 {
     private volatile string? _failure;
-    private volatile bool _isClosed;
+    private volatile int _deletions;
 
     /// <summary>Queues a query after its first step: <see cref="StateMachine.PrepareLongQuery"/>.</summary>
     public void Add(Operation operation)
@@ -26,17 +26,18 @@ internal sealed class DiskReads(StateMachine machine, ShardContext context)
         // Pages of a backup take long, like snapshots, and must not delay clients' reads.
         var isOfCut = CommandEnvelope.Kind(operation.Command.Span) is CommandKind.ReadCut or CommandKind.DescribeCut
             or CommandKind.SummarizeCut;
-        (isOfCut ? context.Readers.Snapshots : context.Readers.Records).Run(() => Serve(operation));
+        var deletions = _deletions;
+        (isOfCut ? context.Readers.Snapshots : context.Readers.Records).Run(() => Serve(operation, deletions));
     }
 
-    /// <summary>Call before the state is deleted. Later reads are submitted again instead of finding no record.</summary>
-    public void Close() => _isClosed = true;
+    /// <summary>Call before the state is deleted. Unfinished reads are submitted again instead of finding no record.</summary>
+    public void OnDeleting() => _deletions++;
 
     /// <summary>Returns the reason why a read of a damaged record fails.</summary>
     public static string Describe(UnreadableRecordException damage) =>
         $"the read failed, because a part of this node's data is damaged ({damage.Message})";
 
-    private void Serve(Operation operation)
+    private void Serve(Operation operation, int deletions)
     {
         if (operation.Deadline <= context.Readers.Clock.Now)
         {
@@ -54,7 +55,7 @@ internal sealed class DiskReads(StateMachine machine, ShardContext context)
         string? defect = null;
         try
         {
-            if (_failure is null && !_isClosed)
+            if (_failure is null && deletions == _deletions)
                 machine.CompleteLongQuery(operation.Command.Span, operation.Result);
         }
         catch (UnreadableRecordException e)
@@ -76,7 +77,7 @@ internal sealed class DiskReads(StateMachine machine, ShardContext context)
         catch (Exception e)
 #pragma warning restore CA1031
         {
-            if (!_isClosed)
+            if (deletions == _deletions)
             {
                 _failure = e.Message;
                 context.Host.OnFailure(e);
@@ -85,7 +86,7 @@ internal sealed class DiskReads(StateMachine machine, ShardContext context)
 
         // Checked after the read: the state may have been deleted during it.
         var reason = defect ?? _failure;
-        if (_isClosed)
+        if (deletions != _deletions)
         {
             operation.Result.Clear();
             context.Inbox.Post(operation);

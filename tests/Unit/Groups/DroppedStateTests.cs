@@ -1,0 +1,131 @@
+using RaftKv.Consensus.Groups;
+using RaftKv.Consensus.Groups.Peers;
+using RaftKv.Consensus.Raft;
+using RaftKv.Consensus.Raft.Messages;
+using RaftKv.Engine.Budgets;
+using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Batches;
+using RaftKv.Engine.State.Commands.Control;
+using RaftKv.Engine.State.Commands.Strings;
+using RaftKv.Engine.State.Commands.Transactions;
+using RaftKv.Engine.State.Commands.Transfers;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Transactions;
+using RaftKv.Tests.Harness.State;
+using Xunit;
+
+namespace RaftKv.Tests.Unit.Groups;
+
+/// <summary>A follower has no memory for a snapshot beside its old state.</summary>
+public sealed class DroppedStateTests : IDisposable
+{
+    private readonly ShardFixture _node = new(members: 3) { FeatureLevel = FeatureLevel.Current };
+    private ulong _index;
+
+    public DroppedStateTests()
+    {
+        _node.Connect(2);
+        _node.Connect(3);
+        _node.Hear(new Heartbeat { From = 2, To = 1, Term = 1, CommitIndex = 0, SentAt = 0, LogTime = 1_000_000 });
+        Append(into => SetFeatureLevelCommand.Encode(into, FeatureLevel.Current));
+        Append(Put);
+    }
+
+    public void Dispose() => _node.Dispose();
+
+    [Fact]
+    public void A_read_that_waits_for_a_transaction_goes_to_the_leader()
+    {
+        Append(OpenSessionCommand.Encode);
+        Append(Prepare);
+        var read = Confirm(_node.Read("a"));
+        HearSnapshot(100);
+        _node.Hear(new Heartbeat { From = 3, To = 1, Term = 2, CommitIndex = 0, LastIndex = 101, SentAt = 0, LogTime = 1_000_100 });
+        AssertForwarded(read, 3);
+    }
+
+    /// <summary>The pages of a move are read in the same way. The move would lose the records that they lack.</summary>
+    [Fact]
+    public void A_page_whose_keys_are_listed_goes_to_the_leader()
+    {
+        _node.Store.State!.IsOnDisk = true;
+        _node.Background = [];
+        var page = Confirm(_node.Query(into => DigestCommand.Encode(into, 0, 0, 1_000, null)));
+        HearSnapshot(100);
+        Assert.Single(_node.Background)();
+        AssertForwarded(page, 2);
+    }
+
+    [Fact]
+    public void A_replica_that_only_lacks_a_custom_command_keeps_its_copy()
+    {
+        Append(into => TestCommands.Encode(into, "unknown", "", "a"));
+        Assert.True(_node.Replica.Halt is { IsOfUnknownCommand: true });
+        HearSnapshot(_index);
+        Assert.Equal((_index - 1, 1), (_node.Replica.Machine.Applied.Index, _node.Store.State!.Installing));
+    }
+
+    private static void Put(PooledBuffer into) => PutCommand.Encode(into, "a"u8, "1"u8);
+
+    private void Prepare(PooledBuffer into)
+    {
+        using var put = new PooledBuffer();
+        using var batch = new PooledBuffer();
+        Put(put);
+        new BatchBuilder(batch).Add(put.Span);
+        (uint, ReadOnlyMemory<byte>)[] parts = [(0, batch.Span[CommandEnvelope.Size..].ToArray())];
+        PrepareTransactionCommand.Encode(into, new VoteId(1, _index, 1), [new VoteId(2, 3, 1)], false, 10_000, parts);
+        CommandEnvelope.SetIdentity(into.WritableSpan, _index, 1, 0);
+    }
+
+    private void Append(Action<PooledBuffer> encode)
+    {
+        using var command = new PooledBuffer();
+        encode(command);
+        _index++;
+        _node.Hear(new AppendEntries
+        {
+            From = 2, To = 1, Term = 1, PreviousIndex = _index - 1, PreviousTerm = Math.Min(1, _index - 1), CommitIndex = _index,
+            Entries = [new LogEntry(_index, 1, EntryKind.Command, 1_000_000, command.Span.ToArray())]
+        });
+        _node.Run(5);
+    }
+
+    private ShardFixture.TestOperation Confirm(ShardFixture.TestOperation read)
+    {
+        _node.Run(2);
+        foreach (var (_, frame) in _node.Sent.Where(sent => sent.Frame[0] == (byte)FrameKind.Raft).ToList())
+        {
+            for (var position = 1; position < frame.Length;)
+            {
+                if (MessageCodec.TryRead(frame, ref position, out _, out var message) && message is ReadIndexRequest request)
+                    _node.Hear(new ReadIndexResponse { From = 2, To = 1, Term = 1, Context = request.Context, Index = _index });
+            }
+        }
+
+        _node.Run(2);
+        Assert.Equal(OperationStatus.Pending, read.Status);
+        Assert.Empty(_node.TakeForwards(2));
+        return read;
+    }
+
+    private void HearSnapshot(ulong index)
+    {
+        var budget = _node.Shard.Context.Configuration.Memory.Budget;
+        budget.Add(MemoryPart.Indexes, budget.FullAt);
+        _node.Hear(new SnapshotChunk
+        {
+            From = 2, To = 1, Term = 1, SnapshotId = 7, SnapshotIndex = index, SnapshotTerm = 1, SnapshotTime = 1_000_000,
+            Configuration = _node.Replica.Core.Configuration, Offset = 0, Checksum = 1, IsLast = false, Data = default
+        });
+        budget.Add(MemoryPart.Indexes, -budget.FullAt);
+    }
+
+    private void AssertForwarded(Operation read, ulong leader)
+    {
+        _node.Run(20);
+        Assert.Equal((0UL, OperationStatus.Pending), (_node.Replica.Machine.Applied.Index, read.Status));
+        Assert.Equal(read.Command.Span, Assert.Single(_node.TakeForwards(leader)).Command);
+    }
+}
