@@ -18,8 +18,7 @@ internal sealed class ReadAhead : IDisposable
     {
         _file = file;
         _start = start;
-        // Up to the threshold, the pool would keep an array for each thread that has ever checked the disk.
-        _bytes = PooledArrays.Rent(Math.Max(length, PooledArrays.Threshold + 1));
+        _bytes = PooledArrays.Rent(length);
         _length = TryReadFromDisk(start, _bytes.AsSpan(0, length)) ? length : 0;
     }
 
