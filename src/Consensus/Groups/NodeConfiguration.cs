@@ -84,6 +84,9 @@ public sealed record NodeConfiguration
     /// <summary>Bytes of large writes under way on a shard from which further partitions wait. Follows the memory by default.</summary>
     public long MaxLargeWriteBytes { get => field > 0 ? field : Memory.Budget.Ceiling / 32 / Shards; init; }
 
+    /// <summary>Memory of a shard's long commands from which all but one of them pause. Follows the budget by default.</summary>
+    public long MaxLongCommandBytes { get => field > 0 ? field : Memory.Budget.Limit / 4 / Shards; init; }
+
     /// <summary>
     /// Bytes of unanswered commands that this node may forward to the leader of one group; one command is always
     /// allowed. Further commands wait here. More than <see cref="MaxPartitionWriteBytes"/>, so that a partition whose writes wait at

@@ -25,6 +25,12 @@ internal sealed class PartitionFlow(uint group, uint partition, long maxUnderWay
     /// <summary>Bytes that the unfinished writes make this node read and write.</summary>
     public long BytesUnderWay { get; private set; }
 
+    /// <summary>Upper bound of the lengths of the unfinished writes. Their cost can be a thousand times as much.</summary>
+    public long LengthUnderWay { get; private set; }
+
+    /// <summary>True if the next write has had its turn among the tenant's long commands, and waits only for <c>LargeWrites</c>.</summary>
+    public bool HasPassedDebts { get; set; }
+
     /// <summary>The last estimate of a write that has not begun.</summary>
     public (int Length, long Cost) NextWrite { get; set; }
 
@@ -49,16 +55,18 @@ internal sealed class PartitionFlow(uint group, uint partition, long maxUnderWay
     /// </summary>
     public long EstimateCost(long cost) => Math.Max(cost, _largest);
 
-    public void Begin(long cost, long bytes)
+    public void Begin(long cost, long bytes, int length)
     {
         NextWrite = default;
         BytesUnderWay += cost;
+        LengthUnderWay += length;
         _largest = Math.Max(_largest, bytes);
     }
 
     public void End(long cost)
     {
         BytesUnderWay -= cost;
+        LengthUnderWay = Math.Min(LengthUnderWay, BytesUnderWay);
         if (BytesUnderWay == 0)
             _largest = 0;
     }

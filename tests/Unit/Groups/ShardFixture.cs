@@ -37,7 +37,7 @@ internal sealed class ShardFixture : IShardHost, IClock, ITransport, IDisposable
 
     public ShardFixture(
         int members = 1, long quiesceAfter = 0, long retainedLogBytes = 64 << 20, long electionTimeout = 300_000_000, ILogger? logger = null,
-        long maxKeptCutBytes = 1 << 30, int sliceWork = 1024)
+        long maxKeptCutBytes = 1 << 30, int sliceWork = 1024, long longCommandBytes = 0, long largeWriteBytes = 0)
     {
         var configuration = new NodeConfiguration
         {
@@ -48,6 +48,8 @@ internal sealed class ShardFixture : IShardHost, IClock, ITransport, IDisposable
             Raft = new RaftOptions { Self = 1, QuiesceAfter = quiesceAfter, ElectionTimeout = electionTimeout },
             Seed = 1,
             SliceWork = sliceWork,
+            MaxLongCommandBytes = longCommandBytes,
+            MaxLargeWriteBytes = largeWriteBytes,
             CheckpointBytes = 256 << 20,
             RetainedLogBytes = retainedLogBytes,
             MaxKeptCutBytes = maxKeptCutBytes,

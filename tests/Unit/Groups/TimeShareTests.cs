@@ -22,7 +22,7 @@ public sealed class TimeShareTests : IDisposable
     /// <summary>Milliseconds of a long command: more than a tenant stays active after a request.</summary>
     private const int Long = 120;
 
-    private readonly ShardFixture _node = new();
+    private readonly ShardFixture _node = new(largeWriteBytes: 64 << 10);
     private int _longCommands;
 
     public TimeShareTests()
@@ -180,6 +180,24 @@ public sealed class TimeShareTests : IDisposable
         var reads = Enumerable.Range(0, 30).Select(_ => SubmitLong(OperationKind.Read)).ToList();
         MeasureNoisyShare(WriteQuietly);
         Assert.InRange(writes.Count(o => o.CompletedAt >= 0) - reads.Count(o => o.CompletedAt >= 0), -2, 2);
+    }
+
+    [Fact]
+    public void A_long_and_large_write_starves_neither_behind_its_tenants_reads_nor_behind_other_large_writes()
+    {
+        for (var i = 0; i < 40; i++)
+            SubmitLong(OperationKind.Read);
+        WriteQuietly();
+        var write = Submit(Noisy, OperationKind.Write, command => IncrementCommand.Encode(command, new byte[2_000], 1));
+        while (write.Status == OperationStatus.Pending && _longCommands < 8)
+        {
+            Submit(Quiet, OperationKind.Write, command => PutCommand.Encode(command, "k"u8, new byte[70_000]));
+            _node.DiskHangs = true;
+            _node.Run(37);
+            _node.DiskAnswers();
+        }
+
+        Assert.Equal(OperationStatus.Completed, write.Status);
     }
 
     [Fact]

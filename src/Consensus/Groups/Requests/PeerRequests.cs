@@ -196,7 +196,7 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
         {
             if (write.Deadline > context.Now)
             {
-                write.Flow!.Begin(write.Cost, CommandCost.OfAnySize(write.Command.Span, _machine.State));
+                write.Flow!.Begin(write.Cost, CommandCost.OfAnySize(write.Command.Span, _machine.State), write.Command.Length);
                 Propose(write);
             }
             else

@@ -108,7 +108,7 @@ internal sealed class FairQueue(NodeConfiguration configuration, IClock clock, S
                 if (flow.Share.Line.Contains((flow, Lane.Writes)))
                     continue;
                 if (flow.Waiting.Peek() is not { Kind: OperationKind.Write } write
-                    || HasRoom(flow, CostOf(flow, write.Command.Span), write.Command.Length))
+                    || (HasRoom(flow, CostOf(flow, write.Command.Span)) && LargeWrites.CanBegin(flow, write.Command.Length)))
                     return true;
             }
 
@@ -369,19 +369,24 @@ internal sealed class FairQueue(NodeConfiguration configuration, IClock clock, S
         if (!isLong && !HasShareLeft(flow))
             return false;
         cost = CostOf(flow, command);
-        if (!HasRoom(flow, cost, command.Length) || (isLong && !Debts.TryBegin(flow, Lane.Writes, flow.Share.Times.Expect(kind))))
+        if (!HasRoom(flow, cost) || (isLong && !flow.HasPassedDebts && !Debts.TryBegin(flow, Lane.Writes, flow.Share.Times.Expect(kind))))
+            return false;
+        // A write passes one line after the other. It might never be the first of both in the same round.
+        var mustWait = !LargeWrites.CanBegin(flow, command.Length);
+        flow.HasPassedDebts = isLong && mustWait;
+        if (mustWait)
             return false;
         LargeWrites.OnBeginning(flow, command.Length);
         // The cost of its elements and its time say nothing about the length of a record that later writes may read.
-        flow.Begin(cost, cost <= flow.EstimateCost(SmallestCost) ? cost
-            : !CommandCost.IsLength(command) && stateOf(flow.Group) is { } state ? CommandCost.OfAnySize(command, state) : command.Length);
+        var bytes = cost <= flow.EstimateCost(SmallestCost) ? cost
+            : !CommandCost.IsLength(command) && stateOf(flow.Group) is { } state ? CommandCost.OfAnySize(command, state) : command.Length;
+        flow.Begin(cost, bytes, command.Length);
         ChargeRound(flow, RequestTime + command.Length);
         return true;
     }
 
-    private bool HasRoom(PartitionFlow flow, long cost, int length) =>
-        flow.HasRoom(cost) && flow.Throttle?.MustWait(CountUnsent(flow, flow.Throttle.CopyPosition), flow.BytesUnderWay, time.Now) != true
-        && LargeWrites.CanBegin(flow, length);
+    private bool HasRoom(PartitionFlow flow, long cost) =>
+        flow.HasRoom(cost) && flow.Throttle?.MustWait(CountUnsent(flow, flow.Throttle.CopyPosition), flow.BytesUnderWay, time.Now) != true;
 
     /// <summary>Counts the elements from a position of the first copy on; without one, the changes.</summary>
     private long CountUnsent(PartitionFlow flow, byte[]? copyPosition)

@@ -73,10 +73,10 @@ internal sealed class LargeWrites(long limit, ShardTime time, Func<uint, bool> l
         _running.Add((flow, time.Now));
     }
 
-    private bool IsLarge(PartitionFlow flow, int length) => length > _shortCommand && flow.BytesUnderWay + length > _fewBytes && leads(flow.Group);
+    private bool IsLarge(PartitionFlow flow, int length) => length > _shortCommand && flow.LengthUnderWay + length > _fewBytes && leads(flow.Group);
 
     private long BytesOf((PartitionFlow Flow, long Since) turn) =>
-        time.Now - turn.Since < LongestTurn && leads(turn.Flow.Group) ? turn.Flow.BytesUnderWay : 0;
+        time.Now - turn.Since < LongestTurn && leads(turn.Flow.Group) ? turn.Flow.LengthUnderWay : 0;
 
     private long BytesBeside(PartitionFlow flow)
     {
