@@ -6,6 +6,7 @@ using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Locks;
+using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
 using RaftKv.Tests.Unit.State;
@@ -18,14 +19,17 @@ public sealed class LongCommandTests : IDisposable
 {
     private const int Keys = 6_000;
     private const uint OtherTenant = 7;
+    private const int MemoryLimit = 8 << 20;
 
     private static readonly Action<PooledBuffer> LongWrite = StreamDriver.Batch(LargestCommands.Puts(Keys));
 
-    private readonly ShardFixture _shard = new();
+    private readonly ShardFixture _shard = new(longCommandBytes: MemoryLimit, largeWriteBytes: 2 << 20);
 
     public LongCommandTests() => _shard.Run(700);
 
     private Replica Replica => _shard.Replica;
+
+    private LongCommands Commands => _shard.Shard.Context.LongCommands;
 
     public void Dispose()
     {
@@ -90,16 +94,69 @@ public sealed class LongCommandTests : IDisposable
     }
 
     [Fact]
-    public void Few_large_commands_of_a_tenant_advance_and_neither_its_small_ones_nor_other_tenants_wait_for_them()
+    public void Further_large_commands_of_a_tenant_pause_and_neither_its_small_ones_nor_other_tenants_wait_for_them()
     {
-        var replicas = AddGroups(LongCommands.MaxLarge + 1);
-        Await(Ask(1, OtherTenant, into => SetPartitionCommand.Encode(into, default)));
+        var replicas = AddGroups(4);
+        AddTenant(1, OtherTenant);
         var writes = replicas.Select(r => Put(r.Group, 0, 3 * Keys)).ToArray();
-        RunUntil(() => replicas.Count(r => KeysOf(r) > Keys) == LongCommands.MaxLarge);
+        RunUntil(() => Commands.MemoryBytes > MemoryLimit / 4);
         Await(Put(1, 0, Keys / 10), Put(1, OtherTenant, Keys));
         Assert.All(writes, write => Assert.Equal(-1, write.CompletedAt));
-        Assert.Single(replicas, r => KeysOf(r) < Keys);
+        Assert.Single(replicas, r => KeysOf(r) > Keys);
         Await(writes);
+    }
+
+    [Fact]
+    public void The_commands_of_many_tenants_hold_the_limit_and_one_command_at_most()
+    {
+        const int valueBytes = 1 << 20, reads = 10;
+        var groups = AddGroups(12).Select(r => r.Group).ToArray();
+        foreach (var group in groups)
+        {
+            AddTenant(group, group);
+            Await(Ask(group, group, static into => PutCommand.Encode(into, "k"u8, new byte[valueBytes])));
+        }
+
+        var batch = StreamDriver.Batch([.. Enumerable.Repeat<Action<PooledBuffer>>(static into => GetCommand.Encode(into, "k"u8), reads)]);
+        var batches = groups.Select(group => Ask(group, group, batch)).ToArray();
+        var peak = 0L;
+        RunUntil(() =>
+        {
+            peak = Math.Max(peak, Commands.MemoryBytes);
+            return batches.All(b => b.CompletedAt >= 0);
+        });
+        Await(batches);
+        Assert.InRange(peak, reads * valueBytes, MemoryLimit + ((reads + 1) * valueBytes));
+        Assert.Equal(0, Commands.MemoryBytes);
+    }
+
+    [Theory]
+    [InlineData(true, CommandRoom.MaxThreads)]
+    [InlineData(false, (CommandRoom.MaxThreads / 2) + 1)]
+    public void Threads_are_limited_and_one_tenant_leaves_some_to_the_others(bool hasManyTenants, int threads)
+    {
+        var replicas = AddGroups(CommandRoom.MaxThreads + 4);
+        foreach (var replica in replicas)
+            AddTenant(replica.Group, replica.Group);
+        var writes = replicas[1..].Select(r => Put(r.Group, hasManyTenants ? r.Group : 0, Keys / 10)).ToList();
+        RunUntil(() => replicas[1..].All(r => r.IsBusy));
+        writes.Add(Put(2, 2, Keys / 10));
+        RunUntil(() => replicas[0].IsBusy);
+        Assert.Equal(threads, replicas.Count(r => r.Machine.IsInSlices));
+        Await([.. writes]);
+    }
+
+    [Fact]
+    public void A_large_write_does_not_wait_for_a_command_that_is_costly_but_not_as_large()
+    {
+        AddGroups(1);
+        AddTenant(2, OtherTenant);
+        var appends = Enumerable.Range(0, Keys).Select(i => (Action<PooledBuffer>)(into => AppendCommand.Encode(into, [(byte)i], "v"u8)));
+        var costly = Ask(1, 0, StreamDriver.Batch([.. appends]));
+        RunUntil(() => Replica.IsBusy);
+        Await(Ask(2, OtherTenant, static into => PutCommand.Encode(into, "k"u8, new byte[100_000])));
+        Assert.Equal(-1, costly.CompletedAt);
+        Await(costly);
     }
 
     [Fact]
@@ -120,7 +177,7 @@ public sealed class LongCommandTests : IDisposable
     public void A_checkpoint_holds_no_command_for_a_much_slower_one_that_began_before_or_after_it_became_due()
     {
         AddGroups(2);
-        Await(Ask(3, OtherTenant, into => SetPartitionCommand.Encode(into, default)));
+        AddTenant(3, OtherTenant);
         var earlier = Begin();
         var checkpoints = _shard.Shard.Checkpoints.Completed;
         _shard.Shard.Checkpoints.Request();
@@ -168,7 +225,7 @@ public sealed class LongCommandTests : IDisposable
         Begin();
         var keys = KeysOf(Replica);
         _shard.Shard.Remove(Replica, "moved");
-        RunUntil(() => !_shard.Shard.Context.LongCommands.IsAnyRunning);
+        RunUntil(() => !Commands.IsAnyRunning);
         Assert.Equal(keys, KeysOf(Replica));
     }
 
@@ -191,6 +248,8 @@ public sealed class LongCommandTests : IDisposable
         _shard.Run(700);
         return replicas;
     }
+
+    private void AddTenant(uint group, uint partition) => Await(Ask(group, partition, static into => SetPartitionCommand.Encode(into, default)));
 
     private ShardFixture.TestOperation Put(uint group, uint partition, int keys) =>
         Ask(group, partition, StreamDriver.Batch(LargestCommands.Puts(keys)));

@@ -59,7 +59,7 @@ internal sealed partial class MemoryKeeper(int shard, ReplicaContext context, IS
 
         Report(MemoryPart.Indexes, store.IndexBytes);
         Report(MemoryPart.Sessions, sessions);
-        Report(MemoryPart.Requests, results + context.Inbox.FrameBytes + context.Outbox.WaitingBytes);
+        Report(MemoryPart.Requests, results + context.Inbox.FrameBytes + context.Outbox.WaitingBytes + context.LongCommands.MemoryBytes);
         Report(MemoryPart.Backups, cuts);
         Report(MemoryPart.Pages, store.PageBytes);
         Report(MemoryPart.Entries, context.CachedLog.Bytes);

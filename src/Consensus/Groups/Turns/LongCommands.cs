@@ -8,18 +8,12 @@ namespace RaftKv.Consensus.Groups.Turns;
 
 /// <summary>Gives threads and slices to the long commands of a shard, at most one of each group. Used by the shard's thread only.</summary>
 /// <remarks>
-/// Invariant: no command waits for the end of another tenant's, except as <see cref="CheckpointPause"/> allows (LongCommandTests).
+/// Invariant: only <see cref="CheckpointPause"/> and <see cref="CommandRoom"/> make a command wait for another group's (LongCommandTests).
 /// Invariant: a checkpoint begins while no command runs. A command that waits for it has changed nothing (LongCommandTests).
 /// Invariant: a slice of an entry runs only if the store has memory for its writes (LongCommandTests).
 /// </remarks>
 internal sealed class LongCommands(ShardContext context, IStateStore store, IClock clock)
 {
-    /// <summary>Number of large commands from which only the first one of each tenant advances. This limits their memory.</summary>
-    public const int MaxLarge = 3;
-
-    /// <summary>A command is large when it has done the work of so many slices: by default 4,096 accesses, or 2 MiB.</summary>
-    private const int LargeSlices = 4;
-
     /// <summary>Nanoseconds of slices in one turn of a busy shard.</summary>
     private const long LongestTurn = 3_000_000;
 
@@ -27,12 +21,10 @@ internal sealed class LongCommands(ShardContext context, IStateStore store, IClo
     private const long RoomPollInterval = 2_000_000;
 
     private readonly CheckpointPause _pause = new();
+    private readonly CommandRoom _room = new(context.Configuration);
 
     // Commands that have not begun.
     private readonly List<LongCommand> _waiting = [];
-
-    // The running commands that are large and advance.
-    private readonly List<Running> _large = [];
 
     // The command that has waited longest for a slice comes first.
     private readonly List<Running> _running = [];
@@ -43,6 +35,9 @@ internal sealed class LongCommands(ShardContext context, IStateStore store, IClo
 
     /// <summary>True if the state of a group is in the middle of a command.</summary>
     public bool IsAnyRunning => _running.Count > 0;
+
+    /// <inheritdoc cref="CommandRoom.Bytes"/>
+    public long MemoryBytes => _room.Bytes;
 
     /// <summary>When <see cref="RunSlices"/> must be called next. A command that computes or reads the disk wakes the shard by itself.</summary>
     public long NextDeadline
@@ -63,10 +58,16 @@ internal sealed class LongCommands(ShardContext context, IStateStore store, IClo
     /// </summary>
     public bool Add(LongCommand command)
     {
-        if (command.IsEntry && FindStart(command) <= context.Now)
-            return Continue(Begin(command));
-        _waiting.Add(command);
-        return false;
+        // A free thread and a free exemption go to the commands that have waited for them.
+        BeginWaiting();
+        if (!command.IsEntry || FindStart(command) > context.Now)
+        {
+            _waiting.Add(command);
+            return false;
+        }
+
+        var running = Begin(command);
+        return _room.HasMemory(running.Place) && Continue(running);
     }
 
     /// <summary>Ends a command without a further access to the store. The state of its group must not be used again.</summary>
@@ -84,14 +85,7 @@ internal sealed class LongCommands(ShardContext context, IStateStore store, IClo
     /// <param name="hasOtherWork">True if the turn has received events.</param>
     public void RunSlices(bool hasOtherWork)
     {
-        for (var i = 0; i < _waiting.Count; i++)
-        {
-            if (FindStart(_waiting[i]) > context.Now)
-                continue;
-            Begin(_waiting[i]);
-            _waiting.RemoveAt(i--);
-        }
-
+        BeginWaiting();
         if (_running.Count == 0)
             return;
         var end = long.MinValue;
@@ -163,17 +157,32 @@ internal sealed class LongCommands(ShardContext context, IStateStore store, IClo
     /// <summary>Returns the time from which a command may begin.</summary>
     private long FindStart(LongCommand command)
     {
+        var tenant = TenantOf(command);
+        if (_isStopped || !_room.HasThread(tenant, command.IsEntry))
+            return long.MaxValue;
         var oldest = context.Now;
         foreach (var running in _running)
             oldest = Math.Min(oldest, running.BeganAt);
-        return _isStopped ? long.MaxValue : _pause.FindStart(TenantOf(command), command.Kind, oldest);
+        return _pause.FindStart(tenant, command.Kind, oldest);
+    }
+
+    private void BeginWaiting()
+    {
+        for (var i = 0; i < _waiting.Count; i++)
+        {
+            if (FindStart(_waiting[i]) > context.Now)
+                continue;
+            Begin(_waiting[i]);
+            _waiting.RemoveAt(i--);
+        }
     }
 
     private Running Begin(LongCommand command)
     {
         ChargeUntil(clock.Now);
         var thread = _idle.TryPop(out var idle) ? idle : new CommandThread(context.Host.IsRealTime, () => context.Inbox.Post(static () => { }));
-        var running = new Running(command, thread, command.Machine.State.OpenCommand()) { Tenant = TenantOf(command), BeganAt = context.Now };
+        var place = _room.Add(TenantOf(command), command.IsEntry);
+        var running = new Running(command, thread, command.Machine.State.OpenCommand()) { Place = place, BeganAt = context.Now };
         command.Machine.BeginSlices(thread, context.Configuration.SliceWork);
         thread.Begin(() => command.Run(command));
         if (!IsAnyRunning)
@@ -186,27 +195,11 @@ internal sealed class LongCommands(ShardContext context, IStateStore store, IClo
     {
         foreach (var running in _running)
         {
-            if (running.Runner.HasEnded || (running.Runner.IsReady && (running.IsCancelled || (!MustYield(running) && HasRoom(running)))))
+            if (running.Runner.HasEnded || (running.Runner.IsReady && (running.IsCancelled || (_room.CanAdvance(running.Place) && HasRoom(running)))))
                 return running;
         }
 
         return null;
-    }
-
-    /// <summary>
-    /// True if a command has become large, and waits for an earlier one of its tenant. A query waits for no entry, which may need the disk.
-    /// </summary>
-    private bool MustYield(Running running)
-    {
-        if (!running.IsLarge || _large.Count < MaxLarge || _large.Contains(running))
-            return false;
-        foreach (var large in _large)
-        {
-            if (large.Tenant == running.Tenant && large.Command.IsEntry == running.Command.IsEntry)
-                return true;
-        }
-
-        return false;
     }
 
     /// <summary>Other groups may have used the room that the entry had at its start.</summary>
@@ -218,11 +211,10 @@ internal sealed class LongCommands(ShardContext context, IStateStore store, IClo
     {
         var command = running.Command;
         context.Watch.Enter(command.IsEntry ? TurnStep.ApplyingEntry : TurnStep.ServingRead, command.Group, command.Kind);
-        if (running.IsLarge && !_large.Contains(running))
-            _large.Add(running);
         running.Runner.RunSlice(canJoin: HasRoom(running, CommandThread.MaxJoinedBytes), context.Queue.IsShared);
         if (command.IsEntry)
             running.Open?.OnSliceEnded();
+        _room.OnAdvanced(running.Place, command.Machine.WorkingBytes);
         _lastSliceEnd = clock.Now;
         ChargeUntil(_lastSliceEnd);
         _running.Remove(running);
@@ -230,7 +222,7 @@ internal sealed class LongCommands(ShardContext context, IStateStore store, IClo
         _waiting.ForEach(static waiting => waiting.OnProgress?.Invoke());
         foreach (var other in _running)
         {
-            if (MustYield(other))
+            if (!_room.CanAdvance(other.Place))
                 other.Command.OnProgress?.Invoke();
         }
 
@@ -241,8 +233,6 @@ internal sealed class LongCommands(ShardContext context, IStateStore store, IClo
         }
 
         Sometimes.Reached(Sometimes.CommandContinuesLater);
-        var work = command.Machine.Accesses + (command.Machine.TouchedBytes / StateMachine.BytesPerWork);
-        running.IsLarge |= work >= (long)LargeSlices * context.Configuration.SliceWork;
         _running.Add(running);
         return false;
     }
@@ -254,8 +244,8 @@ internal sealed class LongCommands(ShardContext context, IStateStore store, IClo
         using var open = running.Open;
         command.Failure = running.Runner.Failure;
         _idle.Push(running.Runner);
-        _large.Remove(running);
-        _pause.OnEnded(running.Tenant, command.Kind, context.Now - running.BeganAt);
+        _room.Remove(running.Place);
+        _pause.OnEnded(running.Place.Tenant, command.Kind, context.Now - running.BeganAt);
         if (running.IsCancelled)
             return;
         command.Machine.EndSlices();
@@ -276,10 +266,8 @@ internal sealed class LongCommands(ShardContext context, IStateStore store, IClo
 
         public bool IsCancelled { get; set; }
 
-        public required uint Tenant { get; init; }
+        public required CommandRoom.Place Place { get; init; }
 
         public required long BeganAt { get; init; }
-
-        public bool IsLarge { get; set; }
     }
 }

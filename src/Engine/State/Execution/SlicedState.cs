@@ -34,6 +34,9 @@ internal sealed class SlicedState(IGroupState state, Func<bool> canUndo) : IGrou
     /// <summary>True while a command runs that may be interrupted.</summary>
     public bool IsAttempt { get; private set; }
 
+    /// <summary>Length of the last value that a command in slices has begun to read from disk.</summary>
+    public int DiskValueBytes { get; private set; }
+
     public uint Group => state.Group;
 
     public AppliedPosition Applied => state.Applied;
@@ -74,6 +77,7 @@ internal sealed class SlicedState(IGroupState state, Func<bool> canUndo) : IGrou
         _work = 0;
         _maxWork = maxWork;
         _avoidsDisk = true;
+        DiskValueBytes = 0;
     }
 
     /// <summary>The rest of the command runs at once, so it may change anything that the shard's thread uses.</summary>
@@ -326,6 +330,7 @@ internal sealed class SlicedState(IGroupState state, Func<bool> canUndo) : IGrou
         {
             if (!_avoidsDisk || !state.MustReadDisk(space, key, out record))
                 return value is null ? state.TryGetHeader(space, key, out header) : state.Read(space, key, value, out header);
+            DiskValueBytes = value is null ? 0 : record.ValueLength;
         }
 
         header = default;

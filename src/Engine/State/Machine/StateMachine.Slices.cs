@@ -20,6 +20,9 @@ public sealed partial class StateMachine
     /// <summary>Bytes of a command that count as one unit of work. Its operands may be tiny, and are read before the first access.</summary>
     private const int CommandBytesPerWork = 128;
 
+    /// <summary>Approximate memory that an access takes beside its bytes, in the undo log and in the command's lists.</summary>
+    private const int BytesPerAccess = 128;
+
     private LeaseClock? _clockBeforeSlices;
 
     /// <summary>
@@ -101,12 +104,16 @@ public sealed partial class StateMachine
         }
     }
 
+    /// <summary>Estimated memory of the command that runs in slices. The shard's thread may read it at any time.</summary>
+    public long WorkingBytes => ((long)Accesses * BytesPerAccess) + Math.Max(TouchedBytes, _context.Work.DiskValueBytes);
+
     /// <summary>Lets another thread apply one entry or run one query, with at most this work in each slice.</summary>
     public void BeginSlices(ISlices slices, int maxWork)
     {
         CheckNotInSlices();
         _clockBeforeSlices = _context.Locks.Clock;
         IsInSlices = true;
+        _context.Meter.Reset();
         _context.Work.BeginSlices(slices, maxWork);
     }
 

@@ -105,6 +105,7 @@ internal sealed class Process
                     LongCommandTime = Math.Max(32, options.ForwardedBytes / 32),
                     MaxPartitionWriteBytes = options.ForwardedBytes,
                     MaxLargeWriteBytes = options.ForwardedBytes,
+                    MaxLongCommandBytes = options.ForwardedBytes,
                     MaxInboxBytes = options.InboxBytes,
                     MaxBatchBytes = options.BatchBytes,
                     SteadyBeforeLeading = options.SteadyBeforeLeading,
