@@ -22,7 +22,7 @@ public sealed class TimeShareTests : IDisposable
     /// <summary>Milliseconds of a long command: more than a tenant stays active after a request.</summary>
     private const int Long = 120;
 
-    private readonly ShardFixture _node = new();
+    private readonly ShardFixture _node = new(largeWriteBytes: 64 << 10);
     private int _longCommands;
 
     public TimeShareTests()
@@ -183,6 +183,24 @@ public sealed class TimeShareTests : IDisposable
     }
 
     [Fact]
+    public void A_long_and_large_write_starves_neither_behind_its_tenants_reads_nor_behind_other_large_writes()
+    {
+        for (var i = 0; i < 40; i++)
+            SubmitLong(OperationKind.Read);
+        WriteQuietly();
+        var write = Submit(Noisy, OperationKind.Write, command => IncrementCommand.Encode(command, new byte[2_000], 1));
+        while (write.Status == OperationStatus.Pending && _longCommands < 8)
+        {
+            Submit(Quiet, OperationKind.Write, command => PutCommand.Encode(command, "k"u8, new byte[70_000]));
+            _node.DiskHangs = true;
+            _node.Run(37);
+            _node.DiskAnswers();
+        }
+
+        Assert.Equal(OperationStatus.Completed, write.Status);
+    }
+
+    [Fact]
     public void With_the_least_weight_short_commands_go_on_and_a_long_one_waits_for_two_seconds()
     {
         _node.Weights = new TenantWeights([(1, [Noisy])]);
@@ -215,6 +233,23 @@ public sealed class TimeShareTests : IDisposable
 
         Assert.Equal(OperationStatus.Completed, next.Status);
         Assert.InRange((_node.Now - began) / Millisecond, 3_000, 3_200);
+    }
+
+    [Theory]
+    [InlineData(300 << 10, 0, 20)]
+    [InlineData(1 << 20, 70, 100)]
+    public void A_large_write_pays_for_its_time_in_the_log(int bytes, int leastPause, int longestPause)
+    {
+        WriteQuietly();
+        _node.DiskHangs = true;
+        var first = PutLarge();
+        _node.Run(80);
+        _node.DiskAnswers();
+        Await(first);
+        WriteQuietly();
+        Assert.InRange(Await(PutLarge()), leastPause, longestPause);
+
+        TestOperation PutLarge() => Submit(Noisy, OperationKind.Write, command => PutCommand.Encode(command, "k"u8, new byte[bytes]));
     }
 
     [Fact]

@@ -26,6 +26,9 @@ internal sealed class SlicedState(IGroupState state, Func<bool> canUndo) : IGrou
     /// <summary>A range is handled in pieces of so many records. Restoring a piece takes half a slice, and removing it far less.</summary>
     private const int PieceRecords = 512, RangeRecordsPerWork = 16;
 
+    /// <summary>The system can take several times longer to provide the memory for such a value than its write takes.</summary>
+    private const int LongValueBytes = 4 << 20;
+
     private ISlices? _slices;
     private long _work;
     private long _maxWork = long.MaxValue;
@@ -33,6 +36,9 @@ internal sealed class SlicedState(IGroupState state, Func<bool> canUndo) : IGrou
 
     /// <summary>True while a command runs that may be interrupted.</summary>
     public bool IsAttempt { get; private set; }
+
+    /// <summary>Length of the last value that a command in slices has begun to read from disk.</summary>
+    public int DiskValueBytes { get; private set; }
 
     public uint Group => state.Group;
 
@@ -74,6 +80,7 @@ internal sealed class SlicedState(IGroupState state, Func<bool> canUndo) : IGrou
         _work = 0;
         _maxWork = maxWork;
         _avoidsDisk = true;
+        DiskValueBytes = 0;
     }
 
     /// <summary>The rest of the command runs at once, so it may change anything that the shard's thread uses.</summary>
@@ -156,6 +163,13 @@ internal sealed class SlicedState(IGroupState state, Func<bool> canUndo) : IGrou
 
     public bool Write(Space space, ReadOnlySpan<byte> key, RecordHeader header, ReadOnlySpan<byte> value)
     {
+        if (value.Length >= LongValueBytes)
+        {
+            // Before the access, so the shard does not wait for it.
+            Interrupt();
+            state.PrepareWrite(key.Length + value.Length);
+        }
+
         using var access = Enter(WriteWork, key.Length + value.Length);
         return state.Write(space, key, header, value);
     }
@@ -326,6 +340,7 @@ internal sealed class SlicedState(IGroupState state, Func<bool> canUndo) : IGrou
         {
             if (!_avoidsDisk || !state.MustReadDisk(space, key, out record))
                 return value is null ? state.TryGetHeader(space, key, out header) : state.Read(space, key, value, out header);
+            DiskValueBytes = value is null ? 0 : record.ValueLength;
         }
 
         header = default;
