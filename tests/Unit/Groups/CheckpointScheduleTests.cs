@@ -38,14 +38,14 @@ public class CheckpointScheduleTests
     }
 
     [Fact]
-    public void Stand_ins_lengthen_the_interval_and_the_pause_before_an_idle_checkpoint()
+    public void Stand_ins_lengthen_the_interval_of_a_busy_shard_only()
     {
         var schedule = new CheckpointSchedule(Most, Least);
         schedule.SetState(0, 1, hasStandIns: true);
         schedule.OnApplied(4 << 20, 1, Second);
-        Assert.Equal(31 * Second, schedule.DueAt);
+        Assert.Equal(2 * Second, schedule.DueAt);
         schedule.OnApplied(3 * Least, 1, 2 * Second);
-        Assert.Equal(32 * Second, schedule.DueAt);
+        Assert.Equal(3 * Second, schedule.DueAt);
         schedule.OnApplied(Least, 1, 2 * Second);
         Assert.True(schedule.DueAt <= 0);
     }

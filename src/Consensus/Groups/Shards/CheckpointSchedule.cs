@@ -21,11 +21,10 @@ internal sealed class CheckpointSchedule(long maxCost, long? minCost)
     private const int StandInFactor = 4;
 
     /// <summary>Nanoseconds with hardly any entries after which a shard is idle.</summary>
-    private const long IdleAfter = 1_000_000_000, IdleAfterWithStandIns = 30 * IdleAfter;
+    private const long IdleAfter = 1_000_000_000;
 
     private long _limit = long.MaxValue;
     private long _idleLimit = long.MaxValue;
-    private long _idleAfter = IdleAfter;
     private long _cost;
     private long _costWhenBusy;
     private long _busyAt;
@@ -39,7 +38,7 @@ internal sealed class CheckpointSchedule(long maxCost, long? minCost)
     public bool IsNearlyDue => _cost >= _limit / 4 * 3;
 
     /// <summary>When a checkpoint is due if no further entry is applied; <see cref="long.MaxValue"/> for never.</summary>
-    public long DueAt => _cost >= _limit ? long.MinValue : minCost is not null && _cost > _idleLimit ? _busyAt + _idleAfter : long.MaxValue;
+    public long DueAt => _cost >= _limit ? long.MinValue : minCost is not null && _cost > _idleLimit ? _busyAt + IdleAfter : long.MaxValue;
 
     /// <summary>Counts an applied entry.</summary>
     public void OnApplied(long bytes, int accesses, long now)
@@ -60,7 +59,6 @@ internal sealed class CheckpointSchedule(long maxCost, long? minCost)
         var least = minCost ?? maxCost;
         _limit = Math.Min(maxCost, Math.Max(least, bytes + (partitions * PartitionCost)));
         _idleLimit = _limit / 16;
-        _idleAfter = hasStandIns ? IdleAfterWithStandIns : IdleAfter;
         if (hasStandIns && minCost is not null)
             _limit = Math.Clamp(least * StandInFactor, _limit, maxCost);
     }
