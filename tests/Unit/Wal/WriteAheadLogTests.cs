@@ -188,6 +188,27 @@ public class WriteAheadLogTests : WalFixture
     }
 
     [Fact]
+    public void An_error_while_the_disk_is_full_is_reported_instead_of_endless_refusals()
+    {
+        var log = Open();
+        while (log.RunBackgroundStep())
+        {
+        }
+
+        Files.Capacity = Files.Used;
+        for (ulong term = 1; log.Statistics.SpareSegments > 0; term++)
+            log.Write(HardState(1, term, 1));
+        Assert.Throws<DiskFullException>(() => log.Write(Entries(1, 1, 1)));
+        log.FailSegments(new IOException("the device has failed"));
+        Files.Capacity = long.MaxValue;
+        Assert.Throws<WalFailedException>(() =>
+        {
+            for (ulong index = 1; index < 10_000; index++)
+                log.Write(Entries(1, index, index, size: 3000));
+        });
+    }
+
+    [Fact]
     public void Data_of_another_cluster_node_or_format_is_refused()
     {
         Open().Write(Entries(1, 1, 1));

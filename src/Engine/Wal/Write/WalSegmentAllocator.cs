@@ -86,7 +86,7 @@ internal sealed class WalSegmentAllocator : IDisposable
     }
 
     /// <summary>True if the last step found no space for a segment. Any thread.</summary>
-    public bool IsDiskFull => _diskFull is not null;
+    public bool IsDiskFull => _diskFull is not null && _failure is null;
 
     /// <summary>Free bytes on the disk, measured when <see cref="RunStep"/> last had nothing to do. Any thread.</summary>
     public long FreeBytes => Volatile.Read(ref _freeBytes);
@@ -100,7 +100,8 @@ internal sealed class WalSegmentAllocator : IDisposable
     public long ZeroedParts => Volatile.Read(ref _zeroedParts);
 
     /// <summary>True if the log writes to the reserved segment, and there is no space for another one. For the writing thread.</summary>
-    public bool IsReserveInUse => (_isReserveLast || IsDiskFull) && ReadyCount == 0;
+    /// <remarks>False after an error, which ends the search for space. Batches would be refused for ever, and none would report it.</remarks>
+    public bool IsReserveInUse => _failure is null && (_isReserveLast || IsDiskFull) && ReadyCount == 0;
 
     /// <summary>Returns the prepared segments. Any thread.</summary>
     public WalSegment[] GetReady()
