@@ -1,7 +1,7 @@
 namespace RaftKv.Engine.Store.Faster;
 
 /// <summary>
-/// Counts what entries have done since compaction began its last pass over the whole log. Only that can justify another pass: the unused
+/// Counts the changes of entries since compaction began its last pass over the whole log. Only they can justify another pass: the unused
 /// ends of pages look like garbage too, but copies leave them again.
 /// </summary>
 /// <param name="begin">Begin of the log when the store opened. All garbage behind it counts as new.</param>

@@ -60,7 +60,7 @@ internal sealed class HybridLogCompactor(
     private readonly int _readBytes = (int)Math.Min(512 << 10, store.Options.PageBytes / 4);
 
     // Bytes to copy for the last entry. If this is larger, it is read at once, because no second read may come before
-    // the next entry. What exceeds MaxReadBytes is a backlog.
+    // the next entry. Bytes beyond MaxReadBytes are a backlog.
     private long _entryQuota;
     private bool _hasBacklog;
     private long _lastTail = log.TailAddress;
