@@ -11,7 +11,7 @@ namespace RaftKv.Engine.Store.Faster;
 /// Reclaims the garbage of the store's log: copies the live records of its oldest piece to the tail, then moves the log's begin
 /// behind that piece. This frees the piece's memory at once.
 /// The maintenance thread reads the piece and skips pages without live records. Between entries, the shard's thread copies live
-/// records, in proportion to the bytes that the entries write.
+/// records at the <see cref="CompactionPace"/>.
 /// FASTER's own compaction would move records without updating the key indexes.
 /// </summary>
 /// <remarks>
@@ -29,29 +29,16 @@ internal sealed class HybridLogCompactor(
     FasterStateStore store, LogAccessor<SpanByte, SpanByte> log, LogWindow window, SnapshotTickets tickets, WorkerThread? maintenance)
     : IDisposable
 {
-    /// <summary>
-    /// Bytes copied for each byte that entries write. By default, half of the bytes read are live, so the log shrinks
-    /// faster than it grows.
-    /// </summary>
-    private const int CopiedBytesPerWrittenByte = 4;
     private const int RecordHead = 16;
 
-    /// <summary>Bytes copied in one step without entries. Takes the shard's thread a millisecond or two.</summary>
-    private const long UrgentStepBytes = 1 << 20;
-
-    /// <summary>Limits the buffer, and the time of a step. The log can grow by gigabytes between two steps, as with a snapshot.</summary>
+    /// <summary>Limits the buffer.</summary>
     private const long MaxReadBytes = 4 << 20;
-
-    /// <summary>Most records of one step. Short records take far more time than their bytes suggest.</summary>
-    private const int MaxStepRecords = 2048;
-
-    /// <summary>Most records of a step without entries, while the disk has space. A request can wait for such a step in each of its turns.</summary>
-    private const int IdleStepRecords = 256;
 
     /// <summary>Share of garbage from which compaction is worth its cost on a tight disk, if writes do not need the space earlier.</summary>
     private const double MinGarbageOnTightDisk = 0.25;
 
     private readonly PooledBuffer _records = new();
+    private readonly CompactionPace _pace = new();
     private readonly CompactionPass _pass = new(store, log.BeginAddress);
     private readonly long _pageBytes = store.Options.PageBytes;
     private readonly long _stepBytes = store.Options.StepBytes;
@@ -59,15 +46,10 @@ internal sealed class HybridLogCompactor(
     // Bytes of records that are read at once. Few enough for the processor's cache and for reused buffers.
     private readonly int _readBytes = (int)Math.Min(512 << 10, store.Options.PageBytes / 4);
 
-    // Bytes to copy for the last entry. If this is larger, it is read at once, because no second read may come before
-    // the next entry. Bytes beyond MaxReadBytes are a backlog.
-    private long _entryQuota;
-    private bool _hasBacklog;
     private long _lastTail = log.TailAddress;
     private long _lastLive = store.LiveBytes;
     private long _sinceCheck;
     private long _removedSinceCheck;
-    private long _credit;
 
     // The piece has the records that begin below _end; 0 if there is none. _next is a boundary between records, so it can pass _end.
     private long _next;
@@ -94,7 +76,7 @@ internal sealed class HybridLogCompactor(
         !_isStopped && (_hasMuchNewGarbage || _isWaitingForSpace || (store.IsDiskTight && (HasGarbage(tight: true) || HasUnreclaimedPages)));
 
     /// <summary>True if the log has grown by more than one step can make up for, so the piece continues without waiting for entries.</summary>
-    public bool HasBacklog => _hasBacklog && !_isStopped;
+    public bool HasBacklog => _pace.HasBacklog && !_isStopped;
 
     /// <summary>True if compaction has work, and entries have already written enough for the next pass over the log.</summary>
     public bool IsBehind => _pass.WrittenBytes >= MinGarbageBytes && IsUrgent;
@@ -116,7 +98,6 @@ internal sealed class HybridLogCompactor(
     {
         var grown = log.TailAddress - _lastTail;
         _lastTail = log.TailAddress;
-        _entryQuota = grown * CopiedBytesPerWrittenByte;
         // Removals create garbage too, and no write may follow them.
         var removed = Math.Max(0, _lastLive - store.LiveBytes);
         _lastLive = store.LiveBytes;
@@ -140,11 +121,8 @@ internal sealed class HybridLogCompactor(
                 return;
         }
 
-        _credit += _entryQuota;
-        _hasBacklog |= _entryQuota > MaxReadBytes;
-        // A short entry must not spend the credit that a long one has left.
-        var records = (int)Math.Clamp(_entryQuota / sizeof(long), 16, MaxStepRecords);
-        ContinueCopying(records);
+        _pace.BeginStepAfterEntry(grown);
+        ContinueCopying();
     }
 
     /// <summary>Requests compaction without entries if most of the log, or a whole space, became garbage.</summary>
@@ -170,19 +148,19 @@ internal sealed class HybridLogCompactor(
             }
         }
 
-        _credit = Math.Max(_credit, UrgentStepBytes);
-        ContinueCopying(store.IsDiskTight ? MaxStepRecords : IdleStepRecords);
+        _pace.BeginStepWithoutEntry(store.IsDiskTight);
+        ContinueCopying();
         return _isWaitingForSpace && !store.IsCheckpointRunning && (log.BeginAddress & -_stepBytes) > store.ReclaimedEnd;
     }
 
-    private void ContinueCopying(int maxRecords)
+    private void ContinueCopying()
     {
         if (_isReading || _isStopped)
             return;
         if (Volatile.Read(ref _error) is { } error)
             throw new StoreFailedException("the store's log could not be read for compaction", error);
         var tail = log.TailAddress;
-        CopyLive(maxRecords);
+        CopyLive();
         _lastTail = log.TailAddress;
         _pass.OnCopied(_lastTail - tail);
     }
@@ -255,7 +233,6 @@ internal sealed class HybridLogCompactor(
             _pass.Begin();
         _next = begin;
         _end = end;
-        _credit = 0;
         ReadNextRecords();
         return true;
     }
@@ -279,7 +256,8 @@ internal sealed class HybridLogCompactor(
 
         _isReading = true;
         var scan = _scan;
-        var enough = Math.Clamp(_entryQuota, _readBytes, MaxReadBytes);
+        // No second read may come before the next entry.
+        var enough = Math.Clamp(_pace.EntryDebt, _readBytes, MaxReadBytes);
         if (maintenance is null)
             ReadRecords(scan, enough);
         else
@@ -335,15 +313,13 @@ internal sealed class HybridLogCompactor(
         _isReading = false;
     }
 
-    private void CopyLive(int maxRecords)
+    private void CopyLive()
     {
-        var records = 0;
         while (true)
         {
             while (_nextRecord < _records.Length)
             {
-                _hasBacklog |= records == MaxStepRecords;
-                if (_credit <= 0 || records++ == maxRecords || !TryCopyNext())
+                if (!_pace.CanContinue || !TryCopyNext())
                     return;
             }
             if (_next >= _end && _scan is null)
@@ -356,7 +332,7 @@ internal sealed class HybridLogCompactor(
         _truncateAt = _next;
         _truncateTicket = tickets.Next;
         _end = 0;
-        _hasBacklog = false;
+        _pace.ClearDebt();
         // Releases the buffer that large values needed.
         if (_records.Capacity > 4 * _readBytes)
             _records.Dispose();
@@ -385,11 +361,10 @@ internal sealed class HybridLogCompactor(
         }
 
         _nextRecord += RecordHead + keyLength + valueLength;
-        _credit -= RecordHead + keyLength;
+        _pace.OnRecord(RecordHead + keyLength + (isLive ? valueLength : 0));
         if (!isLive)
             return true;
         Sometimes.Reached(Sometimes.StoreCompactionCopied);
-        _credit -= valueLength;
         var copy = store.Upsert(space.Incarnation, key[Incarnation.Size..], RecordHeader.Read(value), value[RecordHeader.Size..], out _);
         Invariant.That(copy > address, $"a record at {address} was copied to {copy}");
         space.Set(key[Incarnation.Size..], entry with { Address = copy });
@@ -407,8 +382,7 @@ internal sealed class HybridLogCompactor(
     /// <summary>Gives up the log before the next live record, although the piece has not ended.</summary>
     private void PauseAt(long address)
     {
-        // Saved credit would make one long step.
-        _credit = 0;
+        _pace.ClearDebt();
         if (BeginBefore(address) > Math.Max(_truncateAt, log.BeginAddress))
         {
             _truncateAt = BeginBefore(address);
