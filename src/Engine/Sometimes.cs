@@ -73,6 +73,9 @@ public static class Sometimes
     public const string StoreAheadOfLog = "at recovery, the store is ahead of its log";
     public const string StoreSetAside = "a node starts without its damaged store";
     public const string StateDropped = "a replica drops its state to make room for a snapshot";
+    public const string SnapshotTooLarge = "a snapshot is refused for its announced size";
+    public const string StayedBehindForSpace = "a follower has no space for committed entries";
+    public const string AppendedWithoutSpace = "a follower without space appends entries that its group cannot commit otherwise";
     public const string StateRequested = "a replica without a sound state asks its leader for one";
     public const string StateReplaced = "the leader's state replaces a wrong or lost one, and the log stays";
     public const string ApplyHalted = "a defect prevents an entry from being applied, and its group halts";

@@ -9,6 +9,12 @@ public sealed class NodeMemory(MemoryBudget budget)
 
     public MemoryBudget Budget => budget;
 
+    /// <summary>Memory for the snapshots that the node is receiving.</summary>
+    public PromisedBytes SnapshotIndexes { get; } = new();
+
+    /// <summary>Disk space for these snapshots.</summary>
+    public PromisedBytes SnapshotRecords { get; } = new();
+
     /// <summary>The connected peers that are short of memory.</summary>
     public ReadOnlySpan<(ulong Node, MemoryShortage Shortage)> Peers => _peers;
 

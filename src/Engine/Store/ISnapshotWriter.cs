@@ -9,7 +9,7 @@ public interface ISnapshotWriter : IDisposable
     /// <exception cref="InvalidDataException">The bytes are not a snapshot, or have a later format version.</exception>
     void Write(ReadOnlySpan<byte> chunk);
 
-    /// <summary>Frees the memory of the group's present state. The group is then empty, at position 0, until a snapshot is completed.</summary>
+    /// <summary>Frees the room of the group's present state. The group is then empty, at position 0, until a snapshot is completed.</summary>
     void DropOldState();
 
     /// <summary>Replaces the group's state atomically. The new state is durable after the next checkpoint.</summary>

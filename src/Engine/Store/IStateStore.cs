@@ -93,6 +93,9 @@ public interface IStateStore : IDisposable
     /// </summary>
     bool IsCompactionBehind => false;
 
+    /// <summary>Measures the disk's free space.</summary>
+    DiskRoom MeasureRoom() => DiskRoom.Unlimited;
+
     /// <summary>
     /// True if there is garbage or memory to reclaim without waiting for entries. The shard then calls <see cref="ReclaimSpace"/>
     /// every few milliseconds.

@@ -31,7 +31,6 @@ internal sealed class SimulationTally
         [Sometimes.StoreDiskFull] = "the FASTER store's",
         [Sometimes.StoreCompactionCopied] = "the FASTER store's",
         [Sometimes.StoreLogCut] = "the FASTER store's",
-        [Sometimes.StoreShortOfSpace] = "the FASTER store's",
         [Sometimes.ReserveReleased] = "the FASTER store's",
         [Sometimes.LocalReadDisturbed] = "readers on other threads",
         [Sometimes.LogsContradicted] = "no random fault sets a disk back to an earlier copy, and a damaged log rarely causes it",
@@ -40,7 +39,6 @@ internal sealed class SimulationTally
         [Sometimes.LimitExceeded] = "values of tens of MiB would make its runs slow",
         [Sometimes.OutcomeCancelled] = "no command of RESP asks for outcomes",
         [Sometimes.DuplicateForgotten] = "nodes have fewer writes outstanding than sessions remember",
-        [Sometimes.SnapshotRefused] = "the core answers for snapshots that come too late",
         [Sometimes.SnapshotOvertakenByLog] = "leaders send no entries while they send a snapshot",
     };
 

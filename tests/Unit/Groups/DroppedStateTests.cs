@@ -12,6 +12,7 @@ using RaftKv.Engine.State.Commands.Transactions;
 using RaftKv.Engine.State.Commands.Transfers;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Transactions;
+using RaftKv.Engine.Store;
 using RaftKv.Tests.Harness.State;
 using Xunit;
 
@@ -66,6 +67,30 @@ public sealed class DroppedStateTests : IDisposable
         Assert.Equal((_index - 1, 1), (_node.Replica.Machine.Applied.Index, _node.Store.State!.Installing));
     }
 
+    [Theory]
+    [InlineData(50, 0, true)]
+    [InlineData(200, 0, false)]
+    [InlineData(50, 60, false)]
+    [InlineData(0, 0, false)]
+    public void The_state_is_dropped_only_for_a_snapshot_that_is_known_to_fit_on_the_disk(long mebibytes, long ofOtherSnapshots, bool isDropped)
+    {
+        _node.Store.DiskRoom = new DiskRoom(100 << 20, 150 << 20, 0, false);
+        _node.Shard.Context.Configuration.Memory.SnapshotRecords.Add(ofOtherSnapshots << 20);
+        HearSnapshot(100, diskBytes: mebibytes << 20);
+        Assert.Equal(isDropped ? 0 : _index, _node.Replica.Machine.Applied.Index);
+    }
+
+    [Fact]
+    public void The_state_stays_if_the_snapshot_would_not_fit_into_the_memory()
+    {
+        var memory = _node.Shard.Context.Configuration.Memory;
+        memory.SnapshotIndexes.Add(memory.Budget.Ceiling - memory.Budget.FullAt - (100 << 20));
+        HearSnapshot(100, indexBytes: 200 << 20);
+        Assert.Equal((_index, 0), (_node.Replica.Machine.Applied.Index, _node.Store.State!.Installing));
+        HearSnapshot(100, indexBytes: 50 << 20);
+        Assert.Equal(0UL, _node.Replica.Machine.Applied.Index);
+    }
+
     private static void Put(PooledBuffer into) => PutCommand.Encode(into, "a"u8, "1"u8);
 
     private void Prepare(PooledBuffer into)
@@ -110,14 +135,15 @@ public sealed class DroppedStateTests : IDisposable
         return read;
     }
 
-    private void HearSnapshot(ulong index)
+    private void HearSnapshot(ulong index, long diskBytes = 100, long indexBytes = 100)
     {
         var budget = _node.Shard.Context.Configuration.Memory.Budget;
         budget.Add(MemoryPart.Indexes, budget.FullAt);
         _node.Hear(new SnapshotChunk
         {
             From = 2, To = 1, Term = 1, SnapshotId = 7, SnapshotIndex = index, SnapshotTerm = 1, SnapshotTime = 1_000_000,
-            Configuration = _node.Replica.Core.Configuration, Offset = 0, Checksum = 1, IsLast = false, Data = default
+            Configuration = _node.Replica.Core.Configuration, Offset = 0, Checksum = 0, IsLast = false, Data = default,
+            DiskBytes = diskBytes, IndexBytes = indexBytes,
         });
         budget.Add(MemoryPart.Indexes, -budget.FullAt);
     }

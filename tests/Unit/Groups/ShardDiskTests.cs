@@ -238,6 +238,7 @@ public class ShardDiskTests
     {
         using var node = new ShardFixture(members: 3);
         node.Store.IsShortOfSpace = true;
+        node.Store.IsSpaceCritical = true;
         node.Store.IsCompactionBehind = true;
         node.Run(5);
         Append(static into => PutCommand.Encode(into, "k"u8, "v"u8));

@@ -442,6 +442,10 @@ internal sealed class ShardFixture : IShardHost, IClock, ITransport, IDisposable
 
         public bool IsCompactionBehind { get; set; }
 
+        public DiskRoom DiskRoom { get; set; } = DiskRoom.Unlimited;
+
+        public DiskRoom MeasureRoom() => DiskRoom;
+
         /// <summary>Number of further checkpoints that find no space.</summary>
         public int RefusedCheckpoints { get; set; }
 

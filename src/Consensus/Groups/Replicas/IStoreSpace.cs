@@ -1,4 +1,5 @@
 using RaftKv.Consensus.Raft;
+using RaftKv.Engine.Store;
 
 namespace RaftKv.Consensus.Groups.Replicas;
 
@@ -13,6 +14,9 @@ internal interface IStoreSpace
 
     /// <summary>True if a write of this many bytes may block the shard's thread.</summary>
     bool WouldBlock(long bytes);
+
+    /// <inheritdoc cref="IStateStore.MeasureRoom"/>
+    DiskRoom MeasureRoom();
 
     /// <summary>Runs an action when the store has room for this many bytes: at once, or in a later turn.</summary>
     void WhenRoomFor(long bytes, Action action);

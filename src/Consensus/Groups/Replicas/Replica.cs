@@ -28,6 +28,7 @@ internal sealed class Replica : IReplicaAccess
     private const long FollowersInterval = 200_000_000;
 
     private readonly ReplicaContext _context;
+    private readonly AppendGate _appendGate;
     private readonly EntryApplier _applier;
     private readonly SnapshotSender _snapshotSender;
     private readonly SnapshotReceiver _snapshotReceiver;
@@ -67,6 +68,7 @@ internal sealed class Replica : IReplicaAccess
         Writes = new ClientWrites(this);
         Reads = new ClientReads(this, context, new DiskReads(machine, context));
         PeerRequests = new PeerRequests(this, context);
+        _appendGate = new AppendGate(this, context);
         _applier = new EntryApplier(this, context);
         _snapshotSender = new SnapshotSender(this, context);
         _snapshotReceiver = new SnapshotReceiver(this, context);
@@ -148,7 +150,7 @@ internal sealed class Replica : IReplicaAccess
     /// The reason why this replica neither proposes nor applies entries at the moment; null if it does. An entry cannot
     /// be applied, the log's disk hangs, or the store is full.
     /// </summary>
-    public string? RefusalOfProposals => Halt?.Reason ?? _context.Health.RefusalOfProposals;
+    public string? RefusalOfProposals => Halt?.Reason ?? _context.Health.RefusalOfProposals ?? (_appendGate.IsBehind ? DiskHealth.StoreFull : null);
 
     /// <inheritdoc cref="DiskHealth.IsStoreFull"/>
     public bool IsStoreFull => _context.Health.IsStoreFull;
@@ -274,15 +276,10 @@ internal sealed class Replica : IReplicaAccess
 
     public void OnMessage(Message message)
     {
-        // A full log has space for votes, and for the entry that begins a leader's term. The leader sends the commands again.
-        if (_context.Health.IsLogFull && message is AppendEntries { Entries: { Count: > 0 } entries }
-            && entries.All(static e => e.Kind == EntryKind.Command))
+        if (!_appendGate.Admits(message))
             return;
-        // Likewise, new data must not take the space that compaction needs. The leader's disk may have less garbage.
-        if (_context.Health.IsCompactionBehind && message is AppendEntries append && append.Entries.All(static e => e.Kind == EntryKind.Command)
-            && append.Entries.Any(e => !DiskHealth.NeedsNoSpace(Group, e.Payload.Span)))
-            return;
-        Core.Owner.IsShortOfSpace = _context.Health.IsShortageLasting && FeatureLevel >= HeartbeatAcknowledged.SpaceLevel;
+        UpdateStateRequest();
+        Core.Owner.IsShortOfSpace = (_context.Health.IsShortageLasting || _appendGate.IsBehind) && FeatureLevel >= HeartbeatAcknowledged.SpaceLevel;
         Time.BeforeStep(message);
         if (message is HeartbeatAcknowledged { StateMark.Index: not 0 } acknowledged)
             _stateComparer.OnReported(acknowledged);
@@ -483,6 +480,8 @@ internal sealed class Replica : IReplicaAccess
     public void OnSnapshotInstalled(ulong index, ulong term, Configuration configuration)
     {
         Core.OnSnapshotInstalled(index, term, configuration, _context.Now);
+        _appendGate.Open();
+        UpdateStateRequest();
         Schedule();
     }
 
@@ -490,7 +489,7 @@ internal sealed class Replica : IReplicaAccess
     public void OnHaltChanged()
     {
         Proposals.Halt = Halt;
-        Core.Owner.StateRequest = Halt?.StateRequest ?? StateRequest.None;
+        UpdateStateRequest();
         if (Core.Owner.StateRequest != StateRequest.None)
             _snapshotSender.Stop();
         // Like a new replica, it lets the leader answer this node's requests.
@@ -585,6 +584,9 @@ internal sealed class Replica : IReplicaAccess
     }
 
     private static bool IsSkip(ReadOnlySpan<byte> command) => SkipEntryCommand.TryReadCommand(command, out _);
+
+    private void UpdateStateRequest() =>
+        Core.Owner.StateRequest = Halt?.StateRequest ?? (_appendGate.WantsSnapshot ? StateRequest.NoSpace : StateRequest.None);
 
     private void UpdateApplyPaused() => Core.Owner.IsApplyPaused = IsWaitingForRoom || IsBusy || Halt is not null;
 

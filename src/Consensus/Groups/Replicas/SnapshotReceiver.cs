@@ -1,4 +1,3 @@
-using Microsoft.Extensions.Logging;
 using RaftKv.Consensus.Groups.Status;
 using RaftKv.Consensus.Raft;
 using RaftKv.Consensus.Raft.Messages;
@@ -25,19 +24,17 @@ namespace RaftKv.Consensus.Groups.Replicas;
 /// A replica that has its log and no sound state (<see cref="ApplyHalt.StateRequest"/>) keeps the log, and ends with step
 /// 3. After a crash before the next checkpoint, it finds its state missing or wrong again, because the log keeps the
 /// entries that show it (StateRepairTests).
-/// If memory is short, the old state is dropped during step 1, and the replica has no sound state from then on (MemoryShortageTests).
+/// If both states do not fit, the old one is dropped during step 1 (<see cref="SnapshotRoom"/>), and the replica has no sound state from then on.
 /// </remarks>
-internal sealed partial class SnapshotReceiver(Replica replica, ReplicaContext context)
+internal sealed class SnapshotReceiver(Replica replica, ReplicaContext context)
 {
-    /// <summary>Bytes of a snapshot that are accepted although the disk's space is critical.</summary>
-    private const long ShortSnapshot = 2 << 20;
-
-    /// <summary>Nanoseconds for which no snapshot is accepted after one did not fit into the memory or on the disk.</summary>
-    private const long MemoryPause = 30_000_000_000;
+    /// <summary>Nanoseconds for which no snapshot is accepted after one has used up the memory or the disk.</summary>
+    private const long NoRoomPause = 30_000_000_000;
 
     /// <summary>Nanoseconds within which the shard measures its memory again.</summary>
     private const long MeasuredWithin = 100_000_000;
 
+    private readonly SnapshotRoom _room = new(replica, context);
     private ISnapshotWriter? _writer;
     private long _pausedUntil = long.MinValue;
     private SnapshotChunk? _snapshot;
@@ -64,14 +61,7 @@ internal sealed partial class SnapshotReceiver(Replica replica, ReplicaContext c
             return;
         }
 
-        if (_snapshot?.SnapshotId != chunk.SnapshotId)
-        {
-            Abandon();
-            _snapshot = chunk with { Data = default };
-            _writer = replica.Machine.State.BeginInstall();
-        }
-
-        if (!TryMakeRoom(chunk))
+        if (_snapshot?.SnapshotId != chunk.SnapshotId && !TryBegin(chunk))
             return;
         // Sent again, because the acknowledgement waits.
         if (_isAcknowledgementDelayed && chunk.Offset < _nextOffset)
@@ -84,15 +74,8 @@ internal sealed partial class SnapshotReceiver(Replica replica, ReplicaContext c
             return;
         }
 
-        // On a full disk, not even the received part could be freed. A short snapshot still passes, because it may replace a large state.
-        if (context.Health.IsSpaceCritical && _nextOffset >= ShortSnapshot)
-        {
-            _pausedUntil = context.Now + MemoryPause;
-            LogNoSpace(context.Logger, replica.Group);
-            Refuse(chunk);
+        if (!TryMakeRoom(chunk))
             return;
-        }
-
         try
         {
             _writer!.Write(chunk.Data.Span);
@@ -180,50 +163,42 @@ internal sealed partial class SnapshotReceiver(Replica replica, ReplicaContext c
             _writer!.Complete(new AppliedPosition(snapshot.SnapshotIndex, snapshot.SnapshotTerm, snapshot.SnapshotTime)));
         _writer!.Dispose();
         _writer = null;
+        _room.Release();
         _snapshotLength = _nextOffset;
         _nextOffset = 0;
     }
 
-    /// <summary>
-    /// Drops the old state if both states together would stop writes. The snapshot alone may exceed the budget, because the group needs the
-    /// replica. It is given up before it would end the process. Returns false if the chunk must not be written.
-    /// </summary>
-    private bool TryMakeRoom(SnapshotChunk chunk)
+    private bool TryBegin(SnapshotChunk chunk)
     {
-        var budget = context.Configuration.Memory.Budget;
-        var data = budget.DataBytes;
-        // The margin is for the keys that arrive between two measurements.
-        var margin = budget.ShortAt / 8;
-        if (data < budget.ShortAt - margin || replica.Group == NodeConfiguration.MetaGroup)
-            return true;
-        // A long command uses the state. The leader sends the chunk again.
+        // The state cannot be measured during a long command. The leader sends the chunk again.
         if (replica.IsBusy)
             return false;
-        if (CanDropOldState(chunk) && (data >= budget.FullAt || MeasureOldState() >= margin))
+        Abandon();
+        if (!_room.TryReserve(chunk))
         {
-            DropOldState();
+            Sometimes.Reached(Sometimes.SnapshotTooLarge);
+            Refuse(chunk, isTooLarge: true);
             return false;
         }
 
-        if (data <= budget.Ceiling)
-            return true;
-        _pausedUntil = context.Now + MemoryPause;
-        LogNoMemory(context.Logger, replica.Group);
-        Refuse(chunk);
-        return false;
+        _snapshot = chunk with { Data = default };
+        _writer = replica.Machine.State.BeginInstall();
+        return true;
     }
 
-    /// <summary>
-    /// A replica that only lacks a custom command has acknowledged the snapshot's entries. Its state and its log may be one of the majority's copies.
-    /// </summary>
-    private bool CanDropOldState(SnapshotChunk chunk) =>
-        replica.Machine.Applied.Index > 0
-        && !(replica.Halt is { IsOfUnknownCommand: true } && replica.Core.CanReplaceState(chunk.SnapshotIndex, chunk.SnapshotTerm));
-
-    private long MeasureOldState()
+    /// <summary>Returns false if the chunk must not be written.</summary>
+    private bool TryMakeRoom(SnapshotChunk chunk)
     {
-        var state = replica.Machine.State;
-        return state.Partitions.Sum(p => state.IndexBytesOf(new Space(p, Keyspace.User)) + state.IndexBytesOf(new Space(p, Keyspace.Elements)));
+        var verdict = _room.Check(chunk);
+        if (verdict == SnapshotRoom.Verdict.DropOldState)
+            DropOldState();
+        if (verdict == SnapshotRoom.Verdict.GiveUp)
+        {
+            _pausedUntil = context.Now + NoRoomPause;
+            Refuse(chunk);
+        }
+
+        return verdict == SnapshotRoom.Verdict.Write;
     }
 
     /// <summary>The replica continues like one whose store was lost: it keeps its log and its votes, and the leader serves its requests.</summary>
@@ -237,19 +212,14 @@ internal sealed partial class SnapshotReceiver(Replica replica, ReplicaContext c
         _pausedUntil = context.Now + MeasuredWithin;
     }
 
-    [LoggerMessage(413, LogLevel.Error, "a snapshot of group {group} does not fit into the memory of this process, so this replica stays behind. "
-        + "Remove data, or give the process more memory")]
-    private static partial void LogNoMemory(ILogger logger, uint group);
-
-    [LoggerMessage(485, LogLevel.Error, "a snapshot of group {group} does not fit on the disk beside the present data, so this replica stays "
-        + "behind. Remove data, or add space")]
-    private static partial void LogNoSpace(ILogger logger, uint group);
-
-    private void Refuse(SnapshotChunk chunk)
+    private void Refuse(SnapshotChunk chunk, bool isTooLarge = false)
     {
         Sometimes.Reached(Sometimes.SnapshotRefused);
         Abandon();
-        Send(chunk, new SnapshotRefused { From = replica.Core.Self, To = chunk.From, Term = replica.Core.Term, SnapshotId = chunk.SnapshotId });
+        Send(chunk, new SnapshotRefused
+        {
+            From = replica.Core.Self, To = chunk.From, Term = replica.Core.Term, SnapshotId = chunk.SnapshotId, IsTooLarge = isTooLarge,
+        });
     }
 
     /// <summary>
@@ -282,6 +252,7 @@ internal sealed partial class SnapshotReceiver(Replica replica, ReplicaContext c
 
     public void Abandon()
     {
+        _room.Release();
         _writer?.Dispose();
         _writer = null;
         _snapshot = null;

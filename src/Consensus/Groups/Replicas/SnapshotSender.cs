@@ -40,10 +40,15 @@ internal sealed class SnapshotSender(Replica replica, ShardContext context)
     /// </summary>
     private const long YieldAfter = 5_000_000_000;
 
+    /// <summary>Nanoseconds between two snapshots for a follower that has no room. Meanwhile none is open, so the store can free space.</summary>
+    private const long OfferAgainAfter = 5_000_000_000;
+
+    private readonly Dictionary<ulong, long> _pausedUntil = [];
     private readonly Queue<ulong> _waiting = new();
     private readonly Queue<Chunk> _unacknowledged = new();
     private ISnapshotReader? _reader;
     private Configuration? _configuration;
+    private StateSize _size;
     private ulong _peer;
     private ulong _term;
     private ulong _snapshotId;
@@ -82,6 +87,13 @@ internal sealed class SnapshotSender(Replica replica, ShardContext context)
     {
         if (_peer == peer || _waiting.Contains(peer))
             return;
+        if (context.Now < _pausedUntil.GetValueOrDefault(peer, long.MinValue))
+        {
+            // The core asks again after the next heartbeat response.
+            replica.Core.OnSnapshotEnded(peer, context.Now);
+            return;
+        }
+
         _waiting.Enqueue(peer);
         StartNext();
     }
@@ -94,6 +106,8 @@ internal sealed class SnapshotSender(Replica replica, ShardContext context)
                 OnAcknowledged(acknowledged.NextOffset);
                 break;
             case SnapshotRefused refused when refused.SnapshotId == _snapshotId && refused.From == _peer:
+                if (refused.IsTooLarge)
+                    _pausedUntil[_peer] = context.Now + OfferAgainAfter;
                 End();
                 break;
             default:
@@ -123,6 +137,7 @@ internal sealed class SnapshotSender(Replica replica, ShardContext context)
     public void Stop()
     {
         _waiting.Clear();
+        _pausedUntil.Clear();
         Close();
     }
 
@@ -181,6 +196,7 @@ internal sealed class SnapshotSender(Replica replica, ShardContext context)
         _term = replica.Core.Term;
         replica.Machine.Save();
         _reader = replica.Machine.State.OpenSnapshot(replica.Machine.Level);
+        _size = replica.Machine.Level >= HeartbeatAcknowledged.SpaceLevel ? StateSize.Of(replica.Machine.State) : default;
         _configuration = GroupConfigurationRecord.Read(replica.Machine.State, replica.FirstConfiguration);
         _snapshotId = (replica.Node << 48) ^ (_term << 20) ^ ++_lastId;
         _readOffset = 0;
@@ -312,6 +328,8 @@ internal sealed class SnapshotSender(Replica replica, ShardContext context)
             Offset = chunk.Offset,
             Checksum = chunk.Checksum,
             IsLast = chunk.Last,
+            DiskBytes = _size.DiskBytes,
+            IndexBytes = _size.IndexBytes,
             Data = chunk.Data.Memory,
         });
     }

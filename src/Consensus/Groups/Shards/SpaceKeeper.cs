@@ -101,6 +101,8 @@ internal sealed partial class SpaceKeeper(ReplicaTable replicas, ShardTime time,
 
     public bool WouldBlock(long bytes) => store.WouldBlock(bytes);
 
+    public DiskRoom MeasureRoom() => store.MeasureRoom();
+
     public void WhenRoomFor(long bytes, Action action)
     {
         if (store.HasRoomFor(bytes))

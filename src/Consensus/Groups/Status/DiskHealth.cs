@@ -20,7 +20,8 @@ namespace RaftKv.Consensus.Groups.Status;
 /// </remarks>
 internal sealed class DiskHealth(Action<bool> onLogRefuses, Action onMayLeadChanged)
 {
-    private const string StoreFull = "the disk under this node's store is full";
+    public const string StoreFull = "the disk under this node's store is full";
+
     private const string Compacting = StoreFull + "; further removals are accepted when the space of the earlier ones is free";
     private const string LogFull = "this node's disk is full";
     private const string NoFiles = "this node can open no more files";

@@ -26,6 +26,9 @@ public static class MessageCodec
     // No real log reaches this index, and arithmetic on it cannot overflow.
     private const ulong MaxIndex = 1UL << 62;
 
+    // More than the addresses of a store.
+    private const long MaxStateBytes = 1L << 48;
+
     public static void Write(PooledBuffer into, uint group, Message message)
     {
         var start = into.Length;
@@ -156,6 +159,8 @@ public static class MessageCodec
                 break;
             case SnapshotRefused m:
                 U64(into, m.SnapshotId);
+                if (m.IsTooLarge)
+                    Flag(into, true);
                 break;
         }
     }
@@ -186,6 +191,8 @@ public static class MessageCodec
         Flag(into, chunk.IsLast);
         U32(into, (uint)chunk.Data.Length);
         into.Write(chunk.Data.Span);
+        if (chunk.DiskBytes != 0)
+            Fields(into, (ulong)chunk.DiskBytes, (ulong)chunk.IndexBytes);
     }
 
     private static Message? ReadBody(ref MessageReader r, MessageKind kind, Head route, ReusedMessages reused)
@@ -220,7 +227,10 @@ public static class MessageCodec
             {
                 From = from, To = to, Term = term, SnapshotId = r.UInt64(), NextOffset = r.Int64(),
             },
-            MessageKind.SnapshotRefused => new SnapshotRefused { From = from, To = to, Term = term, SnapshotId = r.UInt64() },
+            MessageKind.SnapshotRefused => new SnapshotRefused
+            {
+                From = from, To = to, Term = term, SnapshotId = r.UInt64(), IsTooLarge = r.Remaining > 0 && r.Flag(),
+            },
             _ => null,
         };
     }
@@ -301,11 +311,17 @@ public static class MessageCodec
             return null;
         var offset = r.Int64();
         r.Require(index <= MaxIndex && term <= route.Term && offset >= 0);
-        return new SnapshotChunk
+        var chunk = new SnapshotChunk
         {
             From = route.From, To = route.To, Term = route.Term, SnapshotId = id, SnapshotIndex = index, SnapshotTerm = term,
             SnapshotTime = time, Configuration = configuration, Offset = offset, Checksum = r.UInt32(), IsLast = r.Flag(), Data = r.Bytes(r.UInt32()),
         };
+        // Earlier versions and feature levels end here.
+        if (r.Remaining < 2 * sizeof(long))
+            return chunk;
+        chunk = chunk with { DiskBytes = r.Int64(), IndexBytes = r.Int64() };
+        r.Require(chunk is { DiskBytes: > 0 and <= MaxStateBytes, IndexBytes: >= 0 and <= MaxStateBytes });
+        return chunk;
     }
 
     private static void Fields(PooledBuffer into, params ReadOnlySpan<ulong> values)

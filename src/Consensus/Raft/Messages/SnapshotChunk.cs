@@ -22,6 +22,14 @@ public sealed record SnapshotChunk : Message
 
     public required bool IsLast { get; init; }
 
+    /// <summary>
+    /// Approximate bytes of the whole state in a store. 0 below feature level <see cref="HeartbeatAcknowledged.SpaceLevel"/>.
+    /// </summary>
+    public long DiskBytes { get; init; }
+
+    /// <summary>Approximate memory of the whole state's keys. Sent with <see cref="DiskBytes"/> only.</summary>
+    public long IndexBytes { get; init; }
+
     /// <summary>Content. Valid until the next input to the core.</summary>
     public ReadOnlyMemory<byte> Data { get; init; }
 }

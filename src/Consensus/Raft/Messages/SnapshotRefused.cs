@@ -7,4 +7,7 @@ namespace RaftKv.Consensus.Raft.Messages;
 public sealed record SnapshotRefused : Message
 {
     public required ulong SnapshotId { get; init; }
+
+    /// <summary>True if the follower has no room for the announced size. The leader pauses before its next snapshot.</summary>
+    public bool IsTooLarge { get; init; }
 }

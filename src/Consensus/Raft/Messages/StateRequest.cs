@@ -1,6 +1,6 @@
 namespace RaftKv.Consensus.Raft.Messages;
 
-/// <summary>Tells the leader why a follower needs the leader's state. Its log is complete. The numbers never change.</summary>
+/// <summary>Tells the leader why a follower needs the leader's state. The numbers never change.</summary>
 public enum StateRequest : byte
 {
     /// <summary>The follower has a sound state.</summary>
@@ -14,4 +14,9 @@ public enum StateRequest : byte
     /// hash.
     /// </summary>
     Differs = 2,
+
+    /// <summary>
+    /// The follower has a sound state, and no disk space for the next committed entries. A later state may be smaller. From feature level 4 on.
+    /// </summary>
+    NoSpace = 3,
 }

@@ -295,6 +295,14 @@ public sealed class FasterStateStore : IStateStore
         }
     }
 
+    public DiskRoom MeasureRoom()
+    {
+        MeasureSpace();
+        // Garbage that compaction leaves on a nearly full disk cannot be freed, for example the unused ends of pages.
+        var garbage = IsShortOfSpace && !_compactor.IsReclaiming ? 0 : TailAddress - ReclaimedEnd - LiveBytes;
+        return _diskSpace.GetRoom(garbage, _compactor.IsReclaiming);
+    }
+
     public bool ReclaimSpace()
     {
         ThrowIfFailed();

@@ -75,6 +75,10 @@ internal sealed class HybridLogCompactor(
     public bool IsUrgent =>
         !_isStopped && (_hasMuchNewGarbage || _isWaitingForSpace || (store.IsDiskTight && (HasGarbage(tight: true) || HasUnreclaimedPages)));
 
+    /// <summary>True if compaction is urgent, and does not wait for space that only others can free.</summary>
+    public bool IsReclaiming =>
+        IsUrgent && (!_isWaitingForSpace || (Math.Max(_truncateAt, log.BeginAddress) & -_stepBytes) > store.ReclaimedEnd);
+
     /// <summary>True if the log has grown by more than one step can make up for, so the piece continues without waiting for entries.</summary>
     public bool HasBacklog => _pace.HasBacklog && !_isStopped;
 

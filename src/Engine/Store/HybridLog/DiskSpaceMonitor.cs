@@ -42,6 +42,15 @@ internal sealed class DiskSpaceMonitor(IFileSystem files, string directory, Disk
 
     private long RequiredBytes => logHeadroomBytes + (reserve.Bytes / 4);
 
+    /// <summary>Returns the room as last measured.</summary>
+    public DiskRoom GetRoom(long garbage, bool isReclaiming)
+    {
+        var free = Math.Min(FreeBytes, DiskRoom.MaxBytes);
+        return reserve.IsHeld
+            ? new DiskRoom(free - (RequiredBytes / 2), free, garbage, isReclaiming)
+            : new DiskRoom(free - reserve.Bytes - Math.Max(reserve.Bytes, RequiredBytes / 2), free - (reserve.Bytes / 2), garbage, isReclaiming);
+    }
+
     /// <summary>Measures the free space.</summary>
     /// <param name="unwritten">Bytes of the log that are in memory only.</param>
     /// <param name="others">The same for the other stores on this disk.</param>

@@ -58,6 +58,7 @@ internal sealed class FaultDriver(Cluster cluster)
             machine.Process?.Mend();
             FreeDisk(machine);
             machine.IndexBytes = 0;
+            machine.Faults.StoreCapacity = null;
             machine.Faults.Answer();
             if (!machine.Faults.HasFailed)
                 machine.Faults.Mend();
@@ -217,6 +218,10 @@ internal sealed class FaultDriver(Cluster cluster)
             case FaultKind.FullDisk:
                 FillDisk(machine, fault.For, random);
                 return true;
+            case FaultKind.SmallDisk:
+                foreach (var each in cluster.Machines.Where(m => m == machine || random.Chance(200)))
+                    ShrinkDisk(each.Faults, fault.For, random);
+                return true;
             case FaultKind.ShortMemory:
                 if (machine.Process?.Node.Runtime.Memory is not { } budget)
                     return false;
@@ -293,6 +298,14 @@ internal sealed class FaultDriver(Cluster cluster)
         }
 
         Later(time, () => FreeDisk(machine));
+    }
+
+    private void ShrinkDisk(DiskFaults disk, long time, SeededRandom random)
+    {
+        disk.StoreCapacity = random.Below(1 << random.Between(10, 16));
+        disk.IsCompacting = random.Chance(300);
+        Later(random.Time(0, time), () => disk.IsCompacting = false);
+        Later(time, () => disk.StoreCapacity = null);
     }
 
     private static void FreeDisk(Machine machine)

@@ -125,4 +125,7 @@ internal enum FaultKind
 
     /// <summary>Fills the memory budget of a node, for its largest tenants or for all.</summary>
     ShortMemory,
+
+    /// <summary>Leaves the stores of some nodes less space than their data may need. Compaction is sometimes behind at first.</summary>
+    SmallDisk,
 }

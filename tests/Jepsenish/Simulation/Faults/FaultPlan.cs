@@ -11,7 +11,8 @@ internal static class FaultPlan
 {
     private static readonly FaultKind[] Kinds =
         [.. Enum.GetValues<FaultKind>().Where(k => k is not (FaultKind.StopOfAll or FaultKind.LongStopOfAll or FaultKind.ResetLinks
-            or FaultKind.DamagedStore or FaultKind.WrongState or FaultKind.PauseOfAll or FaultKind.UnreadableLog or FaultKind.ShortMemory))];
+            or FaultKind.DamagedStore or FaultKind.WrongState or FaultKind.PauseOfAll or FaultKind.UnreadableLog or FaultKind.ShortMemory
+            or FaultKind.SmallDisk))];
 
     /// <summary>Returns the faults in the order of their time.</summary>
     public static IReadOnlyList<PlannedFault> Draw(SimulationOptions options, SeededRandom random)
@@ -36,6 +37,9 @@ internal static class FaultPlan
             plan.Add(New(FaultKind.PauseOfAll, random.Time(Second, 5 * Second)));
         if (random.Chance(150))
             plan.Add(New(FaultKind.ShortMemory, random.Time(100 * Millisecond, 2 * Second)));
+        // Long enough for a follower to ask for a snapshot.
+        if (random.Chance(200))
+            plan.Add(New(FaultKind.SmallDisk, random.Time(Second, 6 * Second)));
 
         PlannedFault New(FaultKind kind, long time) =>
             new(random.Time(Second, options.Duration), kind, (ulong)random.Between(1, options.Nodes), (uint)random.Between(1, options.Groups), time,

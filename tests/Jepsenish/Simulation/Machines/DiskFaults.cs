@@ -25,6 +25,12 @@ internal sealed class DiskFaults(SeededRandom random, Action<bool> onDeath)
     /// <summary>True while the stores report a full disk.</summary>
     public bool IsFullForStores { get; set; }
 
+    /// <summary>Bytes of live records above which the space of a store is critical; null for no limit.</summary>
+    public long? StoreCapacity { get; set; }
+
+    /// <summary>True while a store with critical space waits for its compaction.</summary>
+    public bool IsCompacting { get; set; }
+
     /// <summary>True while unwritten records take all memory of the stores. A little space on the disk does not change that.</summary>
     public bool IsStoreMemoryUsedUp { get; set; }
 

@@ -317,8 +317,10 @@ internal sealed class WireTransport(Wire wire, Process process, SeededRandom ran
         {
             if (!MessageCodec.TryRead(bytes, ref position, out _, out var message))
                 return;
-            if (message is SnapshotChunk { Data.Length: > 0 } piece && random.Chance(wire.SpoilSnapshotsPerMille))
-                frame[position - random.Between(1, piece.Data.Length)] ^= (byte)(1 << random.Below(8));
+            if (message is not SnapshotChunk { Data.Length: > 0 } piece || !random.Chance(wire.SpoilSnapshotsPerMille))
+                continue;
+            var dataEnd = position - (piece.DiskBytes == 0 ? 0 : 2 * sizeof(long));
+            frame[dataEnd - random.Between(1, piece.Data.Length)] ^= (byte)(1 << random.Below(8));
         }
     }
 

@@ -47,7 +47,7 @@ internal sealed class HungDisks(Cluster cluster)
     }
 
     private bool IsWell(Machine machine) =>
-        machine is { Process: { IsAlive: true, IsInTurn: false, WritingSince: var since }, Faults.Slowness: 1 }
+        machine is { Process: { IsAlive: true, IsInTurn: false, WritingSince: var since }, Faults: { Slowness: 1, StoreCapacity: null } }
         && machine.PausedUntil <= cluster.Scheduler.Now
         && machine.Disk.Capacity == long.MaxValue && !(cluster.Scheduler.Now - since > 20 * Millisecond);
 

@@ -21,6 +21,17 @@ internal sealed class ObservedStore(IStateStore store, Machine machine, StateCha
 
     public bool IsDiskFull => store.IsDiskFull || machine.Faults.IsFullForStores;
 
+    public bool IsShortOfSpace => IsDiskFull || UntilCritical < machine.Faults.StoreCapacity / 4;
+
+    public bool IsSpaceCritical => UntilCritical < 0;
+
+    public bool IsCompactionBehind => machine.Faults.IsCompacting && IsSpaceCritical;
+
+    private long UntilCritical => machine.Faults.StoreCapacity is { } capacity
+        ? capacity - store.Groups.Sum(group => StateSize.Of(store.Open(group)).DiskBytes) : DiskRoom.MaxBytes;
+
+    public DiskRoom MeasureRoom() => new(UntilCritical, UntilCritical + (machine.Faults.StoreCapacity ?? 0), 0, IsCompactionBehind);
+
     public bool HasRoomFor(long bytes)
     {
         var hasRoom = store.HasRoomFor(bytes) && machine.Faults.HasStoreRoom(machine.Clock.Now);

@@ -132,7 +132,7 @@ public sealed class MemoryShortageTests
     [InlineData("none")]
     [InlineData("leader")]
     [InlineData("follower")]
-    public void A_snapshot_that_does_not_fit_beside_the_old_state_takes_its_place(string killed) => Stage.Play(Stage.NodesWithShortLogs(3), stage =>
+    public void A_snapshot_that_does_not_fit_beside_the_old_state_takes_its_place(string killed) => Stage.Play(Upgraded, stage =>
     {
         var leader = stage.AwaitLeader();
         var behind = stage.Others(leader)[0];
@@ -141,7 +141,7 @@ public sealed class MemoryShortageTests
         stage.AwaitLost(leader, behind);
         stage.FillBeyond(leader, behind);
         var needed = Stage.Replica(leader).Machine.Applied.Index;
-        Fill(stage, behind, BudgetOf(behind).Ceiling + 1);
+        Fill(stage, behind, BudgetOf(behind).FullAt);
         stage.Heal();
         stage.Until(() => stage.Saw(Sometimes.StateDropped) > 0, "the old state is dropped");
         Assert.Equal(0, Stage.Replica(behind).Machine.State.Count(new Space(0, Keyspace.User)));
@@ -170,6 +170,8 @@ public sealed class MemoryShortageTests
         Assert.All(many.Append(single), write => Assert.Equal(OperationStatus.Completed, write.Result!.Status));
         Assert.True(stage.Saw(Sometimes.LargeWriteWaits) > waits);
     });
+
+    private static SimulationOptions Upgraded => Stage.NodesWithShortLogs(3) with { UpgradedAt = 0 };
 
     private static MemoryBudget BudgetOf(Machine machine) => machine.Process!.Node.Runtime.Memory;
 

@@ -95,6 +95,7 @@ public class MessageCodecTests
                 From = from, To = to, Term = term, SnapshotId = Number(), SnapshotIndex = Number(), SnapshotTerm = 2, SnapshotTime = Time(),
                 Configuration = new Configuration { Voters = [1, 2, 5], Outgoing = [2, 3], Learners = [9], LearnersNext = [3], AutoLeave = Coin() },
                 Offset = (long)Number(), Checksum = (uint)Number(), IsLast = Coin(), Data = Bytes(),
+                DiskBytes = Coin() ? 0 : 1L << 40,
             },
         };
     }
