@@ -11,7 +11,7 @@ namespace RaftKv.Tests.Harness.Store;
 
 /// <summary>
 /// Compares a store with one in memory that never crashes, in a random run: entries, checkpoints, snapshots,
-/// installations and dropped groups. Power cuts, kills and failed syncs can happen at any operation of the disk.
+/// direct reads, installations and dropped groups. Power cuts, kills and failed syncs can happen at any operation of the disk.
 /// After recovery, the missing entries are applied again. Damaged bits must be found or be harmless.
 /// </summary>
 public sealed class StoreSimulation : IDisposable
@@ -27,6 +27,7 @@ public sealed class StoreSimulation : IDisposable
     private IStateStore _store;
     private IReadOnlyDictionary<uint, AppliedPosition> _acknowledged = new Dictionary<uint, AppliedPosition>();
     private IReadOnlyDictionary<uint, AppliedPosition>? _begun;
+    private DirectReads? _directReads;
     private ulong _index;
     private uint _nextGroup = 1;
 
@@ -54,6 +55,7 @@ public sealed class StoreSimulation : IDisposable
 
     public void Dispose()
     {
+        _directReads?.Dispose();
         _store.Dispose();
         _oracle.Dispose();
     }
@@ -132,6 +134,9 @@ public sealed class StoreSimulation : IDisposable
             case < 260:
                 Drop();
                 break;
+            case < 270:
+                BeginOrEndDirectReads();
+                break;
             default:
                 Change();
                 break;
@@ -186,6 +191,21 @@ public sealed class StoreSimulation : IDisposable
         var group = PickGroup();
         var chunk = 1 << _random.Between(6, 14);
         _snapshots.Add(new OpenSnapshot(_store.Open(group).OpenSnapshot(), ReadSnapshot(_oracle.Open(group).OpenSnapshot(), chunk), chunk));
+    }
+
+    private void BeginOrEndDirectReads()
+    {
+        if (_directReads is not null)
+        {
+            _directReads.ReadPinned();
+            _directReads.Dispose();
+            _directReads = null;
+        }
+        else if (_store is FasterStateStore)
+        {
+            var group = PickGroup();
+            _directReads = new DirectReads(_oracle.Open(group), _store.Open(group), _disk, _random);
+        }
     }
 
     private void ReadSnapshots()
@@ -277,6 +297,11 @@ public sealed class StoreSimulation : IDisposable
             using var store = _open(rotten);
             Replay(store);
             Compare(store);
+            foreach (var group in _oracle.Groups.Where(_ => store is FasterStateStore))
+            {
+                using var reads = new DirectReads(_oracle.Open(group), store.Open(group), rotten, _random);
+                reads.ReadPinned();
+            }
         }
         catch (StoreDamagedException)
         {
@@ -304,6 +329,8 @@ public sealed class StoreSimulation : IDisposable
         foreach (var snapshot in _snapshots)
             snapshot.Dispose();
         _snapshots.Clear();
+        _directReads?.Dispose();
+        _directReads = null;
         _store.Dispose();
     }
 
@@ -333,7 +360,7 @@ public sealed class StoreSimulation : IDisposable
             return new StoreChange(key.Length % 2 == 0 ? StoreChangeKind.Clear : StoreChangeKind.Replace, space, [], 0, default, []);
         if (_random.Chance(200))
             return new StoreChange(StoreChangeKind.Remove, space, key, 0, default, []);
-        var value = new byte[_random.Below(10) switch { 0 => 0, 1 => _random.Below(3000), _ => 8 * _random.Below(8) }];
+        var value = new byte[_random.Below(10) switch { 0 => 0, 1 => _random.Below(_random.Chance(50) ? 14_000 : 3000), _ => 8 * _random.Below(8) }];
         _random.Fill(value);
         var expireAt = _random.Chance(300) ? _random.Between(1, 300) : 0;
         return new StoreChange(StoreChangeKind.Write, space, key, expireAt, (ValueKind)_random.Below(3), value);
