@@ -233,6 +233,28 @@ public class ShardDiskTests
         Assert.Equal(1, node.Shard.Checkpoints.Completed);
     }
 
+    [Theory]
+    [InlineData(4, 1)]
+    [InlineData(400, 3)]
+    public void A_follower_that_catches_up_takes_no_more_entries_than_its_store_has_room_for(long mebibytes, ulong taken)
+    {
+        using var node = new ShardFixture(members: 3);
+        node.Store.IsDiskSlow = true;
+        node.Store.DiskRoom = new DiskRoom(mebibytes << 20, mebibytes << 20, 0, false);
+        using var command = new PooledBuffer();
+        PutCommand.Encode(command, "k"u8, new byte[600_000]);
+        for (ulong index = 0; index < 3; index++)
+        {
+            node.Hear(new AppendEntries
+            {
+                From = 3, To = 1, Term = 1, PreviousIndex = index, PreviousTerm = Math.Min(index, 1), CommitIndex = 100,
+                Entries = [new LogEntry(index + 1, 1, EntryKind.Command, 1_000_000, command.Span.ToArray())],
+            });
+        }
+
+        Assert.Equal(taken, node.Replica.Core.LastIndex);
+    }
+
     [Fact]
     public void While_compaction_is_behind_a_follower_appends_only_removals()
     {

@@ -19,6 +19,12 @@ internal sealed class AppendGate(Replica replica, ReplicaContext context)
     /// <summary>Nanoseconds for which a follower waits for space before it asks for a snapshot.</summary>
     private const long AskAfter = 2_000_000_000;
 
+    /// <summary>Bytes of entries that may always wait to be applied.</summary>
+    private const long SmallBacklog = 512 << 10;
+
+    /// <summary>Room needed for each further byte: it is written to the log and to the store, and several groups catch up at once.</summary>
+    private const int BacklogFactor = 16;
+
     // The need of the committed entry that the follower has ignored.
     private Need _unmet;
     private long _behindSince;
@@ -52,7 +58,7 @@ internal sealed class AppendGate(Replica replica, ReplicaContext context)
             Open();
         if (message is not AppendEntries append)
             return true;
-        if (IsBehind || (context.Health.IsSpaceCritical && !AdmitsOnCriticalDisk(append)))
+        if (IsBehind || (context.Health.IsSpaceCritical && !AdmitsOnCriticalDisk(append)) || IsTooFarAhead(append))
             return false;
         // A full log has space for votes, and for the entry that begins a leader's term.
         return !(context.Health.IsLogFull && append.Entries.Count > 0 && append.Entries.All(static e => e.Kind == EntryKind.Command));
@@ -76,6 +82,22 @@ internal sealed class AppendGate(Replica replica, ReplicaContext context)
         }
 
         return true;
+    }
+
+    /// <summary>
+    /// True if a follower that catches up must apply its entries before it takes more. The store counts their space only then, and the leader
+    /// can send more at once than a nearly full disk has left.
+    /// </summary>
+    private bool IsTooFarAhead(AppendEntries append)
+    {
+        var entries = append.Entries;
+        if (entries.Count == 0 || entries[^1].Index >= append.CommitIndex || replica.Halt is not null)
+            return false;
+        var bytes = 0L;
+        for (var i = 0; i < entries.Count; i++)
+            bytes += entries[i].Payload.Length;
+        var backlog = (long)(replica.Core.CommitIndex - replica.Core.AppliedIndex) * bytes / entries.Count;
+        return backlog > SmallBacklog && backlog * BacklogFactor > context.Space.MeasureRoom().UntilCritical;
     }
 
     private bool HasWaitedForOthers(ulong index)

@@ -47,7 +47,7 @@ internal sealed class DiskSpaceMonitor(IFileSystem files, string directory, Disk
     {
         var free = Math.Min(FreeBytes, DiskRoom.MaxBytes);
         return reserve.IsHeld
-            ? new DiskRoom(free - (RequiredBytes / 2), free, garbage, isReclaiming)
+            ? new DiskRoom(free - (RequiredBytes / 2), free - Math.Max(0, (RequiredBytes / 2) - reserve.Bytes), garbage, isReclaiming)
             : new DiskRoom(free - reserve.Bytes - Math.Max(reserve.Bytes, RequiredBytes / 2), free - (reserve.Bytes / 2), garbage, isReclaiming);
     }
 
