@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Reflection;
+using RaftKv.Engine;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Jepsenish.Mutants;
 using RaftKv.Tests.Jepsenish.Scenarios;
@@ -48,6 +49,24 @@ public sealed class SimulationTests(ITestOutputHelper output)
     {
         var from = (ulong)Number("RAFTKV_SEED_FROM", 1);
         RunAll([.. SeedRun.Range(from, (int)Number("RAFTKV_SEEDS", 20))]);
+    }
+
+    /// <summary>In few seeds a disk is small for long enough that its node stays behind and gets snapshots.</summary>
+    [Fact]
+    [Trait(Tier.Name, Tier.Gate)]
+    public void Every_promise_holds_beside_a_small_disk()
+    {
+        var results = SeedRun.Range((ulong)Number("RAFTKV_SEED_FROM", 1), 10_000)
+            .Select(seed => SimulationOptions.Draw(seed))
+            .Where(options => options is { Nodes: 3, UpgradedAt: 0, HasLongStops: false })
+            .Take((int)Number("RAFTKV_DISK_SEEDS", 4))
+            .Select(options => Simulation.Run(options with
+            {
+                Faults = [new PlannedFault(SimulatedTime.Second, FaultKind.SmallDisk, 1, 1, options.Duration, options.Seed), .. options.Faults],
+            }))
+            .ToList();
+        Assert.All(results, result => Assert.True(result.Failure is null, $"seed {result.Options.Seed}: {result.Failure}"));
+        Assert.Contains(results, result => result.Markers.ContainsKey(Sometimes.StayedBehindForSpace));
     }
 
     /// <summary>Few seeds make cuts, so these are run in addition.</summary>

@@ -302,7 +302,7 @@ internal sealed class FaultDriver(Cluster cluster)
 
     private void ShrinkDisk(DiskFaults disk, long time, SeededRandom random)
     {
-        disk.StoreCapacity = random.Below(1 << random.Between(10, 16));
+        disk.StoreCapacity = random.Below(1 << random.Between(9, 14));
         disk.IsCompacting = random.Chance(300);
         Later(random.Time(0, time), () => disk.IsCompacting = false);
         Later(time, () => disk.StoreCapacity = null);
