@@ -39,7 +39,7 @@ internal sealed class SimulationTally
         [Sometimes.LimitExceeded] = "values of tens of MiB would make its runs slow",
         [Sometimes.OutcomeCancelled] = "no command of RESP asks for outcomes",
         [Sometimes.DuplicateForgotten] = "nodes have fewer writes outstanding than sessions remember",
-        [Sometimes.SnapshotOvertakenByLog] = "leaders send no entries while they send a snapshot",
+        [Sometimes.SnapshotOvertakenByLog] = "a follower rarely gets entries during a snapshot",
     };
 
     /// <summary>Markers that no run has reached although one should.</summary>

@@ -91,6 +91,22 @@ public sealed class DroppedStateTests : IDisposable
         Assert.Equal(0UL, _node.Replica.Machine.Applied.Index);
     }
 
+    [Theory]
+    [InlineData(10, false, 0, true)]
+    [InlineData(0, false, 0, false)]
+    [InlineData(10, true, 0, false)]
+    [InlineData(-10, true, 300_000, true)]
+    public void A_short_snapshot_takes_the_last_space_only_if_it_frees_more(long mebibytes, bool isReclaiming, int oldBytes, bool isAccepted)
+    {
+        Append(into => PutCommand.Encode(into, "b"u8, new byte[oldBytes]));
+        _node.Store.IsShortOfSpace = true;
+        _node.Store.IsSpaceCritical = true;
+        _node.Store.DiskRoom = new DiskRoom(-20 << 20, mebibytes << 20, 0, isReclaiming);
+        _node.Run(5);
+        HearSnapshot(100, diskBytes: 100_000);
+        Assert.Equal(isAccepted ? 1 : 0, _node.Store.State!.Installing);
+    }
+
     private static void Put(PooledBuffer into) => PutCommand.Encode(into, "a"u8, "1"u8);
 
     private void Prepare(PooledBuffer into)

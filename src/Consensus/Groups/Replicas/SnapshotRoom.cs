@@ -37,7 +37,7 @@ internal sealed partial class SnapshotRoom(Replica replica, ReplicaContext conte
 
     private NodeMemory Memory => context.Configuration.Memory;
 
-    /// <summary>Bytes of a snapshot that pass although the disk's space is critical, because they may replace a large state.</summary>
+    /// <summary>Bytes of a snapshot that may use the critical part of the disk beside the old state.</summary>
     private long ShortSnapshot => 8L * context.Configuration.SnapshotChunkBytes;
 
     /// <summary>True if the replica has lost or dropped its state. Its snapshot may then use the critical part of the disk.</summary>
@@ -56,10 +56,13 @@ internal sealed partial class SnapshotRoom(Replica replica, ReplicaContext conte
         var room = context.Space.MeasureRoom();
         var untilFull = room.UntilFull + room.Garbage;
         var space = IsStateMissing ? untilFull : Math.Min(untilFull, Math.Max(0, room.UntilCritical + room.Garbage));
-        var spaceLeft = space - Memory.SnapshotRecords.Add(chunk.DiskBytes);
+        var incoming = Memory.SnapshotRecords.Add(chunk.DiskBytes);
+        var spaceLeft = space - incoming;
         var memoryLeft = Memory.Budget.Ceiling - Memory.Budget.DataBytes - Memory.SnapshotIndexes.Add(chunk.IndexBytes);
-        // Compaction may free enough for the entries, and the state could stay.
-        if (chunk.DiskBytes > ShortSnapshot && context.Health.IsSpaceCritical && room.IsReclaiming)
+        var isShort = chunk.DiskBytes <= ShortSnapshot;
+        var freesAtOnce = isShort && chunk.DiskBytes < old.DiskBytes / 2;
+        // Compaction needs the remaining space. It may free enough for the entries, and the state could stay.
+        if (!freesAtOnce && context.Health.IsSpaceCritical && room.IsReclaiming)
             return false;
         // The margin is for checksums, parities and the unused ends of pages.
         if (spaceLeft + old.DiskBytes >= chunk.DiskBytes / 8 && memoryLeft + old.IndexBytes >= 0)
@@ -68,7 +71,8 @@ internal sealed partial class SnapshotRoom(Replica replica, ReplicaContext conte
             return true;
         }
 
-        if (memoryLeft >= 0 && (spaceLeft >= 0 || chunk.DiskBytes <= ShortSnapshot))
+        // Each small group that stays behind gets a short snapshot every few seconds. Together they must not fill the disk.
+        if (memoryLeft >= 0 && (spaceLeft >= 0 || freesAtOnce || (isShort && incoming <= room.UntilFull)))
             return true;
         Report(isMemory: memoryLeft + old.IndexBytes < 0);
         return false;
