@@ -20,7 +20,14 @@ internal sealed class SimulatedFile(SimulatedFileSystem files, SimulatedInode in
         }
     }
 
-    public bool TryReadCached(long offset, Span<byte> buffer) => files.IsCached?.Invoke() == true && Read(offset, buffer) == buffer.Length;
+    public bool TryReadCached(long offset, Span<byte> buffer)
+    {
+        if (files.IsCached?.Invoke() != true)
+            return false;
+        // An unreadable sector never reaches the page cache.
+        lock (files.Gate)
+            return inode.IsReadable(offset, offset + buffer.Length) && Read(offset, buffer) == buffer.Length;
+    }
 
     public void Write(long offset, ReadOnlySpan<byte> data)
     {

@@ -143,10 +143,13 @@ internal sealed class SimulatedInode
     /// <summary>Makes the physical sector at an offset unreadable.</summary>
     public void SpoilSector(long offset) => _unreadable.Add(offset / PhysicalSector);
 
+    public bool IsReadable(long from, long to) =>
+        !_unreadable.Any(sector => sector * PhysicalSector < Math.Min(to, Length) && (sector + 1) * PhysicalSector > from);
+
     /// <exception cref="IOException">A sector of the range cannot be read.</exception>
     public void CheckReadable(long from, long to)
     {
-        if (_unreadable.Any(sector => sector * PhysicalSector < Math.Min(to, Length) && (sector + 1) * PhysicalSector > from))
+        if (!IsReadable(from, to))
             throw new IOException("Input/output error while reading (injected).");
     }
 
