@@ -203,6 +203,10 @@ internal sealed record SimulationOptions
     /// <summary>Number of nodes that stay broken at the end.</summary>
     public int BrokenForGood { get; init; }
 
+    /// <summary>True if a fault fills the memory budget of a node.</summary>
+    [JsonIgnore]
+    public bool MayLackMemory => Faults.Any(fault => fault.Kind == FaultKind.ShortMemory);
+
     /// <summary>Short name of the run: the first bytes of a hash over all options.</summary>
     [JsonIgnore]
     public string Name => Convert.ToHexStringLower(SHA256.HashData(JsonSerializer.SerializeToUtf8Bytes(this)))[..8];

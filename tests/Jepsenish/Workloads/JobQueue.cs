@@ -14,7 +14,8 @@ internal delegate Task<IReadOnlyList<RespReply>?> Pipeline(IReadOnlyList<string[
 /// <param name="name">Beginning of the keys.</param>
 /// <param name="count">Counts the outcome of an operation.</param>
 /// <param name="report">Receives one sentence per problem.</param>
-internal sealed class JobQueue(string name, Action<string, EventType> count, Action<string> report)
+/// <param name="mayLackMemory">True if a fault explains refusals for memory.</param>
+internal sealed class JobQueue(string name, Action<string, EventType> count, Action<string> report, bool mayLackMemory = false)
 {
     private const string Group = "workers", Counter = "jobs", NoId = "0-0";
 
@@ -160,7 +161,7 @@ internal sealed class JobQueue(string name, Action<string, EventType> count, Act
     private async Task<RespReply?> AskAsync(Pipeline ask, params string[][] requests)
     {
         var replies = await ask(requests);
-        if (FaultReplies.FindMistake(requests, replies) is { } mistake)
+        if (FaultReplies.FindMistake(requests, replies, mayLackMemory) is { } mistake)
             report($"{name}: {mistake}");
         return replies?[^1];
     }

@@ -157,7 +157,7 @@ internal sealed class Client
 
     /// <inheritdoc cref="FaultReplies.FindMistake"/>
     public string? FindMistake(IReadOnlyList<string[]> requests, IReadOnlyList<RespReply>? replies) =>
-        FaultReplies.FindMistake(requests, replies, _cluster.Options.Faults.Any(fault => fault.Kind == Faults.FaultKind.ShortMemory));
+        FaultReplies.FindMistake(requests, replies, _cluster.Options.MayLackMemory);
 
     /// <summary>Repeats a final check until it returns true. Gives up only if this client's node or a group that it needs is lost.</summary>
     /// <exception cref="SimulationViolationException">The check does not succeed in time.</exception>

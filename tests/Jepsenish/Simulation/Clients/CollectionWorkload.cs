@@ -29,7 +29,11 @@ internal sealed class CollectionWorkload(Cluster cluster) : IWorkload
     {
         var random = client.Random;
         if (!_queues.TryGetValue(client.Group, out var queue))
-            _queues[client.Group] = queue = new(QueueName, cluster.History.Count, problem => throw new SimulationViolationException(problem));
+        {
+            queue = new(QueueName, cluster.History.Count, problem => throw new SimulationViolationException(problem), cluster.Options.MayLackMemory);
+            _queues[client.Group] = queue;
+        }
+
         if (random.Chance(500))
             return queue.StepAsync(client.AskAllAsync, client.Name, random.Below);
         // A write without an answer can take effect at any later time, so its keys are not written again.
