@@ -223,7 +223,8 @@ public sealed class ReactorSocket : IReactorEvents, IThreadPoolWorkItem, IDispos
 
     void IReactorEvents.OnEvents(uint events)
     {
-        if ((events & (Epoll.PeerEnded | Epoll.HangUp | Epoll.Error)) != 0)
+        // A socket that is not connected yet reports HangUp too. The end of a connection always includes one of these.
+        if ((events & (Epoll.PeerEnded | Epoll.Error)) != 0)
             _hasEnded = true;
         if (_isCallbackDue)
         {
