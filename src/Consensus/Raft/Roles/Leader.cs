@@ -37,6 +37,7 @@ internal sealed class Leader
     private readonly Func<ulong, long> _spaceOf;
     private bool _wasAnyFollowerShort;
     private long _heartbeatAt;
+    private long _heartbeatToAllAt = long.MinValue;
     private long _oldLeaseUntil;
     private long _renewLeaseUntil = long.MinValue;
 
@@ -328,7 +329,7 @@ internal sealed class Leader
 
         ConfirmReads();
         _heartbeatAt = NextHeartbeat();
-        Replicator.HeartbeatDue = true;
+        SendDueHeartbeat();
         if (_quiescence.TryQuiesce(_transfer.Target == 0 && _reads.IsEmpty))
             _lease.Suspend();
         else
@@ -365,6 +366,20 @@ internal sealed class Leader
         if (lease > 0 && _state.Now < _renewLeaseUntil)
             interval = Math.Clamp(lease / 3, 1, interval);
         return (_state.Now / interval + 1) * interval;
+    }
+
+    /// <summary>The additional heartbeats for the lease skip the spare followers, unless the last one has not extended it.</summary>
+    private void SendDueHeartbeat()
+    {
+        var options = _state.Options;
+        if (_state.Now < Math.Min(_heartbeatToAllAt, _renewLeaseUntil) && _lease.Until > _state.Now + (options.LeaderLeaseDuration / 2))
+        {
+            Replicator.SendLeaseRenewal();
+            return;
+        }
+
+        _heartbeatToAllAt = (_state.Now / options.HeartbeatInterval + 1) * options.HeartbeatInterval;
+        Replicator.HeartbeatDue = true;
     }
 
     private FollowerProgress? RecordResponse(ulong from, ulong readRound)

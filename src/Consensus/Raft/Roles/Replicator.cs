@@ -57,6 +57,8 @@ internal sealed class Replicator(RaftState state, ReadIndexRounds reads)
     private bool _isUndelayed;
     private ulong _requestedCommit;
 
+    private bool _isRenewalDue;
+
     /// <summary>
     /// Progress of the followers and learners, in the order of their nodes, starting after this node. All groups that
     /// this node leads prefer the same followers.
@@ -87,6 +89,9 @@ internal sealed class Replicator(RaftState state, ReadIndexRounds reads)
         _isUndelayed = HasWork = true;
         _requestedCommit = AnnouncedCommit;
     }
+
+    /// <summary>Sends a heartbeat to all but the spare followers, because a quorum is enough to extend the lease.</summary>
+    public void SendLeaseRenewal() => _isRenewalDue = HasWork = true;
 
     /// <summary>True if heartbeats announce that the group becomes quiescent.</summary>
     public bool AnnounceQuiescence { get; set; }
@@ -170,7 +175,8 @@ internal sealed class Replicator(RaftState state, ReadIndexRounds reads)
         if (!HasWork)
             return;
         var heartbeat = HeartbeatDue || reads.HasUnsent;
-        HasWork = HeartbeatDue = false;
+        var renewsLease = _isRenewalDue;
+        HasWork = HeartbeatDue = _isRenewalDue = false;
         reads.BeginRound();
         if (_committed.Index != state.Log.CommitIndex)
             _committed = (state.Log.CommitIndex, state.Now);
@@ -186,9 +192,9 @@ internal sealed class Replicator(RaftState state, ReadIndexRounds reads)
         {
             if (!state.IsConnected(progress.Id))
                 continue;
-            if (heartbeat)
-                SendHeartbeat(progress);
             var isSpare = isThrifty && (missing == 0 || !state.Configuration.IsVoter(progress.Id) || IsSlow(progress, needed));
+            if (heartbeat || (renewsLease && !isSpare))
+                SendHeartbeat(progress);
             if (isSpare && CanWait(progress))
             {
                 _entriesDueAt = Math.Min(_entriesDueAt, EntriesDueAt(progress));
