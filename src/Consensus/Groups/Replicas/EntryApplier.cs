@@ -43,6 +43,9 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
     /// <summary>Number of committed entries from which applying them takes longer than a turn without them.</summary>
     private const ulong BacklogEntries = 64;
 
+    /// <summary>The same for a follower. The leader's callers wait for its write, but not for its results.</summary>
+    private const ulong FollowerBacklogEntries = 4;
+
     private readonly KeyValuePair<string, object?> _groupTag = NodeInstruments.TagOf(replica.Group);
     private readonly LogRetention _retention =
         new(context.Configuration.RetainedLogBytes, replica.Machine.Applied.Index, context.Configuration.MinRetainedLogBytes);
@@ -69,8 +72,9 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
     public bool ShouldPostpone()
     {
         var core = replica.Core;
+        var backlog = core.Role == RaftRole.Leader ? BacklogEntries : FollowerBacklogEntries;
         _hasPostponed = !_hasPostponed && core is { HasEntriesToWrite: true, Owner.IsApplyPaused: false }
-            && core.CommitIndex >= Machine.Applied.Index + BacklogEntries && core.LeaseUntil <= context.Now;
+            && core.CommitIndex >= Machine.Applied.Index + backlog && core.LeaseUntil <= context.Now;
         if (_hasPostponed)
             Sometimes.Reached(Sometimes.AppliedLater);
         return _hasPostponed;
