@@ -1,5 +1,6 @@
 using RaftKv.Consensus.Groups.Turns;
 using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
 using RaftKv.Engine.State.Machine;
@@ -26,7 +27,7 @@ internal sealed class LinkedReadCheck(StateMachine machine, int maxWork, FairQue
     /// </summary>
     public ReadOnlySpan<byte> CancelIfSlow(ReadOnlySpan<byte> command, PooledBuffer scratch, long now)
     {
-        if (CommandLink.Of(command) is not { IsRead: true } link || TryRun(command, link.MaxResultBytes, scratch, now))
+        if (CommandLink.Of(command) is not { IsRead: true } link || IsShortGet(command) || TryRun(command, link.MaxResultBytes, scratch, now))
             return command;
         scratch.Clear();
         scratch.Write(command);
@@ -63,4 +64,9 @@ internal sealed class LinkedReadCheck(StateMachine machine, int maxWork, FairQue
             queue.ChargeRead(route, CommandEnvelope.Kind(command), startedAt, touched);
         }
     }
+
+    /// <summary>True for a read of one short value in memory, which needs no trial.</summary>
+    private bool IsShortGet(ReadOnlySpan<byte> command) =>
+        CommandEnvelope.Kind(command) == CommandKind.Get && !machine.IsInSlices && !machine.State.HasRecordsOnDisk
+        && CommandCost.Of(command, machine.State) <= CheapBytes;
 }

@@ -337,7 +337,7 @@ internal sealed class FasterGroupState : IGroupState, IDisposable
             UpdateEarliestExpiry(space);
     }
 
-    private StoreSpace? GetSpace(Space space) => _spaces.GetValueOrDefault(space.Order);
+    private StoreSpace? GetSpace(Space space) => _spaces.TryGetValue(space.Order, out var found) ? found : null;
 
     // Only one thread writes. More locks would cost memory in every group.
     private static ConcurrentDictionary<ulong, StoreSpace> TableOf(IEnumerable<StoreSpace> spaces) =>

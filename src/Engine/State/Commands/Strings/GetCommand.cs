@@ -14,7 +14,14 @@ namespace RaftKv.Engine.State.Commands.Strings;
 public readonly ref struct GetCommand : IRecordCommand<GetCommand>
 {
     internal static CommandDefinition Definition { get; } =
-        CommandDefinition.ForRecord<GetCommand>(CommandKind.Get, CommandTraits.ReadOnly | CommandTraits.Query | CommandTraits.InBatch);
+        CommandDefinition.ForRecord<GetCommand>(CommandKind.Get, CommandTraits.ReadOnly | CommandTraits.Query | CommandTraits.InBatch) with
+        {
+            Prefetch = static (_, records, body) =>
+            {
+                if (TryRead(body, out var command))
+                    records.QueuePrefetch(command.Key, valueLength: 64);
+            },
+        };
 
     public ReadOnlySpan<byte> Key { get; private init; }
 
