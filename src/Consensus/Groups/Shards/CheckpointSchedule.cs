@@ -17,14 +17,15 @@ internal sealed class CheckpointSchedule(long maxCost, long? minCost)
     /// <summary>Each checkpoint lists all partitions, also the unchanged ones.</summary>
     private const int PartitionCost = 8 << 10;
 
-    /// <summary>Lengthens the shortest interval of a busy shard if no client has to wait for its restart.</summary>
-    private const int StandInFactor = 4;
-
     /// <summary>Nanoseconds with hardly any entries after which a shard is idle.</summary>
     private const long IdleAfter = 1_000_000_000;
 
+    /// <summary>The same if no client has to wait for the shard's restart. A checkpoint between two bursts would slow the second one.</summary>
+    private const long IdleWithStandInsAfter = 60_000_000_000;
+
     private long _limit = long.MaxValue;
     private long _idleLimit = long.MaxValue;
+    private long _idleAfter = IdleAfter;
     private long _cost;
     private long _costWhenBusy;
     private long _busyAt;
@@ -38,7 +39,7 @@ internal sealed class CheckpointSchedule(long maxCost, long? minCost)
     public bool IsNearlyDue => _cost >= _limit / 4 * 3;
 
     /// <summary>When a checkpoint is due if no further entry is applied; <see cref="long.MaxValue"/> for never.</summary>
-    public long DueAt => _cost >= _limit ? long.MinValue : minCost is not null && _cost > _idleLimit ? _busyAt + IdleAfter : long.MaxValue;
+    public long DueAt => _cost >= _limit ? long.MinValue : minCost is not null && _cost > _idleLimit ? _busyAt + _idleAfter : long.MaxValue;
 
     /// <summary>Counts an applied entry.</summary>
     public void OnApplied(long bytes, int accesses, long now)
@@ -59,8 +60,9 @@ internal sealed class CheckpointSchedule(long maxCost, long? minCost)
         var least = minCost ?? maxCost;
         _limit = Math.Min(maxCost, Math.Max(least, bytes + (partitions * PartitionCost)));
         _idleLimit = _limit / 16;
-        if (hasStandIns && minCost is not null)
-            _limit = Math.Clamp(least * StandInFactor, _limit, maxCost);
+        _idleAfter = hasStandIns ? IdleWithStandInsAfter : IdleAfter;
+        if (hasStandIns)
+            _limit = maxCost;
     }
 
     /// <summary>Starts the next interval.</summary>
