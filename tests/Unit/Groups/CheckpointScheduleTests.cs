@@ -11,8 +11,8 @@ public class CheckpointScheduleTests
     [InlineData(40, 2, 0, 50_000, 100_000)]
     [InlineData(9_000, 2_000, 0, 100, 200)]
     [InlineData(1 << 20, 1, 0, 32, 32)]
-    [InlineData(1 << 20, 1, 100 << 20, 100, 100)]
-    [InlineData(1 << 20, 1, 1 << 30, 256, 256)]
+    [InlineData(1 << 20, 1, 3_200L << 20, 100, 100)]
+    [InlineData(1 << 20, 1, 1L << 34, 256, 256)]
     public void The_interval_depends_on_entries_accesses_bytes_and_the_state(int bytes, int accesses, long state, int least, int most)
     {
         var schedule = new CheckpointSchedule(Most, Least);
@@ -38,14 +38,14 @@ public class CheckpointScheduleTests
     }
 
     [Fact]
-    public void Stand_ins_lengthen_the_interval_of_a_busy_shard_only()
+    public void Stand_ins_lengthen_the_interval_and_the_time_until_a_shard_is_idle()
     {
         var schedule = new CheckpointSchedule(Most, Least);
         schedule.SetState(0, 1, hasStandIns: true);
         schedule.OnApplied(4 << 20, 1, Second);
-        Assert.Equal(2 * Second, schedule.DueAt);
-        schedule.OnApplied(3 * Least, 1, 2 * Second);
-        Assert.Equal(3 * Second, schedule.DueAt);
+        Assert.Equal(61 * Second, schedule.DueAt);
+        schedule.OnApplied(Most - Least, 1, 2 * Second);
+        Assert.Equal(62 * Second, schedule.DueAt);
         schedule.OnApplied(Least, 1, 2 * Second);
         Assert.True(schedule.DueAt <= 0);
     }

@@ -14,6 +14,9 @@ internal sealed class CheckpointSchedule(long maxCost, long? minCost)
 
     private const int CostWhenShort = 4 << 20;
 
+    /// <summary>Replaying a byte of cost takes about as long as loading three bytes of state. So the replay adds about a tenth to a start.</summary>
+    private const int StateBytesPerCost = 32;
+
     /// <summary>Each checkpoint lists all partitions, also the unchanged ones.</summary>
     private const int PartitionCost = 8 << 10;
 
@@ -58,7 +61,7 @@ internal sealed class CheckpointSchedule(long maxCost, long? minCost)
     public void SetState(long bytes, long partitions, bool hasStandIns = false)
     {
         var least = minCost ?? maxCost;
-        _limit = Math.Min(maxCost, Math.Max(least, bytes + (partitions * PartitionCost)));
+        _limit = Math.Min(maxCost, Math.Max(least, (bytes / StateBytesPerCost) + (partitions * PartitionCost)));
         _idleLimit = _limit / 16;
         _idleAfter = hasStandIns ? IdleWithStandInsAfter : IdleAfter;
         if (hasStandIns)
