@@ -19,6 +19,9 @@ internal sealed class BatchPipeline(int capacity, WorkerThread? worker) : IDispo
     /// <summary>Receives the batches in order. May be replaced after <see cref="Flush"/>.</summary>
     public required Action<KeyBatch> Consumer { get; set; }
 
+    /// <summary>Receives each batch before the consumer, on the calling thread.</summary>
+    public Action<KeyBatch>? OnFilled { get; set; }
+
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public void Add(ReadOnlySpan<byte> key, in IndexEntry entry)
     {
@@ -38,6 +41,7 @@ internal sealed class BatchPipeline(int capacity, WorkerThread? worker) : IDispo
 
     private void HandOver()
     {
+        OnFilled?.Invoke(_filled);
         WaitForWorker();
         (_filled, _consumed) = (_consumed, _filled);
         var done = new TaskCompletionSource();

@@ -5,8 +5,8 @@ using RaftKv.Engine.Store.Keys;
 namespace RaftKv.Engine.Store.Checkpoints;
 
 /// <summary>
-/// Builds the indexes of a store from the records of its log. A worker adds a batch of records to the hash index and sorts it, while the
-/// next one is read. At the end, the key indexes are built from the sorted keys, and the expiry indexes from them.
+/// Builds the indexes of a store from the records of its log. A worker sorts a batch of records, while the next one is read and added to
+/// the hash index. At the end, the key indexes are built from the sorted keys, and the expiry indexes from them.
 /// </summary>
 /// <remarks>Invariant: the last record of a key wins, also within a batch (RecoveredRecordsTests).</remarks>
 internal sealed class RecoveredRecords : IDisposable
@@ -36,7 +36,7 @@ internal sealed class RecoveredRecords : IDisposable
         _spaces = spaces;
         _sorter = new KeySorter(_pool, keys);
         _builder = new IndexBuilder(_pool);
-        _pipeline = new BatchPipeline(batchRecords, worker) { Consumer = addToHashIndex + _sorter.Add };
+        _pipeline = new BatchPipeline(batchRecords, worker) { OnFilled = addToHashIndex, Consumer = _sorter.Add };
     }
 
     /// <summary>Memory that the key indexes would take if all added records were live.</summary>
@@ -102,6 +102,7 @@ internal sealed class RecoveredRecords : IDisposable
     private void BuildIndexes(bool areExpiries)
     {
         _pipeline.Flush();
+        _pipeline.OnFilled = null;
         _pipeline.Consumer = sorted => AppendToIndexes(sorted, areExpiries);
         for (var merged = _sorter.Merge(); merged.MoveNext();)
             _pipeline.Add(merged.Key, merged.Entry);

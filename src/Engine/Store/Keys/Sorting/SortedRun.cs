@@ -1,5 +1,6 @@
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
+using System.Runtime.Intrinsics.X86;
 
 namespace RaftKv.Engine.Store.Keys;
 
@@ -15,6 +16,7 @@ internal sealed class SortedRun(SlabPool pool)
     private const int KindShift = 32;
     private const ulong ExpiryBit = 1UL << 36;
     private const int RestShift = 37;
+    private const int PrefetchDistance = 128;
 
     private readonly Queue<(byte[] Slab, int End)> _slabs = [];
     private byte[] _slab = [];
@@ -67,11 +69,14 @@ internal sealed class SortedRun(SlabPool pool)
 
     /// <summary>Moves to the next key. False at the end of the run.</summary>
     [MethodImpl(MethodImplOptions.AggressiveOptimization)]
-    public bool MoveNext()
+    public unsafe bool MoveNext()
     {
         if (_position == _end && !TryReadNextSlab())
             return false;
         var from = _slab.AsSpan(_position);
+        // A merge reads more runs in turns than the processor can follow.
+        if (Sse.IsSupported)
+            Sse.Prefetch0((byte*)Unsafe.AsPointer(ref from[0]) + PrefetchDistance);
         var first = MemoryMarshal.Read<ulong>(from);
         var second = MemoryMarshal.Read<ulong>(from[8..]);
         var rest = (int)(second >> RestShift);
