@@ -56,6 +56,9 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
     /// <summary>The entry at which the turn's budget was used up, the store had no room, or slices began; 0 if none.</summary>
     private ulong _stoppedAt;
 
+    /// <summary>The last charge of this turn. Its end is the start of its payer's next entry, because reading the clock takes time too.</summary>
+    private (uint Payer, long End)? _lastCharge;
+
     /// <summary>Set while an entry that cannot be applied stops this replica.</summary>
     public ApplyHalt? Halt { get; private set; }
 
@@ -87,6 +90,7 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
     public void Apply(RaftEffects effects)
     {
         _stoppedAt = 0;
+        _lastCharge = null;
         var touched = 0L;
         var firstLook = 0L;
         var expected = 0;
@@ -216,7 +220,7 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
         long? unsent = entry.Kind == EntryKind.Command && ForgetChangesCommand.EndsRound(entry.Payload.Span)
             ? context.Queue.CountChanges(replica.Group, CommandEnvelope.Partition(entry.Payload.Span)) : null;
         var payer = entry.Kind == EntryKind.Command ? Machine.FindPayer(entry.Payload.Span) : 0;
-        var startedAt = context.Queue.StartTiming();
+        var startedAt = _lastCharge is { } last && last.Payer == payer ? last.End : context.Queue.StartTiming();
         bool isApplied;
         try
         {
@@ -235,8 +239,8 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
             return;
         }
 
-        if (entry.Kind == EntryKind.Command)
-            context.Queue.ChargeEntry(replica.Group, payer, entry.Payload.Span, startedAt, Machine.TouchedBytes + result.Length);
+        _lastCharge = entry.Kind != EntryKind.Command ? null
+            : (payer, context.Queue.ChargeEntry(replica.Group, payer, entry.Payload.Span, startedAt, Machine.TouchedBytes + result.Length));
         OnApplied(entry, result, granted, unsent);
     }
 

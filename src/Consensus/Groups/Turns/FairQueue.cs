@@ -256,10 +256,13 @@ internal sealed class FairQueue(NodeConfiguration configuration, IClock clock, S
 
     /// <summary>Charges an applied entry to its tenant, whatever its result, and whichever node its caller is on.</summary>
     /// <param name="payer">See <see cref="StateMachine.FindPayer"/>.</param>
-    public void ChargeEntry(uint group, uint payer, ReadOnlySpan<byte> command, long startedAt, long bytes)
+    /// <returns>The end of the measurement.</returns>
+    public long ChargeEntry(uint group, uint payer, ReadOnlySpan<byte> command, long startedAt, long bytes)
     {
+        var now = clock.Now;
         if (command.Length >= CommandEnvelope.Size)
-            ChargeCommand(FindForEntry(group, payer, command), CommandEnvelope.Kind(command), clock.Now - startedAt, bytes);
+            ChargeCommand(FindForEntry(group, payer, command), CommandEnvelope.Kind(command), now - startedAt, bytes);
+        return now;
     }
 
     /// <summary>Charges the attempt which has shown that an entry needs slices.</summary>
