@@ -14,6 +14,7 @@ public class SpareFollowerTests : CoreFixture
     private const long SpareDelay = 5 * Millisecond;
 
     private readonly List<(ulong To, ulong Last)> _sent = [];
+    private readonly List<ulong> _heartbeats = [];
     private ulong _last;
 
     public SpareFollowerTests()
@@ -175,8 +176,30 @@ public class SpareFollowerTests : CoreFixture
         Assert.Contains((1UL, 3UL), _sent);
     }
 
+    [Theory]
+    [InlineData(true, 1, 2)]
+    [InlineData(false, 4, 12)]
+    public void A_spare_follower_renews_the_lease_only_if_the_other_one_does_not(bool isAnswered, int least, int most)
+    {
+        for (var milliseconds = -10; milliseconds < 35; milliseconds++)
+        {
+            if (milliseconds == 0)
+                _heartbeats.Clear();
+            var earlier = _heartbeats.Count;
+            Node.OnLeaseRead(Now);
+            Tick(Now + Millisecond);
+            foreach (var to in _heartbeats[earlier..].Where(to => isAnswered || to == 1))
+                Step(new HeartbeatAcknowledged { From = to, To = 2, Term = 1, SentAtEcho = Now });
+            Assert.True(milliseconds < 0 || Node.LeaseUntil > Now);
+        }
+
+        Assert.InRange(_heartbeats.Count(to => to == 1), least, most);
+    }
+
     protected override void OnSent(Message message)
     {
+        if (message is Heartbeat)
+            _heartbeats.Add(message.To);
         if (message is AppendEntries { Entries.Count: > 0 } append)
             _sent.Add((append.To, append.PreviousIndex + (ulong)append.Entries.Count));
     }
