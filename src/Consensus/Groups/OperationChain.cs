@@ -3,7 +3,7 @@ using RaftKv.Engine.State.Encoding;
 namespace RaftKv.Consensus.Groups;
 
 /// <summary>
-/// Reads and writes of one caller and partition that are in flight together and run strictly in their order, each as a log entry. The first
+/// Reads and writes of one caller and partition that are in flight together and run strictly in their order. The first
 /// one is a write. Each other one runs only if its predecessor has run. Otherwise it ends as <see cref="OperationStatus.Deferred"/>.
 /// </summary>
 /// <remarks>
@@ -31,6 +31,18 @@ public sealed class OperationChain
 
     /// <summary>Returns the next place. For the caller's thread.</summary>
     public ChainPlace Append(uint maxResultBytes, bool isRead) => new(this, _length++, maxResultBytes, isRead);
+
+    /// <summary>Links the next operation to the predecessor of a read that gets no log entry. False if the chain has a gap.</summary>
+    internal bool TrySkip(Operation read)
+    {
+        lock (_gate)
+        {
+            if (read.Place.Position != _lastPosition + 1)
+                return false;
+            _lastPosition++;
+            return true;
+        }
+    }
 
     /// <summary>
     /// Links an operation that has just got its identity to its predecessor. False if the predecessor is not in the same session, for example

@@ -1,6 +1,7 @@
 using RaftKv.Consensus.Groups.Turns;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
 using RaftKv.Engine.State.Machine;
@@ -67,6 +68,6 @@ internal sealed class LinkedReadCheck(StateMachine machine, int maxWork, FairQue
 
     /// <summary>True for a read of one short value in memory, which needs no trial.</summary>
     private bool IsShortGet(ReadOnlySpan<byte> command) =>
-        CommandEnvelope.Kind(command) == CommandKind.Get && !machine.IsInSlices && !machine.State.HasRecordsOnDisk
-        && CommandCost.Of(command, machine.State) <= CheapBytes;
+        CommandEnvelope.Kind(command) == CommandKind.Get && !machine.IsInSlices && GetCommand.TryRead(command[CommandEnvelope.Size..], out var get)
+        && machine.Reader.IsInMemory(CommandEnvelope.Partition(command), get.Key) && CommandCost.Of(command, machine.State) <= CheapBytes;
 }

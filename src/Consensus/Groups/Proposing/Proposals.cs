@@ -4,9 +4,12 @@ using RaftKv.Consensus.Groups.Transactions;
 using RaftKv.Consensus.Groups.Turns;
 using RaftKv.Consensus.Raft;
 using RaftKv.Engine;
+using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Machine;
+using RaftKv.Engine.Store;
 
 namespace RaftKv.Consensus.Groups.Proposing;
 
@@ -31,6 +34,10 @@ internal sealed class Proposals(
     private readonly Queue<Proposal> _waiting = new();
     private ulong _lastIndex;
     private ulong _term;
+    private UnappliedChanges? _changes;
+
+    /// <summary>The present term and the last index of the log.</summary>
+    public (ulong Term, ulong Index) End => (core.Term, core.LastIndex);
 
     /// <summary>Delays commands that conflict with a transaction. Proposers of commands with keys check it first.</summary>
     public TransactionGate Gate { get; } = new(machine.State.Group, machine, core, context.Time);
@@ -82,7 +89,23 @@ internal sealed class Proposals(
         if (trace != default)
             _spans.Begin(index, trace);
         Gate.OnProposed(command, index);
+        _changes?.OnProposed(command, index);
         return true;
+    }
+
+    /// <summary>Finds the result that a read of a plain value would have as the next entry. False if the present state does not show it.</summary>
+    public bool TryReadAtEnd(ReadOnlySpan<byte> read, uint maxResultBytes, PooledBuffer result)
+    {
+        if (CommandEnvelope.Kind(read) != CommandKind.Get || core.Role != RaftRole.Leader || Halt is not null || machine.IsInSlices)
+            return false;
+        _changes ??= new UnappliedChanges(core, machine);
+        if (machine.Applied.Term != core.Term || !time.EnsureLeaderTime() || _changes.MayChange(read) || Gate.IsHidden(read))
+            return false;
+        if (!LinkedReads.TryRun(read, maxResultBytes, result, context.Now) || result.Length > maxResultBytes)
+            return false;
+        var record = new CommandResult(result.Span);
+        return record.Status == ResultStatus.NotFound || (record is { Status: ResultStatus.Ok, ValueKind: ValueKind.Bytes }
+            && (record.ExpireAt == 0 || record.ExpireAt > Math.Max(time.Now, core.LastTimestamp)));
     }
 
     /// <inheritdoc cref="ProposalSpans.Update"/>

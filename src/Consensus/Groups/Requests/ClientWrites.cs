@@ -291,7 +291,11 @@ internal sealed partial class ClientWrites : IProposer
         {
             var operation = entry.Value;
             entry = entry.Next;
-            if (operation.Deadline <= now && !TryServeWithoutLog(operation))
+            if (operation.Deadline > now)
+                continue;
+            if (operation.Attempts > 0)
+                ExpireEarlyReads(operation, carrier: operation);
+            if (!TryServeWithoutLog(operation))
                 CompleteWithoutAnswer(operation, "the deadline of the request passed");
         }
 
@@ -334,7 +338,8 @@ internal sealed partial class ClientWrites : IProposer
 
     private bool TryServeWithoutLog(Operation operation)
     {
-        if (!operation.Place.IsRead || operation.Attempts == 0 || _group is not IReplicaAccess replica || !replica.Reads.TryServeUnapplied(operation))
+        if (!operation.Place.IsRead || operation.Attempts == 0 || _group is not IReplicaAccess replica
+            || !replica.Reads.TryServeUnapplied(operation, entry: operation))
             return false;
         Remove(operation);
         operation.Complete(OperationStatus.Completed, null);
@@ -389,8 +394,12 @@ internal sealed partial class ClientWrites : IProposer
         if (operation.Attempts == 0 && operation.Sequence != 0 && operation.Request.Session == _session
             && _lastSequence - operation.Sequence > SessionLimits.Window / 2)
             DropIdentity(operation);
+        if (operation is { Place.IsRead: true, Sequence: 0 } && target == _group.Node && TryReadEarly(operation))
+            return true;
         if (operation.Sequence == 0 && NeedsIdentity(operation) && !TryAssignIdentity(operation, target))
             return true; // the write waits for its session or was deferred; internal commands behind it can be sent
+        if (operation.EarlyRead is not null)
+            CancelIfDisplaced(operation, target);
         return target == _group.Node ? Propose(operation) : Forward(operation, target);
     }
 

@@ -192,6 +192,8 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
     /// <summary>Like <see cref="MustReadWait"/>, for a read that will not wait. It reserves nothing.</summary>
     public bool IsHidden(ReadOnlySpan<byte> read)
     {
+        if (machine.PreparedCount == 0)
+            return _pause.MustReadWait(read);
         _scope.Read(read);
         return _pause.MustReadWait(read) || machine.ShouldDelayQuery(_scope);
     }

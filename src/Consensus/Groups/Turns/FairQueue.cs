@@ -475,7 +475,8 @@ internal sealed class FairQueue(NodeConfiguration configuration, IClock clock, S
 
     private long CostOf(PartitionFlow flow, ReadOnlySpan<byte> command)
     {
-        var bytes = CommandCost.IsLength(command) || stateOf(flow.Group) is not { } state
+        // A Get is a write only in a chain, which limits its result.
+        var bytes = CommandEnvelope.Kind(command) == CommandKind.Get || CommandCost.IsLength(command) || stateOf(flow.Group) is not { } state
             ? command.Length : flow.EstimateCost(Estimate(flow, command, state));
         // With the default limit, slow writes for 8 ms are under way, or for 32 ms if the tenant is alone. A node without a replica measures none.
         var expected = flow.Share.Times.Expect(CommandEnvelope.Kind(command));

@@ -81,6 +81,29 @@ public sealed class MixedPipelineTests(ITestOutputHelper output)
         Assert.InRange(Stage.Replica(leader).Core.LastIndex - before, least, most);
     });
 
+    /// <summary>The old leader serves the read early. Its entries reach the other nodes or not, and the next leader changes both keys.</summary>
+    [Theory]
+    [InlineData(true, "1 old 2")]
+    [InlineData(false, "11 new 12")]
+    public void A_read_without_an_entry_counts_only_if_the_entry_behind_it_survives(bool isReplicated, string expected) =>
+        Stage.Play(Upgraded, stage =>
+        {
+            stage.Pass(Second);
+            var leader = stage.AwaitLeader();
+            var client = stage.Connect(leader);
+            Await(stage, client.AskAllAsync(Repeat("SET k old|GET k|SET n 0", 3)));
+            foreach (var other in stage.Others(leader))
+                stage.CutOneWay(isReplicated ? other : leader, isReplicated ? leader : other);
+            var earlier = stage.Saw(Engine.Sometimes.ReadEarly);
+            var replies = client.AskAllAsync(Repeat("INCR n|GET k|INCR n", 1));
+            stage.Pass(30 * Millisecond);
+            Assert.Equal(earlier + 1, stage.Saw(Engine.Sometimes.ReadEarly));
+            stage.Isolate(leader);
+            stage.AskUntilDone(stage.AwaitLeader(otherThan: leader), "MSET", "k", "new", "n", "10");
+            stage.Heal();
+            Assert.Equal(expected, string.Join(' ', Await(stage, replies).Select(MixedPipeline.Show)));
+        });
+
     [Fact]
     public void Long_values_are_read_at_their_place() => Stage.Play(Upgraded with { ReplyBytes = 1 << 10 }, stage =>
     {
