@@ -20,7 +20,12 @@ public static class PipelineCommand
         var server = new Option<FileInfo>("--server") { Description = "the host raftkv", Required = true };
         var rounds = new Option<int>("--rounds") { Description = "how often each load is measured, after a warm-up", DefaultValueFactory = _ => 5 };
         var seconds = new Option<double>("--seconds") { Description = "duration of one measurement", DefaultValueFactory = _ => 0.7 };
-        var command = new Command("pipeline", "measure reads and writes on one connection beside Redis, in turns") { server, rounds, seconds };
+        var warmUp = new Option<uint>("--warm-up") { Description = "rounds that are not counted", DefaultValueFactory = _ => 1 };
+        var multiplexer = new Option<bool>("--multiplexer") { Description = "measure only the callers on one multiplexer" };
+        var command = new Command("pipeline", "measure reads and writes on one connection beside Redis, in turns")
+        {
+            server, rounds, seconds, warmUp, multiplexer,
+        };
         command.SetAction(async (parsed, cancellation) =>
         {
             if (parsed.GetValue(rounds) < 1 || parsed.GetValue(seconds) <= 0)
@@ -41,7 +46,9 @@ public static class PipelineCommand
                     new("follower", () => nodes.AtFollowerAsync(plain, cancellation)),
                     new($"{Partitions} partitions", () => nodes.AtLeaderAsync(spread, cancellation)),
                 ];
-                Report(targets, await MeasureAsync(targets, parsed.GetValue(rounds), TimeSpan.FromSeconds(parsed.GetValue(seconds)), cancellation));
+                var loads = parsed.GetValue(multiplexer) ? [PipelineLoad.Multiplexed] : PipelineLoad.All;
+                var duration = TimeSpan.FromSeconds(parsed.GetValue(seconds));
+                Report(targets, loads, await MeasureAsync(targets, loads, parsed.GetValue(warmUp), parsed.GetValue(rounds), duration, cancellation));
                 return 0;
             }
             catch (Exception e) when (e is NotInstalledException or InvalidOperationException or InvalidDataException)
@@ -57,15 +64,15 @@ public static class PipelineCommand
     }
 
     private static async Task<ILookup<(Target, PipelineLoad), double>> MeasureAsync(
-        Target[] targets, int rounds, TimeSpan duration, CancellationToken cancellation)
+        Target[] targets, IReadOnlyList<PipelineLoad> loads, long warmUp, int rounds, TimeSpan duration, CancellationToken cancellation)
     {
         foreach (var target in targets)
             await PipelineLoad.Fill.MeasureAsync(await target.FindAsync(), TimeSpan.Zero, cancellation);
         List<(Target Target, PipelineLoad Load, double Rate)> results = [];
-        for (var round = 0; round <= rounds; round++)
+        for (var round = 1 - warmUp; round <= rounds; round++)
         {
-            await Console.Error.WriteLineAsync(round == 0 ? "warm-up" : $"round {round} of {rounds}");
-            foreach (var (load, target) in PipelineLoad.All.SelectMany(load => targets.Select(target => (load, target))))
+            await Console.Error.WriteLineAsync(round <= 0 ? "warm-up" : $"round {round} of {rounds}");
+            foreach (var (load, target) in loads.SelectMany(load => targets.Select(target => (load, target))))
             {
                 var rate = await load.MeasureAsync(await target.FindAsync(), duration, cancellation);
                 if (round > 0)
@@ -76,12 +83,12 @@ public static class PipelineCommand
         return results.ToLookup(result => (result.Target, result.Load), result => result.Rate);
     }
 
-    private static void Report(Target[] targets, ILookup<(Target, PipelineLoad), double> rates)
+    private static void Report(Target[] targets, IReadOnlyList<PipelineLoad> loads, ILookup<(Target, PipelineLoad), double> rates)
     {
         var table = new Table().AddColumns("server", "load", "commands/s (range)", "time against sorted", "rate against Redis");
         foreach (var target in targets)
         {
-            foreach (var load in PipelineLoad.All)
+            foreach (var load in loads)
             {
                 var own = rates[(target, load)].ToList();
                 table.AddRow(
