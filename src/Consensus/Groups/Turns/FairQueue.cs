@@ -256,10 +256,13 @@ internal sealed class FairQueue(NodeConfiguration configuration, IClock clock, S
 
     /// <summary>Charges an applied entry to its tenant, whatever its result, and whichever node its caller is on.</summary>
     /// <param name="payer">See <see cref="StateMachine.FindPayer"/>.</param>
-    public void ChargeEntry(uint group, uint payer, ReadOnlySpan<byte> command, long startedAt, long bytes)
+    /// <returns>The end of the measurement.</returns>
+    public long ChargeEntry(uint group, uint payer, ReadOnlySpan<byte> command, long startedAt, long bytes)
     {
+        var now = clock.Now;
         if (command.Length >= CommandEnvelope.Size)
-            ChargeCommand(FindForEntry(group, payer, command), CommandEnvelope.Kind(command), clock.Now - startedAt, bytes);
+            ChargeCommand(FindForEntry(group, payer, command), CommandEnvelope.Kind(command), now - startedAt, bytes);
+        return now;
     }
 
     /// <summary>Charges the attempt which has shown that an entry needs slices.</summary>
@@ -472,7 +475,8 @@ internal sealed class FairQueue(NodeConfiguration configuration, IClock clock, S
 
     private long CostOf(PartitionFlow flow, ReadOnlySpan<byte> command)
     {
-        var bytes = CommandCost.IsLength(command) || stateOf(flow.Group) is not { } state
+        // A Get is a write only in a chain, which limits its result.
+        var bytes = CommandEnvelope.Kind(command) == CommandKind.Get || CommandCost.IsLength(command) || stateOf(flow.Group) is not { } state
             ? command.Length : flow.EstimateCost(Estimate(flow, command, state));
         // With the default limit, slow writes for 8 ms are under way, or for 32 ms if the tenant is alone. A node without a replica measures none.
         var expected = flow.Share.Times.Expect(CommandEnvelope.Kind(command));
