@@ -2,9 +2,13 @@ using System.Text;
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Batches;
+using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Strings;
+using RaftKv.Engine.State.Commands.Transactions;
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Transactions;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Groups;
@@ -63,22 +67,64 @@ public sealed class EarlyReadTests : IDisposable
         Assert.Equal((value, entries), ReadBehind(Put("other", "2")));
     }
 
+    /// <summary>The longer wait takes the carrier past its deadline.</summary>
+    [Theory]
+    [InlineData(10)]
+    [InlineData(6000)]
+    public void A_result_keeps_its_room_until_its_carrier_ends(int wait)
+    {
+        _node.DiskHangs = true;
+        SubmitChain(Put("other", "2"), "another", maxResultBytes: 8 << 20);
+        Assert.Equal(OperationStatus.Deferred, SubmitChain(Put("other", "3"), "another").Read.Status);
+        _node.Run(wait);
+        _node.DiskAnswers();
+        _node.Run(1000);
+        Assert.Equal(OperationStatus.Completed, SubmitChain(Put("other", "4"), "another").Read.Status);
+    }
+
+    /// <summary>A write of this length begins only when no other is under way.</summary>
+    [Fact]
+    public void A_read_whose_carrier_waits_for_a_transaction_delays_no_other_write()
+    {
+        var session = new CommandResult(_node.Answer(OpenSessionCommand.Encode)).Revision;
+        _node.Answer(into =>
+        {
+            using PooledBuffer put = new(), batch = new();
+            Put("held", "1")(put);
+            new BatchBuilder(batch).Add(put.Span);
+            var parts = new (uint, ReadOnlyMemory<byte>)[] { (0, batch.Span[CommandEnvelope.Size..].ToArray()) };
+            PrepareTransactionCommand.Encode(into, new VoteId(2, 3, 4), [], mayWait: false, 1_000, parts);
+            CommandEnvelope.SetIdentity(into.WritableSpan, session, 1, 0);
+        });
+        var carrier = SubmitChain(Put("other", "2"), "held").Last;
+        var write = _node.Write("long", new string('v', 8 << 20));
+        _node.Run(50);
+        Assert.True(carrier is { IsHeld: true, EarlyRead: not null });
+        Assert.Equal(OperationStatus.Completed, write.Status);
+    }
+
     private static Action<PooledBuffer> Put(string key, string value) =>
         into => PutCommand.Encode(into, Encoding.UTF8.GetBytes(key), Encoding.UTF8.GetBytes(value));
 
     /// <summary>Returns the value that a read of "k" finds between two writes, and the number of entries between these.</summary>
     private (string Value, int Entries) ReadBehind(Action<PooledBuffer> write)
     {
-        var chain = new OperationChain();
-        var first = _node.Ask(write);
-        var read = _node.Ask(static into => GetCommand.Encode(into, "k"u8));
-        var last = _node.Write("k", "last");
-        first.Place = chain.Begin();
-        read.Place = chain.Append(32 << 10, isRead: true);
-        last.Place = chain.Append(0, isRead: false);
-        _node.Run(10);
+        var (first, read, last) = SubmitChain(write, "k");
         var found = new CommandResult(read.Result.Span);
         var distance = new CommandResult(last.Result.Span).Revision - new CommandResult(first.Result.Span).Revision;
         return (found.Status == ResultStatus.Ok ? Encoding.UTF8.GetString(found.Value) : "", (int)distance - 1);
+    }
+
+    private (Operation First, Operation Read, Operation Last) SubmitChain(Action<PooledBuffer> write, string lastKey, uint maxResultBytes = 32 << 10)
+    {
+        var chain = new OperationChain();
+        var first = _node.Ask(write);
+        var read = _node.Ask(static into => GetCommand.Encode(into, "k"u8));
+        var last = _node.Write(lastKey, "last");
+        first.Place = chain.Begin();
+        read.Place = chain.Append(maxResultBytes, isRead: true);
+        last.Place = chain.Append(0, isRead: false);
+        _node.Run(10);
+        return (first, read, last);
     }
 }

@@ -104,8 +104,11 @@ internal sealed class Proposals(
         if (!LinkedReads.TryRun(read, maxResultBytes, result, context.Now) || result.Length > maxResultBytes)
             return false;
         var record = new CommandResult(result.Span);
-        return record.Status == ResultStatus.NotFound || (record is { Status: ResultStatus.Ok, ValueKind: ValueKind.Bytes }
-            && (record.ExpireAt == 0 || record.ExpireAt > Math.Max(time.Now, core.LastTimestamp)));
+        if (record is not { Status: ResultStatus.Ok, ValueKind: ValueKind.Bytes })
+            return record.Status == ResultStatus.NotFound;
+        // An entry that deletes a lock also removes the keys of its lease, without naming them.
+        var expireAt = record.ExpireAt;
+        return expireAt == 0 || (!RecordHeader.IsLeaseMark(expireAt) && expireAt > Math.Max(time.Now, core.LastTimestamp));
     }
 
     /// <inheritdoc cref="ProposalSpans.Update"/>

@@ -22,7 +22,7 @@ internal sealed class UnappliedChanges(RaftCore core, StateMachine machine)
     private (ulong Term, ulong Index) _followed;
     private ulong _followUntil;
 
-    /// <summary>True if an unapplied entry may change the key of a read that has one key.</summary>
+    /// <summary>True if an unapplied entry may change the key of a read that has one key. Not valid for a key with a lease.</summary>
     public bool MayChange(ReadOnlySpan<byte> read)
     {
         CatchUp(core.LastIndex);

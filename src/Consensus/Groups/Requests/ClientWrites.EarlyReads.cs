@@ -27,7 +27,8 @@ internal sealed partial class ClientWrites
         }
 
         Sometimes.Reached(Sometimes.ReadEarly);
-        Remove(read);
+        // The read keeps its room in the session. No budget counts its result until it is completed.
+        RemoveFromList(read);
         carrier.EarlyRead = read;
         carrier.EarlyReadAt = proposals.End;
         return true;
@@ -53,6 +54,7 @@ internal sealed partial class ClientWrites
             return;
         operation.EarlyRead = null;
         ExpireEarlyReads(read, carrier);
+        ReleaseRoom(read);
         read.Result.Clear();
         if (_group is IReplicaAccess replica && replica.Reads.TryServeUnapplied(read, carrier))
             read.Complete(OperationStatus.Completed, null);

@@ -532,8 +532,11 @@ internal sealed partial class ClientWrites : IProposer
         }
 
         // Other writes of the partition can begin meanwhile.
-        operation.Flow?.End(operation.Cost);
-        operation.Flow = null;
+        for (var waiting = operation; waiting is not null; waiting = waiting.EarlyRead)
+        {
+            waiting.Flow?.End(waiting.Cost);
+            waiting.Flow = null;
+        }
     }
 
     private void RequeueOrdered()
@@ -555,6 +558,16 @@ internal sealed partial class ClientWrites : IProposer
 
     private void Remove(Operation operation)
     {
+        RemoveFromList(operation);
+        for (var ended = operation; ended is not null; ended = ended.EarlyRead)
+        {
+            if (ended.Place.MaxResultBytes != 0)
+                ReleaseRoom(ended);
+        }
+    }
+
+    private void RemoveFromList(Operation operation)
+    {
         _forwarded.Remove(operation, _group);
         if (operation.IsHeld)
         {
@@ -570,8 +583,10 @@ internal sealed partial class ClientWrites : IProposer
         if (_firstWaiting == operation.ListNode)
             _firstWaiting = operation.ListNode.Next;
         _outstanding.Remove(operation.ListNode);
-        if (operation.Place.MaxResultBytes == 0)
-            return;
+    }
+
+    private void ReleaseRoom(Operation operation)
+    {
         _room.Release(operation);
         while (_room.AdmitAfter(operation) is { } admitted)
             Append(admitted);

@@ -11,7 +11,7 @@ namespace RaftKv.Engine.State.Machine;
 /// </summary>
 /// <remarks>
 /// Invariant: it contains every user key that the command's entry may change, unless a transaction cannot hold the key. Test:
-/// <c>ScopeProperties</c>.
+/// <c>ScopeProperties</c>. Keys that are removed because they expire or their lease ends are not included: that removal skips held keys.
 /// </remarks>
 public sealed class CommandScope
 {

@@ -104,6 +104,20 @@ public sealed class MixedPipelineTests(ITestOutputHelper output)
             Assert.Equal(expected, string.Join(' ', Await(stage, replies).Select(MixedPipeline.Show)));
         });
 
+    [Theory]
+    [InlineData("DEL lease")]
+    [InlineData("MULTI|UNLINK lease other|EXEC")]
+    public void A_read_does_not_see_a_key_whose_lease_was_deleted_before_it(string removal) => Stage.Play(Upgraded, stage =>
+    {
+        stage.Pass(Second);
+        var client = stage.Connect(stage.AwaitLeader());
+        Await(stage, client.AskAllAsync(Repeat("SET n 0|GET k|SET n 0", 3)));
+        var token = Await(stage, client.AskAllAsync(Repeat("LEASE.GRANT lease 60000", 1)))[0].Text;
+        Assert.Equal("v", Await(stage, client.AskAllAsync(Repeat($"LEASE.SET lease {token} k v|GET k", 1)))[1].Text);
+        var replies = Await(stage, client.AskAllAsync(Repeat($"{removal}|GET k|EXISTS k|INCR n", 1)));
+        Assert.Equal(["nil", "0", "1"], replies.TakeLast(3).Select(MixedPipeline.Show));
+    });
+
     [Fact]
     public void Long_values_are_read_at_their_place() => Stage.Play(Upgraded with { ReplyBytes = 1 << 10 }, stage =>
     {
