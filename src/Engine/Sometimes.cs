@@ -118,6 +118,7 @@ public static class Sometimes
     public const string LocalReadDisturbed = "a read on a caller's thread meets an entry that is being applied";
     public const string AttemptUndone = "an entry is too long for the shard's thread, and is undone";
     public const string CommandContinuesLater = "a long command continues in a later slice";
+    public const string SeriesContinues = "the thread of a custom command applies the next entry too";
     public const string CheckpointAwaitsCommand = "a checkpoint waits for the end of a long command";
     public const string LogClockBegan = "a leader starts the log time of its group";
     public const string LogTimeFromVoter = "a restarted node learns the log time from a voter";

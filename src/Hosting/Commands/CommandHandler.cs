@@ -5,7 +5,6 @@ namespace RaftKv.Hosting.Commands;
 /// <paramref name="context"/> alone: no clock, random number, file, network, setting or static state.
 /// </summary>
 /// <remarks>
-/// The code runs on the thread that serves the group, so other requests wait for it. It must be quick, must not block, and must not call
-/// the node.
+/// Other requests of the group wait for the code. It should be quick, must not block, and must not call the node.
 /// </remarks>
 public delegate void CommandHandler(CommandContext context);

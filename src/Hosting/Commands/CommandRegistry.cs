@@ -1,5 +1,4 @@
 using System.Collections.Frozen;
-using System.Diagnostics;
 using Microsoft.Extensions.Logging;
 using RaftKv.Engine;
 using RaftKv.Engine.State.Execution;
@@ -42,13 +41,10 @@ public sealed partial class CommandRegistry
 
     /// <summary>Returns the code of the commands for the replicas of a node.</summary>
     internal IReadOnlyDictionary<string, CustomCode> ToCode(ILogger logger) =>
-        _handlers.ToFrozenDictionary(c => c.Key, c => ToCode(c.Key, c.Value, new HandlerTimes(), logger));
+        _handlers.ToFrozenDictionary(c => c.Key, c => ToCode(c.Key, c.Value, logger));
 
-    private static CustomCode ToCode(string name, CommandHandler handler, HandlerTimes times, ILogger logger) => (call, argument) =>
+    private static CustomCode ToCode(string name, CommandHandler handler, ILogger logger) => (call, argument) =>
     {
-        if (!times.IsQuick)
-            call.LeaveShard();
-        var began = Stopwatch.GetTimestamp();
         try
         {
             handler(new CommandContext(call, argument));
@@ -58,10 +54,6 @@ public sealed partial class CommandRegistry
             // The caller gets only the type of the exception, which is the same on each replica.
             LogFailed(logger, e, name);
             throw;
-        }
-        finally
-        {
-            times.Record(Stopwatch.GetElapsedTime(began));
         }
     };
 

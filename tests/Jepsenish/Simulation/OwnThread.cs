@@ -1,4 +1,5 @@
 using System.Runtime.ExceptionServices;
+using RaftKv.Consensus.Groups.Turns;
 
 namespace RaftKv.Tests.Jepsenish.Simulation;
 
@@ -10,6 +11,9 @@ internal static class OwnThread
 {
     // Steps are nested while a simulated thread is suspended.
     private const int StackBytes = 16 << 20;
+
+    /// <summary>True on a command's thread, which applies entries while the simulation's thread waits for it.</summary>
+    public static bool IsInCommand => Thread.CurrentThread.Name == CommandThread.Name;
 
     /// <summary>Runs an action on a new thread and waits for its end.</summary>
     public static void Run(Action work)

@@ -37,7 +37,8 @@ internal sealed class ShardFixture : IShardHost, IClock, ITransport, IDisposable
 
     public ShardFixture(
         int members = 1, long quiesceAfter = 0, long retainedLogBytes = 64 << 20, long electionTimeout = 300_000_000, ILogger? logger = null,
-        long maxKeptCutBytes = 1 << 30, int sliceWork = 1024, long longCommandBytes = 0, long largeWriteBytes = 0)
+        long maxKeptCutBytes = 1 << 30, int sliceWork = 1024, long longCommandBytes = 0, long largeWriteBytes = 0,
+        IReadOnlyDictionary<string, Engine.State.Execution.CustomCode>? commands = null)
     {
         var configuration = new NodeConfiguration
         {
@@ -47,6 +48,7 @@ internal sealed class ShardFixture : IShardHost, IClock, ITransport, IDisposable
             Shards = 1,
             Raft = new RaftOptions { Self = 1, QuiesceAfter = quiesceAfter, ElectionTimeout = electionTimeout },
             Seed = 1,
+            CustomCommands = commands,
             SliceWork = sliceWork,
             MaxLongCommandBytes = longCommandBytes,
             MaxLargeWriteBytes = largeWriteBytes,

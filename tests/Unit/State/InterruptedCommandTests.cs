@@ -30,7 +30,7 @@ public sealed class InterruptedCommandTests
             sample.Before?.Invoke(group);
             Assert.Equal(expected, Describe(group, run.Run(group, sample)));
         }
-        while (run.Slices > 0);
+        while (run.Slices > (kind == CommandKind.Custom ? 1 : 0));
     }
 
     [Theory]

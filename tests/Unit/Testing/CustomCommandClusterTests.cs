@@ -217,6 +217,48 @@ public sealed class CustomCommandClusterTests
     }
 
     [Fact]
+    public async Task The_first_slow_call_of_a_quick_command_stalls_no_other_group_and_causes_no_election()
+    {
+        using var entered = new SemaphoreSlim(0);
+        using var released = new ManualResetEventSlim();
+        var electionTimeout = TimeSpan.FromSeconds(1);
+        await using var cluster = await TestCluster.StartAsync(3, o =>
+        {
+            o.Shards = 1;
+            o.ElectionTimeout = electionTimeout;
+            o.RequestTimeout = TimeSpan.FromSeconds(20);
+            o.Commands.Add("rare", context =>
+            {
+                // Only the leader is slow, so that the others could elect another one.
+                if (!context.Argument.SequenceEqual(Encoding.UTF8.GetBytes(o.NodeName)))
+                    return;
+                entered.Release();
+                released.Wait();
+            });
+        });
+        for (var i = 0; i < 500; i++)
+            await cluster.Tenant.ExecuteAsync("rare", ["k"]);
+        var node = cluster.Leader.Node;
+        var slow = cluster.Tenant.ExecuteAsync("rare", ["k"], node.Name).AsTask();
+        try
+        {
+            await entered.WaitAsync();
+            var term = FindTerm();
+            Assert.False(SpinWait.SpinUntil(() => FindTerm() != term, 2.5 * electionTimeout), "the group has had an election");
+            // The catalogue is another group of the same shard.
+            Assert.Equal(0, await node.Tenants.ListMovesAsync().CountAsync());
+        }
+        finally
+        {
+            released.Set();
+        }
+
+        Assert.True((await slow).Succeeded);
+
+        ulong FindTerm() => cluster.Nodes.Max(n => n.Node.Describe().Groups.Single(g => g.Id == node.DefaultGroup).Term);
+    }
+
+    [Fact]
     public void A_name_has_one_command()
     {
         var commands = new CommandRegistry();

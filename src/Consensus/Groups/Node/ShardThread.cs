@@ -67,7 +67,7 @@ internal sealed class ShardThread : IDisposable
 
     private void Run(Shard shard, WalWriter log, Action<Exception> onFailure)
     {
-        // Custom commands format numbers and texts here, and must do it in the same way on every node.
+        // Numbers and texts must be formatted in the same way on every node.
         (CultureInfo.CurrentCulture, CultureInfo.CurrentUICulture) = (CultureInfo.InvariantCulture, CultureInfo.InvariantCulture);
         try
         {

@@ -15,7 +15,7 @@ namespace RaftKv.Consensus.Groups.Replicas;
 
 /// <summary>
 /// Applies a group's committed entries to its state machine, and passes the results to their proposers. Used by the
-/// shard's thread only.
+/// shard's thread, and by a <see cref="CommandThread"/> while the shard's thread waits for it (<see cref="ApplySeries"/>).
 /// </summary>
 /// <remarks>
 /// Invariant: each entry is applied once, in order, and only when it is committed and durable on this node (checked at
@@ -43,12 +43,22 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
     /// <summary>Number of committed entries from which applying them takes longer than a turn without them.</summary>
     private const ulong BacklogEntries = 64;
 
+    /// <summary>Number of entries without a custom command after which a series ends.</summary>
+    private const int LongestGap = 16;
+
     private readonly KeyValuePair<string, object?> _groupTag = NodeInstruments.TagOf(replica.Group);
     private readonly LogRetention _retention =
         new(context.Configuration.RetainedLogBytes, replica.Machine.Applied.Index, context.Configuration.MinRetainedLogBytes);
     private ulong _lastCheckpoint = replica.Machine.Applied.Index;
     private ulong _skippedIndex;
     private bool _hasPostponed;
+
+    // Progress through the committed entries of the present effects.
+    private int _next;
+    private int _prefetched;
+    private bool _isAllFetched;
+    private long _touched;
+    private long _firstLook;
 
     /// <summary>The entry at which the turn's budget was used up, the store had no room, or slices began; 0 if none.</summary>
     private ulong _stoppedAt;
@@ -83,48 +93,16 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
     public void Apply(RaftEffects effects)
     {
         _stoppedAt = 0;
-        var touched = 0L;
-        var firstLook = 0L;
-        var expected = 0;
-        var isAllFetched = effects.Committed.Count < 2;
-        for (var i = 0; i < effects.Committed.Count && Halt is null; i++)
+        _next = 0;
+        _prefetched = 0;
+        _isAllFetched = effects.Committed.Count < 2;
+        _touched = 0;
+        _firstLook = 0;
+        while (TryPeek(effects, out var entry))
         {
-            while (!isAllFetched && expected - i <= PrefetchCount)
-            {
-                // The first call fetches the index entries of the records, the second one the records.
-                isAllFetched = expected == effects.Committed.Count;
-                for (var end = Math.Min(effects.Committed.Count, expected + PrefetchCount); expected < end; expected++)
-                    Machine.QueuePrefetch(effects.Committed[expected].Payload.Span);
-                Machine.PrefetchQueued();
-            }
-
-            var entry = effects.Committed[i];
-            if ((touched > GuaranteedBytes && context.Budget.HasAppliedEnough) || (i > 0 && i % EntriesBetweenLooks == 0 && IsLate(ref firstLook)))
-            {
-                _stoppedAt = entry.Index;
-                break;
-            }
-
-            // A snapshot that was installed meanwhile contains the entry.
-            if (entry.Index <= Machine.Applied.Index)
-                continue;
-            Invariant.That(
-                entry.Index == Machine.Applied.Index + 1,
-                $"group {replica.Group}: entry {entry.Index} would be applied after {Machine.Applied.Index}");
-            if (!context.Space.HasRoomFor(entry, replica))
-            {
-                _stoppedAt = entry.Index;
-                break;
-            }
-
-            Apply(entry);
+            Apply(effects, entry);
             if (replica.IsBusy)
-            {
-                _stoppedAt = entry.Index;
-                break;
-            }
-
-            touched += Machine.TouchedBytes;
+                _stoppedAt = effects.Committed[_next].Index;
         }
     }
 
@@ -192,27 +170,71 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
             Resume();
     }
 
-    private bool IsLate(ref long firstLook)
+    /// <summary>Finds the next entry. Returns false if there is none, or if it must wait for another turn.</summary>
+    private bool TryPeek(RaftEffects effects, out LogEntry entry)
+    {
+        for (; _next < effects.Committed.Count && Halt is null && _stoppedAt == 0; _next++)
+        {
+            while (!_isAllFetched && _prefetched - _next <= PrefetchCount)
+            {
+                // The first call fetches the index entries of the records, the second one the records.
+                _isAllFetched = _prefetched == effects.Committed.Count;
+                for (var end = Math.Min(effects.Committed.Count, _prefetched + PrefetchCount); _prefetched < end; _prefetched++)
+                    Machine.QueuePrefetch(effects.Committed[_prefetched].Payload.Span);
+                Machine.PrefetchQueued();
+            }
+
+            entry = effects.Committed[_next];
+            if ((_touched > GuaranteedBytes && context.Budget.HasAppliedEnough) || (_next > 0 && _next % EntriesBetweenLooks == 0 && IsLate()))
+            {
+                _stoppedAt = entry.Index;
+                break;
+            }
+
+            // A snapshot that was installed meanwhile contains the entry.
+            if (entry.Index <= Machine.Applied.Index)
+                continue;
+            Invariant.That(
+                entry.Index == Machine.Applied.Index + 1,
+                $"group {replica.Group}: entry {entry.Index} would be applied after {Machine.Applied.Index}");
+            if (!context.Space.HasRoomFor(entry, replica))
+            {
+                _stoppedAt = entry.Index;
+                break;
+            }
+
+            return true;
+        }
+
+        entry = default;
+        return false;
+    }
+
+    private bool IsLate()
     {
         var now = context.Readers.Clock.Now;
-        firstLook = firstLook == 0 ? now : firstLook;
-        return now - firstLook >= LongestApply;
+        _firstLook = _firstLook == 0 ? now : _firstLook;
+        return now - _firstLook >= LongestApply;
     }
 
     private static bool EndsTransactions(in LogEntry entry) =>
         entry.Kind == EntryKind.Command && entry.Payload.Length >= CommandEnvelope.Size
         && CommandEnvelope.Kind(entry.Payload.Span) == CommandKind.EndTransactions;
 
-    private void Apply(in LogEntry entry)
+    private EntryStart Start(in LogEntry entry)
     {
         context.Watch.Enter(TurnStep.ApplyingEntry, replica.Group,
             entry.Kind == EntryKind.Command && entry.Payload.Length > 0 ? CommandEnvelope.Kind(entry.Payload.Span) : 0);
-        var result = context.ResultBuffer;
-        var granted = Machine.GrantedClaims.Count;
         long? unsent = entry.Kind == EntryKind.Command && ForgetChangesCommand.EndsRound(entry.Payload.Span)
             ? context.Queue.CountChanges(replica.Group, CommandEnvelope.Partition(entry.Payload.Span)) : null;
         var payer = entry.Kind == EntryKind.Command ? Machine.FindPayer(entry.Payload.Span) : 0;
-        var startedAt = context.Queue.StartTiming();
+        return new EntryStart(payer, Machine.GrantedClaims.Count, unsent, context.Queue.StartTiming());
+    }
+
+    private void Apply(RaftEffects effects, in LogEntry entry)
+    {
+        var result = context.ResultBuffer;
+        var start = Start(entry);
         bool isApplied;
         try
         {
@@ -224,50 +246,92 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
             return;
         }
 
-        if (!isApplied)
+        if (isApplied)
         {
-            context.Queue.ChargeAttempt(replica.Group, payer, startedAt);
-            replica.RunInSlices(CreateLongCommand(entry, payer, granted, unsent));
+            Settle(entry, result, start);
             return;
         }
 
-        if (entry.Kind == EntryKind.Command)
-            context.Queue.ChargeEntry(replica.Group, payer, entry.Payload.Span, startedAt, Machine.TouchedBytes + result.Length);
-        OnApplied(entry, result, granted, unsent);
+        var isSeries = Machine.HasReachedHandler && FitsSeries(entry);
+        if (!isSeries)
+            context.Queue.ChargeAttempt(replica.Group, start.Payer, start.Time);
+        replica.RunInSlices(CreateLongCommand(effects, entry, start, isSeries));
     }
 
-    private LongCommand CreateLongCommand(LogEntry entry, uint payer, int granted, long? unsent) => new(Machine, entry.Payload.Span)
+    private LongCommand CreateLongCommand(RaftEffects effects, LogEntry entry, EntryStart start, bool isSeries) => new(Machine, entry.Payload.Span)
     {
         IsEntry = true,
-        Payer = payer,
-        Run = command => Machine.Apply(new AppliedPosition(entry.Index, entry.Term, 0), entry.Timestamp, command.Command.Span, command.Result),
+        Payer = start.Payer,
+        Run = isSeries ? command => ApplySeries(effects, command, ref entry, ref start) : command => ApplyInSlices(command, entry),
         OnEnded = command =>
         {
             var copy = entry with { Payload = command.Command.Memory };
             if (command.Failure is { } defect)
                 OnDefect(copy, defect);
             else
-                OnApplied(copy, command.Result, granted, unsent);
+                OnApplied(copy, command.Result, start);
         },
     };
 
-    /// <param name="granted">Number of granted claims before the entry.</param>
-    /// <param name="unsent">See <see cref="ReportMove"/>.</param>
-    private void OnApplied(in LogEntry entry, PooledBuffer result, int granted, long? unsent)
+    private void ApplyInSlices(LongCommand command, in LogEntry entry) =>
+        Machine.Apply(new AppliedPosition(entry.Index, entry.Term, 0), entry.Timestamp, command.Command.Span, command.Result);
+
+    /// <summary>
+    /// Applies an entry with a custom command and the entries behind it, on the command's thread, so that they share one change of threads.
+    /// Between two entries the shard's thread cannot stop waiting. If it stops within one, that entry continues as a long command, and is the last.
+    /// </summary>
+    private void ApplySeries(RaftEffects effects, LongCommand command, ref LogEntry entry, ref EntryStart start)
     {
+        // With the change of threads, a quick command would be predicted to be slow.
+        start = start with { Time = context.Queue.StartTiming() };
+        var gap = 0;
+        while (true)
+        {
+            ApplyInSlices(command, entry);
+            if (replica.IsBusy)
+                return;
+            gap = Machine.HasReachedHandler ? 0 : gap + 1;
+            Machine.EndSlices();
+            command.IsSettled = true;
+            Settle(entry, command.Result, start);
+            if (gap == LongestGap || !TryPeek(effects, out entry) || !FitsSeries(entry))
+                return;
+            start = Start(entry);
+            if (!context.LongCommands.TryContinueWith(entry.Payload.Span, start.Payer, start.Time))
+                return;
+            Sometimes.Reached(Sometimes.SeriesContinues);
+        }
+    }
+
+    private bool FitsSeries(in LogEntry entry) =>
+        entry is { Kind: EntryKind.Command, Payload.Length: >= CommandEnvelope.Size and < CommandCost.LongBytes } && entry.Index != _skippedIndex
+        && !CommandEnvelope.Kind(entry.Payload.Span).RunsAtOnce();
+
+    /// <summary>Charges an entry that was applied in one piece, and passes on its result.</summary>
+    private void Settle(in LogEntry entry, PooledBuffer result, in EntryStart start)
+    {
+        if (entry.Kind == EntryKind.Command)
+            context.Queue.ChargeEntry(replica.Group, start.Payer, entry.Payload.Span, start.Time, Machine.TouchedBytes + result.Length);
+        OnApplied(entry, result, start);
+    }
+
+    private void OnApplied(in LogEntry entry, PooledBuffer result, in EntryStart start)
+    {
+        _next++;
         _retention.OnApplied(entry.Index, entry.Payload.Length);
         var touched = entry.Kind == EntryKind.Command ? Machine.TouchedBytes : 0;
+        _touched += touched;
         context.Budget.OnApplied(entry.Payload.Length, touched + (entry.Kind == EntryKind.Command ? result.Length : 0));
         if (entry.Kind == EntryKind.Command)
         {
             replica.View.CountWork(touched + result.Length);
             replica.Transactions.OnApplied(entry);
-            ReportMove(entry.Payload.Span, result.Span, unsent);
+            ReportMove(entry.Payload.Span, result.Span, start.Unsent);
             if (CommandEnvelope.Kind(entry.Payload.Span) is CommandKind.Cut or CommandKind.ResumeCut or CommandKind.UpdateCut)
                 replica.Cuts.OnApplied(entry, result.Span);
             // A release may have granted the lock to a client that waits at a follower, so the followers get the commit
             // index at once. An acquisition is answered here.
-            if (Machine.GrantedClaims.Count > granted
+            if (Machine.GrantedClaims.Count > start.Granted
                 && CommandEnvelope.Kind(entry.Payload.Span) is not (CommandKind.AcquireLock or CommandKind.AcquireLockBeyondQuota))
                 replica.Core.SendWithoutDelay();
         }
@@ -389,4 +453,9 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
         replica.OnHaltChanged();
         replica.Schedule();
     }
+
+    /// <summary>Values from before an entry.</summary>
+    /// <param name="Granted">Number of granted claims.</param>
+    /// <param name="Unsent">See <see cref="ReportMove"/>.</param>
+    private readonly record struct EntryStart(uint Payer, int Granted, long? Unsent, long Time);
 }

@@ -19,6 +19,8 @@ namespace RaftKv.Consensus.Groups.Turns;
 /// <param name="wake">Makes the shard run a turn. From any thread.</param>
 internal sealed class CommandThread(bool isRealTime, Action wake) : ISlices
 {
+    public const string Name = "raftkv-command";
+
     /// <summary>Nanoseconds after which a slice ends even if its work is not done.</summary>
     public const long SliceTime = 300_000;
 
@@ -202,6 +204,16 @@ internal sealed class CommandThread(bool isRealTime, Action wake) : ISlices
         EndAccess();
     }
 
+    /// <summary>Turns the last slice of an entry into the first slice of the next one. Called by the command's thread.</summary>
+    public void BeginNextEntry()
+    {
+        lock (_gate)
+        {
+            _phase = Phase.InSlice;
+            _sliceBegan = Stopwatch.GetTimestamp();
+        }
+    }
+
     public RecordHeader ReadDisk(IPinnedRecords records, long address, PooledBuffer? value)
     {
         // A read from the page cache takes less time than a change of threads.
@@ -254,14 +266,14 @@ internal sealed class CommandThread(bool isRealTime, Action wake) : ISlices
 
     private Thread StartThread()
     {
-        var thread = new Thread(Run) { Name = "raftkv-command", IsBackground = true };
+        var thread = new Thread(Run) { Name = Name, IsBackground = true };
         thread.UnsafeStart();
         return thread;
     }
 
     private void Run()
     {
-        // Custom commands must format numbers and texts as they do on the shard's thread.
+        // Custom commands must format numbers and texts in the same way on every node.
         CultureInfo.CurrentCulture = CultureInfo.InvariantCulture;
         CultureInfo.CurrentUICulture = CultureInfo.InvariantCulture;
         while (TryAwaitCommand())

@@ -28,7 +28,7 @@ internal sealed class LongCommand : IDisposable
     /// <summary>Runs the command, on another thread.</summary>
     public required Action<LongCommand> Run { get; init; }
 
-    /// <summary>Called on the shard's thread when <see cref="Run"/> has ended, unless the command was cancelled.</summary>
+    /// <summary>Called on the shard's thread when <see cref="Run"/> has ended, unless the command is cancelled or settled.</summary>
     public required Action<LongCommand> OnEnded { get; set; }
 
     /// <summary>Called after each slice of this command, or of another one while it waits.</summary>
@@ -37,10 +37,13 @@ internal sealed class LongCommand : IDisposable
     /// <summary>The exception that <see cref="Run"/> has thrown, or null.</summary>
     public Exception? Failure { get; set; }
 
+    /// <summary>True if <see cref="Run"/> has itself charged the entry and passed on its result, as for a short command.</summary>
+    public bool IsSettled { get; set; }
+
     public uint Group => Machine.State.Group;
 
     /// <summary>The partition whose tenant pays for the time.</summary>
-    public required uint Payer { get; init; }
+    public required uint Payer { get; set; }
 
     /// <summary>Nanoseconds that are charged so far.</summary>
     public long ChargedTime { get; set; }

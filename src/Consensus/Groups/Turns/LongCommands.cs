@@ -70,6 +70,34 @@ internal sealed class LongCommands(ShardContext context, IStateStore store, IClo
         return _room.HasMemory(running.Place) && Continue(running);
     }
 
+    /// <summary>
+    /// Gives a settled command the next entry of its group. Returns false if that entry may not begin now. Called by the command's thread,
+    /// while the shard's thread waits in <see cref="Add"/>.
+    /// </summary>
+    public bool TryContinueWith(ReadOnlySpan<byte> entry, uint payer, long startedAt)
+    {
+        var running = _running[^1];
+        var command = running.Command;
+        command.Command.Clear();
+        command.Command.Write(entry);
+        command.Payer = payer;
+        if (FindStart(command) > context.Now)
+            return false;
+        if (TenantOf(command) != running.Place.Tenant)
+        {
+            _room.Remove(running.Place);
+            running.Place = _room.Add(TenantOf(command), isEntry: true);
+        }
+
+        if (!_room.HasMemory(running.Place))
+            return false;
+        _chargedUntil = startedAt;
+        command.IsSettled = false;
+        command.Machine.BeginSlices(running.Runner, context.Configuration.SliceWork);
+        running.Runner.BeginNextEntry();
+        return true;
+    }
+
     /// <summary>Ends a command without a further access to the store. The state of its group must not be used again.</summary>
     public void Cancel(LongCommand command)
     {
@@ -212,6 +240,13 @@ internal sealed class LongCommands(ShardContext context, IStateStore store, IClo
         var command = running.Command;
         context.Watch.Enter(command.IsEntry ? TurnStep.ApplyingEntry : TurnStep.ServingRead, command.Group, command.Kind);
         running.Runner.RunSlice(canJoin: HasRoom(running, CommandThread.MaxJoinedBytes), context.Queue.IsShared);
+        if (command.IsSettled)
+        {
+            _running.Remove(running);
+            End(running);
+            return true;
+        }
+
         if (command.IsEntry)
             running.Open?.OnSliceEnded();
         _room.OnAdvanced(running.Place, command.Machine.WorkingBytes);
@@ -245,6 +280,14 @@ internal sealed class LongCommands(ShardContext context, IStateStore store, IClo
         command.Failure = running.Runner.Failure;
         _idle.Push(running.Runner);
         _room.Remove(running.Place);
+        if (command.IsSettled)
+        {
+            // The entry is applied, so this is a failure of the shard's own work.
+            if (command.Failure is not null)
+                ExceptionDispatchInfo.Throw(command.Failure);
+            return;
+        }
+
         _pause.OnEnded(running.Place.Tenant, command.Kind, context.Now - running.BeganAt);
         if (running.IsCancelled)
             return;
@@ -266,7 +309,7 @@ internal sealed class LongCommands(ShardContext context, IStateStore store, IClo
 
         public bool IsCancelled { get; set; }
 
-        public required CommandRoom.Place Place { get; init; }
+        public required CommandRoom.Place Place { get; set; }
 
         public required long BeganAt { get; init; }
     }

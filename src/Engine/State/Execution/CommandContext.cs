@@ -71,6 +71,9 @@ internal sealed class CommandContext : IDisposable
     /// <summary>Commands of the application that embeds the node, by name.</summary>
     public required IReadOnlyDictionary<string, CustomCode> CustomCommands { get; init; }
 
+    /// <summary>True if the entry has come to the code of a custom command.</summary>
+    public bool HasReachedHandler { get; set; }
+
     public CustomCall CustomCall { get; }
 
     public RecordWriter Records { get; }

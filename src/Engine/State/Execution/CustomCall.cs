@@ -12,6 +12,7 @@ namespace RaftKv.Engine.State.Execution;
 /// A call that fails undoes its whole batch, because the undo log has no intermediate points.
 /// Invariant: a call that is refused or fails changes nothing (<c>CustomCommandTests</c>).
 /// Invariant: the code cannot hide an error of the store. A replica that continued would differ from the others (<c>CustomCommandTests</c>).
+/// Invariant: the code never runs on a shard's thread (<c>HandlerThreadTests</c>).
 /// </remarks>
 public sealed class CustomCall
 {
@@ -117,23 +118,13 @@ public sealed class CustomCall
     /// <summary>Refuses the call: its changes are undone, and the caller gets the reason.</summary>
     public void Refuse(string reason) => SetResult(ResultStatus.Refused, System.Text.Encoding.UTF8.GetBytes(reason));
 
-    /// <summary>Makes the call start again on another thread if it is on the shard's.</summary>
-    public void LeaveShard()
-    {
-        try
-        {
-            _context.Work.Expect(long.MaxValue);
-        }
-        catch (Exception e) when (IsNoted(e))
-        {
-            throw;
-        }
-    }
-
     /// <summary>Runs the code of a command and writes its result.</summary>
     /// <param name="keys">The declared keys: <see cref="ByteReader.TryReadBytes"/> to the end.</param>
     internal void Run(CustomCode code, ByteReader keys, ReadOnlySpan<byte> argument)
     {
+        // Nothing can interrupt the code while it computes, so an attempt ends before it.
+        _context.HasReachedHandler = true;
+        _context.Work.Expect(long.MaxValue);
         _storeError = null;
         while (keys.TryReadBytes(out var key))
             _keys.Add(key.ToArray());

@@ -214,6 +214,8 @@ public static class CommandTable
 
     public static bool KeepsData(this CommandKind kind) => kind.Has(CommandTraits.KeepsData);
 
+    public static bool RunsAtOnce(this CommandKind kind) => kind.Has(CommandTraits.RunsAtOnce);
+
     public static bool ChangesTransactions(this CommandKind kind) => kind.Has(CommandTraits.ChangesTransactions);
 
     /// <summary>

@@ -31,11 +31,19 @@ public sealed partial class StateMachine
     /// </summary>
     public bool IsInSlices { get; private set; }
 
-    /// <summary>Applies a command entry, unless it needs more work or a record on disk. Then it returns false, and has changed nothing.</summary>
+    /// <summary>True if the last attempt has ended before the code of a custom command, or the last command in slices has run such code.</summary>
+    public bool HasReachedHandler => _context.HasReachedHandler;
+
+    /// <summary>
+    /// Applies a command entry, unless it needs more work, a record on disk or the application's code. Then it returns false, and has changed
+    /// nothing.
+    /// </summary>
     /// <exception cref="ApplyDefectException">The code has a defect. The entry is not applied.</exception>
     public bool TryApply(AppliedPosition position, long timestamp, ReadOnlySpan<byte> command, PooledBuffer result, int maxWork)
     {
-        if (!TryBeginAttempt(command, maxWork, fetchesRecords: false))
+        // Saves the exception that ends the attempt of a batch with a custom command.
+        _context.HasReachedHandler = command.Length >= CommandEnvelope.Size && CommandEnvelope.Kind(command) == CommandKind.Custom;
+        if (HasReachedHandler || !TryBeginAttempt(command, maxWork, fetchesRecords: false))
             return false;
         var clock = _context.Locks.Clock;
         var granted = GrantedClaims.Count;
@@ -113,6 +121,7 @@ public sealed partial class StateMachine
         CheckNotInSlices();
         _clockBeforeSlices = _context.Locks.Clock;
         IsInSlices = true;
+        _context.HasReachedHandler = false;
         _context.Meter.Reset();
         _context.Work.BeginSlices(slices, maxWork);
     }

@@ -60,7 +60,7 @@ internal sealed class SimulatedExecutor(Process process) : IOperationExecutor
     /// <summary>The stack of the exception names the code that has left the simulation's thread.</summary>
     private void CheckThread()
     {
-        if (Environment.CurrentManagedThreadId != _thread)
+        if (Environment.CurrentManagedThreadId != _thread && !OwnThread.IsInCommand)
             process.Cluster.Problem ??= new SimulationViolationException($"a request comes from the thread pool: {Environment.StackTrace}");
     }
 }

@@ -6,7 +6,7 @@ using static RaftKv.Tests.Jepsenish.Simulation.SimulatedTime;
 namespace RaftKv.Tests.Jepsenish.Simulation.Clients;
 
 /// <summary>A request to a node without a client. It is awaited in simulated time and abandoned when the node's process ends.</summary>
-internal sealed class SimulatedOperation : Operation
+internal sealed class SimulatedOperation(Scheduler scheduler) : Operation
 {
     private readonly TaskCompletionSource<bool> _ended = new();
 
@@ -20,7 +20,7 @@ internal sealed class SimulatedOperation : Operation
     public static async Task<Operation?> RunAsync(Cluster cluster, Process process, Action<Operation> address, OperationKind kind,
         Action<PooledBuffer> encode, long timeout = 2 * Second)
     {
-        var operation = new SimulatedOperation { Kind = kind, Deadline = process.Machine.Clock.Now + timeout };
+        var operation = new SimulatedOperation(cluster.Scheduler) { Kind = kind, Deadline = process.Machine.Clock.Now + timeout };
         address(operation);
         encode(operation.Command);
         process.Run(() => process.Node.Runtime.Submit(operation));
@@ -38,5 +38,12 @@ internal sealed class SimulatedOperation : Operation
         });
     }
 
-    protected internal override void OnCompleted() => _ended.TrySetResult(true);
+    protected internal override void OnCompleted()
+    {
+        // The client must continue on the simulation's thread, whose counters are the same in every run.
+        if (OwnThread.IsInCommand)
+            scheduler.After(0, () => _ended.TrySetResult(true));
+        else
+            _ended.TrySetResult(true);
+    }
 }

@@ -129,7 +129,8 @@ internal sealed class SteppedDriver(Process process, SeededRandom random, TurnCl
     /// <summary>Runs other events while the thread that has read the clock is suspended.</summary>
     private void OnLook()
     {
-        if (StallFor == 0 || !_turnRuns || (StallShard is { } shard && shard != _running) || !random.Chance(500))
+        // A command's thread cannot run the other events: one that ends the process would wait for this thread.
+        if (StallFor == 0 || !_turnRuns || OwnThread.IsInCommand || (StallShard is { } shard && shard != _running) || !random.Chance(500))
             return;
         var until = process.Scheduler.Now + StallFor;
         var stalled = _running;

@@ -61,6 +61,20 @@ public sealed class CustomCommandTests
         Stage.Assert(stage.Saw(Sometimes.SnapshotInstalled) > snapshots, "it caught up without a snapshot");
     });
 
+    [Fact]
+    public void A_node_that_has_the_command_again_applies_the_missed_calls_as_a_series() => Stage.Play(Stage.Nodes(3), stage =>
+    {
+        var follower = ReplaceFollower(stage);
+        stage.Kill(follower);
+        Append(stage, stage.AwaitLeader(), "1");
+        Append(stage, stage.AwaitLeader(), "2");
+        var continued = stage.Saw(Sometimes.SeriesContinues);
+        follower.LacksCommands = false;
+        stage.Start(follower);
+        CatchesUp(stage, follower);
+        Stage.Assert(stage.Saw(Sometimes.SeriesContinues) > continued, "each call changed threads");
+    });
+
     /// <summary>Raises the cluster, and gives a follower a program without the command.</summary>
     private static Machine ReplaceFollower(Stage stage)
     {

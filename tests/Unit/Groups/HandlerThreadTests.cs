@@ -1,0 +1,135 @@
+using RaftKv.Consensus.Groups;
+using RaftKv.Engine;
+using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Transactions;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Execution;
+using RaftKv.Engine.State.Transactions;
+using RaftKv.Tests.Harness;
+using RaftKv.Tests.Harness.State;
+using RaftKv.Tests.Unit.State;
+using Xunit;
+
+namespace RaftKv.Tests.Unit.Groups;
+
+/// <summary>The threads of custom commands. The test's thread is the shard's.</summary>
+public sealed class HandlerThreadTests : IDisposable
+{
+    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
+
+    private readonly ManualResetEventSlim _released = new();
+    private readonly List<int> _threads = [];
+    private readonly ShardFixture _shard;
+    private volatile bool _isComputing;
+
+    public HandlerThreadTests()
+    {
+        _shard = new(commands: new Dictionary<string, CustomCode> { ["append"] = Append }) { FeatureLevel = FeatureLevel.Current };
+        _shard.AddGroup(2);
+        _shard.Run(1_500);
+        Await(_shard.Write("session", "open"));
+    }
+
+    public void Dispose()
+    {
+        _released.Set();
+        _shard.Shard.Stop("the test has ended");
+        _shard.Dispose();
+        _released.Dispose();
+    }
+
+    [Theory]
+    [InlineData(CommandKind.Custom)]
+    [InlineData(CommandKind.Batch)]
+    [InlineData(CommandKind.GroupBatch)]
+    [InlineData(CommandKind.PrepareTransaction)]
+    public void A_handler_runs_once_and_not_on_the_thread_of_the_shard(CommandKind kind)
+    {
+        using var batch = new PooledBuffer();
+        var encodeBatch = StreamDriver.Batch([.. LargestCommands.Puts(1), Call("a")]);
+        encodeBatch(batch);
+        (uint, ReadOnlyMemory<byte>)[] batches = [(0, batch.Memory[CommandEnvelope.Size..])];
+        Await(_shard.Ask(kind switch
+        {
+            CommandKind.Custom => Call("a"),
+            CommandKind.Batch => encodeBatch,
+            CommandKind.GroupBatch => into => GroupBatchCommand.Encode(into, batches),
+            _ => into => PrepareTransactionCommand.Encode(into, new VoteId(2, 1, 1), [], mayWait: false, 1_000, batches),
+        }));
+        Assert.NotEqual(Environment.CurrentManagedThreadId, Assert.Single(_threads));
+    }
+
+    [Fact]
+    public void Calls_and_the_writes_between_them_share_a_change_of_threads_and_later_writes_return_to_the_shard()
+    {
+        var continued = 0;
+        using var listening = Sometimes.Listen(marker => continued += marker == Sometimes.SeriesContinues ? 1 : 0);
+        Await([_shard.Ask(Call("a")), _shard.Write("x", "v"), _shard.Ask(Call("b")), .. Enumerable.Range(0, 30).Select(_ => _shard.Write("x", "v"))]);
+        Assert.Equal(2 + 16, continued);
+        Assert.False(_shard.Shard.Context.Queue.Debts.HasDebtors);
+    }
+
+    [Fact]
+    public void A_call_that_needs_slices_keeps_its_place_in_a_series()
+    {
+        string[] keys = ["k", .. Enumerable.Range(0, 1_000).Select(i => $"{i}")];
+        var calls = new[] { Call("a"), into => TestCommands.Encode(into, "append", "b", keys), Call("c") }.Select(c => _shard.Ask(c)).ToArray();
+        RunUntil(() => _shard.Replica.IsBusy);
+        Await(calls);
+        Assert.Equal(["a", "ab", "abc"], calls.Select(ReplyOf));
+    }
+
+    [Fact]
+    public void A_series_halts_at_the_entry_that_cannot_be_applied()
+    {
+        var applied = _shard.Replica.Machine.Applied.Index;
+        var first = _shard.Ask(Call("a"));
+        _shard.Ask(static into => TestCommands.Encode(into, "unknown", "", "k"));
+        _shard.Ask(Call("b"));
+        RunUntil(() => _shard.Replica.Halt is not null);
+        Assert.Equal(("a", applied + 2, 1), (ReplyOf(first), _shard.Replica.Halt!.Index, _threads.Count));
+    }
+
+    [Fact]
+    [Trait(Tier.Name, Tier.Gate)]
+    public void A_slow_call_in_a_series_delays_only_the_later_entries_of_its_group()
+    {
+        _shard.IsRealTime = true;
+        var calls = "ab?c".Select(argument => _shard.Ask(Call($"{argument}"))).ToArray();
+        RunUntil(() => _isComputing);
+        Await(calls[0], calls[1], _shard.Write("k", "v", group: 2));
+        Assert.Equal((-1, -1), (calls[2].CompletedAt, calls[3].CompletedAt));
+        _released.Set();
+        Await(calls);
+        Assert.Equal(["a", "ab", "ab?", "ab?c"], calls.Select(ReplyOf));
+        Assert.Equal(calls.Length, _threads.Count);
+    }
+
+    private static Action<PooledBuffer> Call(string argument) => into => TestCommands.Encode(into, "append", argument, "k");
+
+    private static string ReplyOf(Operation call) => System.Text.Encoding.UTF8.GetString(new CommandResult(call.Result.Span).Body);
+
+    private void Append(CustomCall call, ReadOnlySpan<byte> argument)
+    {
+        _threads.Add(Environment.CurrentManagedThreadId);
+        _isComputing = argument.SequenceEqual("?"u8);
+        if (_isComputing)
+            _released.Wait(Patience);
+        TestCommands.All["append"](call, argument);
+    }
+
+    private void Await(params ShardFixture.TestOperation[] operations)
+    {
+        RunUntil(() => operations.All(o => o.CompletedAt >= 0));
+        Assert.All(operations, o => Assert.Equal((OperationStatus.Completed, (byte)ResultStatus.Ok), (o.Status, o.Result.Span[0])));
+    }
+
+    private void RunUntil(Func<bool> isDone) => Assert.True(SpinWait.SpinUntil(
+        () =>
+        {
+            _shard.Run(1);
+            return isDone();
+        },
+        Patience));
+}
