@@ -2,6 +2,7 @@ using RaftKv.Consensus.Groups;
 using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Commands.Transactions;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
@@ -28,7 +29,6 @@ public sealed class HandlerThreadTests : IDisposable
         _shard = new(commands: new Dictionary<string, CustomCode> { ["append"] = Append }) { FeatureLevel = FeatureLevel.Current };
         _shard.AddGroup(2);
         _shard.Run(1_500);
-        Await(_shard.Write("session", "open"));
     }
 
     public void Dispose()
@@ -46,6 +46,7 @@ public sealed class HandlerThreadTests : IDisposable
     [InlineData(CommandKind.PrepareTransaction)]
     public void A_handler_runs_once_and_not_on_the_thread_of_the_shard(CommandKind kind)
     {
+        var session = new CommandResult(_shard.Answer(OpenSessionCommand.Encode)).Revision;
         using var batch = new PooledBuffer();
         var encodeBatch = StreamDriver.Batch([.. LargestCommands.Puts(1), Call("a")]);
         encodeBatch(batch);
@@ -55,9 +56,15 @@ public sealed class HandlerThreadTests : IDisposable
             CommandKind.Custom => Call("a"),
             CommandKind.Batch => encodeBatch,
             CommandKind.GroupBatch => into => GroupBatchCommand.Encode(into, batches),
-            _ => into => PrepareTransactionCommand.Encode(into, new VoteId(2, 1, 1), [], mayWait: false, 1_000, batches),
+            _ => Prepare,
         }));
         Assert.NotEqual(Environment.CurrentManagedThreadId, Assert.Single(_threads));
+
+        void Prepare(PooledBuffer into)
+        {
+            PrepareTransactionCommand.Encode(into, new VoteId(2, 1, 1), [], mayWait: false, 1_000, batches);
+            CommandEnvelope.SetIdentity(into.WritableSpan, session, 1, 0);
+        }
     }
 
     [Fact]
@@ -83,12 +90,11 @@ public sealed class HandlerThreadTests : IDisposable
     [Fact]
     public void A_series_halts_at_the_entry_that_cannot_be_applied()
     {
-        var applied = _shard.Replica.Machine.Applied.Index;
         var first = _shard.Ask(Call("a"));
         _shard.Ask(static into => TestCommands.Encode(into, "unknown", "", "k"));
         _shard.Ask(Call("b"));
         RunUntil(() => _shard.Replica.Halt is not null);
-        Assert.Equal(("a", applied + 2, 1), (ReplyOf(first), _shard.Replica.Halt!.Index, _threads.Count));
+        Assert.Equal(("a", new CommandResult(first.Result.Span).Revision + 1, 1), (ReplyOf(first), _shard.Replica.Halt!.Index, _threads.Count));
     }
 
     [Fact]

@@ -2,6 +2,7 @@ using RaftKv.Consensus.Groups;
 using RaftKv.Engine;
 using RaftKv.Engine.State;
 using RaftKv.Tests.Jepsenish.Simulation.Clients;
+using RaftKv.Tests.Jepsenish.Simulation.Faults;
 using RaftKv.Tests.Jepsenish.Simulation.Machines;
 using Xunit;
 
@@ -61,19 +62,28 @@ public sealed class CustomCommandTests
         Stage.Assert(stage.Saw(Sometimes.SnapshotInstalled) > snapshots, "it caught up without a snapshot");
     });
 
-    [Fact]
-    public void A_node_that_has_the_command_again_applies_the_missed_calls_as_a_series() => Stage.Play(Stage.Nodes(3), stage =>
+    [Theory]
+    [InlineData(12)]
+    [InlineData(1024)]
+    public void Series_of_calls_and_other_entries_keep_every_promise_and_a_seed_replays(int sliceWork)
     {
-        var follower = ReplaceFollower(stage);
-        stage.Kill(follower);
-        Append(stage, stage.AwaitLeader(), "1");
-        Append(stage, stage.AwaitLeader(), "2");
-        var continued = stage.Saw(Sometimes.SeriesContinues);
-        follower.LacksCommands = false;
-        stage.Start(follower);
-        CatchesUp(stage, follower);
-        Stage.Assert(stage.Saw(Sometimes.SeriesContinues) > continued, "each call changed threads");
-    });
+        const long step = 300 * SimulatedTime.Millisecond;
+        FaultKind[] faults = [FaultKind.Kill, FaultKind.StallTurn, FaultKind.PowerCut];
+        var options = new SimulationOptions
+        {
+            Seed = 1,
+            UpgradedAt = 0,
+            UsesCustomCommands = true,
+            SliceWork = sliceWork,
+            ThinkTime = 5 * SimulatedTime.Millisecond,
+            Duration = 7 * step,
+            Faults = [.. faults.Select((kind, i) => new PlannedFault(((2 * i) + 1) * step, kind, Node: 0, Group: 1, step, Seed: 1))],
+        };
+        var result = Simulation.Run(options);
+        Assert.Null(result.Failure);
+        Assert.InRange(result.Markers.GetValueOrDefault(Sometimes.SeriesContinues), 10, long.MaxValue);
+        Assert.Equal(result.Hash, Simulation.Run(options).Hash);
+    }
 
     /// <summary>Raises the cluster, and gives a follower a program without the command.</summary>
     private static Machine ReplaceFollower(Stage stage)
