@@ -1,5 +1,7 @@
 using RaftKv.Consensus.Groups.Turns;
 using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
 using RaftKv.Engine.State.Machine;
@@ -26,7 +28,7 @@ internal sealed class LinkedReadCheck(StateMachine machine, int maxWork, FairQue
     /// </summary>
     public ReadOnlySpan<byte> CancelIfSlow(ReadOnlySpan<byte> command, PooledBuffer scratch, long now)
     {
-        if (CommandLink.Of(command) is not { IsRead: true } link || TryRun(command, link.MaxResultBytes, scratch, now))
+        if (CommandLink.Of(command) is not { IsRead: true } link || IsShortGet(command) || TryRun(command, link.MaxResultBytes, scratch, now))
             return command;
         scratch.Clear();
         scratch.Write(command);
@@ -63,4 +65,9 @@ internal sealed class LinkedReadCheck(StateMachine machine, int maxWork, FairQue
             queue.ChargeRead(route, CommandEnvelope.Kind(command), startedAt, touched);
         }
     }
+
+    /// <summary>True for a read of one short value in memory, which needs no trial.</summary>
+    private bool IsShortGet(ReadOnlySpan<byte> command) =>
+        CommandEnvelope.Kind(command) == CommandKind.Get && !machine.IsInSlices && GetCommand.TryRead(command[CommandEnvelope.Size..], out var get)
+        && machine.Reader.IsInMemory(CommandEnvelope.Partition(command), get.Key) && CommandCost.Of(command, machine.State) <= CheapBytes;
 }

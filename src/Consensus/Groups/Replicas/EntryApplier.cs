@@ -43,6 +43,9 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
     /// <summary>Number of committed entries from which applying them takes longer than a turn without them.</summary>
     private const ulong BacklogEntries = 64;
 
+    /// <summary>The same for a follower. The leader's callers wait for its write, but not for its results.</summary>
+    private const ulong FollowerBacklogEntries = 4;
+
     /// <summary>Number of entries without a custom command after which a series ends.</summary>
     private const int LongestGap = 16;
 
@@ -63,6 +66,9 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
     /// <summary>The entry at which the turn's budget was used up, the store had no room, or slices began; 0 if none.</summary>
     private ulong _stoppedAt;
 
+    /// <summary>The last charge of this turn. Its end is the start of its payer's next entry, because reading the clock takes time too.</summary>
+    private (uint Payer, long End)? _lastCharge;
+
     /// <summary>Set while an entry that cannot be applied stops this replica.</summary>
     public ApplyHalt? Halt { get; private set; }
 
@@ -79,8 +85,9 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
     public bool ShouldPostpone()
     {
         var core = replica.Core;
+        var backlog = core.Role == RaftRole.Leader ? BacklogEntries : FollowerBacklogEntries;
         _hasPostponed = !_hasPostponed && core is { HasEntriesToWrite: true, Owner.IsApplyPaused: false }
-            && core.CommitIndex >= Machine.Applied.Index + BacklogEntries && core.LeaseUntil <= context.Now;
+            && core.CommitIndex >= Machine.Applied.Index + backlog && core.LeaseUntil <= context.Now;
         if (_hasPostponed)
             Sometimes.Reached(Sometimes.AppliedLater);
         return _hasPostponed;
@@ -93,6 +100,7 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
     public void Apply(RaftEffects effects)
     {
         _stoppedAt = 0;
+        _lastCharge = null;
         _next = 0;
         _prefetched = 0;
         _isAllFetched = effects.Committed.Count < 2;
@@ -228,7 +236,8 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
         long? unsent = entry.Kind == EntryKind.Command && ForgetChangesCommand.EndsRound(entry.Payload.Span)
             ? context.Queue.CountChanges(replica.Group, CommandEnvelope.Partition(entry.Payload.Span)) : null;
         var payer = entry.Kind == EntryKind.Command ? Machine.FindPayer(entry.Payload.Span) : 0;
-        return new EntryStart(payer, Machine.GrantedClaims.Count, unsent, context.Queue.StartTiming());
+        var startedAt = _lastCharge is { } last && last.Payer == payer ? last.End : context.Queue.StartTiming();
+        return new EntryStart(payer, Machine.GrantedClaims.Count, unsent, startedAt);
     }
 
     private void Apply(RaftEffects effects, in LogEntry entry)
@@ -256,6 +265,7 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
         if (!isSeries)
             context.Queue.ChargeAttempt(replica.Group, start.Payer, start.Time);
         replica.RunInSlices(CreateLongCommand(effects, entry, start, isSeries));
+        _lastCharge = null;
     }
 
     private LongCommand CreateLongCommand(RaftEffects effects, LogEntry entry, EntryStart start, bool isSeries) => new(Machine, entry.Payload.Span)
@@ -310,8 +320,9 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
     /// <summary>Charges an entry that was applied in one piece, and passes on its result.</summary>
     private void Settle(in LogEntry entry, PooledBuffer result, in EntryStart start)
     {
-        if (entry.Kind == EntryKind.Command)
-            context.Queue.ChargeEntry(replica.Group, start.Payer, entry.Payload.Span, start.Time, Machine.TouchedBytes + result.Length);
+        var bytes = Machine.TouchedBytes + result.Length;
+        _lastCharge = entry.Kind != EntryKind.Command ? null
+            : (start.Payer, context.Queue.ChargeEntry(replica.Group, start.Payer, entry.Payload.Span, start.Time, bytes));
         OnApplied(entry, result, start);
     }
 
