@@ -81,8 +81,8 @@ public sealed record NodeConfiguration
     /// </summary>
     public long MaxPartitionWriteBytes { get; init => field = Allowed.AtLeast(value, 1); } = 8 << 20;
 
-    /// <summary>Bytes of large writes under way on a shard from which further partitions wait. Follows the memory by default.</summary>
-    public long MaxLargeWriteBytes { get => field > 0 ? field : Memory.Budget.Ceiling / 32 / Shards; init; }
+    /// <summary>Bytes of large writes under way from a shard to one leader, from which further partitions wait. Follows the budget by default.</summary>
+    public long MaxLargeWriteBytes { get => field > 0 ? field : Math.Max(2 << 20, Memory.Budget.Limit / 32 / Shards); init; }
 
     /// <summary>Memory of a shard's long commands from which all but one of them pause. Follows the budget by default.</summary>
     public long MaxLongCommandBytes { get => field > 0 ? field : Memory.Budget.Limit / 4 / Shards; init; }

@@ -47,11 +47,8 @@ public sealed class MemoryBudget(Func<long> limit, int shards)
     /// <summary>The tenants that may add no data; null if all may. The object is replaced only if its content changes.</summary>
     public MemoryShortage? Shortage => _shortage;
 
-    /// <summary>True if the user has not chosen the budget. A burst of requests may then exceed it, up to <see cref="Ceiling"/>.</summary>
-    public bool IsDefault { get; init; }
-
     /// <summary>Bytes of the commands that the node holds for its callers at most.</summary>
-    public long RequestLimit => Math.Max((IsDefault ? Ceiling : Limit) - DataBytes, Limit / 8);
+    public long RequestLimit => Math.Max(Limit - DataBytes, Limit / 8);
 
     public long BytesOf(MemoryPart part)
     {

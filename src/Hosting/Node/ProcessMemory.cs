@@ -30,7 +30,7 @@ internal sealed class ProcessMemory(long available)
     {
         var isShared = options.MemoryBytes == 0;
         var bytes = isShared && takesAll ? available : BudgetOf(options, shards);
-        return new MemoryBudget(Limit, shards) { Ceiling = MemoryDefaults.Budget(available, ownsProcess: true), IsDefault = isShared };
+        return new MemoryBudget(Limit, shards) { Ceiling = MemoryDefaults.Budget(available, ownsProcess: true) };
 
         long Limit() => isShared ? Math.Max(MemoryDefaults.LeastBudget, bytes / Math.Max(1, Volatile.Read(ref _sharingNodes))) : bytes;
     }

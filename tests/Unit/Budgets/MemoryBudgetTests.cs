@@ -71,10 +71,10 @@ public sealed class MemoryBudgetTests
     }
 
     [Theory]
-    [InlineData(0, 0, 236)]
-    [InlineData(0, 92, 150)]
+    [InlineData(0, 0, 135)]
+    [InlineData(0, 92, 48)]
     [InlineData(128, 0, 120)]
-    public void A_burst_may_take_the_free_memory_of_the_process_unless_the_user_has_set_a_budget(long setting, long data, long burst)
+    public void A_burst_stays_within_the_budget(long setting, long data, long burst)
     {
         var budget = new ProcessMemory(384 * Mebibyte).CreateBudget(new() { MemoryBytes = setting * Mebibyte }, shards: 1);
         budget.Add(MemoryPart.Indexes, data * Mebibyte);

@@ -226,7 +226,7 @@ public sealed class FairQueueTests : IDisposable
         PutCommand.Encode(command, "k"u8, "v"u8);
         node.Sent.Clear();
         node.Shard.Remove(node.Replica, "the replica was moved");
-        node.Shard.Remotes.Find(1)!.EnqueueRequest(new PeerWrite(1, peer: 2, number: 5, command.Span, since: 0));
+        node.Shard.Remotes.Find(1)!.EnqueueRequest(new PeerWrite(node.Replica.PeerRequests, 1, peer: 2, number: 5, command.Span, since: 0));
         node.Run(10);
         Assert.Equal([5UL], Answers(node, ForwardAnswer.Declined));
     }

@@ -13,7 +13,7 @@ public sealed class RemoteGroupTests : IDisposable
 {
     private const uint Group = 2;
 
-    private readonly ShardFixture _node = new(members: 4);
+    private readonly ShardFixture _node = new(members: 4, largeWriteBytes: 64 << 10);
 
     public RemoteGroupTests()
     {
@@ -36,6 +36,20 @@ public sealed class RemoteGroupTests : IDisposable
         Hear(from: 3, leader: 0, term: 11);
         Hear(from: 2, leader: 2, term: 9);
         Assert.True(IsAsked(2));
+    }
+
+    [Fact]
+    public void Large_writes_of_several_partitions_wait_here_and_not_at_the_leader()
+    {
+        OpenSession();
+        for (var partition = 1u; partition <= 3; partition++)
+            _node.Write("a", new string('v', 100_000), Group).Route = new PartitionRoute(Group, partition);
+        for (var partition = 1u; partition <= 3; partition++)
+        {
+            var (request, command) = TakeWrite();
+            Assert.Equal(partition, CommandEnvelope.Partition(command));
+            Answer(request);
+        }
     }
 
     [Fact]
@@ -204,6 +218,23 @@ public sealed class RemoteGroupTests : IDisposable
 
         return count;
     }
+
+    private void OpenSession()
+    {
+        Hear(from: 2, leader: 2, term: 9);
+        _node.Write("a", "1", Group);
+        Answer(TakeWrite().Request);
+        Answer(TakeWrite().Request);
+    }
+
+    private (ulong Request, byte[] Command) TakeWrite()
+    {
+        _node.Run(5);
+        return Assert.Single(_node.TakeForwards(2), forward => forward.Command.Length > 0);
+    }
+
+    private void Answer(ulong request, ResultStatus status = ResultStatus.Ok, long number = 0) =>
+        _node.HearAnswer(2, request, ForwardAnswer.Done, [(byte)status, .. BitConverter.GetBytes(7L), .. BitConverter.GetBytes(number)], Group);
 
     private void Hear(ulong from, ulong leader, ulong term, ulong request = 0)
     {

@@ -52,6 +52,17 @@ public sealed class TransactionWaitTests : IDisposable
     }
 
     [Fact]
+    public void A_forwarded_write_is_counted_while_it_waits()
+    {
+        var held = Prepare("a");
+        Forward("a");
+        Assert.True(_node.Replica.PeerRequests.WaitingBytes > 0);
+        End(held);
+        _node.Run(5);
+        Assert.Equal(0, _node.Replica.PeerRequests.WaitingBytes);
+    }
+
+    [Fact]
     public void Held_writes_leave_room_for_the_other_writes_of_the_group()
     {
         var configuration = _node.Shard.Context.Configuration;

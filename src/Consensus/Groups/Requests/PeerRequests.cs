@@ -84,6 +84,9 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
     /// <summary>Time since which the oldest of the held writes waits.</summary>
     public long OldestHeldSince => _heldWrites.Count == 0 ? long.MaxValue : _heldWrites[0].WaitsSince;
 
+    /// <summary>Memory of the forwarded writes that wait here, for their turn or for a transaction.</summary>
+    public long WaitingBytes { get; set; }
+
     public bool HasHeldWrites => _heldWrites.Count > 0;
 
     /// <summary>Number of the node that leads the group, as this node's replica knows it; 0 if unknown.</summary>
@@ -143,7 +146,7 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
         else if (context.Queue.TryAdmitForwarded(replica.Group, command, out var flow, out var cost))
             Propose(peer, request, command, flow, cost, context.Now, trace);
         else
-            context.Queue.Enqueue(flow, new PeerWrite(replica.Group, peer, request, command, context.Now) { Trace = trace });
+            context.Queue.Enqueue(flow, new PeerWrite(this, replica.Group, peer, request, command, context.Now) { Trace = trace });
     }
 
     /// <summary>Sends a hint to all members, see <see cref="SendHint"/>.</summary>
@@ -202,7 +205,7 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
             else
             {
                 DeclineWrite(write.Peer, write.Number, write.Command.Span);
-                write.Command.Dispose();
+                write.Release();
             }
         }
     }
@@ -222,7 +225,7 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
             Propose(write.Peer, write.Number, write.Command.Span, write.Flow!, write.Cost, write.WaitsSince, write.Trace);
         }
 
-        write.Command.Dispose();
+        write.Release();
     }
 
     /// <summary>Sends the result of a request to its peer.</summary>
@@ -309,7 +312,7 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
         // A new leader may propose within milliseconds, and a declined write would take longer to come back.
         if (admission == GateDecision.Wait || (admission == GateDecision.Propose && _isTermStarting))
         {
-            var write = new PeerWrite(replica.Group, peer, request, command, since) { Trace = trace };
+            var write = new PeerWrite(this, replica.Group, peer, request, command, since) { Trace = trace };
             (write.Flow, write.Cost) = (flow, cost);
             if (write.Deadline == long.MaxValue)
                 write.Deadline = since + LongestWait;

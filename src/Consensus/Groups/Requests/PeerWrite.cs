@@ -10,11 +10,15 @@ namespace RaftKv.Consensus.Groups.Requests;
 /// </summary>
 internal sealed class PeerWrite : Operation
 {
-    public PeerWrite(uint group, ulong peer, ulong number, ReadOnlySpan<byte> command, long since)
+    private readonly PeerRequests _requests;
+
+    public PeerWrite(PeerRequests requests, uint group, ulong peer, ulong number, ReadOnlySpan<byte> command, long since)
     {
         (Peer, Number, WaitsSince) = (peer, number, since);
         (Route, Kind) = (new PartitionRoute(group, CommandEnvelope.Partition(command)), OperationKind.Write);
         Command.Write(command);
+        _requests = requests;
+        requests.WaitingBytes += Command.Capacity;
         // The vote of a transaction waits no longer than the transaction.
         if (CommandEnvelope.Kind(command) == CommandKind.PrepareTransaction)
             Deadline = since + (PrepareTransactionCommand.TimeoutOf(command) * 1_000_000L);
@@ -26,6 +30,13 @@ internal sealed class PeerWrite : Operation
     /// <summary>The peer's number for the request.</summary>
     public ulong Number { get; }
 
+    /// <summary>Returns the memory of the command.</summary>
+    public void Release()
+    {
+        _requests.WaitingBytes -= Command.Capacity;
+        Command.Dispose();
+    }
+
     // Sends no answer: the peer sends the write to the next leader.
-    protected internal override void OnCompleted() => Command.Dispose();
+    protected internal override void OnCompleted() => Release();
 }

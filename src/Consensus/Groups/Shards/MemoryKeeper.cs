@@ -53,7 +53,7 @@ internal sealed partial class MemoryKeeper(int shard, ReplicaContext context, IS
         foreach (var replica in context.Replicas)
         {
             sessions += replica.Machine.SessionBytes;
-            results += replica.Machine.RetainedResultBytes + replica.Machine.PreparedBytes;
+            results += replica.Machine.RetainedResultBytes + replica.Machine.PreparedBytes + replica.PeerRequests.WaitingBytes;
             cuts += replica.Cuts.KeptBytes;
         }
 

@@ -8,12 +8,13 @@ namespace RaftKv.Consensus.Groups.Turns;
 /// log's cache, in its batch, and in a frame for each follower. Used by the shard's thread.
 /// </summary>
 /// <remarks>
-/// Only the leader of a group makes its writes wait. Otherwise two nodes that forward writes to each other would wait in a circle.
+/// Forwarded writes take turns too, so that they wait in the memory of their caller's node and not in that of the leader. A partition waits only
+/// for those with the same leader. Otherwise two nodes that forward writes to each other would wait in a circle.
 /// Invariant: partitions begin in the order in which they had to wait (MemoryShortageTests).
 /// </remarks>
 /// <param name="limit">A partition waits while other partitions have this many bytes under way.</param>
-/// <param name="leads">Returns true if this node leads a group.</param>
-internal sealed class LargeWrites(long limit, ShardTime time, Func<uint, bool> leads)
+/// <param name="leaderOf">Returns the node that leads a group; 0 if none is known.</param>
+internal sealed class LargeWrites(long limit, ShardTime time, Func<uint, ulong> leaderOf)
 {
     /// <summary>Nanoseconds after which the writes of a slow group no longer delay other partitions.</summary>
     private const long LongestTurn = 2_000_000_000;
@@ -48,7 +49,7 @@ internal sealed class LargeWrites(long limit, ShardTime time, Func<uint, bool> l
     /// <summary>True if a write may begin. Otherwise its partition has a place in the line, for as long as it asks in each round.</summary>
     public bool CanBegin(PartitionFlow flow, int length)
     {
-        if (!IsLarge(flow, length) || flow == _current || ((_line.Count == 0 || _line[0] == flow) && BytesBeside(flow) < limit))
+        if (!IsLarge(flow, length) || flow == _current || (IsNext(flow) && BytesBeside(flow) < limit))
             return true;
         Sometimes.Reached(Sometimes.LargeWriteWaits);
         if (_asking.Add(flow) && !_line.Contains(flow))
@@ -73,16 +74,29 @@ internal sealed class LargeWrites(long limit, ShardTime time, Func<uint, bool> l
         _running.Add((flow, time.Now));
     }
 
-    private bool IsLarge(PartitionFlow flow, int length) => length > _shortCommand && flow.LengthUnderWay + length > _fewBytes && leads(flow.Group);
+    private bool IsLarge(PartitionFlow flow, int length) =>
+        length > _shortCommand && flow.LengthUnderWay + length > _fewBytes && leaderOf(flow.Group) != 0;
 
-    private long BytesOf((PartitionFlow Flow, long Since) turn) =>
-        time.Now - turn.Since < LongestTurn && leads(turn.Flow.Group) ? turn.Flow.LengthUnderWay : 0;
+    private bool IsNext(PartitionFlow flow)
+    {
+        var leader = leaderOf(flow.Group);
+        foreach (var waiting in _line)
+        {
+            if (leaderOf(waiting.Group) == leader)
+                return waiting == flow;
+        }
+
+        return true;
+    }
+
+    private long BytesOf((PartitionFlow Flow, long Since) turn) => time.Now - turn.Since < LongestTurn ? turn.Flow.LengthUnderWay : 0;
 
     private long BytesBeside(PartitionFlow flow)
     {
+        var leader = leaderOf(flow.Group);
         var bytes = 0L;
         foreach (var turn in _running)
-            bytes += turn.Flow == flow ? 0 : BytesOf(turn);
+            bytes += turn.Flow == flow || leaderOf(turn.Flow.Group) != leader ? 0 : BytesOf(turn);
         return bytes;
     }
 }
