@@ -11,6 +11,7 @@ using RaftKv.Engine.State.Commands.Lists;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Commands.Watches;
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Tests.Unit.State;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Groups;
@@ -58,12 +59,15 @@ public class ForwardedOperationTests
     }
 
     [Theory]
-    [InlineData(false)]
-    [InlineData(true)]
-    public void A_pop_gets_its_element_although_the_answer_is_lost(bool isForgotten)
+    [InlineData(false, false)]
+    [InlineData(true, false)]
+    [InlineData(false, true)]
+    [InlineData(true, true)]
+    public void A_pop_gets_its_element_although_the_answer_is_lost(bool isForgotten, bool isInBatch)
     {
         using var node = Follower();
-        var pop = node.Ask(static into => ListPopCommand.Encode(into, "jobs"u8, ListEnd.First));
+        Action<PooledBuffer> encode = static into => ListPopCommand.Encode(into, "jobs"u8, ListEnd.First);
+        var pop = node.Ask(isInBatch ? StreamDriver.Batch(encode) : encode);
         node.Shard.RunTurn();
         var opening = Assert.Single(node.TakeForwards(Leader));
         node.HearAnswer(Leader, opening.Request, ForwardAnswer.Done, Result(ResultStatus.Ok, 1));

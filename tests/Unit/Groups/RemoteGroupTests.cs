@@ -1,9 +1,12 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Peers;
 using RaftKv.Consensus.Groups.Requests;
+using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Lists;
 using RaftKv.Engine.State.Commands.Watches;
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Tests.Unit.State;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Groups;
@@ -36,6 +39,31 @@ public sealed class RemoteGroupTests : IDisposable
         Hear(from: 3, leader: 0, term: 11);
         Hear(from: 2, leader: 2, term: 9);
         Assert.True(IsAsked(2));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_pop_takes_effect_only_when_the_session_has_room_for_its_element(bool isInBatch)
+    {
+        _node.FeatureLevel = CommandLink.Level;
+        OpenSession();
+        Action<PooledBuffer> encode = static into => ListPopCommand.Encode(into, "jobs"u8, ListEnd.First);
+        var pops = Enumerable.Range(0, 3).Select(_ => _node.Ask(isInBatch ? StreamDriver.Batch(encode) : encode, Group)).ToList();
+        _node.Run(1);
+        foreach (var (request, command) in _node.TakeForwards(2))
+        {
+            Assert.Equal(CommandLink.First(4096), CommandLink.Of(command));
+            Answer(request, ResultStatus.Cancelled, 6 << 20);
+        }
+
+        foreach (var pop in pops)
+        {
+            var (request, command) = TakeWrite();
+            Assert.Equal(CommandLink.First(8 << 20), CommandLink.Of(command));
+            Answer(request);
+            Assert.Equal((OperationStatus.Completed, default(ChainPlace)), (pop.Status, pop.Place));
+        }
     }
 
     [Fact]

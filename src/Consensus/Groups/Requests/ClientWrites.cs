@@ -95,7 +95,8 @@ internal sealed partial class ClientWrites : IProposer
     }
 
     /// <summary>Adds a write of this node's caller, or completes it if it is refused.</summary>
-    public void EnqueueWrite(Operation operation)
+    /// <param name="popLimit">Limit for the result of a pop whose caller has set none, if this node has no replica to take it from.</param>
+    public void EnqueueWrite(Operation operation, uint popLimit = SessionRoom.ShortBytes)
     {
         operation.Sequence = 0;
         operation.HasNewIdentity = false;
@@ -140,6 +141,13 @@ internal sealed partial class ClientWrites : IProposer
                 + $"and nodes can send each other {_group.Outbox.LargestCommand} bytes at most";
             operation.Complete(OperationStatus.Unavailable, tooLong);
             return;
+        }
+
+        if (_group is RemoteGroup { FeatureLevel: >= CommandLink.Level } && operation is not RelayedWrite && operation.Place == default
+            && TakenData.HasPop(operation.Command.Span))
+        {
+            operation.Place = ChainPlace.Alone(popLimit);
+            operation.HasGuessedLimit = true;
         }
 
         if (_room.TryReserve(operation))
@@ -202,14 +210,10 @@ internal sealed partial class ClientWrites : IProposer
         Requeue(operation);
     }
 
-    /// <summary>True for a pop from .NET. Its result is the only copy of the element, and has no reserved room in the session.</summary>
-    public static bool IsUnlimitedPop(ReadOnlySpan<byte> command) =>
-        command.Length >= CommandEnvelope.Size && CommandEnvelope.Kind(command) == CommandKind.ListPop && !CommandLink.IsIn(command);
-
-    /// <summary>Completes a pop with the result of this node's replica, because the leader's answer may be lost (ForwardedOperationTests).</summary>
-    public void OnPopApplied(ReadOnlySpan<byte> command, ReadOnlySpan<byte> result)
+    /// <summary>Completes a forwarded write with the result of this node's replica, because the leader's answer may be lost.</summary>
+    public void OnAppliedByFollower(ReadOnlySpan<byte> command, ReadOnlySpan<byte> result)
     {
-        if (_session == 0 || CommandEnvelope.Session(command) != _session || result is not [(byte)ResultStatus.Ok, ..])
+        if (_session == 0 || CommandEnvelope.Session(command) != _session || !TakenData.MayBeReturnedBy(command))
             return;
         var sequence = CommandEnvelope.Sequence(command);
         foreach (var operation in _outstanding)
@@ -234,8 +238,9 @@ internal sealed partial class ClientWrites : IProposer
             return;
         if (answer == ForwardAnswer.Done)
         {
-            // This node's replica has yet to apply the pop, and will have the element that the session has dropped.
-            if (result is [(byte)ResultStatus.Forgotten, ..] && _group is IReplicaAccess && IsUnlimitedPop(operation.Command.Span))
+            // This node's replica has yet to apply the write, and will have the result that the session has dropped.
+            if (result is [(byte)ResultStatus.Forgotten, ..] && _group is IReplicaAccess && operation.Sequence != 0
+                && TakenData.MayBeReturnedBy(operation.Command.Span))
                 _forwarded.Remove(operation, _group);
             else
                 CompleteWithResult(operation, result);
@@ -566,6 +571,9 @@ internal sealed partial class ClientWrites : IProposer
         _room.Release(operation);
         while (_room.AdmitAfter(operation) is { } admitted)
             Append(admitted);
+        if (operation.HasGuessedLimit)
+            operation.Place = default;
+        operation.HasGuessedLimit = false;
     }
 
     private void CompleteWithResult(Operation operation, ReadOnlySpan<byte> result)
@@ -587,7 +595,14 @@ internal sealed partial class ClientWrites : IProposer
             Sometimes.Reached(Sometimes.SessionLostAfterRetry);
         }
 
+        var neededBytes = operation.HasGuessedLimit ? CommandLink.NeededBytes(result) : 0;
         Remove(operation);
+        if (neededBytes > 0)
+        {
+            EnqueueWrite(operation, CommandLink.LimitFor(neededBytes));
+            return;
+        }
+
         if (operation.Sequence != 0 && status is ResultStatus.UnknownSession or ResultStatus.Forgotten)
         {
             var forgotten = status == ResultStatus.Forgotten ? $"the result of request {operation.Request} is no longer stored"
