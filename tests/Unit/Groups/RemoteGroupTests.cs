@@ -67,6 +67,26 @@ public sealed class RemoteGroupTests : IDisposable
     }
 
     [Fact]
+    public void After_many_lost_writes_the_session_catches_up_before_the_next_one()
+    {
+        OpenSession();
+        for (var round = 0; round < 8; round++)
+        {
+            Hear(from: 2, leader: 2, term: 9);
+            for (var i = 0; i < 4096; i++)
+                _node.Write("a", "1", Group).Deadline = _node.Now + 50_000_000;
+            _node.Run(200);
+        }
+
+        _node.Sent.Clear();
+        _node.Write("b", "1", Group);
+        var (request, command) = TakeWrite();
+        Assert.Equal(CommandKind.ResolveOutcome, CommandEnvelope.Kind(command));
+        Answer(request, ResultStatus.Malformed);
+        Assert.InRange(CommandEnvelope.Sequence(TakeWrite().Command), 32_770UL, CommandEnvelope.Sequence(command));
+    }
+
+    [Fact]
     public void Large_writes_of_several_partitions_wait_here_and_not_at_the_leader()
     {
         OpenSession();

@@ -52,6 +52,25 @@ public sealed class TransactionWaitTests : IDisposable
     }
 
     [Fact]
+    public void The_outcome_of_a_write_behind_many_unsent_ones_can_be_asked_for()
+    {
+        Prepare("a");
+        for (var i = 0; i < 33_000; i++)
+            _node.Write("a", "1");
+        _node.Run(50);
+        _node.DiskHangs = true;
+        var write = _node.Write("b", "1");
+        _node.Run(5);
+        Assert.Equal(0, write.Attempts);
+        var question = _node.Ask(into => ResolveOutcomeCommand.Encode(into, write.Request.Session, write.Request.Sequence));
+        _node.Run(5);
+        _node.DiskAnswers();
+        _node.Run(5);
+        Assert.Equal(RequestOutcome.NeverApplied, new CommandResult(question.Result.Span).Outcome);
+        Assert.Equal(ResultStatus.Cancelled, new CommandResult(write.Result.Span).Status);
+    }
+
+    [Fact]
     public void A_forwarded_write_is_counted_while_it_waits()
     {
         var held = Prepare("a");

@@ -68,6 +68,8 @@ internal sealed partial class ClientWrites
             Invariant.That(Result.Span[0] == (byte)ResultStatus.Ok, "a session could not be opened");
             owner._session = new CommandResult(Result.Span).Revision;
             owner._lastSequence = 0;
+            owner._highestSent = 0;
+            owner._highestApplied = 0;
         }
     }
 }

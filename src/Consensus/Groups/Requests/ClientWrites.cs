@@ -21,6 +21,7 @@ namespace RaftKv.Consensus.Groups.Requests;
 /// Invariant: a write keeps its identity once a leader may have accepted it (ExactlyOnceTests, simulation: Promises).
 /// Invariant: a write that has waited for a transaction gets a new number before its session forgets the old one
 /// (TransactionWaitTests).
+/// Invariant: no write is sent more than half a window ahead of its session, so its outcome can be asked for (TransactionWaitTests).
 /// Invariant: a write that ends as Unavailable was accepted by no leader, or the state machine refused it
 /// (ExactlyOnceTests).
 /// Invariant: writes are proposed in the order of their submission. After a leader has declined a write, no further
@@ -54,6 +55,10 @@ internal sealed partial class ClientWrites : IProposer
     private ulong _session;
     private ulong _lastSequence;
     private ulong _lastRequest;
+
+    // The highest sequence number that the group's session knows is between these two.
+    private ulong _highestApplied, _highestSent;
+    private SessionAdvance? _advance;
 
     // The first waiting write in the list, or one before it; null if unknown.
     private LinkedListNode<Operation>? _firstWaiting;
@@ -392,7 +397,7 @@ internal sealed partial class ClientWrites : IProposer
         }
 
         if (operation.Attempts == 0 && operation.Sequence != 0 && operation.Request.Session == _session
-            && _lastSequence - operation.Sequence > SessionLimits.Window / 2)
+            && _highestSent > operation.Sequence + (SessionLimits.Window / 2))
             DropIdentity(operation);
         if (operation.Sequence == 0 && NeedsIdentity(operation) && !TryAssignIdentity(operation, target))
             return true; // the write waits for its session or was deferred; internal commands behind it can be sent
@@ -436,7 +441,8 @@ internal sealed partial class ClientWrites : IProposer
                 return true;
         }
 
-        if (!proposals.TryPropose(command, this, new ProposalTag(operation, (uint)operation.Generation, 0), operation.Trace))
+        if (MustAwaitSession(operation, _group.Node)
+            || !proposals.TryPropose(command, this, new ProposalTag(operation, (uint)operation.Generation, 0), operation.Trace))
             return false;
         MarkSent(operation, _group.Node);
         return true;
@@ -446,7 +452,7 @@ internal sealed partial class ClientWrites : IProposer
     private bool Forward(Operation operation, ulong target)
     {
         // Forwarded writes have to fit into the window and the queue to the leader. The rest waits here.
-        if (!_forwarded.HasRoomFor(operation, target, _group))
+        if (!_forwarded.HasRoomFor(operation, target, _group) || MustAwaitSession(operation, target))
             return false;
         // The transaction may have waited in other groups, and the leader must not vote after its deadline.
         if (CommandEnvelope.Kind(operation.Command.Span) == CommandKind.PrepareTransaction)
@@ -457,8 +463,19 @@ internal sealed partial class ClientWrites : IProposer
         return true;
     }
 
+    /// <summary>True if a write is too far ahead of its session, which is then made to catch up.</summary>
+    private bool MustAwaitSession(Operation operation, ulong target)
+    {
+        if (operation.Sequence <= _highestApplied + (SessionLimits.Window / 2) || operation.Request.Session != _session)
+            return false;
+        (_advance ??= new SessionAdvance(this)).Begin(target);
+        return true;
+    }
+
     private void MarkSent(Operation operation, ulong target)
     {
+        if (operation.Request.Session == _session)
+            _highestSent = Math.Max(_highestSent, operation.Sequence);
         operation.SentTo = target;
         operation.Attempts++;
         _waitingCount--;
@@ -579,6 +596,9 @@ internal sealed partial class ClientWrites : IProposer
     private void CompleteWithResult(Operation operation, ReadOnlySpan<byte> result)
     {
         var status = result.Length > 0 ? (ResultStatus)result[0] : ResultStatus.Malformed;
+        // A refusal may come from the leader and not from the log.
+        if (status is ResultStatus.Ok or ResultStatus.NotFound && operation.Request.Session == _session)
+            _highestApplied = Math.Max(_highestApplied, operation.Sequence);
         if (status == ResultStatus.UnknownSession && operation.Sequence != 0)
         {
             if (operation.Request.Session == _session)
