@@ -35,7 +35,6 @@ public sealed class RaftKvOptions
     /// <summary>Where <see cref="MasterKey"/> comes from, in words for a message.</summary>
     internal string KeySource { get; set; } = "the option MasterKey";
 
-    private const long DefaultSegmentBytes = 64L << 20, DefaultCheckpointBytes = 256L << 20, DefaultRetainedBytes = 64L << 20;
     private const string MemoryRule = "64 MiB or more, or 0 for the default";
     private const string AddressRule = "HOST:PORT";
     private const string AllowPlainPeers = "allow", PeerTlsRule = "allow or require";
@@ -44,6 +43,10 @@ public sealed class RaftKvOptions
     private static readonly RaftOptions Raft = new() { Self = 1 };
 
     private JoinAddresses? _join;
+    private ChosenSize _logSegmentBytes = new(64L << 20);
+    private ChosenSize _checkpointBytes = new(256L << 20);
+    private ChosenSize _retainedLogBytes = new(64L << 20);
+    private ChosenSize _changeHistoryBytes = new(MemoryDefaults.HistoryBytes(MemoryDefaults.Available));
 
     /// <summary>
     /// Name of this node, one of the members. Defaults to n1 for a single node. Allowed: 1 to 64 characters of A-Z a-z 0-9 _ . -,
@@ -340,7 +343,7 @@ public sealed class RaftKvOptions
     [Setting(
         "Size of a segment of the write-ahead log",
         Minimum = 1 << 20, Maximum = 1 << 30, Unit = SettingUnit.Bytes, Default = "8 to 64 MiB, by the size of the log")]
-    public long LogSegmentBytes { get; set => field = InRange(value); } = DefaultSegmentBytes;
+    public long LogSegmentBytes { get => _logSegmentBytes.Read(); set => _logSegmentBytes.Assign(InRange(value)); }
 
     /// <summary>
     /// Log bytes that are applied between two checkpoints. Defaults to at most 256 MiB, by the cost of a restart. Allowed: 1 MiB or more.
@@ -349,7 +352,7 @@ public sealed class RaftKvOptions
     [Setting(
         "Log bytes that are applied between two checkpoints",
         Minimum = 1 << 20, Unit = SettingUnit.Bytes, Default = "at most 256 MiB, by the cost of a restart")]
-    public long CheckpointBytes { get; set => field = InRange(value); } = DefaultCheckpointBytes;
+    public long CheckpointBytes { get => _checkpointBytes.Read(); set => _checkpointBytes.Assign(InRange(value)); }
 
     /// <summary>
     /// Log bytes that each group keeps after a checkpoint, for followers that were away. Defaults to at most 64 MiB, by the size of the group.
@@ -361,17 +364,16 @@ public sealed class RaftKvOptions
     [Setting(
         "Log bytes that each group keeps after a checkpoint, for followers that were away",
         Minimum = 0, Unit = SettingUnit.Bytes, Default = "at most 64 MiB, by the size of the group")]
-    public long RetainedLogBytes { get; set => field = InRange(value); } = DefaultRetainedBytes;
+    public long RetainedLogBytes { get => _retainedLogBytes.Read(); set => _retainedLogBytes.Assign(InRange(value)); }
 
-    /// <summary><see cref="LogSegmentBytes"/> if it was changed; null if the node chooses.</summary>
-    /// <remarks>A call of the setter is no sign of a choice: the configuration binder assigns each property its own value.</remarks>
-    internal long? FixedLogSegmentBytes => LogSegmentBytes == DefaultSegmentBytes ? null : LogSegmentBytes;
+    /// <summary><see cref="LogSegmentBytes"/> if it was set; null if the node chooses.</summary>
+    internal long? FixedLogSegmentBytes => _logSegmentBytes.Chosen;
 
-    /// <summary><see cref="CheckpointBytes"/> if it was changed; null if the node chooses.</summary>
-    internal long? FixedCheckpointBytes => CheckpointBytes == DefaultCheckpointBytes ? null : CheckpointBytes;
+    /// <summary><see cref="CheckpointBytes"/> if it was set; null if the node chooses.</summary>
+    internal long? FixedCheckpointBytes => _checkpointBytes.Chosen;
 
-    /// <summary><see cref="RetainedLogBytes"/> if it was changed; null if the node chooses.</summary>
-    internal long? FixedRetainedLogBytes => RetainedLogBytes == DefaultRetainedBytes ? null : RetainedLogBytes;
+    /// <summary><see cref="RetainedLogBytes"/> if it was set; null if the node chooses.</summary>
+    internal long? FixedRetainedLogBytes => _retainedLogBytes.Chosen;
 
     /// <summary>
     /// Bytes per second at which the node reads its data again, to find damage on the disk. Defaults to 10 MB. Allowed: 0 or more.
@@ -389,12 +391,12 @@ public sealed class RaftKvOptions
     /// <remarks>
     /// 64 MiB hold some seconds of a busy node and hours of a calm one. A watch that falls further behind ends with a
     /// <see cref="Watches.HistoryCompactedException"/>. Partitions share the memory evenly: one with many writes cannot
-    /// displace the changes of others. With the default value, a node keeps at most 16 MiB until it serves its first watch.
+    /// displace the changes of others. Unless this option is set, a node keeps at most 16 MiB until it serves its first watch.
     /// </remarks>
     [Setting(
         "Memory for the latest changes of all partitions, from which watches read",
         Minimum = 1 << 20, Unit = SettingUnit.Bytes, Default = "64 MiB, less below 1 GiB of memory")]
-    public long ChangeHistoryBytes { get; set => field = InRange(value); } = MemoryDefaults.HistoryBytes(MemoryDefaults.Available);
+    public long ChangeHistoryBytes { get => _changeHistoryBytes.Read(); set => _changeHistoryBytes.Assign(InRange(value)); }
 
     /// <summary>
     /// File with the master key that encrypts this node's data. Defaults to none.
@@ -510,8 +512,7 @@ public sealed class RaftKvOptions
     internal long SizingBytes => MemoryBytes > 0 && MemoryBytes < MemoryDefaults.Available / 2 ? 2 * MemoryBytes : MemoryDefaults.Available;
 
     /// <summary>Memory for changes until a watch has read them.</summary>
-    internal long UnwatchedHistoryBytes =>
-        ChangeHistoryBytes == MemoryDefaults.HistoryBytes(MemoryDefaults.Available) ? MemoryDefaults.UnwatchedHistoryBytes : ChangeHistoryBytes;
+    internal long UnwatchedHistoryBytes => _changeHistoryBytes.Chosen ?? MemoryDefaults.UnwatchedHistoryBytes;
 
     /// <summary>Changes settings of the transport that have no option. For tests.</summary>
     internal Func<TransportOptions, TransportOptions> AdjustTransport { get; init; } = static transport => transport;

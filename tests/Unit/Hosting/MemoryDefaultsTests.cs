@@ -31,6 +31,15 @@ public class MemoryDefaultsTests
         Assert.Equal(shards, MemoryDefaults.Shards(cores, available * Mebibyte));
 
     [Fact]
+    public void A_size_that_is_set_to_its_default_is_fixed()
+    {
+        var options = new RaftKvOptions { LogSegmentBytes = 64 * Mebibyte };
+        new ConfigurationBuilder().AddInMemoryCollection([new("CheckpointBytes", "268435456")]).Build().Bind(options);
+        options.RetainedLogBytes = 64 * Mebibyte;
+        Assert.Equal((64 << 20, 256 << 20, 64 << 20), (options.FixedLogSegmentBytes, options.FixedCheckpointBytes, options.FixedRetainedLogBytes));
+    }
+
+    [Fact]
     public void Binding_a_configuration_fixes_only_the_sizes_that_it_names()
     {
         var options = new RaftKvOptions();
