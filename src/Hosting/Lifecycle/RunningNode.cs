@@ -36,6 +36,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
     private readonly CancellationToken _stopping;
     private readonly RoundTimer _timer;
     private readonly MembershipKeeper _membership;
+    private readonly RefusedTenants _refusedTenants;
     private readonly KeeperLoop _keepers;
     private readonly Scrubber _scrubber;
     private Task _archiving = Task.CompletedTask;
@@ -64,6 +65,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
         _scrubber = new Scrubber(open, node.Clock, isInMemory ? 0 : node.Options.ScrubRate, _logger);
         _timer = new RoundTimer(node.Clock, RunKeepers);
         _membership = new MembershipKeeper(node.Members, open, node.Options, _logger);
+        _refusedTenants = new RefusedTenants(node.Catalogue, Runtime);
         _keepers = new KeeperLoop(CreateKeepers(firstReady), CreateLeaderKeepers, Task.Run, LogDefect, stopping);
         node.Renewer.OnDefect = LogDefect;
         node.Routers.Memory.AttachTo(Runtime.Memory);
@@ -133,7 +135,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
                     {
                         Version = runtime.ProgramOf(m.Number),
                         DisconnectedAt = runtime.DisconnectedAt(m.Number) is { } time ? DateTimeOffset.FromUnixTimeMilliseconds(time) : null,
-                        Problem = runtime.ProblemOf(m.Number) ?? (m.Name == _node.Name ? _archive?.Problem : null),
+                        Problem = _refusedTenants.ProblemOf(m.Number) ?? (m.Name == _node.Name ? _archive?.Problem : null),
                     }),
             ],
             _node.DefaultGroup,
@@ -229,6 +231,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
         return
         [
             new LimitsKeeper(_node.Catalogue, _node.Tenants.Databases, _node.Limiters, Runtime),
+            _refusedTenants,
             new GroupKeeper(_node.Groups, Open, _logger),
             _membership,
             new ReplacementKeeper(_node.Members.Records, Open),

@@ -14,6 +14,17 @@ namespace RaftKv.Tests.Unit.Testing;
 public sealed class FullBudgetTests
 {
     [Fact]
+    public async Task The_status_names_the_refused_tenant()
+    {
+        await using var cluster = await TestCluster.StartAsync(1);
+        var node = cluster.Nodes[0].Node;
+        await (await node.Tenants.CreateAsync("large")).PutAsync(new string('k', 10_000), "1");
+        await (await node.Tenants.CreateAsync("small")).PutAsync("k", "1");
+        node.Runtime.Memory.Track("keys", MemoryPart.Indexes, () => node.Runtime.Memory.ShortAt);
+        await Hosting.NodeWaits.UntilAsync(() => node.Describe().Nodes[0].Problem?.EndsWith("tenants: large", StringComparison.Ordinal) is true);
+    }
+
+    [Fact]
     public async Task A_full_node_removes_and_backs_up_but_neither_adds_nor_restores()
     {
         await using var cluster = await TestCluster.StartAsync(1);

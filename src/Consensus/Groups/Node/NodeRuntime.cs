@@ -207,6 +207,11 @@ public sealed class NodeRuntime : IOperationExecutor, IAsyncDisposable
         _ => $"{MemoryShortage.ReasonPrefix}its budget is nearly used up, so its groups accept no more data of its largest tenants",
     };
 
+    /// <summary>True if this node or a connected peer is short of memory.</summary>
+    public bool IsAnyNodeShort => Memory.Shortage is not null || !_configuration.Memory.Peers.IsEmpty;
+
+    public MemoryShortage? ShortageOf(ulong node) => node == _configuration.Self ? Memory.Shortage : _configuration.Memory.ShortageOfPeer(node);
+
     private long CountBytesForPeers()
     {
         var bytes = Messages.WaitingBytes;
@@ -215,8 +220,6 @@ public sealed class NodeRuntime : IOperationExecutor, IAsyncDisposable
             bytes += members[i].Number == _configuration.Self ? 0 : _transport.QueuedBytes(members[i].Number);
         return bytes;
     }
-
-    private MemoryShortage? ShortageOf(ulong node) => node == _configuration.Self ? Memory.Shortage : _configuration.Memory.ShortageOfPeer(node);
 
     private string? LeadershipProblemOf(ulong node)
     {
