@@ -192,6 +192,8 @@ internal sealed class IndexLeaf(int generation) : IndexNode(generation)
         Slots.Slice((position + 1) * Slot, (Count - position - 1) * Slot).CopyTo(Slots[(position * Slot)..]);
         HashBytes[(position + 1)..Count].CopyTo(HashBytes[position..]);
         Count--;
+        if (_slab.Length > MaxSlab)
+            Trim();
     }
 
     /// <summary>Moves the keys of consecutive slots to a new leaf, which belongs to no tree.</summary>
@@ -226,6 +228,8 @@ internal sealed class IndexLeaf(int generation) : IndexNode(generation)
         for (var i = keep; i < Count; i++)
             _live -= HeapBytesAt(i);
         Count = keep;
+        if (Count <= 2)
+            Trim();
         return right;
     }
 
@@ -299,6 +303,14 @@ internal sealed class IndexLeaf(int generation) : IndexNode(generation)
             Rebuild(BytesOf(count, _live + bytes), count);
     }
 
+    /// <summary>Frees the room that a long key has left. The memory budget assumes that leaves are two thirds full.</summary>
+    private void Trim()
+    {
+        var need = BytesOf(Count, _live);
+        if (need < _slab.Length / 3 * 2)
+            Rebuild(need, Count, Math.Max(FirstSlab, need));
+    }
+
     private static byte HashByteOf(ReadOnlySpan<byte> key) => (byte)XxHash3.HashToUInt64(key);
 
     /// <summary>Returns the size of an array with this many keys.</summary>
@@ -310,11 +322,15 @@ internal sealed class IndexLeaf(int generation) : IndexNode(generation)
     /// <summary>Drops the bytes of removed keys, and moves to a larger array if this one has fewer than <paramref name="need"/> bytes.</summary>
     private void Rebuild(int need, int count)
     {
-        var oldSlots = _maxCount;
         var size = Math.Max(FirstSlab, _slab.Length);
         while (size < need)
             size += size < 1024 ? size : size / 2;
-        size = need <= MaxSlab ? Math.Min(size, MaxSlab) : need;
+        Rebuild(need, count, need <= MaxSlab ? Math.Min(size, MaxSlab) : need);
+    }
+
+    private void Rebuild(int need, int count, int size)
+    {
+        var oldSlots = _maxCount;
         // Each split leads here. A new array would make the old one garbage in the oldest generation, which is rarely collected.
         var isReused = size == _slab.Length && size <= MaxSlab;
         var old = isReused ? stackalloc byte[size] : _slab.AsSpan();

@@ -1,0 +1,43 @@
+using System.Buffers.Binary;
+using RaftKv.Engine.Store.HybridLog;
+using RaftKv.Engine.Store.Keys;
+using Xunit;
+
+namespace RaftKv.Tests.Unit.Store;
+
+/// <summary>An index of long keys takes no more memory than the budget counts for it.</summary>
+public sealed class IndexMemoryTests
+{
+    private const int Keys = 500;
+
+    [Theory]
+    [InlineData(1_100, 1)]
+    [InlineData(1_400, 1)]
+    [InlineData(4_000, 1)]
+    [InlineData(4_000, 307)]
+    [InlineData(60_000, 1)]
+    public void Split_leaves_keep_no_room_for_long_keys(int length, int step)
+    {
+        var index = new KeyIndex();
+        for (var i = 0; i < Keys; i++)
+            index.Set(KeyOf(i * step % Keys, length), new IndexEntry(8, 1), out _);
+        Assert.InRange(index.FreezeRoot().FrozenBytes, Keys * length, Keys * StoreSpace.IndexSize(length, hasExpiry: false));
+    }
+
+    [Fact]
+    public void A_removed_long_key_frees_its_memory()
+    {
+        var index = new KeyIndex();
+        index.Set(KeyOf(1, 16), new IndexEntry(8, 1), out _);
+        index.Set(KeyOf(2, 60_000), new IndexEntry(8, 1), out _);
+        index.Remove(KeyOf(2, 60_000), out _);
+        Assert.InRange(index.FreezeRoot().FrozenBytes, 1, 1_000);
+    }
+
+    private static byte[] KeyOf(int number, int length)
+    {
+        var key = new byte[length];
+        BinaryPrimitives.WriteInt32BigEndian(key, number);
+        return key;
+    }
+}
