@@ -81,7 +81,7 @@ public sealed record NodeConfiguration
     /// </summary>
     public long MaxPartitionWriteBytes { get; init => field = Allowed.AtLeast(value, 1); } = 8 << 20;
 
-    /// <summary>Bytes of large writes under way from a shard to one leader, from which further partitions wait. Follows the budget by default.</summary>
+    /// <summary>Bytes of large writes under way to one leader from which further partitions wait. Follows the budget by default.</summary>
     public long MaxLargeWriteBytes { get => field > 0 ? field : Math.Max(2 << 20, Memory.Budget.Limit / 32 / Shards); init; }
 
     /// <summary>Memory of a shard's long commands from which all but one of them pause. Follows the budget by default.</summary>
