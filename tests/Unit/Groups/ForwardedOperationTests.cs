@@ -67,7 +67,7 @@ public class ForwardedOperationTests
     {
         using var node = Follower();
         Action<PooledBuffer> encode = static into => ListPopCommand.Encode(into, "jobs"u8, ListEnd.First);
-        var pop = node.Ask(isInBatch ? StreamDriver.Batch(encode) : encode);
+        var pop = node.Ask(isInBatch ? StreamDriver.Batch([encode]) : encode);
         node.Shard.RunTurn();
         var opening = Assert.Single(node.TakeForwards(Leader));
         node.HearAnswer(Leader, opening.Request, ForwardAnswer.Done, Result(ResultStatus.Ok, 1));

@@ -49,7 +49,7 @@ public sealed class RemoteGroupTests : IDisposable
         _node.FeatureLevel = CommandLink.Level;
         OpenSession();
         Action<PooledBuffer> encode = static into => ListPopCommand.Encode(into, "jobs"u8, ListEnd.First);
-        var pops = Enumerable.Range(0, 3).Select(_ => _node.Ask(isInBatch ? StreamDriver.Batch(encode) : encode, Group)).ToList();
+        var pops = Enumerable.Range(0, 3).Select(_ => _node.Ask(isInBatch ? StreamDriver.Batch([encode]) : encode, Group)).ToList();
         _node.Run(1);
         foreach (var (request, command) in _node.TakeForwards(2))
         {
