@@ -76,7 +76,8 @@ public sealed class MemoryBudgetTests
     [InlineData(128, 0, 120)]
     public void A_burst_stays_within_the_budget(long setting, long data, long burst)
     {
-        var budget = new ProcessMemory(384 * Mebibyte).CreateBudget(new() { MemoryBytes = setting * Mebibyte }, shards: 1);
+        var options = new RaftKvOptions { MemoryBytes = setting * Mebibyte, StoreMemoryBytes = 128 * Mebibyte, ChangeHistoryBytes = Mebibyte };
+        var budget = new ProcessMemory(384 * Mebibyte).CreateBudget(options, shards: 1);
         budget.Add(MemoryPart.Indexes, data * Mebibyte);
         var requests = new RequestMemory(budget);
         while (requests.HasRoom("a", Mebibyte))

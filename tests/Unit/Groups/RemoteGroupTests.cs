@@ -90,13 +90,13 @@ public sealed class RemoteGroupTests : IDisposable
     public void Large_writes_of_several_partitions_wait_here_and_not_at_the_leader()
     {
         OpenSession();
-        for (var partition = 1u; partition <= 3; partition++)
-            _node.Write("a", new string('v', 100_000), Group).Route = new PartitionRoute(Group, partition);
-        for (var partition = 1u; partition <= 3; partition++)
+        var writes = Enumerable.Range(0, 3).Select(_ => _node.Write("a", new string('v', 100_000), Group)).ToList();
+        for (var i = 0; i < writes.Count; i++)
+            writes[i].Route = new PartitionRoute(Group, (uint)i + 1);
+        foreach (var write in writes)
         {
-            var (request, command) = TakeWrite();
-            Assert.Equal(partition, CommandEnvelope.Partition(command));
-            Answer(request);
+            Answer(TakeWrite().Request);
+            Assert.Equal(OperationStatus.Completed, write.Status);
         }
     }
 

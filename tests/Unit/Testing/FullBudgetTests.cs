@@ -18,7 +18,9 @@ public sealed class FullBudgetTests
     {
         await using var cluster = await TestCluster.StartAsync(1);
         var node = cluster.Nodes[0].Node;
-        await (await node.Tenants.CreateAsync("large")).PutAsync(new string('k', 10_000), "1");
+        var large = await node.Tenants.CreateAsync("large");
+        for (var i = 0; i < 10; i++)
+            await large.PutAsync($"k{i}", "1");
         await (await node.Tenants.CreateAsync("small")).PutAsync("k", "1");
         node.Runtime.Memory.Track("keys", MemoryPart.Indexes, () => node.Runtime.Memory.ShortAt);
         await Hosting.NodeWaits.UntilAsync(() => node.Describe().Nodes[0].Problem?.EndsWith("tenants: large", StringComparison.Ordinal) is true);
