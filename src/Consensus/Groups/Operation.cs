@@ -194,9 +194,6 @@ public abstract class Operation
     /// </summary>
     internal bool HasNewIdentity { get; set; }
 
-    /// <summary>True while <see cref="Place"/> has a limit that the node has chosen. The node raises it if the result is longer.</summary>
-    internal bool HasGuessedLimit { get; set; }
-
     /// <summary>True while the operation waits at the leader for a transaction.</summary>
     internal bool IsHeld { get; set; }
 

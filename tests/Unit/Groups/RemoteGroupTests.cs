@@ -44,26 +44,18 @@ public sealed class RemoteGroupTests : IDisposable
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public void A_pop_takes_effect_only_when_the_session_has_room_for_its_element(bool isInBatch)
+    public void A_pop_has_no_limit_that_could_put_it_behind_later_writes(bool isInBatch)
     {
         _node.FeatureLevel = CommandLink.Level;
         OpenSession();
         Action<PooledBuffer> encode = static into => ListPopCommand.Encode(into, "jobs"u8, ListEnd.First);
-        var pops = Enumerable.Range(0, 3).Select(_ => _node.Ask(isInBatch ? StreamDriver.Batch([encode]) : encode, Group)).ToList();
-        _node.Run(1);
-        foreach (var (request, command) in _node.TakeForwards(2))
-        {
-            Assert.Equal(CommandLink.First(4096), CommandLink.Of(command));
-            Answer(request, ResultStatus.Cancelled, 6 << 20);
-        }
-
-        foreach (var pop in pops)
-        {
-            var (request, command) = TakeWrite();
-            Assert.Equal(CommandLink.First(8 << 20), CommandLink.Of(command));
-            Answer(request);
-            Assert.Equal((OperationStatus.Completed, default(ChainPlace)), (pop.Status, pop.Place));
-        }
+        for (var i = 0; i < 3_000; i++)
+            _node.Ask(isInBatch ? StreamDriver.Batch([encode]) : encode, Group);
+        _node.Write("a", "1", Group);
+        _node.Run(5);
+        var sent = _node.TakeForwards(2).ConvertAll(forward => forward.Command);
+        Assert.Equal(3_000, sent.FindIndex(command => CommandEnvelope.Kind(command) == CommandKind.Put));
+        Assert.DoesNotContain(sent, command => CommandLink.IsIn(command));
     }
 
     [Fact]
@@ -281,8 +273,8 @@ public sealed class RemoteGroupTests : IDisposable
         return Assert.Single(_node.TakeForwards(2), forward => forward.Command.Length > 0);
     }
 
-    private void Answer(ulong request, ResultStatus status = ResultStatus.Ok, long number = 0) =>
-        _node.HearAnswer(2, request, ForwardAnswer.Done, [(byte)status, .. BitConverter.GetBytes(7L), .. BitConverter.GetBytes(number)], Group);
+    private void Answer(ulong request, ResultStatus status = ResultStatus.Ok) =>
+        _node.HearAnswer(2, request, ForwardAnswer.Done, [(byte)status, .. BitConverter.GetBytes(7L)], Group);
 
     private void Hear(ulong from, ulong leader, ulong term, ulong request = 0)
     {

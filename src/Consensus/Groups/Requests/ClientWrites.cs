@@ -100,8 +100,7 @@ internal sealed partial class ClientWrites : IProposer
     }
 
     /// <summary>Adds a write of this node's caller, or completes it if it is refused.</summary>
-    /// <param name="popLimit">Limit for the result of a pop whose caller has set none, if this node has no replica to take it from.</param>
-    public void EnqueueWrite(Operation operation, uint popLimit = SessionRoom.ShortBytes)
+    public void EnqueueWrite(Operation operation)
     {
         operation.Sequence = 0;
         operation.HasNewIdentity = false;
@@ -146,13 +145,6 @@ internal sealed partial class ClientWrites : IProposer
                 + $"and nodes can send each other {_group.Outbox.LargestCommand} bytes at most";
             operation.Complete(OperationStatus.Unavailable, tooLong);
             return;
-        }
-
-        if (_group is RemoteGroup { FeatureLevel: >= CommandLink.Level } && operation is not RelayedWrite && operation.Place == default
-            && TakenData.HasPop(operation.Command.Span))
-        {
-            operation.Place = ChainPlace.Alone(popLimit);
-            operation.HasGuessedLimit = true;
         }
 
         if (_room.TryReserve(operation))
@@ -588,9 +580,6 @@ internal sealed partial class ClientWrites : IProposer
         _room.Release(operation);
         while (_room.AdmitAfter(operation) is { } admitted)
             Append(admitted);
-        if (operation.HasGuessedLimit)
-            operation.Place = default;
-        operation.HasGuessedLimit = false;
     }
 
     private void CompleteWithResult(Operation operation, ReadOnlySpan<byte> result)
@@ -615,14 +604,7 @@ internal sealed partial class ClientWrites : IProposer
             Sometimes.Reached(Sometimes.SessionLostAfterRetry);
         }
 
-        var neededBytes = operation.HasGuessedLimit ? CommandLink.NeededBytes(result) : 0;
         Remove(operation);
-        if (neededBytes > 0)
-        {
-            EnqueueWrite(operation, CommandLink.LimitFor(neededBytes));
-            return;
-        }
-
         if (operation.Sequence != 0 && status is ResultStatus.UnknownSession or ResultStatus.Forgotten)
         {
             var forgotten = status == ResultStatus.Forgotten ? $"the result of request {operation.Request} is no longer stored"

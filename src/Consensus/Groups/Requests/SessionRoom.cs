@@ -12,8 +12,7 @@ namespace RaftKv.Consensus.Groups.Requests;
 /// </remarks>
 internal sealed class SessionRoom
 {
-    public const uint ShortBytes = 4096;
-
+    private const int ShortBytes = 4096;
     private const long Half = SessionLimits.MaxRetainedBytes / 2;
 
     private readonly Lane _short = new();

@@ -1,5 +1,4 @@
 using RaftKv.Engine.State;
-using RaftKv.Engine.State.Commands.Batches;
 using RaftKv.Engine.State.Encoding;
 
 namespace RaftKv.Consensus.Groups.Requests;
@@ -12,19 +11,4 @@ internal static class TakenData
         CommandLink.Of(command) is { } link
             ? link is { IsRead: false, MaxResultBytes: > 0 }
             : CommandEnvelope.Kind(command) is CommandKind.ListPop or CommandKind.Batch or CommandKind.GroupBatch or CommandKind.Custom;
-
-    /// <summary>True for a pop of a list, and for a batch that contains one.</summary>
-    public static bool HasPop(ReadOnlySpan<byte> command)
-    {
-        if (CommandEnvelope.Kind(command) != CommandKind.Batch || !BatchCommand.TryRead(command[CommandEnvelope.Size..], out var batch))
-            return CommandEnvelope.Kind(command) == CommandKind.ListPop;
-        for (var commands = batch.Commands; BatchCommand.TryReadCommand(ref commands, out var kind, out var body);)
-        {
-            RequiredCommand.Unwrap(ref kind, ref body);
-            if (kind == CommandKind.ListPop)
-                return true;
-        }
-
-        return false;
-    }
 }
