@@ -275,8 +275,8 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
         if (replica.Proposals.OnApplied(entry.Index, entry.Term, result.Span) is { } proposedAt
             && context.Instruments is { CommitDuration.Enabled: true } instruments)
             instruments.CommitDuration.Record((context.Now - proposedAt) / 1e9, _groupTag);
-        // A session never drops a result that is only a number. A leader's own writes are complete by now.
-        if (result.Length > CommandResult.HeadSize + sizeof(long) && entry.Kind == EntryKind.Command
+        // A session never drops a result without a body. A leader's own writes are complete by now.
+        if (result.Length > CommandResult.HeadSize && entry.Kind == EntryKind.Command
             && (replica.Core.Role != RaftRole.Leader || entry.Term != replica.Core.Term))
             replica.Writes.OnAppliedByFollower(entry.Payload.Span, result.Span);
         // The next entry may prepare another transaction with the keys that this one has released.
