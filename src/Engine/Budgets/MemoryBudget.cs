@@ -47,8 +47,8 @@ public sealed class MemoryBudget(Func<long> limit, int shards)
     /// <summary>The tenants that may add no data; null if all may. The object is replaced only if its content changes.</summary>
     public MemoryShortage? Shortage => _shortage;
 
-    /// <summary>Bytes of the commands that the node holds for its callers at most.</summary>
-    public long RequestLimit => Math.Max(Limit - DataBytes, Limit / 8);
+    /// <summary>Bytes of the commands that the node holds for its callers at most. A burst may exceed the budget while it waits.</summary>
+    public long RequestLimit => Math.Max(Ceiling - DataBytes, Limit / 8);
 
     public long BytesOf(MemoryPart part)
     {

@@ -1,7 +1,7 @@
 namespace RaftKv.Engine.Budgets;
 
 /// <summary>Counts and limits the commands that a node holds for its callers, by tenant. Thread-safe.</summary>
-/// <remarks>A command is in memory already, so waiting would free nothing. It is refused only if the budget cannot hold it.</remarks>
+/// <remarks>A command is in memory already, so waiting would free nothing. It is refused only if the process cannot hold it.</remarks>
 /// <param name="budget">The budget until the node has started.</param>
 public sealed class RequestMemory(MemoryBudget budget)
 {

@@ -71,10 +71,10 @@ public sealed class MemoryBudgetTests
     }
 
     [Theory]
-    [InlineData(0, 0, 135)]
-    [InlineData(0, 92, 48)]
-    [InlineData(128, 0, 120)]
-    public void A_burst_stays_within_the_budget(long setting, long data, long burst)
+    [InlineData(0, 0, 236)]
+    [InlineData(0, 92, 150)]
+    [InlineData(128, 0, 236)]
+    public void A_burst_may_wait_in_the_free_memory_of_the_process(long setting, long data, long burst)
     {
         var options = new RaftKvOptions { MemoryBytes = setting * Mebibyte, StoreMemoryBytes = 128 * Mebibyte, ChangeHistoryBytes = Mebibyte };
         var budget = new ProcessMemory(384 * Mebibyte).CreateBudget(options, shards: 1);

@@ -93,6 +93,19 @@ public sealed class RemoteGroupTests : IDisposable
     }
 
     [Fact]
+    public void A_partition_that_waits_long_for_the_large_writes_of_others_refuses_nothing()
+    {
+        OpenSession();
+        for (var partition = 1u; partition <= 3; partition++)
+            _node.Write("a", new string('v', 100_000), Group).Route = new PartitionRoute(Group, partition);
+        _node.Run(2_500);
+        var late = _node.Write("a", "1", Group);
+        late.Route = new PartitionRoute(Group, 3);
+        _node.Run(5);
+        Assert.Equal((OperationStatus.Pending, 0), (late.Status, late.Attempts));
+    }
+
+    [Fact]
     public void A_leader_is_used_until_it_reports_its_own_end_or_a_later_one_is_known()
     {
         Hear(from: 2, leader: 2, term: 5);

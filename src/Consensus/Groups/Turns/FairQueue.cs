@@ -21,8 +21,8 @@ namespace RaftKv.Consensus.Groups.Turns;
 /// Invariant: the writes under way of a partition cost no more than
 /// <see cref="NodeConfiguration.MaxPartitionWriteBytes"/> together, unless there is only one. Nothing can overtake an
 /// entry in the log, so more would delay the writes of other tenants by seconds (FairQueueTests).
-/// Invariant: new requests are refused while the oldest one of their partition has waited for
-/// <see cref="OverloadedAfter"/>. Otherwise the node would serve requests whose callers have given up (FairQueueTests).
+/// Invariant: new requests are refused while their partition
+/// <see cref="IsOverloaded"/>. Otherwise the node would serve requests whose callers have given up (FairQueueTests).
 /// Invariant: urgent commands never wait here, however many requests a tenant sends. So locks are renewed and
 /// transactions end under any load (FairQueueTests).
 /// </remarks>
@@ -186,8 +186,7 @@ internal sealed class FairQueue(NodeConfiguration configuration, IClock clock, S
         // Linearizable reads wait in ClientReads instead, which calls CanServe: they need not wait behind writes.
         if (operation.Kind == OperationKind.Read || (flow.Waiting.Count == 0 && TryAdmitNow(flow, operation)) || IsUrgent(operation.Command.Span))
             return true;
-        if (flow.Waiting.Count >= configuration.MaxOutstandingWrites
-            || (flow.Waiting.TryPeek(out var first) && time.Now - first.WaitsSince > OverloadedAfter) || !operation.TryReserveMemory())
+        if (flow.Waiting.Count >= configuration.MaxOutstandingWrites || IsOverloaded(flow) || !operation.TryReserveMemory())
             operation.Complete(OperationStatus.Unavailable, flow.OverloadReason);
         else
             Enqueue(flow, operation);
@@ -365,6 +364,10 @@ internal sealed class FairQueue(NodeConfiguration configuration, IClock clock, S
     /// end transactions and move partitions. Most go to partition 0 of a group, which the default tenant also uses in group 1.
     /// </summary>
     private static bool IsUrgent(ReadOnlySpan<byte> command) => !command.IsEmpty && CommandEnvelope.Kind(command).IsUrgent();
+
+    /// <summary>A partition that waits for the large writes of others is not overloaded. Its requests wait until their deadlines.</summary>
+    private bool IsOverloaded(PartitionFlow flow) =>
+        flow.Waiting.TryPeek(out var first) && time.Now - first.WaitsSince > OverloadedAfter && !LargeWrites.IsInLine(flow);
 
     /// <summary>Admits a request if its tenant and its partition allow it, and charges them for it.</summary>
     private bool TryAdmitNow(PartitionFlow flow, Operation operation)

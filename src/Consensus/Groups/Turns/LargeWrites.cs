@@ -57,6 +57,8 @@ internal sealed class LargeWrites(long limit, ShardTime time, Func<uint, ulong> 
         return false;
     }
 
+    public bool IsInLine(PartitionFlow flow) => _line.Contains(flow);
+
     /// <summary>Call before <see cref="PartitionFlow.Begin"/>.</summary>
     public void OnBeginning(PartitionFlow flow, int length)
     {
