@@ -359,6 +359,7 @@ public class ForwardedOperationTests
 
         node.HearRequest(3, 3, isFirst: true, write);
         Lead(node, 1);
+        Assert.True(node.Replica.PeerRequests.WaitingBytes >= write.Length);
         var heard = new List<(ulong Request, ForwardAnswer Answer)>();
         for (var passed = 0; passed < 6_000; passed += 20)
         {
@@ -373,6 +374,7 @@ public class ForwardedOperationTests
         }
 
         Assert.Equal([(3UL, answer)], heard);
+        Assert.Equal(0, node.Replica.PeerRequests.WaitingBytes);
     }
 
     /// <summary>

@@ -21,7 +21,26 @@ public sealed class IndexMemoryTests
         var index = new KeyIndex();
         for (var i = 0; i < Keys; i++)
             index.Set(KeyOf(i * step % Keys, length), new IndexEntry(8, 1), out _);
-        Assert.InRange(index.FreezeRoot().FrozenBytes, Keys * length, Keys * StoreSpace.IndexSize(length, hasExpiry: false));
+        Assert.InRange(index.FreezeRoot().FrozenBytes, Keys * length, Keys * (16 + length) * 3 / 2);
+    }
+
+    [Theory]
+    [InlineData(700, 307)]
+    [InlineData(1_400, 1)]
+    [InlineData(2_400, 307)]
+    [InlineData(4_000, 1)]
+    [InlineData(60_000, 307)]
+    public void The_separators_of_keys_with_a_long_common_prefix_are_counted(int length, int step)
+    {
+        var index = new KeyIndex();
+        for (var i = 0; i < Keys; i++)
+            index.Set([.. new byte[length - 4], .. KeyOf(i * step % Keys, 4)], new IndexEntry(8, 1), out _);
+        var root = index.FreezeRoot();
+        var real = root.FrozenBytes + SeparatorBytes(root);
+        Assert.InRange(Keys * StoreSpace.IndexSize(length, hasExpiry: false), real, real * 3 / 2);
+
+        static long SeparatorBytes(IndexNode? node) =>
+            node is IndexInner inner ? inner.Separators.Sum(separator => separator?.Length ?? 0) + inner.Children.Sum(SeparatorBytes) : 0;
     }
 
     [Fact]

@@ -84,7 +84,7 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
     /// <summary>Time since which the oldest of the held writes waits.</summary>
     public long OldestHeldSince => _heldWrites.Count == 0 ? long.MaxValue : _heldWrites[0].WaitsSince;
 
-    /// <summary>Memory of the forwarded writes that wait here, for their turn or for a transaction.</summary>
+    /// <summary>Memory of the forwarded writes that wait here: for their turn, for a transaction, or for the leader if they are relayed.</summary>
     public long WaitingBytes { get; set; }
 
     public bool HasHeldWrites => _heldWrites.Count > 0;

@@ -16,6 +16,7 @@ internal sealed class RelayedWrite : Operation
         (_requests, Peer, Number) = (requests, peer, number);
         (Route, Kind) = (new PartitionRoute(group, CommandEnvelope.Partition(command)), OperationKind.Write);
         Command.Write(command);
+        requests.WaitingBytes += Command.Capacity;
     }
 
     /// <summary>The node that forwarded it.</summary>
@@ -27,6 +28,7 @@ internal sealed class RelayedWrite : Operation
     protected internal override void OnCompleted()
     {
         _requests.OnRelayed(this);
+        _requests.WaitingBytes -= Command.Capacity;
         Command.Dispose();
         Result.Dispose();
     }

@@ -46,7 +46,9 @@ internal sealed class StoreSpace(Incarnation incarnation, uint group, Space name
     /// Returns the average memory of a key in the indexes. A slot takes 16 bytes beside the key, and leaves are two thirds full. A key that
     /// expires is in both indexes, with its time.
     /// </summary>
-    public static long IndexSize(int keyLength, bool hasExpiry) => (hasExpiry ? 2 * (16 + ExpiryPrefix + keyLength) : 16 + keyLength) * 3 / 2;
+    public static long IndexSize(int keyLength, bool hasExpiry) => hasExpiry
+        ? (3 * (16 + ExpiryPrefix + keyLength)) + (2 * SeparatorShare(keyLength))
+        : (3 * (16 + keyLength) / 2) + SeparatorShare(keyLength);
 
     /// <summary>Returns the number of keys with a kind of value.</summary>
     public long CountOfKind(ValueKind kind) => _counts[(int)kind];
@@ -133,6 +135,12 @@ internal sealed class StoreSpace(Incarnation incarnation, uint group, Space name
 
     /// <summary>Reads an expiry time that <see cref="WriteExpiry"/> wrote.</summary>
     public static long ReadExpiry(ReadOnlySpan<byte> from) => (long)(BinaryPrimitives.ReadUInt64BigEndian(from) ^ SignBit);
+
+    /// <summary>
+    /// Returns a key's share of the separator above its leaf, which repeats the common prefix of two keys. Half a leaf has 2 KiB. A longer key
+    /// has a separator of its own, but leaves less of its leaf free.
+    /// </summary>
+    private static int SeparatorShare(int keyLength) => keyLength < 2048 ? (keyLength * keyLength) >> 11 : 1024 + (keyLength / 2);
 
     private void UpdateUsage(int keyLength, in IndexEntry entry, int times)
     {
