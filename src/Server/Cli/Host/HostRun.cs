@@ -69,7 +69,7 @@ internal sealed partial class HostRun(ClientEndpoints endpoints, IReadOnlyList<R
                 started.Add(await RaftKvNode.StartAsync(options, loggers, signals.Token));
             started[0].Runtime.Memory.Track("HTTP bodies", MemoryPart.Requests, static () => BodyMemory.UsedInProcess);
             var budgets = started.ConvertAll(node => node.Runtime.Memory);
-            using var garbage = new GarbageLimit(() => budgets.Sum(budget => budget.Limit - budget.BytesOf(MemoryPart.Pages)));
+            using var garbage = GarbageLimit.Start(() => budgets.Sum(budget => budget.Limit - budget.BytesOf(MemoryPart.Pages)));
             using var export = settings.Otlp == OtlpExport.None
                 ? null
                 : new OtlpExport(settings.Otlp, started[0].Name, started.Select(n => n.Metrics), loggers.CreateLogger<OtlpExport>());

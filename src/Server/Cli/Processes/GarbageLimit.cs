@@ -5,33 +5,35 @@ namespace RaftKv.Server.Cli.Processes;
 /// The runtime lets old garbage, such as the index of a dropped tenant, fill the heap up to its own limit. That limit does not count the store's
 /// pages. An embedded node leaves the collector to its application.
 /// </remarks>
-internal sealed class GarbageLimit : IDisposable
+internal sealed class GarbageLimit
 {
     private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(250);
-
-    private readonly Func<long> _limit;
-    private readonly Timer _timer;
 
     // The smallest size of the heap since the last collection that this object has started.
     private long _smallest;
 
+    /// <summary>Watches the heap until the returned timer is disposed.</summary>
     /// <param name="limit">Returns the bytes that the heap should stay within.</param>
-    public GarbageLimit(Func<long> limit)
+    public static Timer Start(Func<long> limit)
     {
-        _limit = limit;
-        _timer = new Timer(_ => Check(), null, Interval, Interval);
+        var garbage = new GarbageLimit();
+        return new Timer(Check, null, Interval, Interval);
+
+        void Check(object? state)
+        {
+            if (garbage.ShouldCollect(GC.GetTotalMemory(forceFullCollection: false), limit()))
+                GC.Collect(GC.MaxGeneration, GCCollectionMode.Forced, blocking: false);
+        }
     }
 
-    public void Dispose() => _timer.Dispose();
-
-    private void Check()
+    /// <summary>Records a size of the heap. True if a collection should begin now.</summary>
+    public bool ShouldCollect(long heap, long limit)
     {
-        var heap = GC.GetTotalMemory(forceFullCollection: false);
         _smallest = Math.Min(_smallest, heap);
         // Live objects can exceed the limit too. Another collection is then of use only after the heap has grown.
-        if (heap <= _smallest + (_smallest / 8) || heap <= _limit())
-            return;
+        if (heap <= _smallest + (_smallest / 8) || heap <= limit)
+            return false;
         _smallest = heap;
-        GC.Collect(GC.MaxGeneration, GCCollectionMode.Forced, blocking: false);
+        return true;
     }
 }
