@@ -238,6 +238,9 @@ public abstract class Operation
     /// <summary>True if the sender finds the partition again when a group does not hold it.</summary>
     internal virtual bool CanPartitionMove => false;
 
+    /// <summary>True if a forwarded write will be declined. It then waits for no turn, because its sender needs the answer to continue.</summary>
+    internal virtual bool IsObsolete => false;
+
     /// <summary>True if <see cref="HasRoom"/> needs the length of a read's result. Finding it costs a look-up.</summary>
     protected internal virtual bool NeedsResultLength => false;
 

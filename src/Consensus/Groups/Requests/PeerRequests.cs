@@ -71,6 +71,9 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
     // without an entry has to mark a write first.
     private readonly Dictionary<ulong, ulong> _firstNumbers = [];
 
+    // For each peer, the bytes of the results since that write. It had all earlier answers when it sent the write.
+    private readonly Dictionary<ulong, long> _unconfirmedBytes = [];
+
     // Forwarded reads that are not answered yet, by the number that all copies of a read have.
     private readonly HashSet<(ulong Peer, ulong Number)> _reads = [];
 
@@ -132,7 +135,11 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
         _lastNumbers[peer] = request;
         _origins.CountForwarded(peer);
         if (isFirst)
+        {
             _firstNumbers[peer] = request;
+            _unconfirmedBytes.Remove(peer);
+        }
+
         if (command.IsEmpty)
             Decline(peer, request);
         else if (CanRelay(peer, request, command))
@@ -215,14 +222,15 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
     /// </summary>
     public void Propose(PeerWrite write)
     {
-        if (_machine.IsForgottenSoon(write.Command.Span))
+        // A write without a flow has left the queue as obsolete.
+        if (write.Flow is null || _machine.IsForgottenSoon(write.Command.Span))
         {
-            write.Flow!.End(write.Cost);
+            write.Flow?.End(write.Cost);
             DeclineWrite(write.Peer, write.Number, write.Command.Span);
         }
         else
         {
-            Propose(write.Peer, write.Number, write.Command.Span, write.Flow!, write.Cost, write.WaitsSince, write.Trace);
+            Propose(write.Peer, write.Number, write.Command.Span, write.Flow, write.Cost, write.WaitsSince, write.Trace);
         }
 
         write.Release();
@@ -259,6 +267,8 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
     void IProposer.OnApplied(in ProposalTag tag, ReadOnlySpan<byte> result)
     {
         ((PartitionFlow)tag.Subject!).End(tag.Cost);
+        if (result.Length > CommandResult.HeadSize + sizeof(long) && tag.Number >= _firstNumbers.GetValueOrDefault(tag.Peer))
+            _unconfirmedBytes[tag.Peer] = _unconfirmedBytes.GetValueOrDefault(tag.Peer) + result.Length;
         AnswerCompleted(tag.Peer, tag.Number, result, isWrite: true);
     }
 
@@ -298,7 +308,7 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
     private void Propose(
         ulong peer, ulong request, ReadOnlySpan<byte> command, PartitionFlow flow, long cost, long since, in ActivityContext trace)
     {
-        if (!CanPropose(peer, request, command))
+        if (!CanPropose(peer, request, command) || !HasRoomInSession(peer, command, flow))
         {
             flow.End(cost);
             DeclineWrite(peer, request, command);
@@ -334,12 +344,24 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
         && !replica.MustWaitForSpace(command) && CanAnswer(peer, command) && _proposals.RefusalOf(command) is null
         && IsInOrder(peer, request, command);
 
+    /// <summary>
+    /// False if the result of a write could displace results that a peer without a replica may not have yet. If their answers are lost, the
+    /// session has the only copy. The sender of a linked write has reserved its room (<see cref="SessionRoom"/>).
+    /// </summary>
+    private bool HasRoomInSession(ulong peer, ReadOnlySpan<byte> command, PartitionFlow flow)
+    {
+        // By default 12 of the session's 16 MiB, because the bytes under way are an estimate.
+        var room = Math.Max(0, (context.Configuration.MaxPartitionWriteBytes / 2 * 3) - flow.BytesUnderWay);
+        return _machine.RetainedResultBytes <= room || _unconfirmedBytes.GetValueOrDefault(peer) <= room
+            || CommandLink.IsIn(command) || !TakenData.MayBeReturnedBy(command) || _core.Configuration.MemberOn(peer) != 0;
+    }
+
     /// <summary>False while earlier answers wait for room. Internal commands have short results, and other requests may wait for them.</summary>
     private bool CanAnswer(ulong peer, ReadOnlySpan<byte> command) =>
         !context.Outbox.HasWaitingAnswersFor(peer) || CommandEnvelope.Kind(command).IsInternal();
 
     /// <summary>False if the peer sends the write again, or an earlier one that has to come before it.</summary>
-    private bool IsInOrder(ulong peer, ulong request, ReadOnlySpan<byte> command) =>
+    public bool IsInOrder(ulong peer, ulong request, ReadOnlySpan<byte> command) =>
         !CommandEnvelope.Kind(command).IsOrdered() || (_firstNumbers.TryGetValue(peer, out var first) && request >= first);
 
     /// <summary>A write was not accepted: the later ones of the peer are declined, too, until it marks one as the first.</summary>

@@ -30,6 +30,8 @@ internal sealed class PeerWrite : Operation
     /// <summary>The peer's number for the request.</summary>
     public ulong Number { get; }
 
+    internal override bool IsObsolete => !_requests.IsInOrder(Peer, Number, Command.Span);
+
     /// <summary>Returns the memory of the command.</summary>
     public void Release()
     {

@@ -155,7 +155,7 @@ internal sealed class FairQueue(NodeConfiguration configuration, IClock clock, S
         for (; _nextWaiting < _waiting.Count; _nextWaiting++)
         {
             var flow = _waiting[_nextWaiting];
-            while (flow.Waiting.TryPeek(out operation!) && (operation.Deadline <= time.Now || TryAdmitNow(flow, operation)))
+            while (flow.Waiting.TryPeek(out operation!) && (operation.Deadline <= time.Now || operation.IsObsolete || TryAdmitNow(flow, operation)))
             {
                 flow.Waiting.Dequeue();
                 if (operation.Deadline > time.Now)
