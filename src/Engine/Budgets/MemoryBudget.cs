@@ -25,6 +25,9 @@ public sealed class MemoryBudget(Func<long> limit, int shards)
     /// <summary>Bytes of data above which the process is likely to end. Snapshots and long commands may exceed the budget up to here.</summary>
     public long Ceiling { get => Math.Max(field, Limit); init; }
 
+    /// <summary>Bytes of data and waiting commands that the process can hold for the time of a burst.</summary>
+    public long BurstCeiling { get => Math.Max(field, Ceiling); init; }
+
     /// <summary>Bytes that only the removal of data frees.</summary>
     public long DataBytes => BytesOf(MemoryPart.Indexes) + BytesOf(MemoryPart.Sessions);
 
@@ -48,7 +51,7 @@ public sealed class MemoryBudget(Func<long> limit, int shards)
     public MemoryShortage? Shortage => _shortage;
 
     /// <summary>Bytes of the commands that the node holds for its callers at most. A burst may exceed the budget while it waits.</summary>
-    public long RequestLimit => Math.Max(Ceiling - DataBytes, Limit / 8);
+    public long RequestLimit => Math.Max(BurstCeiling - DataBytes, Limit / 8);
 
     public long BytesOf(MemoryPart part)
     {

@@ -7,6 +7,9 @@ namespace RaftKv.Hosting.Node;
 /// <param name="available">Bytes that the process may use.</param>
 internal sealed class ProcessMemory(long available)
 {
+    /// <summary>Heap that a node needs to work off a burst.</summary>
+    private const long WorkingBytes = 144L << 20;
+
     private int _sharingNodes;
 
     public static ProcessMemory Current { get; } = new(MemoryDefaults.Available);
@@ -30,7 +33,11 @@ internal sealed class ProcessMemory(long available)
     {
         var isShared = options.MemoryBytes == 0;
         var bytes = isShared && takesAll ? available : BudgetOf(options, shards);
-        return new MemoryBudget(Limit, shards) { Ceiling = MemoryDefaults.Budget(available, ownsProcess: true) };
+        return new MemoryBudget(Limit, shards)
+        {
+            Ceiling = MemoryDefaults.Budget(available, ownsProcess: true),
+            BurstCeiling = available - WorkingBytes,
+        };
 
         long Limit() => isShared ? Math.Max(MemoryDefaults.LeastBudget, bytes / Math.Max(1, Volatile.Read(ref _sharingNodes))) : bytes;
     }

@@ -74,10 +74,11 @@ public sealed class MemoryBudgetTests
     [InlineData(0, 0, 236)]
     [InlineData(0, 92, 150)]
     [InlineData(128, 0, 236)]
-    public void A_burst_may_wait_in_the_free_memory_of_the_process(long setting, long data, long burst)
+    [InlineData(0, 0, 825, 1024)]
+    public void A_burst_may_wait_in_the_free_memory_of_the_process(long setting, long data, long burst, long heap = 384)
     {
         var options = new RaftKvOptions { MemoryBytes = setting * Mebibyte, StoreMemoryBytes = 128 * Mebibyte, ChangeHistoryBytes = Mebibyte };
-        var budget = new ProcessMemory(384 * Mebibyte).CreateBudget(options, shards: 1);
+        var budget = new ProcessMemory(heap * Mebibyte).CreateBudget(options, shards: 1);
         budget.Add(MemoryPart.Indexes, data * Mebibyte);
         var requests = new RequestMemory(budget);
         while (requests.HasRoom("a", Mebibyte))
