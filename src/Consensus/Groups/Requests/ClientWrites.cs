@@ -21,6 +21,7 @@ namespace RaftKv.Consensus.Groups.Requests;
 /// Invariant: a write keeps its identity once a leader may have accepted it (ExactlyOnceTests, simulation: Promises).
 /// Invariant: a write that has waited for a transaction gets a new number before its session forgets the old one
 /// (TransactionWaitTests).
+/// Invariant: no write is sent more than half a window ahead of its session, so its outcome can be asked for (TransactionWaitTests).
 /// Invariant: a write that ends as Unavailable was accepted by no leader, or the state machine refused it
 /// (ExactlyOnceTests).
 /// Invariant: writes are proposed in the order of their submission. After a leader has declined a write, no further
@@ -54,6 +55,10 @@ internal sealed partial class ClientWrites : IProposer
     private ulong _session;
     private ulong _lastSequence;
     private ulong _lastRequest;
+
+    // The highest sequence number that the group's session knows is between these two.
+    private ulong _highestApplied, _highestSent;
+    private SessionAdvance? _advance;
 
     // The first waiting write in the list, or one before it; null if unknown.
     private LinkedListNode<Operation>? _firstWaiting;
@@ -202,14 +207,10 @@ internal sealed partial class ClientWrites : IProposer
         Requeue(operation);
     }
 
-    /// <summary>True for a pop from .NET. Its result is the only copy of the element, and has no reserved room in the session.</summary>
-    public static bool IsUnlimitedPop(ReadOnlySpan<byte> command) =>
-        command.Length >= CommandEnvelope.Size && CommandEnvelope.Kind(command) == CommandKind.ListPop && !CommandLink.IsIn(command);
-
-    /// <summary>Completes a pop with the result of this node's replica, because the leader's answer may be lost (ForwardedOperationTests).</summary>
-    public void OnPopApplied(ReadOnlySpan<byte> command, ReadOnlySpan<byte> result)
+    /// <summary>Completes a forwarded write with the result of this node's replica, because the leader's answer may be lost.</summary>
+    public void OnAppliedByFollower(ReadOnlySpan<byte> command, ReadOnlySpan<byte> result)
     {
-        if (_session == 0 || CommandEnvelope.Session(command) != _session || result is not [(byte)ResultStatus.Ok, ..])
+        if (_session == 0 || CommandEnvelope.Session(command) != _session || !TakenData.MayBeReturnedBy(command))
             return;
         var sequence = CommandEnvelope.Sequence(command);
         foreach (var operation in _outstanding)
@@ -234,8 +235,9 @@ internal sealed partial class ClientWrites : IProposer
             return;
         if (answer == ForwardAnswer.Done)
         {
-            // This node's replica has yet to apply the pop, and will have the element that the session has dropped.
-            if (result is [(byte)ResultStatus.Forgotten, ..] && _group is IReplicaAccess && IsUnlimitedPop(operation.Command.Span))
+            // This node's replica has yet to apply the write, and will have the result that the session has dropped.
+            if (result is [(byte)ResultStatus.Forgotten, ..] && _group is IReplicaAccess && operation.Sequence != 0
+                && TakenData.MayBeReturnedBy(operation.Command.Span))
                 _forwarded.Remove(operation, _group);
             else
                 CompleteWithResult(operation, result);
@@ -392,7 +394,7 @@ internal sealed partial class ClientWrites : IProposer
         }
 
         if (operation.Attempts == 0 && operation.Sequence != 0 && operation.Request.Session == _session
-            && _lastSequence - operation.Sequence > SessionLimits.Window / 2)
+            && _highestSent > operation.Sequence + (SessionLimits.Window / 2))
             DropIdentity(operation);
         if (operation is { Place.IsRead: true, Sequence: 0 } && target == _group.Node && TryReadEarly(operation))
             return true;
@@ -440,7 +442,8 @@ internal sealed partial class ClientWrites : IProposer
                 return true;
         }
 
-        if (!proposals.TryPropose(command, this, new ProposalTag(operation, (uint)operation.Generation, 0), operation.Trace))
+        if (MustAwaitSession(operation, _group.Node)
+            || !proposals.TryPropose(command, this, new ProposalTag(operation, (uint)operation.Generation, 0), operation.Trace))
             return false;
         MarkSent(operation, _group.Node);
         return true;
@@ -450,7 +453,7 @@ internal sealed partial class ClientWrites : IProposer
     private bool Forward(Operation operation, ulong target)
     {
         // Forwarded writes have to fit into the window and the queue to the leader. The rest waits here.
-        if (!_forwarded.HasRoomFor(operation, target, _group))
+        if (!_forwarded.HasRoomFor(operation, target, _group) || MustAwaitSession(operation, target))
             return false;
         // The transaction may have waited in other groups, and the leader must not vote after its deadline.
         if (CommandEnvelope.Kind(operation.Command.Span) == CommandKind.PrepareTransaction)
@@ -461,8 +464,19 @@ internal sealed partial class ClientWrites : IProposer
         return true;
     }
 
+    /// <summary>True if a write is too far ahead of its session, which is then made to catch up.</summary>
+    private bool MustAwaitSession(Operation operation, ulong target)
+    {
+        if (operation.Sequence <= _highestApplied + (SessionLimits.Window / 2) || operation.Request.Session != _session)
+            return false;
+        (_advance ??= new SessionAdvance(this)).Begin(target);
+        return true;
+    }
+
     private void MarkSent(Operation operation, ulong target)
     {
+        if (operation.Request.Session == _session)
+            _highestSent = Math.Max(_highestSent, operation.Sequence);
         operation.SentTo = target;
         operation.Attempts++;
         _waitingCount--;
@@ -580,6 +594,9 @@ internal sealed partial class ClientWrites : IProposer
     private void CompleteWithResult(Operation operation, ReadOnlySpan<byte> result)
     {
         var status = result.Length > 0 ? (ResultStatus)result[0] : ResultStatus.Malformed;
+        // A refusal may come from the leader and not from the log.
+        if (status is ResultStatus.Ok or ResultStatus.NotFound && operation.Request.Session == _session)
+            _highestApplied = Math.Max(_highestApplied, operation.Sequence);
         if (status == ResultStatus.UnknownSession && operation.Sequence != 0)
         {
             if (operation.Request.Session == _session)
