@@ -25,6 +25,9 @@ public sealed class MemoryBudget(Func<long> limit, int shards)
     /// <summary>Bytes of data above which the process is likely to end. Snapshots and long commands may exceed the budget up to here.</summary>
     public long Ceiling { get => Math.Max(field, Limit); init; }
 
+    /// <summary>Bytes of data and waiting commands that the process can hold for the time of a burst.</summary>
+    public long BurstCeiling { get => Math.Max(field, Ceiling); init; }
+
     /// <summary>Bytes that only the removal of data frees.</summary>
     public long DataBytes => BytesOf(MemoryPart.Indexes) + BytesOf(MemoryPart.Sessions);
 
@@ -47,11 +50,8 @@ public sealed class MemoryBudget(Func<long> limit, int shards)
     /// <summary>The tenants that may add no data; null if all may. The object is replaced only if its content changes.</summary>
     public MemoryShortage? Shortage => _shortage;
 
-    /// <summary>True if the user has not chosen the budget. A burst of requests may then exceed it, up to <see cref="Ceiling"/>.</summary>
-    public bool IsDefault { get; init; }
-
-    /// <summary>Bytes of the commands that the node holds for its callers at most.</summary>
-    public long RequestLimit => Math.Max((IsDefault ? Ceiling : Limit) - DataBytes, Limit / 8);
+    /// <summary>Bytes of the commands that the node holds for its callers at most. A burst may exceed the budget while it waits.</summary>
+    public long RequestLimit => Math.Max(BurstCeiling - DataBytes, Limit / 8);
 
     public long BytesOf(MemoryPart part)
     {

@@ -11,6 +11,7 @@ using RaftKv.Engine.State.Commands.Lists;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Commands.Watches;
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Tests.Unit.State;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Groups;
@@ -58,12 +59,15 @@ public class ForwardedOperationTests
     }
 
     [Theory]
-    [InlineData(false)]
-    [InlineData(true)]
-    public void A_pop_gets_its_element_although_the_answer_is_lost(bool isForgotten)
+    [InlineData(false, false)]
+    [InlineData(true, false)]
+    [InlineData(false, true)]
+    [InlineData(true, true)]
+    public void A_pop_gets_its_element_although_the_answer_is_lost(bool isForgotten, bool isInBatch)
     {
         using var node = Follower();
-        var pop = node.Ask(static into => ListPopCommand.Encode(into, "jobs"u8, ListEnd.First));
+        Action<PooledBuffer> encode = static into => ListPopCommand.Encode(into, "jobs"u8, ListEnd.First);
+        var pop = node.Ask(isInBatch ? StreamDriver.Batch([encode]) : encode);
         node.Shard.RunTurn();
         var opening = Assert.Single(node.TakeForwards(Leader));
         node.HearAnswer(Leader, opening.Request, ForwardAnswer.Done, Result(ResultStatus.Ok, 1));
@@ -355,6 +359,7 @@ public class ForwardedOperationTests
 
         node.HearRequest(3, 3, isFirst: true, write);
         Lead(node, 1);
+        Assert.True(node.Replica.PeerRequests.WaitingBytes >= write.Length);
         var heard = new List<(ulong Request, ForwardAnswer Answer)>();
         for (var passed = 0; passed < 6_000; passed += 20)
         {
@@ -369,6 +374,7 @@ public class ForwardedOperationTests
         }
 
         Assert.Equal([(3UL, answer)], heard);
+        Assert.Equal(0, node.Replica.PeerRequests.WaitingBytes);
     }
 
     /// <summary>

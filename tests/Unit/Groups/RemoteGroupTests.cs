@@ -1,9 +1,12 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Peers;
 using RaftKv.Consensus.Groups.Requests;
+using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Lists;
 using RaftKv.Engine.State.Commands.Watches;
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Tests.Unit.State;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Groups;
@@ -13,7 +16,7 @@ public sealed class RemoteGroupTests : IDisposable
 {
     private const uint Group = 2;
 
-    private readonly ShardFixture _node = new(members: 4);
+    private readonly ShardFixture _node = new(members: 4, largeWriteBytes: 64 << 10);
 
     public RemoteGroupTests()
     {
@@ -36,6 +39,70 @@ public sealed class RemoteGroupTests : IDisposable
         Hear(from: 3, leader: 0, term: 11);
         Hear(from: 2, leader: 2, term: 9);
         Assert.True(IsAsked(2));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_pop_has_no_limit_that_could_put_it_behind_later_writes(bool isInBatch)
+    {
+        _node.FeatureLevel = CommandLink.Level;
+        OpenSession();
+        Action<PooledBuffer> encode = static into => ListPopCommand.Encode(into, "jobs"u8, ListEnd.First);
+        for (var i = 0; i < 3_000; i++)
+            _node.Ask(isInBatch ? StreamDriver.Batch([encode]) : encode, Group);
+        _node.Write("a", "1", Group);
+        _node.Run(5);
+        var sent = _node.TakeForwards(2).ConvertAll(forward => forward.Command);
+        Assert.Equal(3_000, sent.FindIndex(command => CommandEnvelope.Kind(command) == CommandKind.Put));
+        Assert.DoesNotContain(sent, command => CommandLink.IsIn(command));
+    }
+
+    [Fact]
+    public void After_many_lost_writes_the_session_catches_up_before_the_next_one()
+    {
+        OpenSession();
+        for (var round = 0; round < 8; round++)
+        {
+            Hear(from: 2, leader: 2, term: 9);
+            for (var i = 0; i < 4096; i++)
+                _node.Write("a", "1", Group).Deadline = _node.Now + 50_000_000;
+            _node.Run(200);
+        }
+
+        _node.Sent.Clear();
+        _node.Write("b", "1", Group);
+        var (request, command) = TakeWrite();
+        Assert.Equal(CommandKind.ResolveOutcome, CommandEnvelope.Kind(command));
+        Answer(request, ResultStatus.Malformed);
+        Assert.InRange(CommandEnvelope.Sequence(TakeWrite().Command), 32_770UL, CommandEnvelope.Sequence(command));
+    }
+
+    [Fact]
+    public void Large_writes_of_several_partitions_wait_here_and_not_at_the_leader()
+    {
+        OpenSession();
+        var writes = Enumerable.Range(0, 3).Select(_ => _node.Write("a", new string('v', 100_000), Group)).ToList();
+        for (var i = 0; i < writes.Count; i++)
+            writes[i].Route = new PartitionRoute(Group, (uint)i + 1);
+        foreach (var write in writes)
+        {
+            Answer(TakeWrite().Request);
+            Assert.Equal(OperationStatus.Completed, write.Status);
+        }
+    }
+
+    [Fact]
+    public void A_partition_that_waits_long_for_the_large_writes_of_others_refuses_nothing()
+    {
+        OpenSession();
+        for (var partition = 1u; partition <= 3; partition++)
+            _node.Write("a", new string('v', 100_000), Group).Route = new PartitionRoute(Group, partition);
+        _node.Run(2_500);
+        var late = _node.Write("a", "1", Group);
+        late.Route = new PartitionRoute(Group, 3);
+        _node.Run(5);
+        Assert.Equal((OperationStatus.Pending, 0), (late.Status, late.Attempts));
     }
 
     [Fact]
@@ -204,6 +271,23 @@ public sealed class RemoteGroupTests : IDisposable
 
         return count;
     }
+
+    private void OpenSession()
+    {
+        Hear(from: 2, leader: 2, term: 9);
+        _node.Write("a", "1", Group);
+        Answer(TakeWrite().Request);
+        Answer(TakeWrite().Request);
+    }
+
+    private (ulong Request, byte[] Command) TakeWrite()
+    {
+        _node.Run(5);
+        return Assert.Single(_node.TakeForwards(2), forward => forward.Command.Length > 0);
+    }
+
+    private void Answer(ulong request, ResultStatus status = ResultStatus.Ok) =>
+        _node.HearAnswer(2, request, ForwardAnswer.Done, [(byte)status, .. BitConverter.GetBytes(7L)], Group);
 
     private void Hear(ulong from, ulong leader, ulong term, ulong request = 0)
     {
