@@ -124,6 +124,8 @@ internal sealed class Proposals(
             proposal.Index == index && proposal.Term == term,
             $"entry ({index}, {term}) was applied while ({proposal.Index}, {proposal.Term}) is proposed");
         _waiting.Dequeue();
+        if (_waiting.TryPeek(out var next))
+            ProcessorCache.PrefetchFields(next.Tag.Subject);
         // Before the caller learns the result, so that its trace is complete.
         _spans.OnApplied(index);
         proposal.Proposer.OnApplied(proposal.Tag, result);

@@ -112,6 +112,7 @@ internal sealed class EntryCache
             AddChunk(payload.Length);
         ref var chunk = ref CollectionsMarshal.AsSpan(_chunks)[^1];
         var copy = chunk.Array.AsMemory(chunk.Used, payload.Length);
+        ProcessorCache.PrefetchAfter(copy.Span);
         payload.CopyTo(copy.Span);
         chunk.Used += payload.Length;
         chunk.LastIndex = Next;

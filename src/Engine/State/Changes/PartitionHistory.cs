@@ -53,6 +53,7 @@ internal sealed class PartitionHistory
 
         var chunk = _chunks[^1];
         ChangedEntries.Write(chunk.Bytes, revision, changes);
+        ProcessorCache.PrefetchAfter(chunk.Bytes.Span[^size..]);
         chunk.Last = revision;
     }
 

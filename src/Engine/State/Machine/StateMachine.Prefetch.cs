@@ -1,3 +1,4 @@
+using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Commands.Batches;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
@@ -21,6 +22,8 @@ public sealed partial class StateMachine
     {
         if (command.Length < CommandEnvelope.Size)
             return;
+        // The log keeps the next commands behind this one.
+        ProcessorCache.PrefetchAfter(command);
         if (!CommandBatches.TryRead(command, out var batches))
         {
             QueuePrefetch(CommandEnvelope.Kind(command), CommandEnvelope.Partition(command), command[CommandEnvelope.Size..]);

@@ -203,7 +203,9 @@ internal sealed class KeyIndex
             return SetInLeaf(leaf, key, entry, out old, out right, out separator);
         var inner = (IndexInner)node;
         var index = inner.ChildFor(key);
-        var child = inner.Children[index] = MakeWritable(inner.Children[index]!);
+        var child = inner.Children[index]!;
+        if (child.Generation != _generation)
+            child = inner.Children[index] = child.Clone(_generation);
         var outcome = Set(child, key, entry, out old, out var newChild, out var newSeparator);
         if (outcome == SetOutcome.Added)
             inner.Keys++;

@@ -125,6 +125,7 @@ public sealed class WalBatch
         // With room for the rest of the frame's last sector, so that a long batch is not copied once more.
         EnsureCapacity(_length + (int)size + WalFrameHeader.Sector);
         var target = _buffer.AsSpan(_length, (int)size);
+        ProcessorCache.PrefetchAfter(target);
         payload.CopyTo(target[WalRecord.HeadSize..]);
         target[(WalRecord.HeadSize + payload.Length)..].Clear();
         record.Encode(target);
