@@ -88,6 +88,27 @@ public sealed class HandlerThreadTests : IDisposable
     }
 
     [Fact]
+    public void The_attempt_before_a_series_uses_the_share_of_the_round()
+    {
+        Await(_shard.Write("x", "v", group: 2), _shard.Write("x", "v"));
+        _shard.Store.State!.AfterWrite = () => _shard.Pass(1);
+        var encode = StreamDriver.Batch([.. LargestCommands.Puts(1), Call("a")]);
+        var read = _shard.Read("x", group: 2);
+        Await(read);
+        _shard.Ask(encode, group: 2);
+        while (_threads.Count == 0)
+        {
+            // A request in each round discards the share that earlier rounds have left.
+            Assert.True(_shard.Shard.Context.Queue.TryBeginRead(read, out _));
+            _shard.Write("x", "v", group: 2);
+            _shard.Run(1);
+        }
+
+        Assert.False(_shard.Shard.Context.Queue.TryBeginRead(read, out _));
+        Assert.False(_shard.Shard.Context.Queue.Debts.HasDebtors);
+    }
+
+    [Fact]
     public void A_series_halts_at_the_entry_that_cannot_be_applied()
     {
         var first = _shard.Ask(Call("a"));

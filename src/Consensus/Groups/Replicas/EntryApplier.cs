@@ -261,7 +261,9 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
         }
 
         var isSeries = Machine.HasReachedHandler && FitsSeries(entry);
-        if (!isSeries)
+        if (isSeries)
+            start = start with { Time = context.Queue.ChargeOverhead(replica.Group, start.Payer, start.Time, context.Queue.StartTiming()) };
+        else
             context.Queue.ChargeAttempt(replica.Group, start.Payer, start.Time);
         replica.RunInSlices(CreateLongCommand(effects, entry, start, isSeries));
         _lastCharge = null;
@@ -291,10 +293,10 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
     /// </summary>
     private void ApplySeries(RaftEffects effects, LongCommand command, ref LogEntry entry, ref EntryStart start)
     {
-        // With the change of threads, a quick command would be predicted to be slow.
+        var handedOverAt = start.Time;
         start = start with { Time = context.Queue.StartTiming() };
         var gap = 0;
-        while (true)
+        for (var isFirst = true; ; isFirst = false)
         {
             ApplyInSlices(command, entry);
             if (replica.IsBusy)
@@ -302,6 +304,8 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
             gap = Machine.HasReachedHandler ? 0 : gap + 1;
             Machine.EndSlices();
             command.IsSettled = true;
+            if (isFirst)
+                context.Queue.ChargeOverhead(replica.Group, start.Payer, handedOverAt, start.Time);
             Settle(entry, command.Result, start);
             if (gap == LongestGap || !TryPeek(effects, out entry) || !FitsSeries(entry))
                 return;

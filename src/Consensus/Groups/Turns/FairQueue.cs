@@ -272,6 +272,18 @@ internal sealed class FairQueue(NodeConfiguration configuration, IClock clock, S
         ChargeDebt(flow, clock.Now - startedAt);
     }
 
+    /// <summary>
+    /// Charges the attempt or the change of threads before a series of custom commands. As a part of the first command's time, it would make
+    /// quick commands look slow.
+    /// </summary>
+    /// <returns>The end of the measurement.</returns>
+    public long ChargeOverhead(uint group, uint payer, long startedAt, long endedAt)
+    {
+        // More than the time of a short command means that the thread was interrupted, or has waited for a processor.
+        ChargeRound(Find(group, payer), Math.Min(endedAt - startedAt, configuration.LongCommandTime));
+        return endedAt;
+    }
+
     /// <summary>Charges time of a command that runs in slices.</summary>
     public void ChargeRunning(LongCommand command, long nanoseconds)
     {
