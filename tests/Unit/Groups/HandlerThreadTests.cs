@@ -109,6 +109,23 @@ public sealed class HandlerThreadTests : IDisposable
     }
 
     [Fact]
+    public void Series_in_forty_groups_leave_time_for_heartbeats()
+    {
+        for (var group = 3u; group <= 40; group++)
+            _shard.AddGroup(group);
+        _shard.Run(1_500);
+        var calls = Enumerable.Range(0, 2_000).Select(i => _shard.Ask(Call("~"), group: 1 + ((uint)i % 40))).ToArray();
+        while (calls.Any(call => call.CompletedAt < 0))
+        {
+            var began = _shard.Now;
+            _shard.Run(1);
+            Assert.InRange((_shard.Now - began) / 1_000_000, 0, 150);
+        }
+
+        Await(calls);
+    }
+
+    [Fact]
     public void A_series_halts_at_the_entry_that_cannot_be_applied()
     {
         var first = _shard.Ask(Call("a"));
@@ -140,6 +157,9 @@ public sealed class HandlerThreadTests : IDisposable
     private void Append(CustomCall call, ReadOnlySpan<byte> argument)
     {
         _threads.Add(Environment.CurrentManagedThreadId);
+        // Such calls take a quarter of a millisecond on average.
+        if (argument.SequenceEqual("~"u8) && _threads.Count % 4 == 0)
+            _shard.Pass(1);
         _isComputing = argument.SequenceEqual("?"u8);
         if (_isComputing)
             _released.Wait(Patience);

@@ -33,6 +33,9 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
     /// <summary>Nanoseconds after which a group applies its further entries in the next turn.</summary>
     private const long LongestApply = 10_000_000;
 
+    /// <summary>The same in an overdue turn. Otherwise thirty busy groups would delay the heartbeats for an election timeout.</summary>
+    private const long LongestOverdueApply = 1_000_000;
+
     /// <summary>Number of entries between two looks at the clock. An entry takes long if it needs the old value of a key on disk.</summary>
     private const int EntriesBetweenLooks = 8;
 
@@ -60,7 +63,7 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
     private int _prefetched;
     private bool _isAllFetched;
     private long _touched;
-    private long _firstLook;
+    private long _beganAt;
 
     /// <summary>The entry at which the turn's budget was used up, the store had no room, or slices began; 0 if none.</summary>
     private ulong _stoppedAt;
@@ -104,7 +107,7 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
         _prefetched = 0;
         _isAllFetched = effects.Committed.Count < 2;
         _touched = 0;
-        _firstLook = 0;
+        _beganAt = effects.Committed.Count > EntriesBetweenLooks ? context.Readers.Clock.Now : 0;
         while (TryPeek(effects, out var entry))
         {
             Apply(effects, entry);
@@ -220,8 +223,7 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
     private bool IsLate()
     {
         var now = context.Readers.Clock.Now;
-        _firstLook = _firstLook == 0 ? now : _firstLook;
-        return now - _firstLook >= LongestApply;
+        return now - _beganAt >= (context.Budget.IsOverdue(now) ? LongestOverdueApply : LongestApply);
     }
 
     private static bool EndsTransactions(in LogEntry entry) =>

@@ -16,6 +16,9 @@ internal sealed class TurnBudget(IClock clock)
     /// </summary>
     private const long LongestPhase = 5_000_000;
 
+    /// <summary>Nanoseconds by which a phase may exceed its time, because each group may do some work in each turn.</summary>
+    private const long LongestExcess = 40_000_000;
+
     /// <summary>Entries applied in one turn. Each 4 KiB of an entry count as one more. Takes some tens of milliseconds.</summary>
     private const int MaxApplied = 2048;
 
@@ -37,6 +40,9 @@ internal sealed class TurnBudget(IClock clock)
 
     /// <summary>True if the remaining events should be processed in the next turn.</summary>
     public bool HasReceivedEnough => clock.Now >= _phaseEnd;
+
+    /// <summary>True if the phase has taken so long that the remaining groups should do very little.</summary>
+    public bool IsOverdue(long now) => now - _phaseEnd >= LongestExcess;
 
     /// <summary>Begins a turn with its first phase, in which the shard receives events.</summary>
     public void BeginTurn()
