@@ -28,8 +28,10 @@ namespace RaftKv.Consensus.Groups.Requests;
 /// to the sender. So each leader that a request is sent to has a later term than the one before
 /// (ForwardedOperationTests).
 /// Invariant: a peer's writes are proposed in the order in which its callers made them. On a new connection, and after a
-/// write was declined or dropped, none is proposed until the peer sends one that is marked as the first
+/// write was declined or dropped, no later one is proposed until the peer sends one that is marked as the first
 /// (ForwardedOperationTests, NewLeaderTests, simulation).
+/// Invariant: a declined write costs no earlier one its place in a queue, and the first one always has room for its result. Otherwise
+/// one tenant's pops would starve the waiting writes of others (UnconfirmedResultTests).
 /// Invariant: a write that arrives before the new leader may propose waits here. It is declined if another node becomes
 /// the leader (NewLeaderTests).
 /// Invariant: a forwarded read does not wait for writes, and never becomes a log entry (NewLeaderTests).
@@ -67,11 +69,11 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
     // The log time that each peer got last, in milliseconds.
     private readonly Dictionary<ulong, long> _sentLogTimes = [];
 
-    // For each peer, the number of the write that it marked as the first one. It sends every earlier write again. A peer
-    // without an entry has to mark a write first.
-    private readonly Dictionary<ulong, ulong> _firstNumbers = [];
+    // For each peer, the numbers of the writes that are in order: from the one that it marked as the first, to the first one that was not
+    // accepted, exclusive. It sends all others again. A peer without an entry has to mark a write first.
+    private readonly Dictionary<ulong, (ulong First, ulong End)> _numbersInOrder = [];
 
-    // For each peer, the bytes of the results since that write. It had all earlier answers when it sent the write.
+    // For each peer, the bytes of the results since its first write. It had all earlier answers when it sent the write.
     private readonly Dictionary<ulong, long> _unconfirmedBytes = [];
 
     // Forwarded reads that are not answered yet, by the number that all copies of a read have.
@@ -106,7 +108,7 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
         _hintedTerms.Remove(peer);
         // 1. The peer loses the connection with write 1. 2. One of its shards has not noticed, and sends write 2 over the
         // new connection. 3. It then sends both again. Write 2 must not be accepted before write 1.
-        _firstNumbers.Remove(peer);
+        _numbersInOrder.Remove(peer);
         _reads.RemoveWhere(read => read.Peer == peer);
     }
 
@@ -124,7 +126,7 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
     }
 
     /// <summary>The inbox has dropped requests of a peer. Its later writes must not overtake them.</summary>
-    public void OnRequestsDropped(ulong peer) => _firstNumbers.Remove(peer);
+    public void OnRequestsDropped(ulong peer) => _numbersInOrder.Remove(peer);
 
     /// <summary>Handles a request that a peer has forwarded to this node as the leader.</summary>
     /// <param name="trace">The span of the request; default if it is not traced.</param>
@@ -136,7 +138,7 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
         _origins.CountForwarded(peer);
         if (isFirst)
         {
-            _firstNumbers[peer] = request;
+            _numbersInOrder[peer] = (request, ulong.MaxValue);
             _unconfirmedBytes.Remove(peer);
         }
 
@@ -267,7 +269,7 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
     void IProposer.OnApplied(in ProposalTag tag, ReadOnlySpan<byte> result)
     {
         ((PartitionFlow)tag.Subject!).End(tag.Cost);
-        if (result.Length > CommandResult.HeadSize + sizeof(long) && tag.Number >= _firstNumbers.GetValueOrDefault(tag.Peer))
+        if (result.Length > CommandResult.HeadSize + sizeof(long) && tag.Number >= _numbersInOrder.GetValueOrDefault(tag.Peer).First)
             _unconfirmedBytes[tag.Peer] = _unconfirmedBytes.GetValueOrDefault(tag.Peer) + result.Length;
         AnswerCompleted(tag.Peer, tag.Number, result, isWrite: true);
     }
@@ -308,7 +310,7 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
     private void Propose(
         ulong peer, ulong request, ReadOnlySpan<byte> command, PartitionFlow flow, long cost, long since, in ActivityContext trace)
     {
-        if (!CanPropose(peer, request, command) || !HasRoomInSession(peer, command, flow))
+        if (!CanPropose(peer, request, command) || !HasRoomInSession(peer, request, command, flow, cost))
         {
             flow.End(cost);
             DeclineWrite(peer, request, command);
@@ -348,12 +350,20 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
     /// False if the result of a write could displace results that a peer without a replica may not have yet. If their answers are lost, the
     /// session has the only copy. The sender of a linked write has reserved its room (<see cref="SessionRoom"/>).
     /// </summary>
-    private bool HasRoomInSession(ulong peer, ReadOnlySpan<byte> command, PartitionFlow flow)
+    private bool HasRoomInSession(ulong peer, ulong request, ReadOnlySpan<byte> command, PartitionFlow flow, long cost)
+    {
+        if (HasRoomForResults(peer, flow.BytesUnderWay) || CommandLink.IsIn(command) || !TakenData.MayBeReturnedBy(command)
+            || _core.Configuration.MemberOn(peer) != 0 || request == _numbersInOrder.GetValueOrDefault(peer).First)
+            return true;
+        // The cost of a single write has no bound. It also stands for time and elements, which do not lengthen the result.
+        return flow.BytesUnderWay == cost && HasRoomForResults(peer, CommandCost.OfAnySize(command, _machine.State));
+    }
+
+    private bool HasRoomForResults(ulong peer, long bytesUnderWay)
     {
         // By default 12 of the session's 16 MiB, because the bytes under way are an estimate.
-        var room = Math.Max(0, (context.Configuration.MaxPartitionWriteBytes / 2 * 3) - flow.BytesUnderWay);
-        return _machine.RetainedResultBytes <= room || _unconfirmedBytes.GetValueOrDefault(peer) <= room
-            || CommandLink.IsIn(command) || !TakenData.MayBeReturnedBy(command) || _core.Configuration.MemberOn(peer) != 0;
+        var room = Math.Max(0, (context.Configuration.MaxPartitionWriteBytes / 2 * 3) - bytesUnderWay);
+        return _machine.RetainedResultBytes <= room || _unconfirmedBytes.GetValueOrDefault(peer) <= room;
     }
 
     /// <summary>False while earlier answers wait for room. Internal commands have short results, and other requests may wait for them.</summary>
@@ -362,13 +372,16 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
 
     /// <summary>False if the peer sends the write again, or an earlier one that has to come before it.</summary>
     public bool IsInOrder(ulong peer, ulong request, ReadOnlySpan<byte> command) =>
-        !CommandEnvelope.Kind(command).IsOrdered() || (_firstNumbers.TryGetValue(peer, out var first) && request >= first);
+        !CommandEnvelope.Kind(command).IsOrdered() || IsInOrder(peer, request);
+
+    private bool IsInOrder(ulong peer, ulong request) =>
+        _numbersInOrder.TryGetValue(peer, out var numbers) && request >= numbers.First && request < numbers.End;
 
     /// <summary>A write was not accepted: the later ones of the peer are declined, too, until it marks one as the first.</summary>
     private void Interrupt(ulong peer, ulong request)
     {
-        if (_firstNumbers.TryGetValue(peer, out var first) && request >= first)
-            _firstNumbers.Remove(peer);
+        if (IsInOrder(peer, request))
+            _numbersInOrder[peer] = (_numbersInOrder[peer].First, request);
     }
 
     private static bool IsVote(ReadOnlySpan<byte> command) => CommandEnvelope.Kind(command) == CommandKind.PrepareTransaction;
