@@ -59,11 +59,13 @@ public class ForwardedOperationTests
     }
 
     [Theory]
-    [InlineData(false, false)]
-    [InlineData(true, false)]
-    [InlineData(false, true)]
-    [InlineData(true, true)]
-    public void A_pop_gets_its_element_although_the_answer_is_lost(bool isForgotten, bool isInBatch)
+    [InlineData("none", false)]
+    [InlineData("forgotten", false)]
+    [InlineData("dropped", false)]
+    [InlineData("none", true)]
+    [InlineData("forgotten", true)]
+    [InlineData("dropped", true)]
+    public void A_pop_gets_its_element_although_the_answer_is_lost(string answer, bool isInBatch)
     {
         using var node = Follower();
         Action<PooledBuffer> encode = static into => ListPopCommand.Encode(into, "jobs"u8, ListEnd.First);
@@ -72,7 +74,9 @@ public class ForwardedOperationTests
         var opening = Assert.Single(node.TakeForwards(Leader));
         node.HearAnswer(Leader, opening.Request, ForwardAnswer.Done, Result(ResultStatus.Ok, 1));
         var sent = Assert.Single(node.TakeForwards(Leader));
-        if (isForgotten)
+        if (answer == "dropped")
+            node.HearAnswer(Leader, sent.Request, ForwardAnswer.ResultDropped, []);
+        if (answer == "forgotten")
             node.HearAnswer(Leader, sent.Request, ForwardAnswer.Done, Result(ResultStatus.Forgotten, 0));
         using PooledBuffer level = new(), push = new();
         SetFeatureLevelCommand.Encode(level, FeatureLevel.Current);

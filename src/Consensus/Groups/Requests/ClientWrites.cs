@@ -233,14 +233,18 @@ internal sealed partial class ClientWrites : IProposer
     {
         if (_forwarded.GetWrite(request) is not { } operation)
             return;
+        var lacksResult = answer == ForwardAnswer.ResultDropped || (answer == ForwardAnswer.Done && result is [(byte)ResultStatus.Forgotten, ..]);
+        if (lacksResult && _group is IReplicaAccess && operation.Sequence != 0 && TakenData.MayBeReturnedBy(operation.Command.Span))
+        {
+            // This node's replica has yet to apply the write, and will have the result. No leader is asked again.
+            _forwarded.Remove(operation, _group);
+            operation.SentTo = _group.Node;
+            return;
+        }
+
         if (answer == ForwardAnswer.Done)
         {
-            // This node's replica has yet to apply the write, and will have the result that the session has dropped.
-            if (result is [(byte)ResultStatus.Forgotten, ..] && _group is IReplicaAccess && operation.Sequence != 0
-                && TakenData.MayBeReturnedBy(operation.Command.Span))
-                _forwarded.Remove(operation, _group);
-            else
-                CompleteWithResult(operation, result);
+            CompleteWithResult(operation, result);
             return;
         }
 

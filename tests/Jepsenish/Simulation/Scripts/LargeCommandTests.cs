@@ -13,7 +13,7 @@ public sealed class LargeCommandTests
     private const int Frame = 32 << 10;
 
     [Fact]
-    public void A_result_longer_than_a_frame_ends_its_caller_s_doubt_and_no_node() =>
+    public void A_result_longer_than_a_frame_comes_from_the_replica_of_its_caller_s_node() =>
     Stage.Play(Stage.Nodes(3) with { FrameBytes = Frame, SegmentBytes = 256 << 10 }, stage =>
     {
         var leader = stage.AwaitLeader();
@@ -25,7 +25,7 @@ public sealed class LargeCommandTests
             stage.Ask(asker, "GETRANGE", "big", "0", "-1");
         var began = stage.Now;
         var reply = stage.Ask(asker, "EXEC");
-        Stage.Assert(reply is { ErrorCode: "UNKNOWN" }, $"EXEC was answered with {reply?.Text}");
+        Stage.Assert(reply is { Items: [{ Text: "1" }, _, _, _, _, _, { Text.Length: Frame / 4 }] }, $"EXEC was answered with {reply?.Text}");
         Stage.Assert(stage.Now - began < 500 * Millisecond, "the caller had to wait for it");
         Stage.Assert(stage.Saw(Sometimes.ResultDropped) > 0, "the result was carried");
         Stage.Assert(stage.Ask(asker, "STRLEN", "marker")?.Text == "1", "the transaction took no effect");
