@@ -88,6 +88,44 @@ public sealed class HandlerThreadTests : IDisposable
     }
 
     [Fact]
+    public void The_attempt_before_a_series_uses_the_share_of_the_round()
+    {
+        Await(_shard.Write("x", "v", group: 2), _shard.Write("x", "v"));
+        _shard.Store.State!.AfterWrite = () => _shard.Pass(1);
+        var encode = StreamDriver.Batch([.. LargestCommands.Puts(1), Call("a")]);
+        var read = _shard.Read("x", group: 2);
+        Await(read);
+        _shard.Ask(encode, group: 2);
+        while (_threads.Count == 0)
+        {
+            // A request in each round discards the share that earlier rounds have left.
+            Assert.True(_shard.Shard.Context.Queue.TryBeginRead(read, out _));
+            _shard.Write("x", "v", group: 2);
+            _shard.Run(1);
+        }
+
+        Assert.False(_shard.Shard.Context.Queue.TryBeginRead(read, out _));
+        Assert.False(_shard.Shard.Context.Queue.Debts.HasDebtors);
+    }
+
+    [Fact]
+    public void Series_in_forty_groups_leave_time_for_heartbeats()
+    {
+        for (var group = 3u; group <= 40; group++)
+            _shard.AddGroup(group);
+        _shard.Run(1_500);
+        var calls = Enumerable.Range(0, 2_000).Select(i => _shard.Ask(Call("~"), group: 1 + ((uint)i % 40))).ToArray();
+        while (calls.Any(call => call.CompletedAt < 0))
+        {
+            var began = _shard.Now;
+            _shard.Run(1);
+            Assert.InRange((_shard.Now - began) / 1_000_000, 0, 150);
+        }
+
+        Await(calls);
+    }
+
+    [Fact]
     public void A_series_halts_at_the_entry_that_cannot_be_applied()
     {
         var first = _shard.Ask(Call("a"));
@@ -119,6 +157,9 @@ public sealed class HandlerThreadTests : IDisposable
     private void Append(CustomCall call, ReadOnlySpan<byte> argument)
     {
         _threads.Add(Environment.CurrentManagedThreadId);
+        // Such calls take a quarter of a millisecond on average.
+        if (argument.SequenceEqual("~"u8) && _threads.Count % 4 == 0)
+            _shard.Pass(1);
         _isComputing = argument.SequenceEqual("?"u8);
         if (_isComputing)
             _released.Wait(Patience);
