@@ -1,6 +1,7 @@
 using System.Globalization;
 using RaftKv.Engine;
 using Xunit;
+using static RaftKv.Tests.Jepsenish.Simulation.SimulatedTime;
 
 namespace RaftKv.Tests.Jepsenish.Simulation.Scripts;
 
@@ -70,6 +71,11 @@ public sealed class CheckpointTests
             stage.Until(() => Stage.Replica(leader).IsInCheckpoint, "the idle node takes its first checkpoint");
             for (var i = 0; i < 100; i++)
                 stage.AskUntilDone(leader, "INCR", "n");
+        }
+        else
+        {
+            stage.Pass(55 * Second);
+            Stage.Assert(core.FirstIndex == 1, "a node with stand-ins took a short pause for idleness");
         }
 
         stage.Until(() => core.FirstIndex > 1, "the idle node cuts its log");
