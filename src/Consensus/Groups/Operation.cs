@@ -332,6 +332,9 @@ public abstract class Operation
     /// </summary>
     public uint GroupOf(int result) => _groupsOfResults?[result] ?? Group;
 
+    /// <summary>Returns the reason of <see cref="CompleteWithoutGroup"/>.</summary>
+    internal static string DescribeMissingGroup(uint group) => $"there is no group {group}";
+
     /// <summary>Sets the groups of a transaction's results.</summary>
     internal void SetGroupsOfResults(uint[] groups) => _groupsOfResults = groups;
 
@@ -462,7 +465,7 @@ public abstract class Operation
     internal void CompleteWithoutGroup()
     {
         if (!HasRouter && !CanPartitionMove)
-            Complete(OperationStatus.Unavailable, $"there is no group {Group}");
+            Complete(OperationStatus.Unavailable, DescribeMissingGroup(Group));
         else
             CompleteAsMoved();
     }

@@ -82,7 +82,8 @@ internal sealed class ClusterCuts(IOperationExecutor executor, ulong node, Func<
         // No group has a cut at index 0, so the command only shows that there is a leader.
         var answers = await AskAllAsync(groups, OperationKind.Read, static _ => into => DescribeCutCommand.Encode(into, 0, 0), LeaderTimeout,
             cancellationToken).ConfigureAwait(false);
-        if (answers.Find(a => !a.IsCompleted && !IsRemoved(a.Group)) is { } silent)
+        // While a group is added or removed, the map can list it although the shards do not know it. The attempt is then repeated.
+        if (answers.Find(a => !a.IsCompleted && !IsRemoved(a.Group) && a.Reason != Operation.DescribeMissingGroup(a.Group)) is { } silent)
             throw new CutException($"Group {silent.Group} does not answer, so no consistent backup is possible: {silent.Reason}.");
     }
 

@@ -1,3 +1,4 @@
+using RaftKv.Consensus.Groups;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Backup;
 using RaftKv.Hosting.Tenants;
@@ -90,6 +91,20 @@ public sealed class CutFailureTests
         await cluster.Nodes[2].KillAsync();
         var refusal = await Assert.ThrowsAsync<CutException>(() => cluster.Nodes[0].Node.Cuts.OpenAsync(CancellationToken.None));
         Assert.Matches("^Group [012] does not answer, so no consistent backup is possible: .*leader", refusal.Message);
+    }
+
+    [Fact]
+    public async Task A_cut_is_repeated_while_the_map_lists_a_group_that_the_shards_do_not_know()
+    {
+        await using var cluster = await MemoryCluster.StartAsync(1, o => o.Groups = 2);
+        var node = cluster.Nodes[0].Node;
+        await node.DefaultTenant.PutAsync("color", "blue");
+        var looks = 0;
+        var cuts = new ClusterCuts(
+            node.Runtime, node.Running.Number, () => ++looks <= 2 ? GroupMap.CreateFirst(3, 1) : node.Runtime.Groups,
+            node.DefaultTenant.Client.Level);
+        await using var cut = await cuts.OpenAsync(CancellationToken.None);
+        Assert.Equal([new("color", "blue")], await cut.ReadAsync("default"));
     }
 
     [Fact]
