@@ -2,10 +2,10 @@ using System.Net;
 using System.Net.Sockets;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.Logging.Abstractions;
+using RaftKv.AspNetCore.Http;
 using RaftKv.Hosting;
 using RaftKv.Redis.Connections;
 using RaftKv.Redis.Execution;
-using RaftKv.Server.Http;
 using RaftKv.Server.Listeners;
 
 namespace RaftKv.Bench.Micro;

@@ -1,7 +1,7 @@
 using System.Diagnostics;
 using BenchmarkDotNet.Attributes;
+using RaftKv.AspNetCore.Metrics;
 using RaftKv.Hosting.Metrics;
-using RaftKv.Server.Telemetry;
 
 namespace RaftKv.Bench.Micro;
 

@@ -1,7 +1,7 @@
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Connections.Features;
+using RaftKv.AspNetCore.Http;
 using RaftKv.Redis.Connections;
-using RaftKv.Server.Http;
 
 namespace RaftKv.Server.Listeners;
 

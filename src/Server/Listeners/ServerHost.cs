@@ -6,10 +6,10 @@ using Microsoft.AspNetCore.Server.Kestrel.Core;
 using Microsoft.AspNetCore.Server.Kestrel.Https;
 using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
 using Microsoft.Extensions.Options;
+using RaftKv.AspNetCore.Http;
 using RaftKv.Engine.Sockets;
 using RaftKv.Redis.Connections;
 using RaftKv.Redis.Listeners;
-using RaftKv.Server.Http;
 
 namespace RaftKv.Server.Listeners;
 

@@ -1,10 +1,10 @@
 using System.Net;
 using System.Text;
 using System.Text.Json;
+using RaftKv.AspNetCore.Http;
 using RaftKv.Hosting.Cluster;
 using RaftKv.Hosting.Settings;
 using RaftKv.Server.Cli;
-using RaftKv.Server.Http;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.Fuzz;
 using Xunit;

@@ -1,6 +1,7 @@
 using System.Buffers.Binary;
 using System.Text;
 using System.Text.Json;
+using RaftKv.AspNetCore.Http;
 using RaftKv.Engine.Io;
 using RaftKv.Hosting.Cluster;
 using RaftKv.Engine.Store.Checkpoints;
@@ -11,7 +12,6 @@ using RaftKv.Engine.Wal.Format;
 using RaftKv.Engine.Wal.Log;
 using RaftKv.Engine.Wal.Write;
 using RaftKv.Server.Cli;
-using RaftKv.Server.Http;
 using RaftKv.Tests.Harness.Io;
 using Xunit;
 

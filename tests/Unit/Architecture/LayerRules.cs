@@ -14,7 +14,7 @@ internal static class LayerRules
     private const string Buffers = $"{Engine}/Buffers", Io = $"{Engine}/Io", Wal = $"{Engine}/Wal", Store = $"{Engine}/Store";
     private const string Encryption = $"{Engine}/Encryption";
     private const string State = $"{Engine}/State", Commands = $"{State}/Commands", Groups = $"{Consensus}/Groups", Redis = "src/Redis";
-    private const string Http = $"{Server}/Http", Cli = $"{Server}/Cli";
+    private const string Web = "src/AspNetCore", Http = $"{Web}/Http", Cli = $"{Server}/Cli";
 
     // Folders that several rows share: for the parts of Hosting, the families of Redis commands, HTTP handlers, and the commands of raftkv.
     private static readonly string[] Client =
@@ -200,16 +200,17 @@ internal static class LayerRules
             $"{Redis}/Execution", $"{Redis}/Commands"]),
         ("src/Redis/Listeners", [$"{Engine}*", $"{Hosting}/Api", $"{Hosting}/Metrics", $"{Hosting}/Facade", $"{Redis}*"]),
         ("src/Redis", [$"{Engine}/Sockets", $"{Hosting}*", $"{Redis}/Audit", $"{Redis}/Channels", $"{Redis}/Listeners"]),
+        ("src/AspNetCore/Metrics", []),
+        ("src/AspNetCore/Http/Bodies", [.. Library, $"{Engine}/Budgets"]),
+        ("src/AspNetCore/Http/Routes", [.. Library]),
+        ("src/AspNetCore/Http/Responses", [.. Library, $"{Http}/Bodies", $"{Http}/Routes"]),
+        ("src/AspNetCore/Http/Data", [.. Handler]),
+        ("src/AspNetCore/Http/Access", [.. Handler, $"{Redis}/Access", $"{Redis}/Audit", $"{Http}/Data"]),
+        ("src/AspNetCore/Http/Admin", [.. Handler, $"{Web}/Metrics", $"{Http}/Access"]),
+        ("src/AspNetCore/Http/OpenApi", [.. Handler]),
+        ("src/AspNetCore/Http/Console", [.. Handler, $"{Http}/Admin"]),
+        ("src/AspNetCore/Http", [.. Library, $"{Redis}/Access", $"{Redis}/Audit", $"{Http}*"]),
         ("src/Server/Telemetry", [Engine, $"{Hosting}/Metrics"]),
-        ("src/Server/Http/Bodies", [.. Library, $"{Engine}/Budgets"]),
-        ("src/Server/Http/Routes", [.. Library]),
-        ("src/Server/Http/Responses", [.. Library, $"{Http}/Bodies", $"{Http}/Routes"]),
-        ("src/Server/Http/Data", [.. Handler]),
-        ("src/Server/Http/Access", [.. Handler, $"{Redis}/Access", $"{Redis}/Audit", $"{Http}/Data"]),
-        ("src/Server/Http/Admin", [.. Handler, $"{Server}/Telemetry", $"{Http}/Access"]),
-        ("src/Server/Http/OpenApi", [.. Handler]),
-        ("src/Server/Http/Console", [.. Handler, $"{Http}/Admin"]),
-        ("src/Server/Http", [.. Library, $"{Redis}/Access", $"{Redis}/Audit", $"{Http}*"]),
         ("src/Server/Listeners", [Engine, $"{Engine}/Sockets", $"{Redis}/Connections", $"{Redis}/Listeners", $"{Http}*"]),
         ("src/Server/Cli/Processes", []),
         ("src/Server/Cli/Tables", [Engine]),

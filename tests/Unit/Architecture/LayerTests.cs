@@ -23,7 +23,8 @@ public class LayerTests
     [InlineData("src/Testing/RaftKv.Testing.csproj", "../Hosting/RaftKv.Hosting.csproj")]
     [InlineData("src/Caching/RaftKv.Caching.csproj", "../Hosting/RaftKv.Hosting.csproj")]
     [InlineData("src/Redis/RaftKv.Redis.csproj", "../Hosting/RaftKv.Hosting.csproj")]
-    [InlineData("src/Server/RaftKv.Server.csproj", "../Redis/RaftKv.Redis.csproj")]
+    [InlineData("src/AspNetCore/RaftKv.AspNetCore.csproj", "../Redis/RaftKv.Redis.csproj")]
+    [InlineData("src/Server/RaftKv.Server.csproj", "../AspNetCore/RaftKv.AspNetCore.csproj")]
     public void A_project_refers_to_the_one_below(string project, params string[] below) =>
         Assert.Equal(below, Regex.Matches(SourceTree.Read(project), "<ProjectReference Include=\"([^\"]+)\"").Select(m => m.Groups[1].Value));
 
@@ -44,7 +45,7 @@ public class LayerTests
     [InlineData("src/Redis/Execution/Bad.cs", "using RaftKv.Redis.Commands;")]
     [InlineData("src/Redis/Execution/Bad.cs", "class Bad { Commands.CommandTable _table; }")]
     [InlineData("src/Redis/Commands/Bad.cs", "using RaftKv.Redis.Connections;")]
-    [InlineData("src/Server/Http/Bad.cs", "using RaftKv.Server.Listeners;")]
+    [InlineData("src/AspNetCore/Http/Bad.cs", "using RaftKv.Server.Listeners;")]
     [InlineData("src/Server/Listeners/Bad.cs", "using RaftKv.Server.Cli;")]
     [InlineData("src/Server/Elsewhere/Bad.cs", "class Bad;")]
     [InlineData("src/Engine/Io/Bad.cs", "class Bad { RaftKv.Engine.Wal.WalEntry _entry; }")]
@@ -58,7 +59,7 @@ public class LayerTests
     [InlineData("src/Elsewhere/Bad.cs", "class Bad;")]
     [InlineData("src/Hosting/Watches/Bad.cs", "class Bad(NodeParts parts);")]
     [InlineData("src/Redis/Commands/Lists/Bad.cs", "class Bad { object Rows => CommandTable.All; }")]
-    [InlineData("src/Server/Http/Responses/Bad.cs", "class Bad { int Limit => KeyApi.MaxValue; }")]
+    [InlineData("src/AspNetCore/Http/Responses/Bad.cs", "class Bad { int Limit => KeyApi.MaxValue; }")]
     [InlineData("src/Server/Cli/Client/Bad.cs", "class Bad(HostSettings settings);")]
     public void A_reference_up_is_found(string path, string text) => Assert.Single(LayerRules.Violations(FileIn(path, text)));
 

@@ -1,6 +1,7 @@
 using System.Reflection;
 using System.Text.RegularExpressions;
 using Microsoft.Extensions.Logging;
+using RaftKv.AspNetCore.Http;
 using RaftKv.Caching;
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine;
@@ -24,7 +25,7 @@ public sealed partial class LogEventTests
     [
         ("RaftKv.Consensus.Transport", "Connections between nodes"), ("RaftKv.Consensus", "Groups"),
         ("RaftKv.Hosting.Backup", "Archive"), ("RaftKv.Hosting", "Node"), ("RaftKv.Caching", "Cache"),
-        ("RaftKv.Redis.Audit", "Administration"), ("RaftKv.Redis", "Clients"), ("RaftKv.Server", "Clients"),
+        ("RaftKv.Redis.Audit", "Administration"), ("RaftKv.Redis", "Clients"), ("RaftKv.AspNetCore", "Clients"), ("RaftKv.Server", "Clients"),
     ];
 
     /// <summary>Numbers of the events below a warning, which the manual does not list.</summary>
@@ -41,7 +42,7 @@ public sealed partial class LogEventTests
     private static readonly List<(string Section, LoggerMessageAttribute Event)> Events =
     [
         .. from assembly in new[]
-            { typeof(Invariant), typeof(Operation), typeof(RaftKvNode), typeof(RespServer), typeof(ServerHost), typeof(CacheWatch) }
+            { typeof(Invariant), typeof(Operation), typeof(RaftKvNode), typeof(RespServer), typeof(ServerHost), typeof(CacheWatch), typeof(HttpApi) }
                .Select(t => t.Assembly)
            from type in assembly.GetTypes()
            from method in type.GetMethods(

@@ -29,7 +29,7 @@ internal static partial class ManualRules
     /// Methods and paths that the HTTP port answers, with <c>*</c> for the variable parts: <c>GET
     /// /v1/tenants/*</c>.
     /// </summary>
-    public static IReadOnlySet<string> Routes { get; } = SourceTree.Files("src/Server/Http")
+    public static IReadOnlySet<string> Routes { get; } = SourceTree.Files("src/AspNetCore/Http")
         .SelectMany(f => MappedRoute().Matches(f.Code))
         .Select(m => RouteOf(m.Groups["method"].Value == "Methods" ? "GET" : m.Groups["method"].Value.ToUpperInvariant(), m.Groups["path"].Value))
         .ToHashSet(StringComparer.Ordinal);

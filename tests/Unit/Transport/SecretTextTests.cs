@@ -1,5 +1,5 @@
+using RaftKv.AspNetCore.Http;
 using RaftKv.Engine;
-using RaftKv.Server.Http;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Transport;

@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.Net;
 using System.Net.Sockets;
 using System.Text;
+using RaftKv.AspNetCore.Http;
 using RaftKv.Engine.Encryption;
 using RaftKv.Engine.Io;
 using RaftKv.Hosting;
@@ -9,7 +10,6 @@ using RaftKv.Hosting.Backup;
 using RaftKv.Hosting.Settings;
 using RaftKv.Server.Cli.Processes;
 using RaftKv.Server.Cli.Tables;
-using RaftKv.Server.Http;
 
 namespace RaftKv.Server.Cli;
 

@@ -1,6 +1,6 @@
 using System.Net;
 using System.Net.ServerSentEvents;
-using RaftKv.Server.Http;
+using RaftKv.AspNetCore.Http;
 
 namespace RaftKv.Server.Cli;
 

@@ -1,8 +1,8 @@
 using System.CommandLine;
 using System.Text;
 using System.Text.Json;
+using RaftKv.AspNetCore.Http;
 using RaftKv.Engine;
-using RaftKv.Server.Http;
 
 namespace RaftKv.Server.Cli;
 

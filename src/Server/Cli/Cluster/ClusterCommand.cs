@@ -1,6 +1,6 @@
 using System.CommandLine;
 using System.Globalization;
-using RaftKv.Server.Http;
+using RaftKv.AspNetCore.Http;
 
 namespace RaftKv.Server.Cli;
 

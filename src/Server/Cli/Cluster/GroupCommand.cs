@@ -1,9 +1,9 @@
 using System.CommandLine;
 using System.Globalization;
+using RaftKv.AspNetCore.Http;
 using RaftKv.Hosting.Cluster;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Server.Cli.Tables;
-using RaftKv.Server.Http;
 using Spectre.Console;
 
 namespace RaftKv.Server.Cli;

@@ -1,8 +1,8 @@
 using System.CommandLine;
 using System.Diagnostics;
+using RaftKv.AspNetCore.Http;
 using RaftKv.Hosting.Cluster;
 using RaftKv.Server.Cli.Tables;
-using RaftKv.Server.Http;
 
 namespace RaftKv.Server.Cli;
 

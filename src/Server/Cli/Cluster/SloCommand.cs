@@ -1,9 +1,9 @@
 using System.CommandLine;
 using System.CommandLine.Parsing;
 using System.Globalization;
+using RaftKv.AspNetCore.Http;
 using RaftKv.Hosting.Cluster;
 using RaftKv.Server.Cli.Tables;
-using RaftKv.Server.Http;
 
 namespace RaftKv.Server.Cli;
 

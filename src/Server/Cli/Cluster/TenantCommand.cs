@@ -1,8 +1,8 @@
 using System.CommandLine;
+using RaftKv.AspNetCore.Http;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Server.Cli.Tables;
-using RaftKv.Server.Http;
 
 namespace RaftKv.Server.Cli;
 

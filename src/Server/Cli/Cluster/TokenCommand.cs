@@ -1,10 +1,10 @@
 using System.CommandLine;
 using System.CommandLine.Parsing;
+using RaftKv.AspNetCore.Http;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Hosting.Settings;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Server.Cli.Tables;
-using RaftKv.Server.Http;
 
 namespace RaftKv.Server.Cli;
 

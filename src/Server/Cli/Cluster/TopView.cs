@@ -1,7 +1,7 @@
 using System.Globalization;
+using RaftKv.AspNetCore.Http;
 using RaftKv.Engine;
 using RaftKv.Server.Cli.Tables;
-using RaftKv.Server.Http;
 using Spectre.Console;
 
 namespace RaftKv.Server.Cli;

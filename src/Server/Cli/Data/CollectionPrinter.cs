@@ -1,7 +1,7 @@
 using System.Globalization;
 using System.Text;
+using RaftKv.AspNetCore.Http;
 using RaftKv.Engine;
-using RaftKv.Server.Http;
 
 namespace RaftKv.Server.Cli;
 

@@ -2,8 +2,8 @@ using System.Buffers;
 using System.CommandLine;
 using System.Text;
 using System.Text.Json;
+using RaftKv.AspNetCore.Http;
 using RaftKv.Engine;
-using RaftKv.Server.Http;
 
 namespace RaftKv.Server.Cli;
 

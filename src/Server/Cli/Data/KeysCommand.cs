@@ -2,8 +2,8 @@ using System.CommandLine;
 using System.Diagnostics;
 using System.Net.ServerSentEvents;
 using System.Text.Json;
+using RaftKv.AspNetCore.Http;
 using RaftKv.Engine;
-using RaftKv.Server.Http;
 
 namespace RaftKv.Server.Cli;
 

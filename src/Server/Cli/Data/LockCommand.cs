@@ -1,10 +1,10 @@
 using System.CommandLine;
 using System.Diagnostics;
 using System.Globalization;
+using RaftKv.AspNetCore.Http;
 using RaftKv.Hosting.Locks;
 using RaftKv.Server.Cli.Processes;
 using RaftKv.Server.Cli.Tables;
-using RaftKv.Server.Http;
 
 namespace RaftKv.Server.Cli;
 

@@ -1,7 +1,7 @@
 using System.CommandLine;
+using RaftKv.AspNetCore.Http;
 using RaftKv.Engine;
 using RaftKv.Server.Cli.Tables;
-using RaftKv.Server.Http;
 
 namespace RaftKv.Server.Cli;
 

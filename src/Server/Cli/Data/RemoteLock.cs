@@ -1,6 +1,6 @@
 using System.Diagnostics;
+using RaftKv.AspNetCore.Http;
 using RaftKv.Hosting.Locks;
-using RaftKv.Server.Http;
 
 namespace RaftKv.Server.Cli;
 

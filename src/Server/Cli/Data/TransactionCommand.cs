@@ -1,9 +1,9 @@
 using System.CommandLine;
 using System.Text;
 using System.Text.Json;
+using RaftKv.AspNetCore.Http;
 using RaftKv.Server.Cli.Tables;
 using RaftKv.Server.Cli.Texts;
-using RaftKv.Server.Http;
 
 namespace RaftKv.Server.Cli;
 

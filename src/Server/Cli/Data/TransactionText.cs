@@ -1,5 +1,5 @@
 using System.Globalization;
-using RaftKv.Server.Http;
+using RaftKv.AspNetCore.Http;
 
 namespace RaftKv.Server.Cli;
 

@@ -1,7 +1,7 @@
 using System.Text;
 using System.Text.Json;
+using RaftKv.AspNetCore.Http;
 using RaftKv.Server.Cli.Texts;
-using RaftKv.Server.Http;
 
 namespace RaftKv.Server.Cli;
 

@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using System.Net;
 using System.Net.Sockets;
+using RaftKv.AspNetCore.Http;
 using RaftKv.Engine.Budgets;
 using RaftKv.Engine.Io;
 using RaftKv.Engine.Sockets;
@@ -9,7 +10,6 @@ using RaftKv.Hosting.Settings;
 using RaftKv.Redis.Audit;
 using RaftKv.Redis.Listeners;
 using RaftKv.Server.Cli.Processes;
-using RaftKv.Server.Http;
 using RaftKv.Server.Listeners;
 using RaftKv.Server.Telemetry;
 

@@ -1,9 +1,9 @@
+using RaftKv.AspNetCore.Http;
 using RaftKv.Engine;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Settings;
 using RaftKv.Redis.Channels;
 using RaftKv.Server.Cli.Texts;
-using RaftKv.Server.Http;
 using RaftKv.Server.Telemetry;
 
 namespace RaftKv.Server.Cli;

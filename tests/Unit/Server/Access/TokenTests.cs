@@ -1,11 +1,11 @@
 using System.Net;
 using System.Text;
 using Microsoft.Extensions.Logging.Abstractions;
+using RaftKv.AspNetCore.Http;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Redis.Access;
 using RaftKv.Redis.Audit;
-using RaftKv.Server.Http;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Unit.Server.Http;
 using RaftKv.Tests.Unit.Server.Resp;

@@ -1,10 +1,10 @@
 using System.Collections.Concurrent;
+using RaftKv.AspNetCore.Http;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Hosting.Audit;
 using RaftKv.Hosting.Cluster;
 using RaftKv.Redis.Audit;
-using RaftKv.Server.Http;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Unit.Hosting;
 using RaftKv.Tests.Unit.Server.Http;

@@ -1,6 +1,6 @@
+using RaftKv.AspNetCore.Http;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Server.Cli;
-using RaftKv.Server.Http;
 using RaftKv.Tests.Harness;
 using Xunit;
 

@@ -1,8 +1,8 @@
 using System.Security.Cryptography;
 using Microsoft.Extensions.Logging.Abstractions;
+using RaftKv.AspNetCore.Http;
 using RaftKv.Hosting.Backup;
 using RaftKv.Server.Cli;
-using RaftKv.Server.Http;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.Backup;
 using RaftKv.Tests.Unit.Server.Http;

@@ -1,10 +1,10 @@
 using System.Net;
 using System.Net.Sockets;
 using System.Text;
+using RaftKv.AspNetCore.Http;
 using RaftKv.Hosting.Cluster;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Server.Cli;
-using RaftKv.Server.Http;
 using RaftKv.Tests.Harness;
 using Spectre.Console;
 using Xunit;

@@ -1,6 +1,6 @@
 using System.Net;
 using Microsoft.Extensions.Logging.Abstractions;
-using RaftKv.Server.Http;
+using RaftKv.AspNetCore.Http;
 using RaftKv.Tests.Harness;
 using Xunit;
 

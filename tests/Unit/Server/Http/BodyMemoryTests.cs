@@ -1,4 +1,4 @@
-using RaftKv.Server.Http;
+using RaftKv.AspNetCore.Http;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Server.Http;

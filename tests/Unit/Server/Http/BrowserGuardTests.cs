@@ -1,5 +1,5 @@
 using System.Net;
-using RaftKv.Server.Http;
+using RaftKv.AspNetCore.Http;
 using RaftKv.Tests.Harness;
 using Xunit;
 

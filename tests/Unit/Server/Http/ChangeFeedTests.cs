@@ -1,8 +1,8 @@
 using System.Runtime.CompilerServices;
+using RaftKv.AspNetCore.Http;
 using RaftKv.Consensus.Groups;
 using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Watches;
-using RaftKv.Server.Http;
 using RaftKv.Tests.Harness;
 using Xunit;
 

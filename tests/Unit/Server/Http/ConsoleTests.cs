@@ -1,6 +1,7 @@
 using System.Net;
 using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Playwright;
+using RaftKv.AspNetCore.Http;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Hosting;
@@ -11,7 +12,6 @@ using RaftKv.Hosting.Metrics;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Hosting.Transactions;
 using RaftKv.Redis.Audit;
-using RaftKv.Server.Http;
 using RaftKv.Tests.Harness;
 using Xunit;
 using static Microsoft.Playwright.Assertions;

@@ -1,9 +1,9 @@
 using System.Net;
 using System.Text.Json;
+using RaftKv.AspNetCore.Http;
 using RaftKv.Engine.State;
 using RaftKv.Engine.Store;
 using RaftKv.Hosting;
-using RaftKv.Server.Http;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Server.Http;

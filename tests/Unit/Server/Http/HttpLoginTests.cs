@@ -2,8 +2,8 @@ using System.Net;
 using System.Net.Sockets;
 using System.Text;
 using Microsoft.Extensions.Logging.Abstractions;
+using RaftKv.AspNetCore.Http;
 using RaftKv.Redis.Audit;
-using RaftKv.Server.Http;
 using RaftKv.Tests.Harness;
 using Xunit;
 

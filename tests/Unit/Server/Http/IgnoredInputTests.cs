@@ -1,6 +1,6 @@
 using System.Net;
+using RaftKv.AspNetCore.Http;
 using RaftKv.Server.Cli;
-using RaftKv.Server.Http;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Unit.Hosting;
 using RaftKv.Tests.Unit.Server.Cli;

@@ -1,10 +1,10 @@
 using System.Net;
 using System.Text;
 using System.Text.Json;
+using RaftKv.AspNetCore.Http;
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine;
 using RaftKv.Hosting;
-using RaftKv.Server.Http;
 using RaftKv.Tests.Harness;
 using Xunit;
 

@@ -1,6 +1,6 @@
 using System.Text.Json;
+using RaftKv.AspNetCore.Http;
 using RaftKv.Hosting.Cluster;
-using RaftKv.Server.Http;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Server.Http;

@@ -1,7 +1,7 @@
 using System.Diagnostics;
 using System.Text;
+using RaftKv.AspNetCore.Http;
 using RaftKv.Hosting.Metrics;
-using RaftKv.Server.Http;
 using RaftKv.Tests.Harness;
 using Xunit;
 

@@ -1,6 +1,6 @@
 using System.Net;
+using RaftKv.AspNetCore.Http;
 using RaftKv.Hosting.Locks;
-using RaftKv.Server.Http;
 using RaftKv.Tests.Harness;
 using Xunit;
 

@@ -1,8 +1,8 @@
 using System.Net;
 using System.Text.Json;
 using Microsoft.Extensions.Logging.Abstractions;
+using RaftKv.AspNetCore.Http;
 using RaftKv.Consensus.Groups;
-using RaftKv.Server.Http;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Unit.Architecture;
 using Xunit;

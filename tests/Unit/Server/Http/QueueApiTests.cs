@@ -1,8 +1,8 @@
 using System.Net;
+using RaftKv.AspNetCore.Http;
 using RaftKv.Engine.State;
 using RaftKv.Hosting;
 using RaftKv.Server.Cli;
-using RaftKv.Server.Http;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Unit.Server.Cli;
 using Xunit;

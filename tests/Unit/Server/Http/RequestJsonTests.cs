@@ -1,7 +1,7 @@
 using System.Text;
 using System.Text.Json;
+using RaftKv.AspNetCore.Http;
 using RaftKv.Hosting.Locks;
-using RaftKv.Server.Http;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Server.Http;

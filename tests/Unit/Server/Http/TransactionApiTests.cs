@@ -1,13 +1,13 @@
 using System.Net;
 using System.Net.Sockets;
 using System.Text;
+using RaftKv.AspNetCore.Http;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Hosting;
 using RaftKv.Server.Cli;
-using RaftKv.Server.Http;
 using RaftKv.Tests.Harness;
 using Xunit;
 

@@ -1,10 +1,10 @@
 using System.Net;
 using System.Text;
+using RaftKv.AspNetCore.Http;
 using RaftKv.Consensus.Groups;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Hosting.Watches;
-using RaftKv.Server.Http;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Unit.Server.Listeners;
 using Xunit;

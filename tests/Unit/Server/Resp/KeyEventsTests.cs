@@ -1,6 +1,7 @@
 using System.Runtime.CompilerServices;
 using System.Text;
 using Microsoft.Extensions.Logging.Abstractions;
+using RaftKv.AspNetCore.Http;
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Encoding;
@@ -8,7 +9,6 @@ using RaftKv.Hosting;
 using RaftKv.Hosting.Watches;
 using RaftKv.Redis.Channels;
 using RaftKv.Redis.Protocol;
-using RaftKv.Server.Http;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Unit.Transport;
 using Xunit;

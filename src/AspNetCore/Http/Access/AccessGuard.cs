@@ -1,0 +1,161 @@
+using System.Text;
+using RaftKv.Consensus.Tenants;
+using RaftKv.Engine;
+using RaftKv.Hosting;
+using RaftKv.Hosting.Tenants;
+using RaftKv.Redis.Access;
+using RaftKv.Redis.Audit;
+
+namespace RaftKv.AspNetCore.Http;
+
+/// <summary>
+/// Refuses requests whose token does not give the rights that <see cref="RouteRights"/> requires. Ends a request when its token expires or
+/// is removed.
+/// </summary>
+internal sealed class AccessGuard(
+    AdministratorToken administrators, TenantDirectory? tenants, AdministrationLog log, LoginLimiter logins, TokenUses uses)
+{
+    /// <summary>RFC 6750, section 3.</summary>
+    private const string InvalidToken = "Bearer realm=\"RaftKv\", error=\"invalid_token\"";
+
+    private static readonly object GrantKey = new();
+
+    /// <summary>Returns the rights of the client; null at a node that requires no token, and for a request without one.</summary>
+    public static TokenGrant? GrantOf(HttpContext context) => context.Items.TryGetValue(GrantKey, out var grant) ? (TokenGrant?)grant : null;
+
+    public async Task RunAsync(HttpContext context, RequestDelegate next)
+    {
+        var access = RouteRights.IsPublic(context.Request.Path) ? RouteAccess.None : RouteRights.Of(context.GetEndpoint(), context.Request.Method);
+        if (access == RouteAccess.None)
+        {
+            ConnectionWait.SetAdmitted(context);
+            await next(context);
+            return;
+        }
+
+        var client = context.Connection.RemoteIpAddress;
+        var token = Encoding.UTF8.GetBytes(TenantCookie.TokenOf(context) ?? "");
+        if (token.Length > 0 && logins.IsRefused(client, token))
+        {
+            context.Response.Headers.RetryAfter = "1";
+            await new Problem(ProblemCode.TooManyLogins,
+                "too many wrong tokens came from this address; try again in a second. Clients whose token was used lately are not affected")
+                .WriteAsync(context);
+            return;
+        }
+
+        TokenGrant? grant;
+        try
+        {
+            grant = administrators.Find(context.Request.Headers.Authorization) ?? await FindAsync(context, access);
+        }
+        catch (RaftKvException e)
+        {
+            // The catalogue did not answer, so the token may be valid.
+            await (EventStream.IsRequested(context) ? EventStream.SendRetryAsync(context, e.Message)
+                : new Problem(ProblemCode.Unavailable, e.Message).WriteAsync(context));
+            return;
+        }
+
+        if (grant is not null)
+            logins.OnValid(token);
+        else if (token.Length > 0)
+            logins.OnWrong(client, token);
+        if (grant is null || !RouteRights.Allows(grant, access, TenantOf(context, access)))
+        {
+            var expired = grant is null ? await FindExpiredAsync(context, access) : null;
+            await (expired is null ? RefuseAsync(context, access, grant) : RefuseExpiredAsync(context, expired));
+            return;
+        }
+
+        context.Items[GrantKey] = grant;
+        ConnectionWait.SetAdmitted(context);
+        var request = next(context);
+        if (request.IsCompletedSuccessfully)
+            return;
+        using (uses.Begin(grant, context.Abort))
+            await request;
+    }
+
+    private async Task<TokenGrant?> FindAsync(HttpContext context, RouteAccess access)
+    {
+        var tenant = TenantOf(context, access);
+        if (TokenOf(context, tenant) is not { } token || tenants is null)
+            return null;
+        // Metrics and the state of the cluster matter most while there is no leader to ask.
+        var isState = tenant is null && HttpMethods.IsGet(context.Request.Method);
+        return (isState ? await tenants.Parts.Tokens.FindTokenAsync(token, tenant, isLocal: true, context.RequestAborted) : null)
+            ?? await tenants.Parts.Tokens.FindTokenAsync(token, tenant, isLocal: false, context.RequestAborted);
+    }
+
+    /// <summary>Returns the rights that an expired token in the request had; null if there is none, or if the catalogue does not answer.</summary>
+    private async Task<TokenGrant?> FindExpiredAsync(HttpContext context, RouteAccess access)
+    {
+        if (TokenOf(context, TenantOf(context, access)) is not { } token || tenants is null)
+            return null;
+        try
+        {
+            return await tenants.Parts.Tokens.FindExpiredTokenAsync(token, context.RequestAborted);
+        }
+        catch (RaftKvException)
+        {
+            return null;
+        }
+    }
+
+    /// <summary>Returns the token in a request; null if there is none. Only the routes of a tenant are in the path of the cookie.</summary>
+    private static string? TokenOf(HttpContext context, string? tenant) =>
+        tenant is null ? AdministratorToken.TryRead(context.Request.Headers.Authorization) : TenantCookie.TokenOf(context);
+
+    /// <summary>Returns the tenant whose tokens are valid for a request; null if there is none.</summary>
+    private static string? TenantOf(HttpContext context, RouteAccess access) =>
+        access is RouteAccess.ReadTenant or RouteAccess.WriteTenant ? context.Request.RouteValues["name"] as string : null;
+
+    private Task RefuseAsync(HttpContext context, RouteAccess access, TokenGrant? grant)
+    {
+        var (tenant, request) = (TenantOf(context, access), $"{context.Request.Method} {context.Request.Path}");
+        // A tenant's token at another tenant tells nothing about its role.
+        if (grant is not null && (tenant is null || grant.AdmitsTo(tenant) || !TokenRoles.NeedsTenant(grant.Role)))
+        {
+            log.AddRefusal(ActionLog.AddressOf(context), request, grant.Name, $"the role of token '{grant.Name}' is not sufficient");
+            context.Response.Headers.WWWAuthenticate = "Bearer realm=\"RaftKv\", error=\"insufficient_scope\"";
+            return new Problem(ProblemCode.RoleNotSufficient,
+                $"the token '{grant.Name}' has the role {TokenRoles.NameOf(grant.Role)}, and this request needs {Describe(access, tenant)}")
+                .WriteAsync(context);
+        }
+
+        var hasToken = AdministratorToken.TryRead(context.Request.Headers.Authorization) is not null;
+        if (hasToken)
+            log.AddRefusal(ActionLog.AddressOf(context), request, grant?.Name);
+        context.Response.Headers.WWWAuthenticate = hasToken ? InvalidToken : "Bearer realm=\"RaftKv\"";
+        if (tenant is not null)
+        {
+            var name = PrintableText.Of(tenant);
+            var reason = TenantCookie.TokenOf(context) is null ? "the request needs a token of" : "the token does not belong to";
+            return new Problem(ProblemCode.TokenRequired,
+                $"{reason} tenant {name}; create one with 'raftkv tenant token {name}' and send it in the header 'Authorization: Bearer TOKEN'")
+                .WriteAsync(context);
+        }
+
+        var problem = context.Request.Headers.Authorization.Count == 0 ? "the request needs the administrator's token, which is"
+            : "this is not the administrator's token, which is";
+        return new Problem(ProblemCode.TokenRequired,
+            $"{problem} in the file {AdministratorToken.FileName} of this node's data directory; set RAFTKV_TOKEN for raftkv, or send it "
+                + "in the header 'Authorization: Bearer TOKEN'").WriteAsync(context);
+    }
+
+    private Task RefuseExpiredAsync(HttpContext context, TokenGrant expired)
+    {
+        log.AddRefusal(ActionLog.AddressOf(context), $"{context.Request.Method} {context.Request.Path}", expired.Name, expired.DescribeEnd());
+        context.Response.Headers.WWWAuthenticate = InvalidToken;
+        return new Problem(ProblemCode.TokenRequired, $"{expired.DescribeEnd()}; create another one with 'raftkv token create'").WriteAsync(context);
+    }
+
+    private static string Describe(RouteAccess access, string? tenant) => access switch
+    {
+        RouteAccess.Metrics => $"{TokenRoles.NameOf(TokenRole.Metrics)} or {TokenRoles.NameOf(TokenRole.Administrator)}",
+        RouteAccess.ReadTenant => $"a token of tenant {tenant}",
+        RouteAccess.WriteTenant => $"{TokenRoles.NameOf(TokenRole.ReadWrite)} or {TokenRoles.NameOf(TokenRole.Administrator)}",
+        _ => TokenRoles.NameOf(TokenRole.Administrator),
+    };
+}

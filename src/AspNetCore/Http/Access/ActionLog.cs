@@ -1,0 +1,58 @@
+using System.Text;
+using RaftKv.Hosting.Audit;
+using RaftKv.Redis.Audit;
+
+namespace RaftKv.AspNetCore.Http;
+
+/// <summary>
+/// Logs each request that changes the cluster, its members, its tenants or their dead letters. Requests for keys of a tenant
+/// are not logged.
+/// </summary>
+internal sealed class ActionLog(AdministrationLog log)
+{
+    private const int MaxCharacters = 500;
+
+    public async Task RunAsync(HttpContext context, RequestDelegate next)
+    {
+        var request = context.Request;
+        if (HttpMethods.IsGet(request.Method) || HttpMethods.IsHead(request.Method) || context.GetEndpoint() is not RouteEndpoint endpoint
+            || (RouteRights.Of(endpoint, request.Method) != RouteAccess.Administrator && !AuditTrail.IsQueueAction(NameOf(endpoint))))
+        {
+            await next(context);
+            return;
+        }
+
+        // Any tenant can send these. They are recorded at their end and only if they may have had an effect, so its quota limits the records.
+        var isOfTenant = AuditTrail.IsQueueAction(NameOf(endpoint));
+        var (who, role) = AccessGuard.GrantOf(context) is not { } grant ? ("client", "client")
+            : (grant.Name, isOfTenant ? $"client '{grant.Name}'" : grant.Key is null ? "administrator" : $"administrator '{grant.Name}'");
+        var began = isOfTenant ? null : Begin();
+        AuditTrail.SetRecorded();
+        try
+        {
+            await next(context);
+        }
+        catch
+        {
+            (began ?? Begin())?.End("the node failed to answer");
+            throw;
+        }
+
+        if (isOfTenant && context.Response.StatusCode is >= StatusCodes.Status400BadRequest and < StatusCodes.Status499ClientClosedRequest)
+            return;
+        var body = RequestNotes.FindBody(context) is { } kept ? $" {Encoding.UTF8.GetString(kept)}" : "";
+        var problem = RequestNotes.FindProblem(context) is { } reason ? $" {reason}" : "";
+        var action = $"{request.Method} {request.Path}{request.QueryString}{body}";
+        var result = context.RequestAborted.IsCancellationRequested ? "the client disconnected before the end"
+            : $"{context.Response.StatusCode}{problem}";
+        log.Add(role, AddressOf(context), action.Length > MaxCharacters ? $"{action[..MaxCharacters]}..." : action, result);
+        (began ?? Begin())?.End(result, action);
+
+        string NameOf(Endpoint route) => route.Metadata.GetMetadata<RouteDescription>()?.Name ?? request.Method;
+
+        AuditAction? Begin() => log.Trail?.Begin(who, AddressOf(context), NameOf(endpoint), $"{request.Method} {request.Path}{request.QueryString}");
+    }
+
+    public static string AddressOf(HttpContext context) =>
+        new System.Net.IPEndPoint(context.Connection.RemoteIpAddress ?? System.Net.IPAddress.None, context.Connection.RemotePort).ToString();
+}

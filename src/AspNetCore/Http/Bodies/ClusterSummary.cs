@@ -1,0 +1,184 @@
+using System.Globalization;
+using RaftKv.Hosting.Cluster;
+using RaftKv.Hosting.Tenants;
+
+namespace RaftKv.AspNetCore.Http;
+
+/// <summary>State of the cluster in sentences, as one node sees it. The console begins with it.</summary>
+/// <param name="Headline">Whether all groups serve, and while a node is missing or impaired, the effect of one more failure.</param>
+/// <param name="Nodes">Number of connected nodes.</param>
+/// <param name="Problems">Problems for an operator, in the order in which to solve them.</param>
+/// <param name="IsServing">True if all keys can be read and written through this node, as far as its view of the groups shows.</param>
+internal sealed record ClusterSummary(string Headline, string Nodes, IReadOnlyList<ClusterProblem> Problems, bool IsServing)
+{
+    /// <summary>Part of a quota, in percent, from which a tenant is reported.</summary>
+    private const int NearlyFull = 90;
+
+    /// <summary>Beginning of <see cref="ReadinessDescription.Reason"/> while the node waits for the other founders (ClusterSummaryTests).</summary>
+    private const string FoundingReason = "the nodes create the cluster";
+
+    public static ClusterSummary Of(ClusterDescription cluster, ReadinessDescription readiness, LiveDetails? details = null)
+    {
+        if (readiness.Reason?.StartsWith(FoundingReason, StringComparison.Ordinal) == true)
+            return DescribeFounding(cluster, readiness);
+        var quorums = new Quorums(cluster, readiness);
+        var (groups, stopped) = (quorums.Groups, quorums.Stopped);
+        List<ClusterProblem> problems = groups.Count == 0 ? [] : [.. quorums.Missing.Select(n => DescribeMissing(n, quorums))];
+        problems.AddRange(DescribeStopped(quorums));
+        problems.AddRange(groups.Where(g => g.IsBeingRepaired).Select(g => new ClusterProblem(
+            Text($"Group {g.Id} is being repaired on this node; the other nodes serve it: {g.HaltReason}"))));
+        if (cluster.Scrub is { DamagedParts: > 0 and var parts })
+            problems.Add(new(Text($"{parts} {(parts == 1 ? "part" : "parts")} of this node's stored data are damaged: see its log.")));
+        problems.AddRange(quorums.Halted.Select(DescribeHalt));
+        problems.AddRange(cluster.Nodes.Where(n => n.Problem is not null).Select(n => new ClusterProblem($"Node {n.Name}: {n.Problem}")));
+        if (!readiness.Ready && (stopped.Count == 0 || readiness.Reason is not null))
+            problems.Add(new($"Node {readiness.Node} is not ready: {readiness.Reason
+                ?? string.Join("; ", readiness.Groups.Select(g => Text($"group {g.Id}: {g.Reason}")))}"));
+        if (details is not null)
+            problems.AddRange(Of(details));
+        var isServing = groups.Count > 0 && stopped.Count == 0 && quorums.CanCommit && quorums.Halted.Count == 0;
+        var nodes = cluster.Nodes.Count == 1 ? "The cluster has one node."
+            : Text($"{quorums.Connected.Count} of {cluster.Nodes.Count} nodes {(quorums.Connected.Count == 1 ? "is" : "are")} connected.");
+        // Two nodes, or groups with one replica, have no reserve even while all is well.
+        if (isServing && quorums.IsComplete && cluster.Nodes.Count > 1 && DescribeRisk(quorums) is { } risk)
+            nodes += $" One failure {risk}.";
+        return new ClusterSummary(HeadlineOf(quorums), nodes, problems, isServing);
+    }
+
+    /// <summary>The founding needs all first members, not a majority, and there is no data to recover yet.</summary>
+    private static ClusterSummary DescribeFounding(ClusterDescription cluster, ReadinessDescription readiness) => new(
+        "This node waits for the cluster to be created.",
+        $"The first members are {string.Join(", ", cluster.Nodes.Select(n => $"{n.Name} ({n.Address})"))}.",
+        [new ClusterProblem($"Start all first members, with the same --cluster. Node {readiness.Node} is not ready: {readiness.Reason}")],
+        IsServing: false);
+
+    private static string HeadlineOf(Quorums quorums)
+    {
+        var (all, stopped) = (quorums.Groups.Count, quorums.Stopped);
+        if (all == 0)
+            return "The node is starting.";
+        // Other nodes may still serve, if the network cuts this one off.
+        if (quorums.Groups.All(quorums.LacksMajority))
+            return "No majority: this node cannot read or write.";
+        if (stopped.Count > 0)
+            return stopped is [var one] ? Text($"Group {one.Id} has no leader.") : Text($"{stopped.Count} of {all} groups have no leader.");
+        if (quorums.Halted.Count > 0)
+            return quorums.Halted is [var halted] ? Text($"Group {halted.Id} is halted on this node.")
+                : Text($"{quorums.Halted.Count} of {all} groups are halted on this node.");
+        if (!quorums.CanCommit)
+            return "Writes can fail now: too few nodes can store them.";
+        if (!quorums.IsComplete)
+            return DescribeRisk(quorums) is { } risk ? $"One more failure {risk}." : "The cluster can bear one more failure.";
+        return all == 1 ? "The group has a leader." : Text($"All {all} groups have leaders.");
+    }
+
+    /// <summary>Describes the effect of the worst failure of one connected node; null if no such failure stops a group.</summary>
+    private static string? DescribeRisk(Quorums quorums)
+    {
+        var (all, counts) = (quorums.Groups.Count, quorums.Connected.Select(n => quorums.CountGroupsThatNeed(n.Name)).DefaultIfEmpty().ToList());
+        return counts.Max() == 0 ? null
+            : counts.Min() == all ? "stops all writes"
+            : counts.Max() == all ? "can stop all writes"
+            : Text($"can stop {counts.Max()} of {all} groups");
+    }
+
+    private static ClusterProblem DescribeMissing(NodeDescription node, Quorums quorums)
+    {
+        var since = node.DisconnectedAt is { } time ? Text($"{time.UtcDateTime:yyyy-MM-dd HH:mm:ss} UTC") : "this node started";
+        var problem = new ClusterProblem($"Start node {node.Name} again, with its data directory. It has not been connected since {since}. "
+            + $"If it runs, check the network to {node.Address}.");
+        // A change of the members needs leaders.
+        if (quorums.Stopped.Count > 0 || quorums.Connected is not [var member, ..])
+            return problem;
+        List<ClusterProblem> answers =
+        [
+            new("Then start it with an empty directory and --join in the place of --cluster. The other nodes send it the data.",
+                $"raftkv serve --id {node.Name} --data EMPTY_DIRECTORY --listen {node.Address} --join {member.Address}"),
+        ];
+        // The cluster refuses a removal that leaves a group with fewer replicas.
+        if (quorums.Groups.All(g => g.Voters.Count <= quorums.Connected.Count))
+            answers.Add(new("Or go on without this node. A removal cannot be taken back.", $"raftkv node remove {node.Name}"));
+        return problem with { Question = $"Is the data of {node.Name} lost for good?", Answers = answers };
+    }
+
+    private static IEnumerable<ClusterProblem> DescribeStopped(Quorums quorums)
+    {
+        var byMajority = quorums.Stopped.ToLookup(quorums.LacksMajority);
+        if (byMajority[true].Any())
+        {
+            var problem = new ClusterProblem($"{Name(byMajority[true])} cannot be read or written until a majority of the replicas is connected.");
+            if (quorums.Missing.Count > quorums.Connected.Count)
+                problem = new($"{problem.Text} If the missing nodes run, they may still serve: open the page of one of them.");
+            yield return quorums.Connected.Count > quorums.Missing.Count ? problem : problem with
+            {
+                Question = "Is the data of the missing nodes lost for good?",
+                Answers =
+                [
+                    new("Then one survivor can become the cluster, without the writes that have not reached it. Stop the survivor and copy its "
+                        + "directory. This command shows the next step and changes nothing.", "raftkv recover --data DIRECTORY"),
+                ],
+            };
+        }
+
+        if (byMajority[false].Any())
+            yield return new(
+                $"{Name(byMajority[false])} cannot be read or written until a leader is elected. If this lasts, the node's log names the cause.",
+                "raftkv status --watch");
+
+        string Name(IEnumerable<GroupDescription> groups) => groups.Select(g => g.Id).ToList() switch
+        {
+            [var one] => Text($"Group {one}"),
+            var ids when ids.Count == quorums.Groups.Count => "The groups",
+            var ids => $"Groups {string.Join(", ", ids)}",
+        };
+    }
+
+    private static ClusterProblem DescribeHalt(GroupDescription group) =>
+        new(Text($"Group {group.Id} is halted at entry {group.HaltedAt} on this node: {group.HaltReason}"))
+        {
+            Question = Text($"Is group {group.Id} halted on all its nodes?"),
+            Answers =
+            [
+                new("Only then skip the entry. This cannot be taken back.", Text($"raftkv group skip --group {group.Id} --index {group.HaltedAt}")),
+            ],
+        };
+
+    private static IEnumerable<ClusterProblem> Of(LiveDetails details)
+    {
+        if (details.Problem is { } problem)
+            yield return new($"Tenants, moves and transactions are not up to date: {problem}");
+        if (details.InDoubtCount > 0)
+            yield return new(
+                Text($"{details.InDoubtCount} {(details.InDoubtCount == 1 ? "transaction is" : "transactions are")} in doubt and hold their keys."),
+                "raftkv txn list --in-doubt");
+        foreach (var tenant in details.Tenants)
+        {
+            var (name, settings, _, keys, bytes, _) = tenant;
+            if (PercentOf(keys, settings.MaxKeys) is >= NearlyFull and var ofKeys)
+                yield return new(Text($"Tenant {name} uses {ofKeys} % of its keys."),
+                    Text($"raftkv tenant alter {name} --max-keys {2 * settings.MaxKeys}"));
+            if (PercentOf(bytes, settings.MaxBytes) is >= NearlyFull and var ofBytes)
+                yield return new(Text($"Tenant {name} uses {ofBytes} % of its bytes."),
+                    Text($"raftkv tenant alter {name} --max-bytes {2 * settings.MaxBytes}"));
+            if (PercentOf(tenant.Elements, settings.MaxElements) is >= NearlyFull and var ofElements)
+                yield return new(Text($"Tenant {name} uses {ofElements} % of its elements."),
+                    Text($"raftkv tenant alter {name} --max-elements {2 * settings.MaxElements}"));
+        }
+    }
+
+    private static long PercentOf(long used, long limit) => limit == 0 ? 0 : (long)(100.0 * used / limit);
+
+    private static string Text(FormattableString text) => text.ToString(CultureInfo.InvariantCulture);
+}
+
+/// <summary>A problem of the cluster.</summary>
+/// <param name="Text">The problem in a sentence.</param>
+/// <param name="Command">Command line that helps; null if there is none.</param>
+internal sealed record ClusterProblem(string Text, string? Command = null)
+{
+    /// <summary>Question that an operator must answer with yes before the steps of <see cref="Answers"/>; null if there are none.</summary>
+    public string? Question { get; init; }
+
+    /// <summary>Steps that can lose data, or cannot be taken back. The console hides them behind <see cref="Question"/>.</summary>
+    public IReadOnlyList<ClusterProblem>? Answers { get; init; }
+}

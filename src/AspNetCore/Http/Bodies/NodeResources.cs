@@ -1,0 +1,38 @@
+using System.Globalization;
+
+namespace RaftKv.AspNetCore.Http;
+
+/// <summary>Free disk space and memory of a node, for the console.</summary>
+/// <param name="Disk">The disk of the data directory; null if the system does not tell.</param>
+/// <param name="Memory">The memory that the process may use: the limit of its heap, or the memory of the machine.</param>
+internal sealed record NodeResources(Capacity? Disk, Capacity Memory)
+{
+    public static Capacity MeasureMemory()
+    {
+        var limit = GC.GetGCMemoryInfo().TotalAvailableMemoryBytes;
+        return new Capacity(Math.Clamp(limit - GC.GetTotalMemory(forceFullCollection: false), 0, ReadFreeMemoryOfMachine()), limit);
+    }
+
+    /// <summary>Returns <see cref="long.MaxValue"/> if it is unknown. The runtime's own figure is as old as the last garbage collection.</summary>
+    private static long ReadFreeMemoryOfMachine()
+    {
+        try
+        {
+            foreach (var line in File.ReadLines("/proc/meminfo"))
+            {
+                if (line.Split(' ', StringSplitOptions.RemoveEmptyEntries) is ["MemAvailable:", var text, "kB"]
+                    && long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out var kibibytes))
+                    return kibibytes << 10;
+            }
+
+            return long.MaxValue;
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            return long.MaxValue;
+        }
+    }
+}
+
+/// <summary>Size of a disk or a memory, and its free part.</summary>
+internal sealed record Capacity(long FreeBytes, long TotalBytes);

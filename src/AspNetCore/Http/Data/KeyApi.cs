@@ -1,0 +1,266 @@
+using System.Globalization;
+using Microsoft.AspNetCore.Server.Kestrel.Core.Features;
+using Microsoft.Net.Http.Headers;
+using RaftKv.Hosting;
+using RaftKv.Hosting.Collections;
+using RaftKv.Hosting.Keys;
+using RaftKv.Hosting.Tenants;
+
+namespace RaftKv.AspNetCore.Http;
+
+/// <summary>
+/// Keys: GET, PUT and DELETE /v1/tenants/NAME/keys/KEY, with the bytes of the value as the body and the revision as the
+/// <c>ETag</c>; GET /v1/tenants/NAME/keys?prefix=P&amp;after=KEY&amp;limit=N lists keys without their values.
+/// Errors: 404 for a key that does not exist, 409 for the value of a collection, 412 if the condition in <c>If-Match</c> or
+/// <c>If-None-Match</c> does not hold, 413 for a long value, 429 for a quota, 503 if it had no effect, 504 if the outcome is unknown.
+/// </summary>
+internal static class KeyApi
+{
+    /// <summary>Header with the time at which a key expires, as in JSON.</summary>
+    public const string ExpiryHeader = "RaftKv-Expires-At";
+
+    /// <summary>Highest possible <see cref="RaftKvOptions.MaxValueBytes"/>.</summary>
+    public const int MaxValue = 16 << 20;
+
+    /// <summary>Writes of one request whose condition holds for several revisions, while other clients change the key.</summary>
+    private const int MaxAttempts = 16;
+
+    /// <summary>Estimated memory for each byte of a long value: the body and the command.</summary>
+    public const int CostOfByte = 2;
+
+    public const int DefaultLimit = 100;
+    public const int MaxLimit = 1_000;
+
+    /// <summary>Length of all keys at which a list ends before its limit.</summary>
+    private const int MaxKeyBytes = 1 << 20;
+
+    public static readonly BodyMemory Memory = new(BodyMemory.DefaultLimit);
+
+    public static void Map(IEndpointRouteBuilder routes, TenantDirectory tenants)
+    {
+        routes.MapGet("/v1/tenants/{name}/keys", (HttpContext context, string name) =>
+            ApiResponse.WriteAsync(context, () => ListAsync(context, tenants.Open(name))))
+            .WithMetadata(new RouteDescription("listKeys", "Returns keys in byte order, with their kinds and without values.", typeof(KeyList))
+            {
+                Parameters =
+                [
+                    new("prefix", typeof(string), "First bytes of the keys."),
+                    new("after", typeof(string), "Key behind which the list begins."),
+                    new("limit", typeof(int), "Maximum number of keys, 1 to 1,000. Defaults to 100."),
+                ],
+            });
+        routes.MapGet("/v1/tenants/{name}/keys/{**key}", (HttpContext context, string name) => ApiResponse.WriteAsync(context,
+        async () =>
+        {
+            using var memory = Memory.Begin(name);
+            try
+            {
+                await ReadAsync(context, tenants.Open(name), memory);
+            }
+            catch (WrongValueException e)
+            {
+                // The key can also be a lock.
+                if (!await tenants.Open(name).Client.IsCollectionAsync(ByteQuery.KeyOf(context), context.RequestAborted))
+                    throw;
+                throw new WrongValueException($"{e.Message} For a collection, use GET /v1/tenants/{name}{ElementApi.EndOfHint}");
+            }
+
+            return (StatusCodes.Status200OK, []);
+        },
+        begins: true)).WithMetadata(new RouteDescription("getKey", "Returns the value of a key.")
+        {
+            Answers =
+            [
+                new(StatusCodes.Status200OK, MediaType: HttpBody.Bytes) { Headers = [HeaderNames.ETag, ExpiryHeader] },
+                new(StatusCodes.Status304NotModified) { Headers = [HeaderNames.ETag, ExpiryHeader] },
+            ],
+            Parameters = [KeyCondition.Match, KeyCondition.NoneMatch],
+        });
+        routes.MapPut("/v1/tenants/{name}/keys/{**key}", (HttpContext context, string name) => ApiResponse.WriteAsync(context, async () =>
+        {
+            using var memory = Memory.Begin(name);
+            await PutAsync(context, tenants.Open(name), memory);
+            return ApiResponse.NoContent;
+        })).WithMetadata(new RouteDescription("putKey", "Writes the body as the value of a key.")
+        {
+            Body = typeof(byte[]),
+            Answers = [new(StatusCodes.Status204NoContent) { Headers = [HeaderNames.ETag] }],
+            Parameters =
+            [
+                new("ttlMs", typeof(long), "Time to live in milliseconds."),
+                new("keepExpiry", typeof(bool), "True to keep the expiry of the old value."),
+                KeyCondition.Match,
+                KeyCondition.NoneMatch,
+            ],
+        });
+        routes.MapDelete("/v1/tenants/{name}/keys/{**key}", (HttpContext context, string name) => ApiResponse.WriteAsync(context, async () =>
+        {
+            await DeleteAsync(context, tenants.Open(name));
+            return ApiResponse.NoContent;
+        })).WithMetadata(new RouteDescription("deleteKey", "Deletes a key.") { Parameters = [KeyCondition.Match, KeyCondition.NoneMatch] });
+    }
+
+    private static async Task<(int Status, byte[] Body)> ListAsync(HttpContext context, Tenant tenant)
+    {
+        var query = new ByteQuery(context);
+        var prefix = query.BytesOf("prefix") ?? [];
+        var limit = (int)(query.NumberOf("limit", MaxLimit) ?? DefaultLimit);
+        var after = query.BytesOf("after");
+        var from = after.AsSpan().SequenceCompareTo(prefix) >= 0 ? after : prefix;
+        // One key more shows whether there are more, and the first one can be the last of the previous list.
+        var options = new ScanOptions { KeysOnly = true, PageSize = limit + 2 };
+        var (keys, length, hasMore) = (new List<KeyDescription>(), 0, false);
+        await foreach (var entry in tenant.ScanRangeAsync(from, EndOf(prefix), options, context.RequestAborted))
+        {
+            if (after is not null && entry.Key.Span.SequenceEqual(after))
+                continue;
+            if (keys.Count == limit || length > MaxKeyBytes)
+            {
+                hasMore = true;
+                break;
+            }
+
+            keys.Add(KeyDescription.Of(entry));
+            length += entry.Key.Length;
+        }
+
+        return ApiResponse.Ok(new KeyList(keys, hasMore));
+    }
+
+    /// <summary>Returns the first key after all keys with a prefix; empty if there is none.</summary>
+    private static byte[] EndOf(byte[] prefix)
+    {
+        var last = prefix.AsSpan().LastIndexOfAnyExcept((byte)0xFF);
+        return last < 0 ? [] : [.. prefix[..last], (byte)(prefix[last] + 1)];
+    }
+
+    private static async Task ReadAsync(HttpContext context, Tenant tenant, BodyMemory.Share memory)
+    {
+        _ = new ByteQuery(context);
+        var key = ByteQuery.KeyOf(context);
+        var entry = await ReadAsync(tenant, key, memory, context.RequestAborted) ?? throw IsMissing();
+        var condition = KeyCondition.ReadForGet(context);
+        if (!condition.HasRequired(entry.Revision))
+            throw condition.Refuse(entry.Revision);
+        // The value is in memory until the client has read it.
+        await HoldAsync(memory, entry.Value.Length, context.RequestAborted);
+        var headers = context.Response.Headers;
+        SetRevision(context, entry.Revision);
+        headers.CacheControl = "no-store";
+        if (entry.ExpiresAt is { } expiresAt)
+            headers[ExpiryHeader] = expiresAt.ToString("yyyy-MM-dd'T'HH:mm:ss.fff'Z'", CultureInfo.InvariantCulture);
+        if (!condition.Holds(entry.Revision))
+        {
+            context.Response.StatusCode = StatusCodes.Status304NotModified;
+            return;
+        }
+
+        await WriteValueAsync(context, entry.Value);
+    }
+
+    /// <summary>Sends a stored value as the body.</summary>
+    public static async Task WriteValueAsync(HttpContext context, ReadOnlyMemory<byte> value)
+    {
+        context.Response.Headers.CacheControl = "no-store";
+        // A value that another client has written must not run as a page of this node.
+        context.Response.Headers.XContentTypeOptions = "nosniff";
+        context.Response.ContentType = HttpBody.Bytes;
+        context.Response.ContentLength = value.Length;
+        if (context.Features.Get<IHttpMinResponseDataRateFeature>() is { } rate)
+            rate.MinDataRate = JsonPieces.Slowest;
+        ConnectionWait.SetWaitsForClient(context);
+        await context.Response.Body.WriteAsync(value, context.RequestAborted);
+    }
+
+    /// <summary>Reads a record. A request that waits for the memory of a long value does not hold the value meanwhile.</summary>
+    internal static async Task<Entry?> ReadAsync(
+        Tenant tenant, ReadOnlyMemory<byte> key, BodyMemory.Share memory, CancellationToken cancellationToken)
+    {
+        while (true)
+        {
+            var needed = 0L;
+            var (hadRoom, entry) = await tenant.Client.TryGetAsync(key, HasRoomFor, cancellationToken);
+            if (hadRoom)
+                return entry;
+            await HoldAsync(memory, needed, cancellationToken);
+
+            bool HasRoomFor(int bytes)
+            {
+                if (!NeedsMemory(bytes))
+                    return true;
+                needed = CostOfByte * (long)bytes;
+                return memory.TryGrow(needed);
+            }
+        }
+    }
+
+    private static async Task PutAsync(HttpContext context, Tenant tenant, BodyMemory.Share memory)
+    {
+        var query = new ByteQuery(context);
+        var (key, condition) = (ByteQuery.KeyOf(context), KeyCondition.Read(context));
+        var timeToLive = query.NumberOf("ttlMs", (long)TimeSpan.MaxValue.TotalMilliseconds - 1);
+        var options = new WriteOptions
+        {
+            Condition = condition.Presence ?? WriteCondition.None,
+            ExpiresAfter = timeToLive is { } milliseconds ? TimeSpan.FromMilliseconds(milliseconds) : null,
+            KeepExpiry = query.IsTrue("keepExpiry"),
+        };
+        if (options is { ExpiresAfter: not null, KeepExpiry: true })
+            throw new ArgumentException("The parameters 'ttlMs' and 'keepExpiry' exclude each other.");
+        var value = await ApiResponse.ReadAsync(context, MaxValue, length => HoldAsync(memory, CostOfByte * length, context.RequestAborted)) ?? [];
+        if (condition.Presence is null)
+        {
+            SetRevision(context, await CompareAsync(condition, condition.GuessRevision(canBeAbsent: true),
+                revision => tenant.CompareAndSetAsync(key, revision, value, options, context.RequestAborted)));
+        }
+        else
+        {
+            var result = await tenant.PutAsync(key, value, options, context.RequestAborted);
+            SetRevision(context, result.Written ? result.Revision : throw condition.Refuse());
+        }
+    }
+
+    private static async Task DeleteAsync(HttpContext context, Tenant tenant)
+    {
+        _ = new ByteQuery(context);
+        var (key, condition) = (ByteQuery.KeyOf(context), KeyCondition.Read(context));
+        if (condition.Presence is null or WriteCondition.IfAbsent)
+        {
+            await CompareAsync(condition, condition.GuessRevision(canBeAbsent: false), revision => revision == 0 ? throw IsMissing()
+                : tenant.CompareAndDeleteAsync(key, revision, cancellationToken: context.RequestAborted));
+        }
+        else if (!await tenant.DeleteAsync(key, cancellationToken: context.RequestAborted))
+        {
+            throw condition.Presence == WriteCondition.None ? IsMissing() : condition.Refuse();
+        }
+    }
+
+    /// <summary>Runs a write that expects a revision, and again with the key's revision while the condition holds for it.</summary>
+    /// <returns>The revision of the write.</returns>
+    private static async Task<ulong> CompareAsync(KeyCondition condition, ulong expected, Func<ulong, ValueTask<CompareAndSetResult>> write)
+    {
+        for (var attempt = 0; attempt < MaxAttempts; attempt++)
+        {
+            var result = await write(expected);
+            if (result.Succeeded)
+                return result.Revision;
+            expected = condition.Holds(result.Revision) ? result.Revision : throw condition.Refuse(result.Revision);
+        }
+
+        throw new UnavailableException("Other clients change the key faster than the condition can be checked; nothing was changed.");
+    }
+
+    public static void SetRevision(HttpContext context, ulong revision) =>
+        context.Response.Headers.ETag = string.Create(CultureInfo.InvariantCulture, $"\"{revision}\"");
+
+    public static ProblemException IsMissing() => new(ProblemCode.UnknownKey, "The key does not exist.");
+
+    /// <summary>False for a short result, and for a length that is not known yet: see <see cref="KeyReads.TryGetAsync"/>.</summary>
+    public static bool NeedsMemory(int bytes) => bytes is > ApiResponse.MaxBody and not int.MaxValue;
+
+    public static async ValueTask HoldAsync(BodyMemory.Share memory, long bytes, CancellationToken cancellationToken)
+    {
+        if (bytes > ApiResponse.MaxBody && !await memory.TryResizeAsync(bytes, cancellationToken))
+            throw new UnavailableException("The node has no memory for this long value; nothing was changed.");
+    }
+}

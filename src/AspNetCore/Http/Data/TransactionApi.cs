@@ -1,0 +1,199 @@
+using System.Text;
+using RaftKv.Consensus.Groups;
+using RaftKv.Hosting;
+using RaftKv.Hosting.Tenants;
+using RaftKv.Hosting.Transactions;
+
+namespace RaftKv.AspNetCore.Http;
+
+/// <summary>
+/// POST /v1/tenants/NAME/txn: conditions, operations for the case that all hold, and operations for the other case,
+/// executed atomically. The status is 200 in both cases.
+/// Errors: 400 for an invalid request, 409 if an operation failed or other clients kept changing the keys, 413 if it is
+/// too long, 429 for a quota, 503 if it had no effect, 504 if the outcome is unknown.
+/// </summary>
+internal static class TransactionApi
+{
+    /// <summary>One value of full size in Base64.</summary>
+    private const int MaxBody = 24 << 20;
+
+    /// <summary>Estimated memory for each byte of a long body: the body, its strings, and the batch.</summary>
+    private const int CostOfByte = 3;
+
+    /// <summary>Estimated memory for each byte of a long result: the result, and the values in it.</summary>
+    private const int CostOfResultByte = 2;
+
+    /// <summary>Estimated memory for each JSON object, which may have only a few bytes of text.</summary>
+    private const long CostOfObject = 128;
+
+    /// <summary>The first limit for the result of a batch with writes, and its part for each operation, bytes.</summary>
+    private const long FirstResultLimit = 16 << 10, ResultOfOperation = 32;
+
+    /// <summary>Minimum estimate for a value that will be read.</summary>
+    private const long MinValueEstimate = 256 << 10;
+
+    /// <summary>
+    /// Maximum estimate for all values of a transaction. A group returns up to 32 MiB, and few transactions read so
+    /// much from more than four groups.
+    /// </summary>
+    private const long MaxValuesEstimate = 128 << 20;
+
+    private static readonly BodyMemory Memory = new(BodyMemory.DefaultLimit);
+
+    // Estimated length of a value: the longest one that was read recently.
+    private static long s_expectedValue = MinValueEstimate;
+
+    private static readonly UTF8Encoding Strict = new(false, throwOnInvalidBytes: true);
+
+    public static void Map(IEndpointRouteBuilder routes, TenantDirectory tenants) =>
+        routes.MapPost("/v1/tenants/{name}/txn", (HttpContext context, string name) => ApiResponse.WriteAsync(context,
+        async () =>
+        {
+            using var memory = Memory.Begin(name);
+            await TransactAsync(context, tenants, name, memory);
+            return (StatusCodes.Status200OK, []);
+        },
+        begins: true)).WithMetadata(new RouteDescription("transact", "Does operations if all conditions hold.", typeof(TransactionResponse))
+        {
+            Body = typeof(TransactionRequest),
+        });
+
+    private static async Task TransactAsync(HttpContext context, TenantDirectory tenants, string name, BodyMemory.Share memory)
+    {
+        var body = await ApiResponse.ReadAsync(context, MaxBody, length => HoldAsync(CostOfByte * length))
+            ?? throw new ArgumentException("The body must contain operations: {\"success\":[{\"put\":\"key\",\"value\":\"text\"}]}.");
+        var tenant = tenants.Open(name);
+        var held = body.Length > ApiResponse.MaxBody ? (CostOfByte * (long)body.Length) + (CostOfObject * body.AsSpan().Count((byte)'{')) : 0;
+        await HoldAsync(held);
+        var request = ApiResponse.ParseJson<TransactionRequest>(context, body);
+        using var batch = tenant.CreateBatch();
+        using var otherwise = tenant.CreateBatch();
+        var (conditions, success, failure) = (request.Conditions ?? [], request.Success ?? [], request.Failure ?? []);
+        if (conditions.Count + success.Count == 0)
+            throw new ArgumentException("The transaction is empty. It needs conditions, or operations in 'success'.");
+        for (var i = 0; i < conditions.Count; i++)
+            Add(batch, conditions[i], $"conditions[{i}]", request.Base64);
+        AddAll(batch, success, "success", request.Base64);
+        AddAll(otherwise, failure, "failure", request.Base64);
+        // In a batch over several partitions, the length of values is known only when they are already in memory.
+        var reads = Math.Max(success.Count(o => o?.Get is not null), failure.Count(o => o?.Get is not null));
+        var reserved = Math.Min(reads * Volatile.Read(ref s_expectedValue), MaxValuesEstimate);
+        // Until the cluster is upgraded, the result of a write has no limit.
+        if (reads > 0 && !tenant.Client.Executor.SupportsChains && (batch.Kind == OperationKind.Write || otherwise.Kind == OperationKind.Write))
+            reserved = Math.Max(reserved, tenant.Client.Limits.MaxValueBytes);
+        await HoldAsync(held + reserved);
+        var result = await ExecuteAsync(tenant, batch, otherwise, memory, held, context.RequestAborted);
+        if (reads > 0)
+            Volatile.Write(ref s_expectedValue,
+                Math.Max(result.Items.Select(i => i.Entry?.Value.Length ?? 0L).Append(MinValueEstimate).Max(),
+                Volatile.Read(ref s_expectedValue) * 63 / 64));
+        // The transaction is done, so its response must not wait for more memory.
+        await HoldAsync(Math.Min(held + result.Items.Sum(i => i.Entry?.Value.Length ?? 0L), memory.Bytes));
+        await TransactionResponseWriter.WriteAsync(context, result, result.Succeeded ? success : failure, request.Base64);
+
+        ValueTask HoldAsync(long bytes) => ResizeAsync(memory, bytes, context.RequestAborted);
+    }
+
+    /// <summary>Executes a transaction. It waits for the memory of its values, and has no effect until then.</summary>
+    /// <param name="held">Part of the share that the request itself needs, in bytes.</param>
+    internal static async Task<TransactionResult> ExecuteAsync(
+        Tenant tenant, TenantBatch batch, TenantBatch otherwise, BodyMemory.Share memory, long held, CancellationToken cancellationToken)
+    {
+        var limit = Math.Max(FirstResultLimit, ResultOfOperation * Math.Max(batch.Count, otherwise.Count));
+        while (true)
+        {
+            var needed = held;
+            if (await tenant.Client.TryTransactAsync(batch, otherwise, default, HasRoomFor, limit, cancellationToken) is { } result)
+                return result;
+            // Otherwise the estimates of all waiting requests could keep each of them from its memory.
+            await ResizeAsync(memory, held, cancellationToken);
+            await ResizeAsync(memory, needed, cancellationToken);
+
+            bool HasRoomFor(int bytes)
+            {
+                limit = Math.Max(limit, bytes);
+                return bytes <= ApiResponse.MaxBody || memory.TryGrow(needed = held + (CostOfResultByte * (long)bytes));
+            }
+        }
+    }
+
+    private static async ValueTask ResizeAsync(BodyMemory.Share memory, long bytes, CancellationToken cancellationToken)
+    {
+        if (!await memory.TryResizeAsync(bytes, cancellationToken))
+            throw new UnavailableException("The node has no memory for this long request; nothing was changed.");
+    }
+
+    private static void Add(TenantBatch batch, ConditionRequest? condition, string place, bool isBase64)
+    {
+        switch (condition)
+        {
+            case { Lock: { } name, Token: { } token, Key: null, Revision: null, Value: null, Exists: null }:
+                batch.RequireLock(name, token);
+                break;
+            case { Key: { } key, Revision: { } revision, Value: null, Exists: null, Lock: null, Token: null }:
+                batch.Require(Read(key, place, isBase64), revision);
+                break;
+            case { Key: { } key, Value: { } value, Revision: null, Exists: null, Lock: null, Token: null }:
+                batch.RequireValue(Read(key, place, isBase64), Read(value, place, isBase64));
+                break;
+            case { Key: { } key, Exists: { } exists, Revision: null, Value: null, Lock: null, Token: null }:
+                if (exists)
+                    batch.RequirePresent(Read(key, place, isBase64));
+                else
+                    batch.Require(Read(key, place, isBase64), 0);
+                break;
+            default:
+                throw new ArgumentException($"{place} must contain 'key' and one of 'revision', 'value' and 'exists', or 'lock' and 'token'.");
+        }
+    }
+
+    private static void AddAll(TenantBatch batch, IReadOnlyList<OperationRequest?> operations, string list, bool isBase64)
+    {
+        for (var i = 0; i < operations.Count; i++)
+            Add(batch, operations[i], $"{list}[{i}]", isBase64);
+    }
+
+    private static void Add(TenantBatch batch, OperationRequest? operation, string place, bool isBase64)
+    {
+        var options = operation switch
+        {
+            null or { TtlMs: 0 } => default,
+            { TtlMs: < 0 } => throw new ArgumentException($"{place}.ttlMs is {operation.TtlMs}; it must be 0 or more."),
+            _ => new WriteOptions
+            {
+                ExpiresAfter = TimeSpan.FromMilliseconds(Math.Min(operation.TtlMs, (long)TimeSpan.MaxValue.TotalMilliseconds - 1)),
+            },
+        };
+        switch (operation)
+        {
+            case { Put: { } key, Value: { } value, Get: null, Delete: null, Increment: null, By: null }:
+                batch.Put(Read(key, place, isBase64), Read(value, place, isBase64), options);
+                break;
+            case { Increment: { } key, Put: null, Value: null, Get: null, Delete: null }:
+                batch.Increment(Read(key, place, isBase64), operation.By ?? 1, options);
+                break;
+            case { Get: { } key, Put: null, Value: null, Delete: null, Increment: null, By: null, TtlMs: 0 }:
+                batch.Get(Read(key, place, isBase64));
+                break;
+            case { Delete: { } key, Put: null, Value: null, Get: null, Increment: null, By: null, TtlMs: 0 }:
+                batch.Delete(Read(key, place, isBase64));
+                break;
+            default:
+                throw new ArgumentException($"{place} must be one of {{\"put\":KEY,\"value\":TEXT}}, {{\"get\":KEY}}, {{\"delete\":KEY}} and "
+                    + $"{{\"increment\":KEY,\"by\":N}}; put and increment may contain 'ttlMs'.");
+        }
+    }
+
+    private static ReadOnlyMemory<byte> Read(string text, string place, bool isBase64)
+    {
+        try
+        {
+            return isBase64 ? Convert.FromBase64String(text) : Strict.GetBytes(text);
+        }
+        catch (Exception e) when (e is FormatException or EncoderFallbackException)
+        {
+            throw new ArgumentException(
+                $"{place} has a key or value that is not {(isBase64 ? "base64" : "valid text; send it as base64, with \"base64\":true")}.");
+        }
+    }
+}

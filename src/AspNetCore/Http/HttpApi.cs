@@ -1,0 +1,152 @@
+using RaftKv.Hosting;
+using RaftKv.Hosting.Cluster;
+using RaftKv.Redis.Access;
+using RaftKv.Redis.Audit;
+
+namespace RaftKv.AspNetCore.Http;
+
+/// <summary>All HTTP routes. Handlers do not block.</summary>
+internal static class HttpApi
+{
+    /// <summary>Routes for GET also answer HEAD; Kestrel omits the body.</summary>
+    private static readonly string[] Methods = [HttpMethods.Get, HttpMethods.Head];
+
+    public static void Map(WebApplication app, NodeView node, AdministrationLog log, LoginLimiter logins, TokenUses uses)
+    {
+        app.Use(static async (context, next) =>
+        {
+            ConnectionWait.SetWaitsForNode(context);
+            await next(context);
+            ConnectionWait.SetWaitsForClient(context);
+        });
+        if (node.Metrics is { } metrics)
+        {
+            app.Use(new RequestTimer(metrics.Requests).RunAsync);
+            MetricsApi.Map(app, metrics);
+        }
+
+        app.UseWhen(context => Problem.IsRequested(context.Request), failing => failing.UseExceptionHandler(new ExceptionHandlerOptions
+        {
+            ExceptionHandler = static context =>
+                new Problem(ProblemCode.InternalError, "the node failed to answer; its log has the reason").WriteAsync(context),
+        }));
+        app.Use(PathGuard.RunAsync);
+        app.Use(new BrowserGuard(node.Web, node.Administrators is not null).RunAsync);
+        if (node.Administrators is { } administrators)
+            app.Use(new AccessGuard(administrators, node.Tenants, log, logins, uses).RunAsync);
+        app.Use(new ActionLog(log).RunAsync);
+        app.Use(IgnoredInput.RunAsync);
+        // Answers requests without a handler for the path or the method.
+        app.UseStatusCodePages(answered => DescribeStatus(answered.HttpContext).WriteAsync(answered.HttpContext));
+        app.MapMethods("/v1/cluster", Methods,
+            (HttpContext context) => HttpBody.WriteAsync(context, StatusCodes.Status200OK, HttpBody.Json, ClusterJson.Serialize(node.Describe())))
+            .WithMetadata(new RouteDescription("getCluster", "Returns nodes, groups and leaders, as this node sees them.",
+                typeof(ClusterDescription)));
+        app.MapPost("/v1/groups/{id}/skip", (HttpContext context, string id) => SkipAsync(context, node, id))
+            .WithMetadata(new RouteDescription("skipEntry", "Skips an entry that a defect keeps from being applied.")
+            {
+                Answers = [new(StatusCodes.Status200OK, MediaType: HttpBody.Text)],
+                Parameters = [new("index", typeof(ulong), "Index of the entry.") { IsRequired = true }],
+            });
+        if (node.Tenants is { } tenants)
+        {
+            TenantApi.Map(app, tenants);
+            TokenApi.Map(app, tenants);
+            MoveApi.Map(app, tenants);
+            var keys = app.MapGroup("").WithMetadata(new RouteRights(RouteAccess.WriteTenant));
+            KeyApi.Map(keys, tenants);
+            ElementApi.Map(keys, tenants);
+            QueueApi.Map(keys, tenants);
+            LockApi.Map(keys, tenants);
+            GuardApi.Map(keys, tenants);
+            LeaseApi.Map(keys, tenants);
+            TransactionApi.Map(keys, tenants);
+            WatchApi.Map(keys, tenants);
+            TenantCookie.Map(keys, tenants);
+        }
+
+        OpenApiDocument.Map(app);
+        new ConsolePage(node).Map(app);
+        new LiveFeed(node, TimeProvider.System).Map(app);
+        if (node.Members is { } members)
+            NodeApi.Map(app, members);
+        if (node.Groups is { } groups)
+            GroupApi.Map(app, groups);
+        if (node.Transactions is { } transactions)
+            TransactionsApi.Map(app, transactions);
+        if (node.Failovers is { } failovers)
+            FailoverApi.Map(app, failovers);
+        if (node.Restore is { } restore)
+            new RestoreApi(restore).Map(app);
+        if (node.Encryption is { } encryption)
+            EncryptionApi.Map(app, encryption);
+        if (node.Backups is { } backups)
+            BackupApi.Map(app, backups);
+        if (log.Trail is { } trail)
+            AuditApi.Map(app, trail, TimeProvider.System);
+        app.MapMethods("/healthz", Methods,
+            (HttpContext context) => HttpBody.WriteAsync(context, StatusCodes.Status200OK, HttpBody.Text, "ok\n"u8.ToArray()))
+            .WithMetadata(new RouteDescription("getHealth", "Answers while the process runs.")
+            {
+                Answers = [new(StatusCodes.Status200OK, MediaType: HttpBody.Text)],
+            });
+        app.MapMethods("/readyz", Methods, (HttpContext context) =>
+        {
+            var readiness = node.Readiness();
+            return HttpBody.WriteAsync(context, readiness.Ready ? StatusCodes.Status200OK : StatusCodes.Status503ServiceUnavailable, HttpBody.Json,
+                ClusterJson.Serialize(readiness));
+        }).WithMetadata(new RouteDescription("getReadiness", "Returns whether the node is ready.")
+        {
+            Answers =
+            [
+                new(StatusCodes.Status200OK, typeof(ReadinessDescription)),
+                new(StatusCodes.Status503ServiceUnavailable, typeof(ReadinessDescription)),
+            ],
+        });
+    }
+
+    /// <summary>
+    /// POST /v1/groups/{id}/skip?index=I: 200 if the entry was skipped, 409 if the group is not halted at this entry,
+    /// 400 for an invalid number, 503 if no leader answers.
+    /// </summary>
+    private static async Task SkipAsync(HttpContext context, NodeView node, string id)
+    {
+        if (!uint.TryParse(id, out var group) || !ulong.TryParse(context.Request.Query["index"], out var index) || index == 0)
+        {
+            await new Problem(ProblemCode.InvalidRequest,
+                "the path must contain the number of a group, and the parameter 'index' must be 1 or more").WriteAsync(context);
+            return;
+        }
+
+        try
+        {
+            if (await node.SkipEntry(group, index, context.RequestAborted))
+                await HttpBody.WriteText(context, StatusCodes.Status200OK, $"group {group} skipped entry {index}");
+            else
+                await new Problem(ProblemCode.ChangeNotPossible,
+                    $"a replica of group {group} is not halted at entry {index}; nothing was changed").WriteAsync(context);
+        }
+        catch (RaftKvException e)
+        {
+            await (Problem.Of(e) with { Status = StatusCodes.Status503ServiceUnavailable }).WriteAsync(context);
+        }
+    }
+
+    private static Problem DescribeStatus(HttpContext context) => context.Response.StatusCode switch
+    {
+        StatusCodes.Status404NotFound => new(ProblemCode.UnknownPath, "the path is unknown"),
+        StatusCodes.Status405MethodNotAllowed => new(ProblemCode.MethodNotAllowed,
+            $"the path does not support {context.Request.Method}; allowed methods: {context.Response.Headers.Allow}"),
+        var status => new(ProblemCode.InvalidRequest, $"the request failed with status {status}") { Status = status },
+    };
+
+    /// <summary>Answers a request to a removed node, and ends the connection, so that the client's next one goes to another node.</summary>
+    public static Task AnswerAsRemoved(HttpContext context, ReadinessDescription readiness)
+    {
+        context.Response.Headers.Connection = "close";
+        return context.Request.Path == "/healthz" ? HttpBody.WriteText(context, StatusCodes.Status200OK, "ok")
+            : context.Request.Path == "/readyz"
+                ? HttpBody.WriteAsync(context, StatusCodes.Status503ServiceUnavailable, HttpBody.Json, ClusterJson.Serialize(readiness))
+            : new Problem(ProblemCode.Unavailable, "this node was removed from the cluster: use another one").WriteAsync(context);
+    }
+}

@@ -1,4 +1,0 @@
-namespace RaftKv.Server.Http;
-
-/// <summary>A new token, which is returned only once.</summary>
-internal sealed record TenantToken(string Token);

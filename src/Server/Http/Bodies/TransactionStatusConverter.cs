@@ -1,7 +1,0 @@
-using System.Text.Json;
-using System.Text.Json.Serialization;
-using RaftKv.Hosting.Transactions;
-
-namespace RaftKv.Server.Http;
-
-internal sealed class TransactionStatusConverter() : JsonStringEnumConverter<TransactionStatus>(JsonNamingPolicy.CamelCase);

@@ -1,4 +1,0 @@
-namespace RaftKv.Server.Http;
-
-/// <summary>Response to POST /v1/cluster/upgrade.</summary>
-internal sealed record UpgradeResponse(int FeatureLevel);
