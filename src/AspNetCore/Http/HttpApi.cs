@@ -11,7 +11,16 @@ internal static class HttpApi
     /// <summary>Routes for GET also answer HEAD; Kestrel omits the body.</summary>
     private static readonly string[] Methods = [HttpMethods.Get, HttpMethods.Head];
 
+    /// <summary>Serves the routes in a host that has no others.</summary>
     public static void Map(WebApplication app, NodeView node, AdministrationLog log, LoginLimiter logins, TokenUses uses)
+    {
+        UseMiddleware(app, node, log, new BrowserGuard(node.Web, node.Administrators is not null),
+            node.Administrators is { } administrators ? new AccessGuard(administrators, node.Tenants, log, logins, uses) : null);
+        MapRoutes(app, node, log);
+    }
+
+    /// <summary>Adds the steps between routing and the handlers. A guard is null if the caller makes its check, or needs none.</summary>
+    public static void UseMiddleware(IApplicationBuilder app, NodeView node, AdministrationLog log, BrowserGuard? browsers, AccessGuard? tokens)
     {
         app.Use(static async (context, next) =>
         {
@@ -20,24 +29,27 @@ internal static class HttpApi
             ConnectionWait.SetWaitsForClient(context);
         });
         if (node.Metrics is { } metrics)
-        {
             app.Use(new RequestTimer(metrics.Requests).RunAsync);
-            MetricsApi.Map(app, metrics);
-        }
-
         app.UseWhen(context => Problem.IsRequested(context.Request), failing => failing.UseExceptionHandler(new ExceptionHandlerOptions
         {
             ExceptionHandler = static context =>
                 new Problem(ProblemCode.InternalError, "the node failed to answer; its log has the reason").WriteAsync(context),
         }));
         app.Use(PathGuard.RunAsync);
-        app.Use(new BrowserGuard(node.Web, node.Administrators is not null).RunAsync);
-        if (node.Administrators is { } administrators)
-            app.Use(new AccessGuard(administrators, node.Tenants, log, logins, uses).RunAsync);
+        if (browsers is not null)
+            app.Use(browsers.RunAsync);
+        if (tokens is not null)
+            app.Use(tokens.RunAsync);
         app.Use(new ActionLog(log).RunAsync);
         app.Use(IgnoredInput.RunAsync);
         // Answers requests without a handler for the path or the method.
         app.UseStatusCodePages(answered => DescribeStatus(answered.HttpContext).WriteAsync(answered.HttpContext));
+    }
+
+    public static void MapRoutes(IEndpointRouteBuilder app, NodeView node, AdministrationLog log)
+    {
+        if (node.Metrics is { } metrics)
+            MetricsApi.Map(app, metrics);
         app.MapMethods("/v1/cluster", Methods,
             (HttpContext context) => HttpBody.WriteAsync(context, StatusCodes.Status200OK, HttpBody.Json, ClusterJson.Serialize(node.Describe())))
             .WithMetadata(new RouteDescription("getCluster", "Returns nodes, groups and leaders, as this node sees them.",
@@ -144,9 +156,13 @@ internal static class HttpApi
     public static Task AnswerAsRemoved(HttpContext context, ReadinessDescription readiness)
     {
         context.Response.Headers.Connection = "close";
-        return context.Request.Path == "/healthz" ? HttpBody.WriteText(context, StatusCodes.Status200OK, "ok")
+        return AnswerWithoutNode(context, readiness, "this node was removed from the cluster: use another one");
+    }
+
+    /// <summary>Answers the probes of a node that does not run, and refuses other requests with a reason.</summary>
+    public static Task AnswerWithoutNode(HttpContext context, ReadinessDescription readiness, string reason) =>
+        context.Request.Path == "/healthz" ? HttpBody.WriteText(context, StatusCodes.Status200OK, "ok")
             : context.Request.Path == "/readyz"
                 ? HttpBody.WriteAsync(context, StatusCodes.Status503ServiceUnavailable, HttpBody.Json, ClusterJson.Serialize(readiness))
-            : new Problem(ProblemCode.Unavailable, "this node was removed from the cluster: use another one").WriteAsync(context);
-    }
+            : new Problem(ProblemCode.Unavailable, reason).WriteAsync(context);
 }

@@ -32,9 +32,11 @@ internal sealed class RequestTimer(RequestMetrics metrics)
         var route = (context.GetEndpoint() as RouteEndpoint)?.RoutePattern.RawText;
         // Routes accept a method in any case, and each spelling would be another series too.
         var operation = route is null ? "unknown" : $"{HttpMethods.GetCanonicalizedValue(context.Request.Method)} {route}";
-        // ASP.NET Core has an activity of its own, which no listener gets: a span below it would have no parent.
-        Activity.Current = null;
         ActivityContext.TryParse(context.Request.Headers.TraceParent, context.Request.Headers.TraceState, isRemote: true, out var caller);
+        // The activity of ASP.NET Core has a source only if the application traces it. Otherwise a span below it would have no parent.
+        if (Activity.Current is { Source.Name.Length: > 0 } traced)
+            caller = traced.Context;
+        Activity.Current = null;
         var span = metrics.StartRequest(operation, started, caller);
         Activity.Current = span;
         int? answered = null;

@@ -26,6 +26,12 @@ internal sealed class RespServerBuilder(RaftKvNode node, ILogger logger, Adminis
     /// <inheritdoc cref="ChannelHub.InitialSetting"/>
     public KeyEventSetting? InitialEvents { get; init; }
 
+    /// <summary>Creates the check that disconnects the clients of a running node whose tokens have ended.</summary>
+    public static TokenUses CreateTokenUses(RaftKvNode node, IAdministratorToken? administrators, ILogger logger) => new(
+        (grant, cancellation) => grant is { Key: null, Tenant: null }
+            ? Task.FromResult(administrators?.IsValid(grant) is true) : node.Tenants.Parts.Tokens.IsStillValidAsync(grant, cancellation),
+        () => administrators?.Refresh(), () => node.Runtime.Meta.AppliedIndex, logger);
+
     /// <summary>Creates the server. From now on it gets the messages and questions of the other nodes, in place of an earlier server.</summary>
     public RespServer Build()
     {
@@ -49,10 +55,7 @@ internal sealed class RespServerBuilder(RaftKvNode node, ILogger logger, Adminis
             Metrics = node.Metrics.Requests,
             RequiresToken = RequiresToken,
             FindAdministrator = token => administrators?.FindKnown(token),
-            TokenUses = new TokenUses(
-                (grant, cancellation) => grant is { Key: null, Tenant: null }
-                    ? Task.FromResult(administrators?.IsValid(grant) is true) : node.Tenants.Parts.Tokens.IsStillValidAsync(grant, cancellation),
-                () => administrators?.Refresh(), () => runtime.Meta.AppliedIndex, logger),
+            TokenUses = CreateTokenUses(node, administrators, logger),
             RequestTimeout = options.RequestTimeout,
             Limits = new RespLimits
             {

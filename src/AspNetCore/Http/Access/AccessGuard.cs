@@ -20,13 +20,21 @@ internal sealed class AccessGuard(
 
     private static readonly object GrantKey = new();
 
+    /// <summary>True if even the routes that ask for no rights need a token, because an application's policy has closed them.</summary>
+    public bool GuardsAllRoutes { get; init; }
+
+    /// <summary>Gives a request the rights of an administrator, because the application has authorized its user.</summary>
+    public static void AdmitUser(HttpContext context, string name) => context.Items[GrantKey] = new TokenGrant(name, TokenRole.Administrator);
+
     /// <summary>Returns the rights of the client; null at a node that requires no token, and for a request without one.</summary>
     public static TokenGrant? GrantOf(HttpContext context) => context.Items.TryGetValue(GrantKey, out var grant) ? (TokenGrant?)grant : null;
 
     public async Task RunAsync(HttpContext context, RequestDelegate next)
     {
         var access = RouteRights.IsPublic(context.Request.Path) ? RouteAccess.None : RouteRights.Of(context.GetEndpoint(), context.Request.Method);
-        if (access == RouteAccess.None)
+        if (access == RouteAccess.None && GuardsAllRoutes)
+            access = context.Request.RouteValues.ContainsKey("name") ? RouteAccess.ReadTenant : RouteAccess.AnyToken;
+        if (access == RouteAccess.None || GrantOf(context) is not null)
         {
             ConnectionWait.SetAdmitted(context);
             await next(context);
@@ -140,8 +148,8 @@ internal sealed class AccessGuard(
         var problem = context.Request.Headers.Authorization.Count == 0 ? "the request needs the administrator's token, which is"
             : "this is not the administrator's token, which is";
         return new Problem(ProblemCode.TokenRequired,
-            $"{problem} in the file {AdministratorToken.FileName} of this node's data directory; set RAFTKV_TOKEN for raftkv, or send it "
-                + "in the header 'Authorization: Bearer TOKEN'").WriteAsync(context);
+            $"{problem} {administrators.Place}; set RAFTKV_TOKEN for raftkv, or send it in the header 'Authorization: Bearer TOKEN'")
+            .WriteAsync(context);
     }
 
     private Task RefuseExpiredAsync(HttpContext context, TokenGrant expired)

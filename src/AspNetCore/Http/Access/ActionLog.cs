@@ -25,7 +25,7 @@ internal sealed class ActionLog(AdministrationLog log)
         // Any tenant can send these. They are recorded at their end and only if they may have had an effect, so its quota limits the records.
         var isOfTenant = AuditTrail.IsQueueAction(NameOf(endpoint));
         var (who, role) = AccessGuard.GrantOf(context) is not { } grant ? ("client", "client")
-            : (grant.Name, isOfTenant ? $"client '{grant.Name}'" : grant.Key is null ? "administrator" : $"administrator '{grant.Name}'");
+            : (grant.Name, isOfTenant ? $"client '{grant.Name}'" : grant.Hash is not null ? "administrator" : $"administrator '{grant.Name}'");
         var began = isOfTenant ? null : Begin();
         AuditTrail.SetRecorded();
         try

@@ -1,6 +1,7 @@
 using System.Buffers.Text;
 using System.Security.Cryptography;
 using System.Text;
+using Microsoft.Extensions.Logging.Abstractions;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Engine;
 using RaftKv.Redis.Access;
@@ -10,7 +11,7 @@ namespace RaftKv.AspNetCore.Http;
 /// <summary>
 /// The administrator's token, which a file in the data directory holds. A user who can read the file can read all data
 /// of the node anyway. The file is read for each request, so a new token is valid at once, and without the file no
-/// token is valid. Thread-safe.
+/// token is valid. An application has a fixed token in place of the file. Thread-safe.
 /// </summary>
 internal sealed partial class AdministratorToken : IAdministratorToken
 {
@@ -25,8 +26,9 @@ internal sealed partial class AdministratorToken : IAdministratorToken
     /// <summary>Minimum length. Shorter texts can be guessed, and an empty file must not admit every client.</summary>
     private const int MinTokenLength = 16;
 
-    private readonly string _path;
-    private readonly ILogger _logger;
+    // Null for a fixed token.
+    private readonly string? _path;
+    private readonly ILogger _logger = NullLogger.Instance;
 
     // The problem or the warnings of the last read, which are logged only when they change.
     private string _logged = "";
@@ -50,6 +52,25 @@ internal sealed partial class AdministratorToken : IAdministratorToken
 
         _hashes = [HashOf(Encoding.UTF8.GetBytes(CreateFile(_path)))];
     }
+
+    /// <summary>Uses a fixed token. If it is null or blank, no token is valid.</summary>
+    /// <exception cref="ArgumentException">The token is too short, or no header can carry it.</exception>
+    public AdministratorToken(string? administratorToken)
+    {
+        if (administratorToken?.Trim() is not { Length: > 0 } token)
+            return;
+        if (token.Length < MinTokenLength || !token.All(c => char.IsBetween(c, ' ', '~')))
+        {
+            throw new ArgumentException(
+                $"The administrator's token must have at least {MinTokenLength} characters, all of printable ASCII.", nameof(administratorToken));
+        }
+
+        _hashes = [HashOf(Encoding.UTF8.GetBytes(token))];
+    }
+
+    /// <summary>Where an operator finds the token, for messages.</summary>
+    public string Place =>
+        _path is null ? "the one that the application passes to AllowTokens" : $"in the file {FileName} of this node's data directory";
 
     /// <summary>Creates a file with a random token, and returns the token.</summary>
     public static string CreateFile(string path)
@@ -87,20 +108,24 @@ internal sealed partial class AdministratorToken : IAdministratorToken
         && _hashes.Any(known => CryptographicOperations.FixedTimeEquals(Encoding.ASCII.GetBytes(known), Encoding.ASCII.GetBytes(shown)));
 
     /// <summary>Reads the file again.</summary>
-    public void Refresh() => _hashes = [.. Read().Select(token => HashOf(Encoding.UTF8.GetBytes(token.Text)))];
+    public void Refresh()
+    {
+        if (_path is not null)
+            _hashes = [.. Read(_path).Select(token => HashOf(Encoding.UTF8.GetBytes(token.Text)))];
+    }
 
     /// <summary>Returns the tokens; none if the file is invalid. Each problem is logged once.</summary>
-    private IReadOnlyList<SecretLine> Read()
+    private IReadOnlyList<SecretLine> Read(string path)
     {
         string problem;
         try
         {
-            var text = new SecretText(File.ReadAllText(_path), MinTokenLength);
+            var text = new SecretText(File.ReadAllText(path), MinTokenLength);
             if ((text.Problem ?? FindHeading(text)) is not { } found)
             {
                 var warnings = string.Join("; ", text.Warnings);
                 if (Interlocked.Exchange(ref _logged, warnings) != warnings && warnings.Length > 0)
-                    LogDoubtful(_logger, _path, warnings);
+                    LogDoubtful(_logger, path, warnings);
                 return text.Secrets;
             }
 
@@ -112,7 +137,7 @@ internal sealed partial class AdministratorToken : IAdministratorToken
         }
 
         if (Interlocked.Exchange(ref _logged, problem) != problem)
-            LogInvalidFile(_logger, _path, problem);
+            LogInvalidFile(_logger, path, problem);
         return [];
     }
 

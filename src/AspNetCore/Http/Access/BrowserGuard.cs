@@ -25,8 +25,7 @@ internal sealed class BrowserGuard(WebSettings settings, bool requiresToken)
     public Task RunAsync(HttpContext context, RequestDelegate next)
     {
         // With a token, DNS rebinding is harmless: the page does not have it.
-        if (!requiresToken && !RouteRights.IsPublic(context.Request.Path) && IsLoopback(context.Connection.LocalIpAddress)
-            && !IsOwn(context.Request.Host.Host))
+        if (!requiresToken && HasUnknownName(context))
             return new Problem(ProblemCode.PageRefused,
                 $"the host name '{context.Request.Host.Host}' is unknown to this node; use an IP address or localhost, or add the name to "
                     + "--http-names (httpNames)").WriteAsync(context);
@@ -53,6 +52,10 @@ internal sealed class BrowserGuard(WebSettings settings, bool requiresToken)
         context.Response.StatusCode = StatusCodes.Status204NoContent;
         return Task.CompletedTask;
     }
+
+    /// <summary>True if a request reaches a loopback address under a foreign name, as with DNS rebinding.</summary>
+    public bool HasUnknownName(HttpContext context) =>
+        !RouteRights.IsPublic(context.Request.Path) && IsLoopback(context.Connection.LocalIpAddress) && !IsOwn(context.Request.Host.Host);
 
     /// <summary>
     /// True for a page of this node. Its origin has the name and port of the request. With DNS rebinding a page of another

@@ -36,7 +36,7 @@ internal static class TenantCookie
 
     private static CookieOptions Options(HttpContext context, string tenant) => new()
     {
-        Path = $"/v1/tenants/{tenant}",
+        Path = $"{context.Request.PathBase}/v1/tenants/{tenant}",
         HttpOnly = true,
         SameSite = SameSiteMode.Strict,
         // The page's origin shows whether a proxy speaks TLS for the node.

@@ -21,7 +21,7 @@ internal static class AuditApi
         "yyyy-MM-ddTHH:mm:ss.FFFFFFFK",
     ];
 
-    public static void Map(WebApplication app, AuditTrail trail, TimeProvider clock) =>
+    public static void Map(IEndpointRouteBuilder app, AuditTrail trail, TimeProvider clock) =>
         app.MapGet("/v1/audit", (HttpContext context) => ApiResponse.WriteAsync(context, async () =>
         {
             var query = new ByteQuery(context);

@@ -15,7 +15,7 @@ internal static class BackupApi
     /// <summary>Minimum rate of the client. It may write to a slow disk, or ask its user for a password before it reads on.</summary>
     private static readonly MinDataRate Slowest = new(JsonPieces.Slowest.BytesPerSecond, gracePeriod: TimeSpan.FromMinutes(1));
 
-    public static void Map(WebApplication app, Func<CancellationToken, Task<ClusterBackup>> backups) =>
+    public static void Map(IEndpointRouteBuilder app, Func<CancellationToken, Task<ClusterBackup>> backups) =>
         app.MapPost("/v1/backup", (HttpContext context) => ApiResponse.WriteAsync(
             context,
             async () =>

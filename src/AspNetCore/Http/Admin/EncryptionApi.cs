@@ -8,7 +8,7 @@ namespace RaftKv.AspNetCore.Http;
 /// </summary>
 internal static class EncryptionApi
 {
-    public static void Map(WebApplication app, NodeEncryption encryption)
+    public static void Map(IEndpointRouteBuilder app, NodeEncryption encryption)
     {
         app.MapGet("/v1/encryption", (HttpContext context) => ApiResponse.WriteAsync(context, async () => await RunAsync(encryption.Describe)))
             .WithMetadata(new RouteDescription("getEncryption", "Returns the keys that encrypt this node's data.", typeof(EncryptionDescription)));

@@ -18,7 +18,7 @@ internal static class FailoverApi
 
     private const int DefaultLimit = 100;
 
-    public static void Map(WebApplication app, FailoverDirectory failovers)
+    public static void Map(IEndpointRouteBuilder app, FailoverDirectory failovers)
     {
         app.MapGet("/v1/failovers", (HttpContext context) => ApiResponse.WriteAsync(context, async () =>
         {

@@ -12,7 +12,7 @@ namespace RaftKv.AspNetCore.Http;
 /// </summary>
 internal static class GroupApi
 {
-    public static void Map(WebApplication app, GroupCatalogue groups)
+    public static void Map(IEndpointRouteBuilder app, GroupCatalogue groups)
     {
         app.MapGet("/v1/groups", (HttpContext context) => ApiResponse.WriteAsync(context, async () => await ListAsync(context, groups)))
             .WithMetadata(new RouteDescription("listGroups", "Returns the data groups.", typeof(List<GroupSummary>)));

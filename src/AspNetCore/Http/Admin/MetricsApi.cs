@@ -11,11 +11,11 @@ internal static class MetricsApi
     /// <summary>Time for values that the node has to read. Later ones are in the next report.</summary>
     private static readonly TimeSpan ReadTime = TimeSpan.FromSeconds(1);
 
-    public static void Map(WebApplication app, NodeMetrics metrics)
+    public static void Map(IEndpointRouteBuilder app, NodeMetrics metrics)
     {
         // Measurements cost time, so they begin with the first request for them.
         var collector = new Lazy<MetricsCollector>(() => new MetricsCollector(metrics.Meter));
-        app.Lifetime.ApplicationStopped.Register(() =>
+        app.ServiceProvider.GetRequiredService<IHostApplicationLifetime>().ApplicationStopped.Register(() =>
         {
             if (collector.IsValueCreated)
                 collector.Value.Dispose();

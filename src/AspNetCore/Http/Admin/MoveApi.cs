@@ -12,7 +12,7 @@ namespace RaftKv.AspNetCore.Http;
 /// </summary>
 internal static class MoveApi
 {
-    public static void Map(WebApplication app, TenantDirectory tenants)
+    public static void Map(IEndpointRouteBuilder app, TenantDirectory tenants)
     {
         app.MapGet("/v1/moves", (HttpContext context) => ApiResponse.WriteAsync(context, async () =>
             ApiResponse.Ok(await tenants.ListMovesAsync(context.RequestAborted).ToListAsync(context.RequestAborted))))

@@ -13,7 +13,7 @@ internal static class NodeApi
     /// <summary>Part of the answer to a removal that is not finished. The command line then repeats the request.</summary>
     public const string ServesClients = "serves its clients for its drain time";
 
-    public static void Map(WebApplication app, MemberDirectory members)
+    public static void Map(IEndpointRouteBuilder app, MemberDirectory members)
     {
         app.MapPost("/v1/cluster/upgrade",
             (HttpContext context) => ApiResponse.WriteAsync(context, async () => await UpgradeAsync(context, members)))

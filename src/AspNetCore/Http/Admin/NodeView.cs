@@ -1,3 +1,4 @@
+using RaftKv.Hosting;
 using RaftKv.Hosting.Backup;
 using RaftKv.Hosting.Cluster;
 using RaftKv.Hosting.Metrics;
@@ -38,4 +39,15 @@ internal sealed record NodeView(
 
     /// <summary>Returns the load of the cluster: <see cref="LoadExchange.Read"/>.</summary>
     public Func<ClusterLoad> Load { get; init; } = static () => ClusterLoad.Unknown;
+
+    /// <summary>Returns the view of a node that has started.</summary>
+    public static NodeView Of(RaftKvNode node, AdministratorToken? administrators) =>
+        new(node.Describe, node.DescribeReadiness, node.SkipEntryAsync, node.Tenants, node.Members, node.Groups, administrators, node.Transactions)
+        {
+            Metrics = node.Metrics,
+            Failovers = node.Failovers,
+            Restore = node.RestoreAsync,
+            Encryption = node.Encryption,
+            Backups = node.Parts.Backups.OpenAsync,
+        };
 }

@@ -21,7 +21,7 @@ internal sealed class RestoreApi(RestoreBackup restore)
     private readonly ConcurrentDictionary<string, RestoreStatus> _restores = new(StringComparer.Ordinal);
     private readonly ConcurrentQueue<string> _order = new();
 
-    public void Map(WebApplication app)
+    public void Map(IEndpointRouteBuilder app)
     {
         app.MapPost("/v1/restores", (HttpContext context) => ApiResponse.WriteAsync(context, async () => await RestoreAsync(context)))
             .WithMetadata(new RouteDescription("restore", "Restores tenants from a backup.", typeof(RestoreReport))

@@ -10,7 +10,7 @@ namespace RaftKv.AspNetCore.Http;
 /// </summary>
 internal static class TenantApi
 {
-    public static void Map(WebApplication app, TenantDirectory tenants)
+    public static void Map(IEndpointRouteBuilder app, TenantDirectory tenants)
     {
         app.MapGet("/v1/tenants", (HttpContext context) => ApiResponse.WriteAsync(context, async () =>
             ApiResponse.Ok(await tenants.ListAsync(context.RequestAborted).ToListAsync(context.RequestAborted))))

@@ -10,7 +10,7 @@ namespace RaftKv.AspNetCore.Http;
 /// </summary>
 internal static class TokenApi
 {
-    public static void Map(WebApplication app, TenantDirectory tenants)
+    public static void Map(IEndpointRouteBuilder app, TenantDirectory tenants)
     {
         app.MapGet("/v1/access", (HttpContext context) =>
             HttpBody.WriteAsync(context, StatusCodes.Status200OK, HttpBody.Json, ClusterJson.Serialize(Describe(AccessGuard.GrantOf(context)))))

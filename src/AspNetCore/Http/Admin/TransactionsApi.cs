@@ -9,7 +9,7 @@ namespace RaftKv.AspNetCore.Http;
 /// </summary>
 internal static class TransactionsApi
 {
-    public static void Map(WebApplication app, TransactionDirectory transactions)
+    public static void Map(IEndpointRouteBuilder app, TransactionDirectory transactions)
     {
         app.MapGet("/v1/transactions", (HttpContext context) => ApiResponse.WriteAsync(context, async () =>
         {

@@ -44,15 +44,15 @@ internal sealed class ConsolePage
         headers.XContentTypeOptions = "nosniff";
         headers["Referrer-Policy"] = "no-referrer";
         return HttpBody.WriteAsync(context, StatusCodes.Status200OK, Html,
-            Encoding.UTF8.GetBytes(_page.Before + DescribeCluster() + _page.After));
+            Encoding.UTF8.GetBytes(_page.Before + DescribeCluster(context) + _page.After));
     }).WithMetadata(new RouteRights(RouteAccess.None), new RouteDescription("getConsole", "Returns the console, a page for browsers.")
     {
         Answers = [new(StatusCodes.Status200OK, MediaType: Html)],
     });
 
-    private string DescribeCluster()
+    private string DescribeCluster(HttpContext context)
     {
-        if (_node.Administrators is not null)
+        if (_node.Administrators is not null && AccessGuard.GrantOf(context) is not { IsAdministrator: true })
             return "<h1>This node requires a token.</h1>";
         var summary = ClusterSummary.Of(_node.Describe(), _node.Readiness());
         var html = new StringBuilder($"<h1>{Encode(summary.Headline)}</h1><p>{Encode(summary.Nodes)}</p>");

@@ -20,17 +20,24 @@ internal sealed class OpenApiDocument
 
     private readonly JsonSchemas _schemas = new();
 
-    public static void Map(WebApplication app)
+    public static void Map(IEndpointRouteBuilder app)
     {
-        var text = new Lazy<byte[]>(() => Encoding.UTF8.GetBytes(new OpenApiDocument()
-            .Describe(((IEndpointRouteBuilder)app).DataSources.SelectMany(d => d.Endpoints).OfType<RouteEndpoint>()).ToJsonString()));
-        app.MapGet("/v1/openapi.json", (HttpContext context) => HttpBody.WriteAsync(context, StatusCodes.Status200OK, HttpBody.Json, text.Value))
+        var text = new Lazy<string>(
+            () => new OpenApiDocument().Describe(app.DataSources.SelectMany(d => d.Endpoints).OfType<RouteEndpoint>()).ToJsonString());
+        app.MapGet("/v1/openapi.json", (HttpContext context) => HttpBody.WriteAsync(context, StatusCodes.Status200OK, HttpBody.Json,
+                Encoding.UTF8.GetBytes(WithServer(text.Value, context.Request.PathBase))))
             // The document has no data of the cluster.
             .WithMetadata(new RouteRights(RouteAccess.None), new RouteDescription("getOpenApi", "Returns this document.")
             {
                 Answers = [new(StatusCodes.Status200OK, MediaType: HttpBody.Json)],
             });
     }
+
+    /// <summary>Names the path at which an application has the routes. It can differ from request to request.</summary>
+    private static string WithServer(string document, PathString path) =>
+        path.HasValue ? document.Replace(ServerAt("/").ToJsonString(), ServerAt(path).ToJsonString(), StringComparison.Ordinal) : document;
+
+    private static JsonObject ServerAt(PathString path) => new() { ["url"] = path.ToUriComponent() };
 
     /// <summary>Describes all endpoints that have a <see cref="RouteDescription"/>.</summary>
     private JsonObject Describe(IEnumerable<RouteEndpoint> endpoints)
@@ -56,7 +63,7 @@ internal sealed class OpenApiDocument
         {
             ["openapi"] = "3.1.0",
             ["info"] = new JsonObject { ["title"] = "RaftKv", ["version"] = Version },
-            ["servers"] = new JsonArray(new JsonObject { ["url"] = "/" }),
+            ["servers"] = new JsonArray(ServerAt("/")),
             ["paths"] = paths,
             ["components"] = new JsonObject
             {

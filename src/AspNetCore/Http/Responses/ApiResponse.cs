@@ -37,8 +37,7 @@ internal static class ApiResponse
     /// <exception cref="BadHttpRequestException">The body is longer.</exception>
     public static async Task<byte[]?> ReadAsync(HttpContext context, int maxBytes = MaxBody, Func<long, ValueTask>? grow = null)
     {
-        if (context.Request.ContentLength is 0
-            || (context.Request.ContentLength is null && !context.Request.Headers.ContainsKey("Transfer-Encoding")))
+        if (!HasBody(context))
             return null;
         if (context.Request.ContentLength > maxBytes)
             throw new BadHttpRequestException(TooLong(maxBytes), StatusCodes.Status413PayloadTooLarge);
@@ -50,6 +49,9 @@ internal static class ApiResponse
         for (var length = 0; ;)
         {
             length += await ReadAsync(context, body.AsMemory(length));
+            // An empty value must not be stored in place of the one that was sent.
+            if (length == 0 && context.Request.ContentLength > 0)
+                throw new BadHttpRequestException($"A middleware of the application has consumed the body; try the content type {HttpBody.Bytes}.");
             if (length < body.Length)
             {
                 body = body[..length];
@@ -65,6 +67,11 @@ internal static class ApiResponse
             Array.Resize(ref body, more);
         }
     }
+
+    /// <summary>True if a request has a body. In HTTP/2, no header needs to announce it.</summary>
+    private static bool HasBody(HttpContext context) => context.Request.ContentLength is { } length ? length > 0
+        : context.Request.Headers.ContainsKey("Transfer-Encoding")
+            || context.Features.Get<IHttpRequestBodyDetectionFeature>() is { CanHaveBody: true };
 
     private static async ValueTask<int> ReadAsync(HttpContext context, Memory<byte> into)
     {

@@ -7,11 +7,9 @@ internal static class EndpointError
     public static CommandLineException Describe(string endpoint, Exception e, TimeSpan timeout) => e switch
     {
         HttpRequestException { StatusCode: System.Net.HttpStatusCode.Unauthorized } when NodeClient.HasToken =>
-            new(ExitCode.Failed, $"{endpoint} refuses the token in {NodeClient.TokenVariable}; use the text of the file admin-token in "
-            + "the data directory of that node", e),
+            new(ExitCode.Failed, $"{endpoint} refuses the token in {NodeClient.TokenVariable}; use {DescribeToken(endpoint)}", e),
         HttpRequestException { StatusCode: System.Net.HttpStatusCode.Unauthorized } =>
-            new(ExitCode.Failed, $"{endpoint} requires an administrator's token; set {NodeClient.TokenVariable} to the text of the file "
-            + "admin-token in the data directory of that node", e),
+            new(ExitCode.Failed, $"{endpoint} requires an administrator's token; set {NodeClient.TokenVariable} to {DescribeToken(endpoint)}", e),
         HttpRequestException { StatusCode: System.Net.HttpStatusCode.Forbidden } when NodeClient.HasToken =>
             new(ExitCode.Failed, $"{endpoint} refuses this command to the role of the token in {NodeClient.TokenVariable}; use the token of an "
             + "administrator", e),
@@ -37,11 +35,26 @@ internal static class EndpointError
     public static CommandLineException UnknownPath(string endpoint) =>
         new(ExitCode.Failed, $"{endpoint} does not know this command; its version is too old, or it is not a node");
 
-    /// <summary>Throws if the response is a redirect, which nodes never send.</summary>
-    /// <exception cref="CommandLineException">The response is a redirect.</exception>
-    public static void RefuseRedirect(string endpoint, HttpResponseMessage answer)
+    /// <summary>Throws if the response is a redirect, which nodes never send, or comes from the application around the node.</summary>
+    /// <exception cref="CommandLineException">The response is not that of a node.</exception>
+    public static void RefuseForeignAnswer(string endpoint, HttpResponseMessage answer)
     {
-        if ((int)answer.StatusCode is >= 300 and < 400)
+        var (status, type) = ((int)answer.StatusCode, answer.Content.Headers.ContentType?.MediaType);
+        if (ListenAddress.HasPath(endpoint))
+        {
+            var isForeign = type is not ("text/plain" or "application/json");
+            if (status is >= 300 and < 400 || (status is 401 or 403 && isForeign))
+            {
+                throw new CommandLineException(ExitCode.Failed, $"the application at {endpoint} asks for a login or redirects (status {status}); "
+                    + $"check the address, add AllowTokens to its MapRaftKv, and set {NodeClient.TokenVariable}");
+            }
+
+            // Many applications answer every unknown path with their start page, which must not count as success.
+            if ((status < 500 && type == "text/html") || (status is 404 or 405 && isForeign))
+                throw new CommandLineException(ExitCode.Unreachable, $"{endpoint} did not answer like a RaftKv node; check the prefix of MapRaftKv");
+        }
+
+        if (status is >= 300 and < 400)
             throw NotANode(endpoint);
     }
 
@@ -57,6 +70,9 @@ internal static class EndpointError
 
     public static CommandLineException NotANode(string endpoint, Exception? e = null) =>
         new(ExitCode.Unreachable, $"{endpoint} did not answer like a RaftKv node; check that it is the HTTP address of a node", e);
+
+    private static string DescribeToken(string endpoint) => ListenAddress.HasPath(endpoint)
+        ? "the token that the application passes to AllowTokens" : "the text of the file admin-token in the data directory of that node";
 
     private static string ByProxy(string endpoint, int status) =>
         $"{endpoint} answered with status {status}, as a proxy does that gets no answer from a node; check the proxy and its nodes";

@@ -49,7 +49,7 @@ internal sealed class LiveReader(string endpoint, TimeSpan? maxSilence = null) :
         _silence = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
         _silence.CancelAfter(_maxSilence);
         _answer = await _client.GetAsync(NodeClient.UriOf(endpoint, "/v1/live"), HttpCompletionOption.ResponseHeadersRead, _silence.Token);
-        EndpointError.RefuseRedirect(endpoint, _answer);
+        EndpointError.RefuseForeignAnswer(endpoint, _answer);
         if (_answer.StatusCode == HttpStatusCode.NotFound)
             throw EndpointError.UnknownPath(endpoint);
         _answer.EnsureSuccessStatusCode();

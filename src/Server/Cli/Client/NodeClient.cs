@@ -82,7 +82,7 @@ internal static class NodeClient
         try
         {
             using var answer = await client.SendAsync(request, cancellation);
-            EndpointError.RefuseRedirect(endpoint, answer);
+            EndpointError.RefuseForeignAnswer(endpoint, answer);
             EndpointError.RefuseProxyPage(endpoint, answer);
             var body = await answer.Content.ReadAsByteArrayAsync(cancellation);
             if (answer.IsSuccessStatusCode || (alsoAccepted.Contains((int)answer.StatusCode) && body is [(byte)'{', ..]))
@@ -116,7 +116,7 @@ internal static class NodeClient
         try
         {
             using var answer = await client.SendAsync(request, HttpCompletionOption.ResponseHeadersRead, silence.Token);
-            EndpointError.RefuseRedirect(endpoint, answer);
+            EndpointError.RefuseForeignAnswer(endpoint, answer);
             EndpointError.RefuseProxyPage(endpoint, answer);
             if (!answer.IsSuccessStatusCode)
             {
@@ -176,7 +176,8 @@ internal static class NodeClient
 
     public static Option<string> EndpointOption() => new(EndpointFlag)
     {
-        Description = $"HTTP address of any node, or https://HOST:PORT. Set {TokenVariable} if the node requires an administrator's token",
+        Description = $"HTTP address of any node, https://HOST:PORT, or the URL of MapRaftKv in an application. Set {TokenVariable} if the "
+            + "node requires an administrator's token",
         HelpName = "HOST:PORT",
         DefaultValueFactory = _ => DefaultEndpoint,
     };

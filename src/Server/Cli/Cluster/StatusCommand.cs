@@ -156,7 +156,14 @@ internal static class StatusCommand
     {
         try
         {
-            return Encoding.UTF8.GetString(await client.GetByteArrayAsync(NodeClient.UriOf(endpoint, "/v1/cluster"), cancellation));
+            using var answer = await client.GetAsync(NodeClient.UriOf(endpoint, "/v1/cluster"), cancellation);
+            EndpointError.RefuseForeignAnswer(endpoint, answer);
+            var text = Encoding.UTF8.GetString(await answer.Content.ReadAsByteArrayAsync(cancellation));
+            // An application has further reasons: it has no access rule, or its node still looks for the cluster.
+            if (!answer.IsSuccessStatusCode && ListenAddress.HasPath(endpoint) && answer.Content.Headers.ContentType?.MediaType == "text/plain")
+                throw new CommandLineException(ExitCode.Failed, text.Trim());
+            answer.EnsureSuccessStatusCode();
+            return text;
         }
         catch (Exception e) when (e is HttpRequestException || (e is TaskCanceledException && !cancellation.IsCancellationRequested))
         {

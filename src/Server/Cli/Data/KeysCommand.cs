@@ -81,7 +81,7 @@ internal static class KeysCommand
                 if (from is not null)
                     request.Headers.Add("Last-Event-ID", from);
                 using var answer = await client.SendAsync(request, HttpCompletionOption.ResponseHeadersRead, silence.Token);
-                EndpointError.RefuseRedirect(endpoint, answer);
+                EndpointError.RefuseForeignAnswer(endpoint, answer);
                 if ((int)answer.StatusCode is >= 400 and < 500)
                     throw new CommandLineException(ExitCode.Failed, (await answer.Content.ReadAsStringAsync(silence.Token)).Trim());
                 if (!answer.IsSuccessStatusCode)

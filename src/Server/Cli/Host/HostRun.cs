@@ -203,17 +203,7 @@ internal sealed partial class HostRun(ClientEndpoints endpoints, IReadOnlyList<R
             if (!load.TryReceive(message))
                 server.Context.Channels.Receive(message);
         };
-        var view = new NodeView(node.Describe, node.DescribeReadiness, node.SkipEntryAsync, node.Tenants, node.Members, node.Groups, administrators,
-            node.Transactions)
-        {
-            Metrics = node.Metrics,
-            Failovers = node.Failovers,
-            Restore = node.RestoreAsync,
-            Encryption = node.Encryption,
-            Backups = node.Parts.Backups.OpenAsync,
-            Web = settings.ToWebSettings(options.Members),
-            Load = load.Read,
-        };
+        var view = NodeView.Of(node, administrators) with { Web = settings.ToWebSettings(options.Members), Load = load.Read };
         return ServerHost.Build(server, view, endpoints, certificate, settings.MinimumLevel, settings.LogsJson);
     }
 

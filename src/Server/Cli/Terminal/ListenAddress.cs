@@ -41,19 +41,37 @@ internal static class ListenAddress
         }
     }
 
-    /// <summary>Returns the address of a node as HOST:PORT for HTTP, and as https://HOST:PORT for HTTPS.</summary>
+    /// <summary>Returns the address of a node as HOST:PORT for HTTP, and as https://HOST:PORT for HTTPS. A path can follow.</summary>
     /// <exception cref="CommandLineException">The text is not an address.</exception>
     public static string ParseEndpoint(string text)
     {
         // Commands that accept several nodes split the list first.
         if (text.Contains(',', StringComparison.Ordinal))
             throw CommandLineException.Usage($"--endpoint: '{text}' contains several nodes, but this command accepts only one");
-        if (!HostPort.TryParse(text, AddressUse.Ask, out var address, out var problem))
+        var (server, path) = SplitPath(text);
+        if (!HostPort.TryParse(server, AddressUse.Ask, out var address, out var problem))
             throw CommandLineException.Usage($"--endpoint: {problem}");
         if (!Uri.TryCreate($"http://{address}/", UriKind.Absolute, out _))
             throw CommandLineException.Usage($"--endpoint: '{address}' is not a valid HTTP address");
-        return text.StartsWith(Https, StringComparison.OrdinalIgnoreCase) ? $"{Https}{address}" : address.ToString();
+        return text.StartsWith(Https, StringComparison.OrdinalIgnoreCase) ? $"{Https}{address}{path}" : $"{address}{path}";
     }
+
+    /// <summary>Splits off the path at which an application has mapped the routes. A URL with a path has the default port of its scheme.</summary>
+    private static (string Server, string Path) SplitPath(string text)
+    {
+        var host = text.IndexOf("://", StringComparison.Ordinal) is var scheme and >= 0 ? scheme + "://".Length : 0;
+        var slash = text.IndexOf('/', host);
+        if (slash < 0 || text[slash..].TrimEnd('/') is not { Length: > 0 } path)
+            return (text, "");
+        if (path.Any(c => c is '?' or '#' or '\\' || char.IsWhiteSpace(c) || char.IsControl(c)))
+            throw CommandLineException.Usage("--endpoint: the address must end with the prefix of MapRaftKv, as in https://HOST/raftkv");
+        var server = text[..slash];
+        var lacksPort = host > 0 && (server.EndsWith(']') || server.LastIndexOf(':') < host);
+        return (lacksPort ? $"{server}:{(text.StartsWith(Https, StringComparison.OrdinalIgnoreCase) ? 443 : 80)}" : server, path);
+    }
+
+    /// <summary>True if a result of <see cref="ParseEndpoint"/> has a path, as the routes in an application do.</summary>
+    public static bool HasPath(string endpoint) => SplitPath(endpoint).Path.Length > 0;
 
     /// <summary>Returns the address at which clients on this machine reach a listener.</summary>
     public static IPEndPoint ToLocalAddress(IPEndPoint listening) =>
