@@ -287,7 +287,7 @@ public enum CommandKind : byte
     [SinceLevel(3)]
     TakePermits = 200,
 
-    // Singletons, schedules and the cache: 210 to 219
+    // Singletons, schedules, the cache and pools of workers: 210 to 219
     [SinceLevel(4)]
     PutBeyondQuota = 210,
 
@@ -299,4 +299,7 @@ public enum CommandKind : byte
 
     [SinceLevel(4)]
     SampleKeys = 213,
+
+    [SinceLevel(4)]
+    WatchGroup = 214,
 }

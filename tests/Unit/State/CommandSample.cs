@@ -139,6 +139,7 @@ internal sealed record CommandSample(Action<PooledBuffer> Encode)
         [CommandKind.SampleKeys] = new(into => SampleKeysCommand.Encode(into, 1, 3, [([], [0xFF])])),
         [CommandKind.Usage] = new(UsageCommand.Encode),
         [CommandKind.ExpireDue] = new(into => ExpireDueCommand.Encode(into, 10)) { Address = 0, Time = 100_000 },
+        [CommandKind.WatchGroup] = new(into => WatchGroupCommand.Encode(into, 0, "key"u8)) { Address = 0 },
         [CommandKind.Watch] = new(into => WatchCommand.Encode(into, 0, 1 << 20, isWhole: false, [])),
         [CommandKind.Batch] = new(into => EncodeBatch(into, PutNumber, AppendText)),
         [CommandKind.Required] = new(into => EncodeRequired(into, AppendText)),

@@ -34,7 +34,7 @@ internal sealed class ForwardedReads(IGroupAccess group)
     public int Held { get; private set; }
 
     /// <summary>True if a read may wait for a change of keys.</summary>
-    public static bool IsWatch(Operation operation) => CommandEnvelope.Kind(operation.Command.Span) == CommandKind.Watch;
+    public static bool IsWatch(Operation operation) => CommandEnvelope.Kind(operation.Command.Span) is CommandKind.Watch or CommandKind.WatchGroup;
 
     /// <summary>Returns the nanoseconds for which the sender lets the leader keep a forwarded watch; 0 if it names no time.</summary>
     public static long WatchWaitOf(ReadOnlySpan<byte> command) => (long)Math.Min(CommandEnvelope.AcknowledgedBelow(command), MaxWatchWait);

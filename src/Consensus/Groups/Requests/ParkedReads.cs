@@ -25,7 +25,7 @@ internal sealed class ParkedReads(StateMachine machine)
     /// <summary>Keeps a read whose result is "not yet".</summary>
     public void Add(Operation operation, long now)
     {
-        if (CommandEnvelope.Kind(operation.Command.Span) == CommandKind.Watch)
+        if (CommandEnvelope.Kind(operation.Command.Span) is CommandKind.Watch or CommandKind.WatchGroup)
             Watches.Add(operation, now);
         else
             _reads.Add((operation, AwaitLockCommand.HashOfClaim(operation.Command.Span), Math.Min(now + MaxWait, operation.Deadline)));

@@ -1,3 +1,4 @@
+using RaftKv.Engine.State;
 using RaftKv.Engine.State.Changes;
 using RaftKv.Engine.State.Commands.Watches;
 using RaftKv.Engine.State.Encoding;
@@ -21,7 +22,10 @@ internal sealed class ParkedWatches(StateMachine machine) : IChangeListener
     /// </summary>
     private const long MaxWait = 2_000_000_000;
 
-    private readonly Dictionary<uint, WatchedPrefixes> _partitions = [];
+    /// <summary>Stands for the partition of a <see cref="WatchGroupCommand"/>, whose revisions are log indexes.</summary>
+    private const long AllPartitions = -1;
+
+    private readonly Dictionary<long, WatchedPrefixes> _partitions = [];
 
     // Ordered by the time at which they return.
     private readonly LinkedList<ParkedWatch> _own = [];
@@ -38,7 +42,7 @@ internal sealed class ParkedWatches(StateMachine machine) : IChangeListener
     {
         WatchCommand.ReadResult(new CommandResult(operation.Result.Span), out var through);
         WatchCommand.SetStartRevision(operation.Command.WritableSpan, through);
-        var partition = CommandEnvelope.Partition(operation.Command.Span);
+        var partition = PartitionOf(operation);
         if (!_partitions.TryGetValue(partition, out var prefixes))
             _partitions.Add(partition, prefixes = new WatchedPrefixes());
         var (queue, until) = operation is PeerRead forwarded ? (_peers, forwarded.WatchReturnsAt) : (_own, now + MaxWait);
@@ -76,10 +80,18 @@ internal sealed class ParkedWatches(StateMachine machine) : IChangeListener
         return TakeWoken();
     }
 
-    void IChangeListener.OnChanged(uint partition, ulong revision, ReadOnlySpan<byte> key)
+    void IChangeListener.OnChanged(uint partition, ulong index, ulong revision, ReadOnlySpan<byte> key)
     {
         if (_partitions.TryGetValue(partition, out var prefixes))
             Wake(partition, prefixes.TakeMatching(key), revision - 1);
+        if (_partitions.TryGetValue(AllPartitions, out prefixes))
+            Wake(AllPartitions, prefixes.TakeMatching(key), index - 1);
+    }
+
+    void IChangeListener.OnServed(ulong index)
+    {
+        if (_partitions.TryGetValue(AllPartitions, out var prefixes))
+            Wake(AllPartitions, prefixes.TakeMatching([]), index - 1);
     }
 
     void IChangeListener.OnLeft(uint partition, ulong revision)
@@ -89,6 +101,9 @@ internal sealed class ParkedWatches(StateMachine machine) : IChangeListener
     }
 
     void IChangeListener.OnReplaced() => OnReplaced();
+
+    private static long PartitionOf(Operation watch) =>
+        CommandEnvelope.Kind(watch.Command.Span) == CommandKind.WatchGroup ? AllPartitions : CommandEnvelope.Partition(watch.Command.Span);
 
     private void OnReplaced()
     {
@@ -100,7 +115,7 @@ internal sealed class ParkedWatches(StateMachine machine) : IChangeListener
         machine.History.Listener = null;
     }
 
-    private void Wake(uint partition, List<ParkedWatch>? watches, ulong from)
+    private void Wake(long partition, List<ParkedWatch>? watches, ulong from)
     {
         if (watches is null)
             return;
@@ -119,15 +134,16 @@ internal sealed class ParkedWatches(StateMachine machine) : IChangeListener
         while (queue.First is { Value: var watch } && watch.Until <= now)
         {
             queue.RemoveFirst();
-            var partition = CommandEnvelope.Partition(watch.Operation.Command.Span);
+            var partition = PartitionOf(watch.Operation);
             _partitions[partition].Remove(watch);
             ForgetIfEmpty(partition);
-            WatchCommand.WriteNoChanges(watch.Operation.Result, machine.RevisionOf(partition));
+            var through = partition == AllPartitions ? machine.Applied.Index : machine.RevisionOf((uint)partition);
+            WatchCommand.WriteNoChanges(watch.Operation.Result, through);
             watch.Operation.Complete(OperationStatus.Completed, null);
         }
     }
 
-    private void ForgetIfEmpty(uint partition)
+    private void ForgetIfEmpty(long partition)
     {
         if (_partitions[partition].IsEmpty)
             _partitions.Remove(partition);

@@ -11,6 +11,9 @@ internal readonly ref struct ChangeFilter(ReadOnlySpan<byte> prefix, bool isWhol
 {
     private readonly ReadOnlySpan<byte> _prefix = prefix;
 
+    public bool Passes(ChangeKind kind, ReadOnlySpan<byte> key) =>
+        kind == ChangeKind.Cleared || (isWhole ? key.SequenceEqual(_prefix) : key.StartsWith(_prefix));
+
     /// <summary>Appends an entry with the changes that pass the filter; nothing if there are none.</summary>
     public void Write(ulong revision, ReadOnlySpan<byte> changes, PooledBuffer into)
     {
@@ -24,7 +27,7 @@ internal readonly ref struct ChangeFilter(ReadOnlySpan<byte> prefix, bool isWhol
         ChangedEntries.Write(into, revision, []);
         for (var keys = new ChangedKeys(changes); keys.MoveNext();)
         {
-            if (keys.Kind == ChangeKind.Cleared || (isWhole ? keys.Key.SequenceEqual(_prefix) : keys.Key.StartsWith(_prefix)))
+            if (Passes(keys.Kind, keys.Key))
                 into.Write(keys.Encoded);
         }
 

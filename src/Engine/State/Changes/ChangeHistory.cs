@@ -29,6 +29,7 @@ public sealed class ChangeHistory : IDisposable
     private readonly PartitionTable _partitions;
     private readonly HistoryBudget _budget;
     private readonly Dictionary<uint, PartitionHistory> _histories = [];
+    private readonly RecentPartitions _recent = new();
 
     // Changes of the entry that is being applied, and the position at which the changes of each partition start.
     private readonly PooledBuffer _open = new();
@@ -66,6 +67,25 @@ public sealed class ChangeHistory : IDisposable
     /// <summary>See <see cref="PartitionHistory.ReadNewest"/>.</summary>
     internal ulong ReadNewest(Partition partition, uint maxBytes, PooledBuffer into) =>
         _histories.TryGetValue(partition.Number, out var history) ? history.ReadNewest(maxBytes, into) : _loadedAt + partition.Offset;
+
+    /// <summary>
+    /// Returns the served partitions that may have a change after a log index that passes the filter. New settings count, because a move or a
+    /// restore brings keys without changes.
+    /// </summary>
+    internal List<uint> FindChanged(ulong index, in ChangeFilter filter, long maxBytes)
+    {
+        if (index == 0 || index < _loadedAt)
+            return [.. _partitions.All.Values.Where(p => p.IsServed).Select(p => p.Number).Order()];
+        var changed = new List<uint>();
+        foreach (var (number, hasNewSettings) in _recent.After(index))
+        {
+            if (_partitions.FindServed(number) is { } partition
+                && (hasNewSettings || _histories[number].MayHaveChanged(index + partition.Offset, filter, ref maxBytes)))
+                changed.Add(number);
+        }
+
+        return changed;
+    }
 
     /// <summary>Adds a written value of the current entry.</summary>
     internal void Put(uint partition, ReadOnlySpan<byte> key, RecordHeader header, ReadOnlySpan<byte> value, ReadOnlySpan<byte> events)
@@ -132,7 +152,11 @@ public sealed class ChangeHistory : IDisposable
         var found = _partitions.FindAny(partition);
         if (found is null)
             Forget(partition);
-        if (found is not { IsServed: true })
+        else
+            _recent.Add(partition, index, isSettings: true);
+        if (found is { IsServed: true })
+            Listener?.OnServed(index);
+        else
             Listener?.OnLeft(partition, index + (found?.Offset ?? 0));
     }
 
@@ -142,6 +166,7 @@ public sealed class ChangeHistory : IDisposable
         foreach (var history in _histories.Values)
             history.Release();
         _histories.Clear();
+        _recent.Clear();
     }
 
     private void StartRun(uint partition)
@@ -174,10 +199,11 @@ public sealed class ChangeHistory : IDisposable
         if (!_histories.TryGetValue(number, out var history))
             history = _histories[number] = new PartitionHistory(_budget, SinceOf(partition));
         history.Append(revision, changes);
+        _recent.Add(number, index);
         if (Listener is not { } listener)
             return;
         for (var keys = new ChangedKeys(changes); keys.MoveNext();)
-            listener.OnChanged(number, revision, keys.Key);
+            listener.OnChanged(number, index, revision, keys.Key);
     }
 
     /// <summary>Restarts the histories of the changed partitions behind this entry.</summary>
@@ -190,7 +216,8 @@ public sealed class ChangeHistory : IDisposable
             if (!_histories.TryGetValue(number, out var history))
                 history = _histories[number] = new PartitionHistory(_budget, SinceOf(partition));
             history.RestartAfter(index + partition.Offset);
-            Listener?.OnChanged(number, index + partition.Offset, []);
+            _recent.Add(number, index);
+            Listener?.OnChanged(number, index, index + partition.Offset, []);
         }
     }
 
@@ -217,6 +244,7 @@ public sealed class ChangeHistory : IDisposable
 
     private void Forget(uint partition)
     {
+        _recent.Remove(partition);
         if (_histories.Remove(partition, out var history))
             history.Release();
     }

@@ -6,7 +6,10 @@ namespace RaftKv.Engine.State.Changes;
 public interface IChangeListener
 {
     /// <summary>Called for each changed key. An empty key stands for all keys of the partition.</summary>
-    void OnChanged(uint partition, ulong revision, ReadOnlySpan<byte> key);
+    void OnChanged(uint partition, ulong index, ulong revision, ReadOnlySpan<byte> key);
+
+    /// <summary>Called when the entry at a log index has created, received, restored or altered a partition that the group now serves.</summary>
+    void OnServed(ulong index);
 
     /// <summary>Called when the group stops serving a partition, with the last revision of the partition here.</summary>
     void OnLeft(uint partition, ulong revision);

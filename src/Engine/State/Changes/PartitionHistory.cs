@@ -89,6 +89,26 @@ internal sealed class PartitionHistory
         return current;
     }
 
+    /// <summary>False if no change after a revision passes the filter. True also if changes are missing, or the search runs out of bytes.</summary>
+    public bool MayHaveChanged(ulong from, in ChangeFilter filter, ref long bytesLeft)
+    {
+        for (var i = FindChunk(from); i < _chunks.Count; i++)
+        {
+            if ((bytesLeft -= _chunks[i].Bytes.Length) < 0)
+                return true;
+            for (var entries = new ChangedEntries(_chunks[i].Bytes.Span); entries.MoveNext();)
+            {
+                for (var keys = new ChangedKeys(entries.Changes); entries.Revision > from && keys.MoveNext();)
+                {
+                    if (filter.Passes(keys.Kind, keys.Key))
+                        return true;
+                }
+            }
+        }
+
+        return from < Since;
+    }
+
     /// <summary>
     /// Appends the newest entries, as many as fit <paramref name="maxBytes"/>. Returns the revision after which they start.
     /// </summary>

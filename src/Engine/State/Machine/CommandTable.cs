@@ -105,6 +105,7 @@ public static class CommandTable
         ReadTenureCommand.Definition,
         ExpireDueCommand.Definition,
         WatchCommand.Definition,
+        WatchGroupCommand.Definition,
         BatchCommand.Definition,
         RequiredCommand.Definition,
         GroupBatchCommand.Definition,

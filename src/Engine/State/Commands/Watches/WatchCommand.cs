@@ -31,6 +31,11 @@ public static class WatchCommand
     public static void Encode(PooledBuffer into, ulong from, uint maxBytes, bool isWhole, ReadOnlySpan<byte> prefix)
     {
         into.WriteEnvelope(CommandKind.Watch);
+        WriteBody(into, from, maxBytes, isWhole, prefix);
+    }
+
+    internal static void WriteBody(PooledBuffer into, ulong from, uint maxBytes, bool isWhole, ReadOnlySpan<byte> prefix)
+    {
         into.WriteUInt64(from);
         into.WriteUInt32(maxBytes);
         into.WriteByte(isWhole ? (byte)1 : (byte)0);
