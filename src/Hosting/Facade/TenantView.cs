@@ -1,5 +1,6 @@
 using System.Runtime.CompilerServices;
 using RaftKv.Hosting.Requests;
+using RaftKv.Hosting.Transactions;
 
 namespace RaftKv.Hosting;
 
@@ -53,6 +54,16 @@ public sealed class TenantView<T>
     {
         ArgumentNullException.ThrowIfNull(onUnreadable);
         return new GuardedEnumerable<KeyValuePair<string, Entry<T>>>(ReadAllAsync(onUnreadable, cancellationToken));
+    }
+
+    /// <summary>Returns the same keys as part of a transaction.</summary>
+    /// <exception cref="ArgumentException">The transaction belongs to another tenant.</exception>
+    public TransactionView<T> In(TenantTransaction transaction)
+    {
+        ArgumentNullException.ThrowIfNull(transaction);
+        return transaction.IsFor(_tenant.Client)
+            ? new(transaction, KeyOf, _serializer)
+            : throw new ArgumentException("The transaction belongs to another tenant than the view.", nameof(transaction));
     }
 
     private async IAsyncEnumerable<KeyValuePair<string, Entry<T>>> ReadAllAsync(

@@ -170,6 +170,32 @@ public sealed partial class TypedValueTests
         }
     }
 
+    [Fact]
+    public async Task A_transaction_reads_and_writes_typed_values_and_repeats_after_a_conflict()
+    {
+        await using var cluster = new TestCluster(1);
+        var node = await cluster.StartAsync(0);
+        var kv = node.DefaultTenant;
+        var users = kv.View("user:", Json.Default.User);
+        await users.PutAsync("ada", new User("Ada", 36));
+        await kv.TransactAsync(async tx =>
+        {
+            var ada = (await users.In(tx).GetAsync("ada"))!.Value;
+            if (ada.Age == 36)
+                await users.PutAsync("ada", ada with { Age = 37 });
+            users.In(tx).Delete("ada");
+            users.In(tx).Put("moved", ada, new WriteOptions { ExpiresAfter = TimeSpan.FromHours(1) });
+            Assert.Null(await users.In(tx).GetAsync("ada"));
+            tx.Put("copy", (await tx.GetAsync("user:moved", Json.Default.User))!.Value, Json.Default.User);
+            tx.Put("text", "no JSON", default);
+            await Assert.ThrowsAsync<JsonException>(async () => await tx.GetAsync("text", Json.Default.User));
+            Assert.Throws<ArgumentException>(() => node.Tenants.Open("other").View("", new BigEndian()).In(tx));
+        });
+        var (key, entry) = Assert.Single(await users.ScanAsync().ToListAsync());
+        Assert.Equal(("moved", 37, true), (key, entry.Value.Age, entry.ExpiresAt is not null));
+        Assert.Equal(entry.Value, (await kv.GetAsync("copy", Json.Default.User))?.Value);
+    }
+
     internal sealed record User(string Name, int Age);
 
     [JsonSerializable(typeof(User))]
