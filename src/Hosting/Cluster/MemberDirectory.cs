@@ -1,6 +1,8 @@
+using System.Runtime.CompilerServices;
 using RaftKv.Consensus.Placement;
 using RaftKv.Hosting.Audit;
 using RaftKv.Hosting.Node;
+using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting.Cluster;
 
@@ -22,12 +24,12 @@ public sealed class MemberDirectory
     private readonly AuditTrail _audit;
     private readonly MemberRemoval _removal;
 
-    internal MemberDirectory(Catalogue catalogue, NodeLink link, RaftKvOptions options, AuditTrail audit)
+    internal MemberDirectory(Catalogue catalogue, NodeLink link, RaftKvOptions options, AuditTrail audit, ClientContext context)
     {
         _link = link;
         _audit = audit;
         Records = new MemberRecords(catalogue, link);
-        _removal = new MemberRemoval(Records, link, options, catalogue.Clock);
+        _removal = new MemberRemoval(Records, link, options, catalogue.Clock, context);
         Admission = new MemberAdmission(Records, _removal, link, options);
         Upgrade = new ClusterUpgrade(Records, catalogue, link);
     }
@@ -115,13 +117,20 @@ public sealed class MemberDirectory
     /// <exception cref="UnavailableException">
     /// Its votes could not move for twice the <see cref="RaftKvOptions.RequestTimeout"/>. The message says why. The member keeps draining.
     /// </exception>
-    public Task RemoveAsync(string name, CancellationToken cancellationToken = default) =>
-        AuditTrail.RecordAsync(_audit, "removeNode", name, () => RemoveUnrecordedAsync(name, cancellationToken));
+    public Task RemoveAsync(string name, CancellationToken cancellationToken = default) => RemoveAsync(name, null, cancellationToken);
 
-    private async Task RemoveUnrecordedAsync(string name, CancellationToken cancellationToken)
+    /// <summary>Like <see cref="RemoveAsync(string, CancellationToken)"/>, and reports what the removal waits for.</summary>
+    /// <param name="name">Name of the member.</param>
+    /// <param name="progress">Gets each new reason for the wait, as a clause without a full stop. The node logs them too.</param>
+    /// <param name="cancellationToken">Ends the wait. The member stays in the cluster and keeps draining.</param>
+    [OverloadResolutionPriority(-1)]
+    public Task RemoveAsync(string name, IProgress<string>? progress, CancellationToken cancellationToken = default) =>
+        AuditTrail.RecordAsync(_audit, "removeNode", name, () => RemoveUnrecordedAsync(name, progress, cancellationToken));
+
+    private async Task RemoveUnrecordedAsync(string name, IProgress<string>? progress, CancellationToken cancellationToken)
     {
         await DrainAsync(name, cancellationToken: cancellationToken).ConfigureAwait(false);
-        await _removal.RemoveAsync(name, cancellationToken).ConfigureAwait(false);
+        await _removal.RemoveAsync(name, progress, cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>Removes a dead member although some of its groups have no majority without it. This cannot be undone.</summary>

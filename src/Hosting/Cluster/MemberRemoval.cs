@@ -1,3 +1,4 @@
+using Microsoft.Extensions.Logging;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Node;
 using RaftKv.Consensus.Placement;
@@ -12,7 +13,7 @@ namespace RaftKv.Hosting.Cluster;
 /// 2. It is told of its removal, and is unready for its drain time. Load balancers send its clients elsewhere while it can still serve them.
 /// 3. One entry checks that it holds no group, and removes it.
 /// </remarks>
-internal sealed class MemberRemoval(MemberRecords records, NodeLink link, RaftKvOptions options, ClientClock clock)
+internal sealed partial class MemberRemoval(MemberRecords records, NodeLink link, RaftKvOptions options, ClientClock clock, ClientContext context)
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(100), AnnouncementInterval = TimeSpan.FromSeconds(1);
 
@@ -23,12 +24,13 @@ internal sealed class MemberRemoval(MemberRecords records, NodeLink link, RaftKv
 
     private ulong Self => link.Node.Directory.Identity.Number;
 
-    /// <inheritdoc cref="MemberDirectory.RemoveAsync"/>
-    public async Task RemoveAsync(string name, CancellationToken cancellationToken)
+    /// <inheritdoc cref="MemberDirectory.RemoveAsync(string, IProgress{string}, CancellationToken)"/>
+    public async Task RemoveAsync(string name, IProgress<string>? progress, CancellationToken cancellationToken)
     {
         var number = (await records.ReadAsync(cancellationToken).ConfigureAwait(false)).Find(name)?.Number ?? throw new UnknownMemberException(name);
         var blockedSince = clock.GetTimestamp();
         var pause = PollInterval;
+        string? reported = null;
         while ((await records.ChangeAsync(TryRemoveAsync, cancellationToken).ConfigureAwait(false)).Members.Any(m => m.Number == number))
             await clock.DelayAsync(pause, cancellationToken).ConfigureAwait(false);
 
@@ -38,14 +40,20 @@ internal sealed class MemberRemoval(MemberRecords records, NodeLink link, RaftKv
                 return record;
             if (!member.Drains)
                 throw new MembershipException($"Node {name} was not removed: another request lets it vote again.");
-            if (FindObstacle(member, record, map) is not { } obstacle)
+            var obstacle = FindObstacle(member, record, map);
+            if (obstacle is null)
                 blockedSince = clock.GetTimestamp();
             else if (clock.GetElapsedTime(blockedSince) / 2 > options.RequestTimeout)
                 throw new UnavailableException($"Node {name} was not removed, and keeps draining: {obstacle}.");
-            if (HasVotes(number, record, map) || !IsMetaCurrent())
+            if (FindWait(number, record, map) is { } wait)
+            {
+                Report(obstacle ?? wait);
                 return record;
+            }
+
             if (await AnnounceAsync(number, cancellationToken).ConfigureAwait(false) > 0)
             {
+                Report("it is unready, and serves its clients until its drain time ends");
                 pause = AnnouncementInterval;
                 return record;
             }
@@ -54,6 +62,15 @@ internal sealed class MemberRemoval(MemberRecords records, NodeLink link, RaftKv
             var emptied = map.Groups.Any(g => g.IsOn(number)) ? 0
                 : number == Self ? link.Node.Own.Current.Incarnation : link.Node.Peers?.IncarnationOf(number) ?? 0;
             return record.Without(member with { EmptiedIncarnation = emptied });
+        }
+
+        void Report(string reason)
+        {
+            if (reason == reported)
+                return;
+            reported = reason;
+            RemovalWaits(context.Logger, name, reason);
+            progress?.Report(reason);
         }
     }
 
@@ -99,9 +116,15 @@ internal sealed class MemberRemoval(MemberRecords records, NodeLink link, RaftKv
             : $"its votes wait for {string.Join(", ", away.Select(m => m.Name))}, which cannot be reached";
     }
 
-    /// <summary>The catalogue names the holders of a group until they have dropped it.</summary>
-    private bool HasVotes(ulong member, MembersRecord record, GroupMap map) =>
-        Majorities.GroupsOn(member, map, record.ToMembership()).Any() || Majorities.Votes(member, Runtime.Meta.Configuration);
+    [LoggerMessage(566, LogLevel.Information, "the removal of node {node} waits: {reason}")]
+    private static partial void RemovalWaits(ILogger logger, string node, string reason);
+
+    /// <summary>Returns null if the member has no votes. The catalogue names the holders of a group until they have dropped it.</summary>
+    private string? FindWait(ulong member, MembersRecord record, GroupMap map) =>
+        Majorities.GroupsOn(member, map, record.ToMembership()).Select(g => g.Number).ToList() is [_, ..] held
+            ? $"other nodes are taking over {GroupNames.Of(held)}"
+            : Majorities.Votes(member, Runtime.Meta.Configuration) ? "it still votes in the meta group"
+            : IsMetaCurrent() ? null : "this node's replica of the meta group is catching up";
 
     /// <summary>True if this node's replica of the meta group is current. Call it right after its leader has confirmed a read.</summary>
     private bool IsMetaCurrent() => Runtime.Meta.Configuration.MemberOn(Self) != 0 && Runtime.Meta.BehindSince >= Runtime.Now - MaxLag;

@@ -41,4 +41,15 @@ public static class RaftKvHealthChecksBuilderExtensions
         return builder.Add(new HealthCheckRegistration(
             "raftkv-services", provider => new ServicesHealthCheck(provider.GetRequiredService<RaftKvNode>()), failureStatus: null, tags));
     }
+
+    /// <summary>Adds the health check <c>raftkv-replicas</c>, which is degraded while a group lacks a replica. It needs a node.</summary>
+    /// <remarks>Use it for alerts. Keep it out of readiness probes, because one dead instance degrades it in all others.</remarks>
+    /// <param name="builder">Result of <c>services.AddHealthChecks()</c>.</param>
+    /// <param name="tags">Tags by which the endpoints of the application choose their checks.</param>
+    public static IHealthChecksBuilder AddRaftKvReplicas(this IHealthChecksBuilder builder, params IEnumerable<string> tags)
+    {
+        ArgumentNullException.ThrowIfNull(builder);
+        return builder.Add(new HealthCheckRegistration(
+            "raftkv-replicas", provider => new ReplicasHealthCheck(provider.GetRequiredService<RaftKvNode>()), failureStatus: null, tags));
+    }
 }

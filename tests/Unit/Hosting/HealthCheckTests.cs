@@ -32,6 +32,29 @@ public sealed class HealthCheckTests
         Assert.Contains("n2", reason, StringComparison.Ordinal);
     }
 
+    [Fact]
+    public async Task A_missing_replica_degrades_only_the_check_of_replicas()
+    {
+        await using var cluster = new TestCluster(3);
+        await cluster.StartAllAsync();
+        var services = new ServiceCollection().AddLogging().AddSingleton(cluster[0]);
+        services.AddHealthChecks().AddRaftKv().AddRaftKvReplicas();
+        await using var provider = services.BuildServiceProvider();
+        var health = provider.GetRequiredService<HealthCheckService>();
+        await cluster.StopAsync(2);
+        await NodeWaits.UntilAsync(async () => (await health.CheckHealthAsync()).Entries is var checks
+            && checks["raftkv"].Status == HealthStatus.Healthy
+            && checks["raftkv-replicas"] is { Status: HealthStatus.Degraded, Description: "groups 0-2: no connection to the replica on n3" });
+        await cluster.StartAsync(2);
+        await NodeWaits.UntilAsync(async () => (await health.CheckHealthAsync()).Status == HealthStatus.Healthy);
+
+        var whole = cluster[0].Describe();
+        var lacking = whole with { Groups = [whole.Groups[0] with { Voters = ["n1", "n2"] }, whole.Groups[1] with { HaltedAt = 7 }] };
+        Assert.Equal(
+            "group 1: 2 of 3 replicas vote; group 2: this node's replica has halted",
+            ReplicasHealthCheck.Check(lacking, cluster[0].Runtime.Groups).Description);
+    }
+
     internal static async Task<(HealthStatus Status, string? Reason)> CheckAsync(RaftKvNode node)
     {
         var services = new ServiceCollection().AddLogging().AddSingleton(_ => node);

@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Transport;
 using RaftKv.Engine.State;
@@ -43,7 +44,9 @@ public sealed class MemberDirectoryTests
         Assert.Equal("1", (await joined.DefaultTenant.GetAsync("before"))?.Text);
 
         await joined.AwaitPeersAsync();
-        await joined.Members.RemoveAsync("n2");
+        var waits = new ConcurrentQueue<string>();
+        await joined.Members.RemoveAsync("n2", new Progress<string>(waits.Enqueue));
+        await NodeWaits.UntilAsync(() => waits.Any(wait => wait.StartsWith("other nodes are taking over group", StringComparison.Ordinal)));
         Assert.StartsWith("this node was removed from the cluster;", await cluster[1].Failure.WaitAsync(Patience));
         await cluster[0].AwaitMembersAsync(listed => listed.All(m => m is { Alive: true, Votes: 3 }));
         var members = await cluster[0].Members.ListAsync();
@@ -82,7 +85,9 @@ public sealed class MemberDirectoryTests
         await cluster.StartAllAsync();
         var leaving = await cluster.JoinAsync("n2", o => o.DrainTime = TimeSpan.FromHours(1));
         await leaving.FirstReady.WaitAsync(Patience);
-        var removal = cluster[0].Members.RemoveAsync("n2");
+        var waits = new ConcurrentQueue<string>();
+        var removal = cluster[0].Members.RemoveAsync("n2", new Progress<string>(waits.Enqueue));
+        await NodeWaits.UntilAsync(() => waits.Contains("it is unready, and serves its clients until its drain time ends"));
         await NodeWaits.UntilAsync(() => leaving.DescribeReadiness().Reason == "this node is being removed from the cluster");
         await leaving.DefaultTenant.PutAsync("k", "1");
         await cluster[0].Members.DrainAsync("n2", drain: false);

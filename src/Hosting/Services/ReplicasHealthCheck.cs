@@ -1,0 +1,28 @@
+using Microsoft.Extensions.Diagnostics.HealthChecks;
+using RaftKv.Consensus.Groups;
+using RaftKv.Hosting.Cluster;
+
+namespace RaftKv.Hosting;
+
+/// <summary>Reports the groups that lack a replica, as this process's node sees them. It sends no request.</summary>
+internal sealed class ReplicasHealthCheck(RaftKvNode node) : IHealthCheck
+{
+    public Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default) =>
+        Task.FromResult(node.Describe() is { Meta: not null } cluster && !node.Failure.IsCompleted
+            ? Check(cluster, node.Runtime.Groups) : HealthCheckResult.Degraded($"node {node.Name} does not run, and knows no replicas"));
+
+    internal static HealthCheckResult Check(ClusterDescription cluster, GroupMap map)
+    {
+        var alive = cluster.Nodes.Where(n => n.Alive).Select(n => n.Name).ToHashSet();
+        var reasons = cluster.Groups.Prepend(cluster.Meta!).GroupBy(FindLack).Where(same => same.Key is not null)
+            .Select(same => $"{GroupNames.Of(same.Select(g => g.Id))}: {same.Key}").ToList();
+        return reasons.Count == 0
+            ? HealthCheckResult.Healthy("all groups have their replicas") : HealthCheckResult.Degraded(string.Join("; ", reasons));
+
+        string? FindLack(GroupDescription group) =>
+            group.Voters.Except(alive).ToList() is [_, ..] away ? $"no connection to the replica on {string.Join(", ", away)}"
+            : group.HaltedAt != 0 || group.IsBeingRepaired ? "this node's replica has halted"
+            : map.Find(group.Id)?.Replicas.Count is { } planned && group.Voters.Count < planned ? $"{group.Voters.Count} of {planned} replicas vote"
+            : null;
+    }
+}
