@@ -4,6 +4,7 @@ using RaftKv.Consensus.Groups;
 using RaftKv.Engine.State;
 using RaftKv.Hosting.Keys;
 using RaftKv.Hosting.Requests;
+using RaftKv.Hosting.Watches;
 
 namespace RaftKv.Hosting;
 
@@ -59,6 +60,10 @@ internal sealed class Catalogue(IOperationExecutor executor, TimeSpan timeout)
 
     public IAsyncEnumerable<ReadOnlyMemory<byte>> ScanKeysAsync(ReadOnlyMemory<byte> prefix, CancellationToken cancellationToken) =>
         ScanAsync(prefix, new ScanOptions { KeysOnly = true }, static e => e.Key, cancellationToken);
+
+    /// <summary>Returns the changes of the records with a prefix. The first batch is empty, and marks the start.</summary>
+    public IAsyncEnumerable<ChangeBatch> WatchAsync(ReadOnlyMemory<byte> prefix, CancellationToken cancellationToken) =>
+        _client.WatchAsync(prefix, default, null, cancellationToken);
 
     /// <summary>Prepares an update and writes it. Prepares it again whenever a required revision has changed.</summary>
     /// <param name="prepare">Reads records and fills the update. If it adds no write, the call ends without one.</param>

@@ -15,7 +15,7 @@ namespace RaftKv.Hosting.Tenants;
 /// <para>Each method can throw an <see cref="UnavailableException"/> if a group has no leader in time, and an
 /// <see cref="OutcomeUnknownException"/> if it does not answer. Repeated calls are safe.</para>
 /// </remarks>
-public sealed class TenantDirectory
+public sealed partial class TenantDirectory
 {
     internal TenantDirectory(TenantParts parts) => Parts = parts;
 

@@ -15,6 +15,9 @@ internal sealed class NodeQueues(ClientContext context)
     private readonly Dictionary<StoredQueue, QueueReceiver> _receivers = [];
     private readonly Dictionary<StoredQueue, QueueRenewer> _renewers = [];
 
+    /// <summary>Raised by <see cref="RefreshAsync"/>.</summary>
+    public event Action? TimeAdvanced;
+
     public TimeProvider Time => context.Clock.Application;
 
     public ILogger Logger => context.Logger;
@@ -76,6 +79,7 @@ internal sealed class NodeQueues(ClientContext context)
     /// <summary>Wakes the receivers of a group's queues and renews their messages, after the clock of a test has advanced its log time.</summary>
     public Task RefreshAsync(uint group)
     {
+        TimeAdvanced?.Invoke();
         List<QueueRenewer> renewers;
         lock (_gate)
         {

@@ -30,6 +30,13 @@ internal static partial class QueueLog
             CannotTake(queue.Node.Logger, queue.Prefix, queue.Client.Name, reason);
     }
 
+    /// <summary>Reports all tenants as one service, because an outage concerns thousands of them.</summary>
+    public static void PoolCannotTake(StoredQueue queue, string reason, TimeSpan pause)
+    {
+        if (queue.Client.Context.Problems.Report($"queue {queue.Prefix} of all tenants", reason, pause + queue.Client.Timeout))
+            PoolCannotTake(queue.Node.Logger, queue.Prefix, reason);
+    }
+
     public static void HandlerRefused(QueueDelivery delivery, string reason, TimeSpan delay)
     {
         if (delivery.Queue.Client.ReportProblem($"handlers of queue {delivery.Queue.Prefix}", reason, delay))
@@ -54,4 +61,7 @@ internal static partial class QueueLog
     [LoggerMessage(300, LogLevel.Warning,
         "queue {queue} of tenant {tenant} slows down, because the store has refused the handler of message {id}, which keeps its attempts: {reason}")]
     private static partial void HandlerRefused(ILogger logger, string queue, string? tenant, string id, string reason);
+
+    [LoggerMessage(565, LogLevel.Warning, "the workers of queue {queue} cannot take the messages of some tenants, and keep trying: {reason}")]
+    private static partial void PoolCannotTake(ILogger logger, string queue, string reason);
 }

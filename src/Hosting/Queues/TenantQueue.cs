@@ -39,6 +39,8 @@ public sealed class TenantQueue<T>
     public TenantQueue<T> DeadLetters =>
         _stored.HasDeadLetters ? field ??= new(_stored.DeadLetters.Prefix, _serializer, _stored.DeadLetters, _transaction) : this;
 
+    internal StoredQueue Stored => _stored;
+
     /// <summary>Adds a message. Returns false if a message with the same id waits for its first attempt.</summary>
     /// <remarks>In a transaction, only a message with an id needs a request, and only a change of this id repeats the transaction.</remarks>
     public ValueTask<bool> EnqueueAsync(T value, EnqueueOptions options = default, CancellationToken cancellationToken = default)
@@ -242,7 +244,7 @@ public sealed class TenantQueue<T>
     }
 
     /// <summary>Returns null if the value cannot be read. A later attempt may reach a newer version of the application.</summary>
-    private async ValueTask<QueueMessage<T>?> TryReadAsync(QueueDelivery delivery)
+    internal async ValueTask<QueueMessage<T>?> TryReadAsync(QueueDelivery delivery)
     {
         var message = new QueueMessage<T>(delivery, _serializer);
         if (message.ReadError is null || !_stored.HasDeadLetters)

@@ -41,6 +41,7 @@ public static class RaftKvServiceCollectionExtensions
         InitialRestoreService.AddTo(services);
         SettingsService.AddTo(services);
         services.TryAddSingleton(provider => provider.GetRequiredService<RaftKvNode>().DefaultTenant);
+        services.TryAddSingleton(provider => provider.GetRequiredService<RaftKvNode>().Tenants);
         services.TryAddSingleton(provider => new RaftKvSynchronizationProvider(provider.GetRequiredService<Tenant>()));
         services.TryAddSingleton<IDistributedLockProvider>(provider => provider.GetRequiredService<RaftKvSynchronizationProvider>());
         services.TryAddSingleton<IDistributedReaderWriterLockProvider>(provider => provider.GetRequiredService<RaftKvSynchronizationProvider>());

@@ -24,6 +24,7 @@ internal sealed class TenantParts
         Moves = new PartitionMoves(catalogue, Requests, Partitions, Pending);
         MoveRequests = new MoveRequests(catalogue, Partitions, Moves, audit);
         Splits = new PartitionSplits(catalogue, clients, Partitions, Records);
+        Feeds = new TenantFeeds(catalogue, Requests, clients);
     }
 
     public Catalogue Catalogue { get; }
@@ -53,4 +54,6 @@ internal sealed class TenantParts
     public MoveRequests MoveRequests { get; }
 
     public PartitionSplits Splits { get; }
+
+    public TenantFeeds Feeds { get; }
 }

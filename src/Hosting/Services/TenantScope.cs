@@ -1,0 +1,47 @@
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.DependencyInjection.Extensions;
+using RaftKv.Consensus.Tenants;
+using RaftKv.Hosting.Tenants;
+
+namespace RaftKv.Hosting;
+
+/// <summary>Finds the <see cref="CurrentTenant"/> of a scope: that of its message, or else the one that the resolver names.</summary>
+/// <remarks>Invariant: a resolver never leads to the default tenant, and no singleton gets a customer's (<c>TenantResolverTests</c>).</remarks>
+internal sealed class TenantScope
+{
+    private CurrentTenant? _given;
+
+    public static void Register(IServiceCollection services, Func<IServiceProvider, string?>? resolve)
+    {
+        services.TryAddScoped(static _ => new TenantScope());
+        services.TryAddScoped(static scope => scope.GetRequiredService<TenantScope>()._given ?? Resolve(scope));
+        if (resolve is not null)
+            services.AddSingleton(root => new Resolver(root, resolve));
+    }
+
+    public static AsyncServiceScope Create(IServiceProvider services, CurrentTenant tenant)
+    {
+        var scope = services.CreateAsyncScope();
+        scope.ServiceProvider.GetRequiredService<TenantScope>()._given = tenant;
+        return scope;
+    }
+
+    private static CurrentTenant Resolve(IServiceProvider scope)
+    {
+        var resolver = scope.GetService<Resolver>()
+            ?? throw new InvalidOperationException("Outside of a worker, CurrentTenant needs a resolver: call AddTenantResolver.");
+        // The container checks this only during development.
+        if (ReferenceEquals(scope, resolver.Root))
+            throw new InvalidOperationException("CurrentTenant needs a scope. A singleton would keep the first customer's tenant for all others.");
+        // The name can come from a stranger, so the messages do not quote it.
+        return resolver.FindName(scope) switch
+        {
+            null or "" => throw UnknownTenantException.Because("the resolver has named no tenant"),
+            TenantRecord.Default => throw UnknownTenantException.Because("the resolver has named the default tenant, which is no customer's"),
+            var name when TenantDirectory.IsName(name) => new() { Name = name, Tenant = scope.GetRequiredService<TenantDirectory>().Open(name) },
+            _ => throw UnknownTenantException.Because("the resolver's name of the tenant is not 1 to 64 characters of A-Z a-z 0-9 _ . -"),
+        };
+    }
+
+    private sealed record Resolver(IServiceProvider Root, Func<IServiceProvider, string?> FindName);
+}

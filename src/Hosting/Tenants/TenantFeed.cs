@@ -1,0 +1,187 @@
+using RaftKv.Consensus.Groups;
+using RaftKv.Consensus.Tenants;
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Watches;
+using RaftKv.Hosting.Requests;
+using RaftKv.Hosting.Watches;
+
+namespace RaftKv.Hosting.Tenants;
+
+/// <summary>
+/// Follows one key in all tenants, with a watch of each group and one of the catalogue. An idle tenant causes no request. Thread-safe.
+/// </summary>
+/// <remarks>
+/// Invariant: a tenant is listed after each change of its key. A group can report a partition before the catalogue names it, so each new record
+/// lists its tenant too (<c>WorkerPoolTests</c>).
+/// </remarks>
+internal sealed class TenantFeed(Catalogue catalogue, GroupRequests requests, LevelGate? gate, byte[] key)
+{
+    private static readonly TimeSpan LongestWait = TimeSpan.FromSeconds(1), RetryPause = TimeSpan.FromMilliseconds(250);
+
+    private readonly Lock _gate = new();
+    private readonly Dictionary<string, PartitionRoute[]> _routes = [];
+    private readonly Dictionary<PartitionRoute, string> _owners = [];
+    private readonly HashSet<uint> _watchedGroups = [];
+    private readonly Dictionary<uint, string> _problems = [];
+    private readonly ChangedNames _changed = new();
+    private TaskCompletionSource? _nextChange;
+
+    /// <inheritdoc cref="TenantFeeds.ReadAsync"/>
+    public async Task<ChangedTenants> ReadAsync(long position, CancellationToken cancellationToken)
+    {
+        Task change;
+        lock (_gate)
+        {
+            if (Read() is { Names.Count: > 0 } page)
+                return page;
+            change = (_nextChange ??= new(TaskCreationOptions.RunContinuationsAsynchronously)).Task;
+        }
+
+        await change.WaitAsync(LongestWait, catalogue.Clock, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        cancellationToken.ThrowIfCancellationRequested();
+        lock (_gate)
+            return Read();
+
+        ChangedTenants Read() => _changed.ReadAfter(position) with { Problem = _problems.Values.FirstOrDefault() };
+    }
+
+    /// <summary>Runs until the token fires.</summary>
+    public async Task RunAsync(CancellationToken stop)
+    {
+        while (!stop.IsCancellationRequested)
+            await TryAsync(NodeConfiguration.MetaGroup, () => FollowCatalogueAsync(stop), stop).ConfigureAwait(false);
+    }
+
+    private async Task FollowCatalogueAsync(CancellationToken stop)
+    {
+        await AwaitLevelAsync(stop).ConfigureAwait(false);
+        var isListed = false;
+        await foreach (var batch in catalogue.WatchAsync(CatalogueKeys.TenantPrefix, stop).ConfigureAwait(false))
+        {
+            var records = isListed ? [] : await ListAsync(stop).ConfigureAwait(false);
+            isListed = true;
+            foreach (var change in batch.Changes)
+                records[change.Name[CatalogueKeys.TenantPrefix.Length..]] = change.Entry is { } entry ? TenantRecord.Read(entry.Value.Span) : null;
+            foreach (var group in SetRecords(records))
+                _ = FollowGroupAsync(group, stop);
+        }
+    }
+
+    private async Task AwaitLevelAsync(CancellationToken stop)
+    {
+        if (gate is null)
+            return;
+        var level = FeatureLevel.Of(CommandKind.WatchGroup);
+        await gate.WaitAsync(() => gate.IsReached(level) || gate.IsBlocked(level), catalogue.Timeout, stop).ConfigureAwait(false);
+        if (!gate.IsReached(level))
+            throw new UnavailableException($"Workers for all tenants need feature level {level}: {gate.DescribeObstacle(level)}.");
+    }
+
+    /// <summary>Returns the records of all tenants, and null for each known tenant that was dropped.</summary>
+    private async Task<Dictionary<string, TenantRecord?>> ListAsync(CancellationToken stop)
+    {
+        Dictionary<string, TenantRecord?> records;
+        lock (_gate)
+            records = _routes.Keys.ToDictionary(static name => name, static _ => default(TenantRecord));
+        records[TenantRecord.Default] = TenantRecord.CreateDefault();
+        await foreach (var entry in catalogue.ListTenantsAsync(stop).ConfigureAwait(false))
+            records[entry.Name] = entry.Record;
+        return records;
+    }
+
+    /// <summary>Returns the groups that need a watch. Its first answer lists all their tenants.</summary>
+    private HashSet<uint> SetRecords(Dictionary<string, TenantRecord?> records)
+    {
+        var newGroups = new HashSet<uint>();
+        lock (_gate)
+        {
+            _problems.Remove(NodeConfiguration.MetaGroup);
+            foreach (var (name, record) in records.Where(static pair => !TenantDatabase.IsName(pair.Key)))
+            {
+                _changed.Remove(name);
+                if (_routes.Remove(name, out var former))
+                    Array.ForEach(former, route => _owners.Remove(route));
+                if (record is null)
+                    continue;
+                _routes[name] = [.. record.Partitions.Select(static partition => partition.Route)];
+                foreach (var route in _routes[name])
+                {
+                    _owners[route] = name;
+                    if (_watchedGroups.Contains(route.Group))
+                        MarkChanged(name);
+                    else
+                        newGroups.Add(route.Group);
+                }
+            }
+
+            _watchedGroups.UnionWith(newGroups);
+        }
+
+        return newGroups;
+    }
+
+    private async Task FollowGroupAsync(uint group, CancellationToken stop)
+    {
+        var index = 0UL;
+        while (!stop.IsCancellationRequested)
+        {
+            if (!await TryAsync(group, ReadChangesAsync, stop).ConfigureAwait(false) && TryForget(group))
+                return;
+        }
+
+        async Task ReadChangesAsync()
+        {
+            var answer = await requests.SendAsync(new(group, 0), OperationKind.Read, into => WatchGroupCommand.Encode(into, index, key), stop)
+                .ConfigureAwait(false);
+            if (answer.Status is not (ResultStatus.Ok or ResultStatus.NotYet))
+                throw new UnavailableException($"Group {group} has answered a watch with {answer.Status}.");
+            lock (_gate)
+            {
+                _problems.Remove(group);
+                foreach (var partition in WatchGroupCommand.ReadResult(answer.Result, out index))
+                {
+                    if (_owners.TryGetValue(new(group, partition), out var name))
+                        MarkChanged(name);
+                }
+            }
+        }
+    }
+
+    /// <summary>Ends the watch of a group without tenants, which may have been removed.</summary>
+    private bool TryForget(uint group)
+    {
+        lock (_gate)
+        {
+            if (_owners.Keys.Any(route => route.Group == group))
+                return false;
+            _problems.Remove(group);
+            return _watchedGroups.Remove(group);
+        }
+    }
+
+    /// <summary>Returns false, after a pause, if the requests to a group have failed.</summary>
+    private async Task<bool> TryAsync(uint group, Func<Task> read, CancellationToken stop)
+    {
+        try
+        {
+            await read().ConfigureAwait(false);
+            return true;
+        }
+#pragma warning disable CA1031 // the readers report the problem
+        catch (Exception e)
+#pragma warning restore CA1031
+        {
+            lock (_gate)
+                _problems[group] = e.Message;
+            await catalogue.Clock.DelayAsync(RetryPause, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            return false;
+        }
+    }
+
+    private void MarkChanged(string name)
+    {
+        _changed.Add(name);
+        _nextChange?.SetResult();
+        _nextChange = null;
+    }
+}

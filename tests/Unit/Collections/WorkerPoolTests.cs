@@ -1,0 +1,238 @@
+using System.Collections.Concurrent;
+using RaftKv.Hosting;
+using RaftKv.Hosting.Backup;
+using RaftKv.Hosting.Collections;
+using RaftKv.Hosting.Tenants;
+using RaftKv.Testing;
+using RaftKv.Tests.Harness;
+using Xunit;
+using static RaftKv.Tests.Unit.Hosting.NodeWaits;
+using ClusterOnDisk = RaftKv.Tests.Unit.Hosting.TestCluster;
+
+namespace RaftKv.Tests.Unit.Collections;
+
+/// <summary>One pool of workers for a queue in all tenants.</summary>
+[Trait(Tier.Name, Tier.Gate)]
+public sealed class WorkerPoolTests : IAsyncLifetime, IDisposable
+{
+    private readonly CancellationTokenSource _stop = new();
+    private readonly ConcurrentQueue<string> _begun = new();
+    private readonly TaskCompletionSource _released = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private TestCluster _cluster = null!;
+    private RaftKvNode _node = null!;
+    private Task _pool = Task.CompletedTask;
+
+    private TenantDirectory Tenants => _node.Tenants;
+
+    public async Task InitializeAsync()
+    {
+        _cluster = await TestCluster.StartAsync(1, o => (o.Groups, o.RequestTimeout) = (2, TimeSpan.FromMinutes(1)));
+        _node = _cluster.Nodes[0].Node;
+    }
+
+    public async Task DisposeAsync()
+    {
+        await StopAsync();
+        await _cluster.DisposeAsync();
+    }
+
+    public void Dispose() => _stop.Dispose();
+
+    [Fact]
+    public async Task Present_future_and_returning_tenants_get_each_message_handled_once()
+    {
+        await CreateAsync("a", "1");
+        Start();
+        await SendAndAwaitAsync("default", "2");
+        await Tenants.CreateAsync("b", new TenantSettings { Partitions = 3 });
+        await SendAndAwaitAsync("b", "3");
+        await SendAndAwaitAsync("a", "4");
+        await Tenants.DropAsync("a");
+        await SendAndAwaitAsync("b", "5");
+        await CreateAsync("a");
+        await SendAndAwaitAsync("a", "6");
+        Assert.Equal(["a 1", "a 4", "a 6", "b 3", "b 5", "default 2"], _begun.Order(StringComparer.Ordinal));
+    }
+
+    [Theory]
+    [InlineData("a", false)]
+    [InlineData("a", true)]
+    [InlineData("default", true)]
+    public async Task Restored_messages_are_found_without_a_write(string tenant, bool replace)
+    {
+        await CreateAsync("a");
+        await Queue(tenant).EnqueueAsync("1");
+        using var backup = new MemoryStream();
+        await _node.BackupAsync(backup, new BackupOptions { Tenants = [tenant] });
+        Start();
+        await AwaitEmptyAsync(tenant);
+        if (!replace)
+            await Tenants.DropAsync(tenant);
+        backup.Position = 0;
+        await _node.RestoreAsync(backup, new RestoreOptions { Tenants = [tenant], Replace = replace });
+        await AwaitEmptyAsync(tenant);
+        await SendAndAwaitAsync(tenant, "2");
+        Assert.Equal([$"{tenant} 1", $"{tenant} 1", $"{tenant} 2"], _begun);
+    }
+
+    [Fact]
+    public async Task The_pool_follows_a_tenant_into_a_new_group_and_through_a_split()
+    {
+        await CreateAsync("a");
+        Start();
+        await SendAndAwaitAsync("a", "1");
+        var group = await _node.Groups.AddAsync();
+        await Tenants.MoveAsync("a", 0, group);
+        await SendAndAwaitAsync("a", "2");
+        await Tenants.AlterAsync("a", s => s with { Partitions = 2 });
+        await UntilAsync(async () => (await Tenants.ReadLocalRecordAsync("a", default))!.Partitions.Count == 2);
+        await SendAndAwaitAsync("a", "3");
+        await _node.Groups.RemoveAsync(group);
+        await SendAndAwaitAsync("a", "4");
+    }
+
+    [Fact]
+    public async Task Hanging_handlers_of_one_tenant_leave_workers_and_a_stop_returns_their_messages()
+    {
+        await CreateAsync("a", "hold", "hold", "hold");
+        Start(concurrency: 3);
+        await UntilAsync(() => _begun.Count == 2);
+        await CreateAsync("b");
+        await SendAndAwaitAsync("b", "1");
+        await CreateAsync("c", "hold", "hold");
+        await UntilAsync(() => _begun.Contains("c hold"));
+        await CreateAsync("d", "waits");
+        await StopAsync();
+        Assert.Equal(["a hold", "a hold", "b 1", "c hold"], _begun);
+        for (var i = 0; i < 3; i++)
+            Assert.Equal(1, (await Queue("a").TryDequeueAsync())?.Attempt);
+    }
+
+    [Theory]
+    [InlineData(10)]
+    [InlineData(60 * 24 * 40)]
+    public async Task A_delayed_message_comes_at_its_time(int minutes)
+    {
+        await CreateAsync("a");
+        await Queue("a").EnqueueAsync("late", new EnqueueOptions { Delay = TimeSpan.FromMinutes(minutes) });
+        Start();
+        await Queue("a").EnqueueAsync("now");
+        await UntilAsync(async () => await Queue("a").CountAsync() == 1);
+        Assert.Equal(["a now"], _begun);
+        await _cluster.Clock.AdvanceAsync(TimeSpan.FromMinutes(minutes));
+        await UntilAsync(() => _begun.Contains("a late"));
+    }
+
+    [Fact]
+    public async Task Throttled_and_broken_tenants_wait_alone_and_lose_no_message()
+    {
+        await CreateAsync("slow", "read");
+        await CreateAsync("broken");
+        await Tenants.Open("broken").PutAsync("{work}:due", "text");
+        await Tenants.AlterAsync("slow", s => s with { MaxOperationsPerSecond = 5 });
+        var slow = Tenants.Open("slow");
+        await UntilAsync(async () => await Record.ExceptionAsync(async () => await slow.GetAsync("key")) is QuotaExceededException);
+        Start(concurrency: 1);
+        await UntilAsync(() => slow.Client.Context.Problems.List() is
+            [("handlers of queue {work} of tenant slow", _), ("queue {work} of all tenants", _)]);
+        await SendAndAwaitAsync("default", "throw");
+        Assert.Equal(1, await Queue("default").DeadLetters.CountAsync());
+        await Tenants.Open("broken").DeleteAsync("{work}:due");
+        await Tenants.AlterAsync("slow", _ => new TenantSettings());
+        await SendAndAwaitAsync("broken", "1");
+        await AwaitEmptyAsync("slow");
+        Assert.Equal(0, await Queue("slow").DeadLetters.CountAsync());
+    }
+
+    [Fact]
+    public async Task A_tenant_whose_group_is_down_holds_no_worker_and_is_served_when_it_returns()
+    {
+        await using var cluster = new ClusterOnDisk(3);
+        await cluster.StartAllAsync();
+        await cluster[0].Groups.SetReplicationFactorAsync(1);
+        await cluster.AwaitSingleReplicasAsync();
+        var holders = cluster[0].Runtime.Groups.Groups.Select(group => (int)group.Replicas[0] - 1).ToList();
+        _node = cluster[Enumerable.Range(0, 3).Except(holders).Single()];
+        await CreateAsync("a", "hold", "next");
+        await Tenants.MoveAsync("a", 0, 2);
+        Start(concurrency: 1);
+        await UntilAsync(() => _begun.Contains("a hold"));
+        await cluster.StopAsync(holders[1]);
+        _released.SetResult();
+        await SendAndAwaitAsync("default", "1");
+        await cluster.StartAsync(holders[1]);
+        await AwaitEmptyAsync("a");
+        await SendAndAwaitAsync("a", "last");
+        await StopAsync();
+        Assert.Equal(["a hold", "default 1", "a next", "a last"], _begun);
+    }
+
+    [Fact]
+    public async Task The_feed_lists_all_tenants_in_pages_and_then_only_those_whose_key_has_changed()
+    {
+        await Task.WhenAll(Enumerable.Range(0, 300).Select(i => CreateAsync($"t{i}")));
+        var (names, position) = (new List<string>(), long.MaxValue);
+        await ReadUntilAsync(() => names.Count == 301);
+        Assert.Distinct(names);
+        names.Clear();
+        for (var i = 0; i < 20; i++)
+            await Tenants.Open($"t{i}").PutAsync("other", "");
+        await Tenants.Open("t7").PutAsync("key", "");
+        await ReadUntilAsync(() => names.Contains("t7"));
+        Assert.Equal(["t7"], names);
+
+        Task ReadUntilAsync(Func<bool> condition) => UntilAsync(async () =>
+        {
+            (var page, position, _) = await Tenants.ReadChangedAsync("key"u8.ToArray(), position, default);
+            names.AddRange(page);
+            return condition();
+        });
+    }
+
+    [Fact]
+    public async Task The_pool_ends_with_its_node()
+    {
+        var pool = Tenants.ProcessAsync("work", HandleAsync);
+        await SendAndAwaitAsync("default", "1");
+        await _node.StopAsync();
+        await Assert.ThrowsAsync<UnavailableException>(() => pool);
+    }
+
+    private void Start(int concurrency = 4) => _pool = Tenants.ProcessAsync(
+        "work", HandleAsync, new() { Concurrency = concurrency, Queue = new() { MaxAttempts = 1, LeaseTime = TimeSpan.FromHours(1) } }, _stop.Token);
+
+    private async Task HandleAsync(QueueMessage<string> message, CurrentTenant current, CancellationToken stop)
+    {
+        _begun.Enqueue($"{current.Name} {message.Value}");
+        if (message.Value == "throw")
+            throw new InvalidOperationException("injected by the test");
+        if (message.Value == "hold")
+            await _released.Task.WaitAsync(stop);
+        for (var i = 0; message.Value == "read" && i < 100; i++)
+            await current.Tenant.GetAsync("key", cancellationToken: stop);
+    }
+
+    private async Task StopAsync()
+    {
+        await _stop.CancelAsync();
+        await _pool;
+    }
+
+    private TenantQueue<string> Queue(string tenant) => Tenants.OpenWithoutQuota(tenant, TimeSpan.FromMinutes(1)).Queue("work");
+
+    private async Task CreateAsync(string tenant, params string[] messages)
+    {
+        await Tenants.CreateAsync(tenant);
+        foreach (var message in messages)
+            await Queue(tenant).EnqueueAsync(message);
+    }
+
+    private async Task SendAndAwaitAsync(string tenant, string message)
+    {
+        await Queue(tenant).EnqueueAsync(message);
+        await UntilAsync(() => _begun.Contains($"{tenant} {message}"));
+        await AwaitEmptyAsync(tenant);
+    }
+
+    private Task AwaitEmptyAsync(string tenant) => UntilAsync(async () => await Queue(tenant).CountAsync() == 0);
+}

@@ -1,0 +1,75 @@
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
+using RaftKv.Hosting;
+using RaftKv.Hosting.Tenants;
+using RaftKv.Testing;
+using RaftKv.Tests.Harness;
+using Xunit;
+using static RaftKv.Tests.Unit.Hosting.NodeWaits;
+using static RaftKv.Tests.Unit.Hosting.TypedValueTests;
+
+namespace RaftKv.Tests.Unit.Jobs;
+
+/// <summary>The tenant of a request or a message, by injection.</summary>
+[Trait(Tier.Name, Tier.Gate)]
+public sealed class TenantResolverTests : IAsyncLifetime
+{
+    private TestCluster _cluster = null!;
+    private IHost _host = null!;
+    private string? _customer;
+
+    private TenantDirectory Tenants => _host.Services.GetRequiredService<TenantDirectory>();
+
+    public async Task InitializeAsync()
+    {
+        _cluster = await TestCluster.StartAsync();
+        var builder = Host.CreateEmptyApplicationBuilder(null);
+        builder.Services.AddTenantResolver(_ => _customer).AddRaftKv(_cluster.Nodes[0]).AddRaftKvWorkers(
+            "users", Json.Default.User, async (message, services, stop) =>
+                await services.GetRequiredService<CurrentTenant>().Tenant.PutAsync("name", message.Value.Name, cancellationToken: stop));
+        _host = builder.Build();
+        await _host.StartAsync();
+    }
+
+    public async Task DisposeAsync()
+    {
+        await _host.StopAsync();
+        _host.Dispose();
+        await _cluster.DisposeAsync();
+    }
+
+    [Fact]
+    public async Task A_request_gets_the_tenant_of_the_resolver_and_a_worker_that_of_its_message()
+    {
+        var (a, b) = (await Tenants.CreateAsync("a"), await Tenants.CreateAsync("b"));
+        await a.Queue("users").EnqueueAsync("no JSON");
+        foreach (var current in new[] { Resolve("a"), Resolve("b") })
+            await current.Tenant.Queue("users", Json.Default.User).EnqueueAsync(new User(current.Name, 1));
+        await UntilAsync(async () => (await a.GetAsync("name"))?.Text == "a" && (await b.GetAsync("name"))?.Text == "b");
+        Assert.Same(_cluster.Tenant, _host.Services.GetRequiredService<Tenant>());
+    }
+
+    [Fact]
+    public async Task A_missing_customer_reaches_no_tenant()
+    {
+        foreach (var name in new[] { null, "", "default", "a/b", new string('a', 65) })
+            Assert.Throws<UnknownTenantException>(() => Resolve(name));
+        await Assert.ThrowsAsync<UnknownTenantException>(async () => await Resolve("Default").Tenant.PutAsync("key", ""));
+        Assert.Null(await _cluster.Tenant.GetAsync("key"));
+    }
+
+    [Fact]
+    public void A_singleton_cannot_keep_the_tenant_of_a_customer()
+    {
+        _customer = "a";
+        var refusal = Assert.Throws<InvalidOperationException>(_host.Services.GetRequiredService<CurrentTenant>);
+        Assert.StartsWith("CurrentTenant needs a scope", refusal.Message, StringComparison.Ordinal);
+    }
+
+    private CurrentTenant Resolve(string? customer)
+    {
+        _customer = customer;
+        using var scope = _host.Services.CreateScope();
+        return scope.ServiceProvider.GetRequiredService<CurrentTenant>();
+    }
+}
