@@ -26,7 +26,7 @@ var root = new RootCommand("RaftKv's measurements")
         EmbeddedWorker.Create(), MicroCommand.Create(), RestoreCommand.Create(), RingCommand.Create(), ScaleCommand.Create(),
         NeighbourCommand.Create(),
         ScaleNode.Create(), SlowCommand.Create(), WatchCommand.Create(), CutsCommand.Create(), BackupCommand.Create(), QueueCommand.Create(),
-        RestartCommand.Create(), StartCommand.Create(), PipelineCommand.Create(),
+        RestartCommand.Create(), StartCommand.Create(), PipelineCommand.Create(), CustomersCommand.Create(),
 };
 // After Ctrl+C there must be time to stop servers and delete their data.
 return await root.Parse(args).InvokeAsync(new InvocationConfiguration { ProcessTerminationTimeout = TimeSpan.FromSeconds(30) });

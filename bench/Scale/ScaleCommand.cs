@@ -75,7 +75,7 @@ public static class ScaleCommand
         await TimeAsync("all killed, started again, and ready", () => StartAsync(cluster));
     }
 
-    private static async Task StartAsync(List<NodeProcess> nodes)
+    internal static async Task StartAsync(List<NodeProcess> nodes)
     {
         await Task.WhenAll(nodes.Select(n => n.StartAsync()));
         await Task.WhenAll(nodes.Select(n => n.AskAsync("ready")));

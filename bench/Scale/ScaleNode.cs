@@ -34,6 +34,7 @@ public static class ScaleNode
     private static async Task<int> RunAsync(RaftKvOptions options)
     {
         await using var node = await RaftKvNode.StartAsync(options);
+        var pool = new PoolProbe(node.Tenants);
         Console.WriteLine("started");
         while (await Console.In.ReadLineAsync() is { } line)
         {
@@ -46,12 +47,22 @@ public static class ScaleNode
                 "heap" => GC.GetTotalMemory(forceFullCollection: true).ToString(CultureInfo.InvariantCulture),
                 "create" => await EachAsync(words, name => node.Tenants.CreateAsync(name)),
                 "write" => await EachAsync(words, name => node.Tenants.Open(name).PutAsync("key", new string('v', 100)).AsTask()),
+                "sign-up" => await EachAsync(words, name => SignUpAsync(node, name)),
+                "pool" => pool.Start(),
+                "send" => await EachAsync(words, pool.SendAsync),
+                "handled" => await pool.AwaitAsync(int.Parse(words[1], CultureInfo.InvariantCulture)),
                 "list" => (await node.Tenants.ListAsync().CountAsync()).ToString(CultureInfo.InvariantCulture),
                 _ => throw new InvalidOperationException($"'{line}' is no command"),
             });
         }
 
         return 0;
+    }
+
+    private static async Task SignUpAsync(RaftKvNode node, string name)
+    {
+        var tenant = await node.Tenants.CreateAsync(name, new() { MaxOperationsPerSecond = 1_000 });
+        await tenant.PutAsync("key", new string('v', 100));
     }
 
     private static async Task<string> ReadyAsync(RaftKvNode node)
