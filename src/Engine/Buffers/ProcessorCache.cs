@@ -13,6 +13,11 @@ public static unsafe class ProcessorCache
     public static void PrefetchAfter(ReadOnlySpan<byte> record) =>
         Prefetch((byte*)Unsafe.AsPointer(ref MemoryMarshal.GetReference(record)) + Distance, Math.Min(record.Length, MaxBytes));
 
+    /// <summary>Fetches the cache line at an offset, which may lie behind the buffer.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    public static void PrefetchLine(ReadOnlySpan<byte> buffer, int offset) =>
+        Prefetch((byte*)Unsafe.AsPointer(ref MemoryMarshal.GetReference(buffer)) + offset, LineBytes);
+
     /// <summary>Fetches the first fields of an object.</summary>
     public static void PrefetchFields(object? instance) => Prefetch((byte*)Unsafe.As<object?, nint>(ref instance), MaxBytes);
 

@@ -56,7 +56,7 @@ internal static class LayerRules
         ("src/Engine/Store/Keys", [Engine, Store, Buffers]),
         ("src/Engine/Store/Snapshots", [Engine, Store, Buffers, Io]),
         ("src/Engine/Store/HybridLog", [Engine, Store, Encryption, Buffers, Io, $"{Store}/Keys"]),
-        ("src/Engine/Store/Keys/Sorting", [Engine, Store, $"{Store}/Keys"]),
+        ("src/Engine/Store/Keys/Sorting", [Engine, Store, Buffers, $"{Store}/Keys"]),
         ("src/Engine/Store/Checkpoints", [Engine, Store, Encryption, Buffers, Io, $"{Store}/Keys*", $"{Store}/HybridLog"]),
         ("src/Engine/Store/Faster",
             [Engine, Store, Buffers, Io, $"{Store}/Keys", $"{Store}/HybridLog", $"{Store}/Snapshots", $"{Store}/Checkpoints"]),

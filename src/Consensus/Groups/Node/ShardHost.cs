@@ -71,22 +71,7 @@ internal sealed class ShardHost(NodeRuntime runtime, ulong self, WalWriter write
 
     public void OnTransfersEnded() => runtime.Shutdown.SignalTransfersEnded();
 
-    public void RunInBackground(Action work, Action<Exception?> end) => driver.RunInBackground(() =>
-    {
-        Exception? failure = null;
-        try
-        {
-            work();
-        }
-#pragma warning disable CA1031 // the caller receives it
-        catch (Exception e)
-#pragma warning restore CA1031
-        {
-            failure = e;
-        }
-
-        end(failure);
-    });
+    public void RunInBackground(Action work, Action<Exception?> end) => driver.RunInBackground(() => end(BackgroundWork.RunAndCatch(work)));
 
     public void OnHealthChanged() => runtime.Owner?.OnHealthChanged();
 

@@ -59,18 +59,7 @@ internal sealed class DiskWorkers(ShardInbox inbox, IShardHost host, int maxWork
 
     private void RunOne(Action work, Action<Exception?>? end)
     {
-        Exception? failure = null;
-        try
-        {
-            work();
-        }
-#pragma warning disable CA1031 // the caller receives it
-        catch (Exception e)
-#pragma warning restore CA1031
-        {
-            failure = e;
-        }
-
+        var failure = BackgroundWork.RunAndCatch(work);
         if (end is not null)
             inbox.Post(() => end(failure));
         else

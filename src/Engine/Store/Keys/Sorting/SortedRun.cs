@@ -1,6 +1,6 @@
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
-using System.Runtime.Intrinsics.X86;
+using RaftKv.Engine.Buffers;
 
 namespace RaftKv.Engine.Store.Keys;
 
@@ -69,14 +69,13 @@ internal sealed class SortedRun(SlabPool pool)
 
     /// <summary>Moves to the next key. False at the end of the run.</summary>
     [MethodImpl(MethodImplOptions.AggressiveOptimization)]
-    public unsafe bool MoveNext()
+    public bool MoveNext()
     {
         if (_position == _end && !TryReadNextSlab())
             return false;
         var from = _slab.AsSpan(_position);
         // A merge reads more runs in turns than the processor can follow.
-        if (Sse.IsSupported)
-            Sse.Prefetch0((byte*)Unsafe.AsPointer(ref from[0]) + PrefetchDistance);
+        ProcessorCache.PrefetchLine(from, PrefetchDistance);
         var first = MemoryMarshal.Read<ulong>(from);
         var second = MemoryMarshal.Read<ulong>(from[8..]);
         var rest = (int)(second >> RestShift);
