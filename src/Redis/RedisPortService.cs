@@ -27,6 +27,7 @@ internal sealed partial class RedisPortService(
     private Task? _opening, _closing;
     private bool _knowsLifecycle;
     private AdministrationLog? _administration;
+    private QueuedLoggerFactory? _queued;
     private RespHost? _host;
 
     public IPEndPoint? EndPoint { get; private set; }
@@ -111,8 +112,10 @@ internal sealed partial class RedisPortService(
     {
         var certificate = tls is null ? null : new CertificateFiles(settings.TlsCert!, settings.TlsKey!);
         var forgiving = new ForgivingLoggerFactory(loggers);
-        var logger = forgiving.CreateLogger(LogCategories.Clients);
-        _administration = new AdministrationLog(forgiving.CreateLogger(LogCategories.Administration), TimeProvider.System) { Trail = Node.Audit };
+        // The shards' threads serve the clients.
+        _queued = new QueuedLoggerFactory(loggers);
+        var logger = _queued.CreateLogger(LogCategories.Clients);
+        _administration = new AdministrationLog(_queued.CreateLogger(LogCategories.Administration), TimeProvider.System) { Trail = Node.Audit };
         var server = new RespServerBuilder(Node, logger, _administration)
         {
             MaxClients = Math.Min(settings.MaxClients, DescriptorBudget.OfProcess().MaxEmbeddedClients),
@@ -174,7 +177,8 @@ internal sealed partial class RedisPortService(
     {
         _host?.Dispose();
         _administration?.Dispose();
-        (_host, _administration) = (null, null);
+        _queued?.Dispose();
+        (_host, _administration, _queued) = (null, null, null);
         node?.Port.Release(CloseAsync);
     }
 

@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
+using RaftKv.Engine.Callbacks;
 
 namespace RaftKv.Tests.Harness;
 
@@ -24,7 +25,12 @@ public sealed class SpanRecorder : IDisposable
                 options.Parent.TraceId == trace || options.Name == alsoNamed
                     ? ActivitySamplingResult.AllDataAndRecorded
                     : ActivitySamplingResult.None,
-            ActivityStopped = _ended.Enqueue,
+            // A listener also gets the spans that other listeners have sampled.
+            ActivityStopped = span =>
+            {
+                if (span.TraceId == trace || span.OperationName == alsoNamed)
+                    _ended.Enqueue(span);
+            },
         };
         ActivitySource.AddActivityListener(_listener);
     }
@@ -32,8 +38,15 @@ public sealed class SpanRecorder : IDisposable
     /// <summary>The span above all others.</summary>
     public Activity Root { get; }
 
-    /// <summary>The spans that have ended, in this order.</summary>
-    public IReadOnlyList<Activity> Ended => [.. _ended];
+    /// <summary>The spans that have ended, in the order in which the listener got them.</summary>
+    public IReadOnlyList<Activity> Ended
+    {
+        get
+        {
+            ListenerQueue.Flush();
+            return [.. _ended];
+        }
+    }
 
     public void Dispose()
     {

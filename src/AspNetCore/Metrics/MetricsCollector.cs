@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Diagnostics.Metrics;
 using System.Text;
+using RaftKv.Engine.Callbacks;
 
 namespace RaftKv.AspNetCore.Metrics;
 
@@ -28,6 +29,7 @@ internal sealed class MetricsCollector : IDisposable
     /// <summary>Returns all values in the text format of Prometheus.</summary>
     public byte[] Report()
     {
+        ListenerQueue.Flush();
         // Observed values belong to one report.
         lock (_gate)
         {

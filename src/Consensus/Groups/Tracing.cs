@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using RaftKv.Consensus.Transport;
+using RaftKv.Engine.Callbacks;
 
 namespace RaftKv.Consensus.Groups;
 
@@ -24,6 +25,10 @@ internal static class Tracing
             Activity.Current = current;
         return span;
     }
+
+    /// <summary>Starts a span on a shard's thread, which must not call samplers and listeners.</summary>
+    public static DeferredSpan StartDeferred(string name, ActivityKind kind, in ActivityContext parent, KeyValuePair<string, object?>[] tags) =>
+        new(Source, name, kind, parent, tags);
 
     /// <summary>Ends a span.</summary>
     /// <param name="error">The kind of its failure, one of a few words; null for a success.</param>

@@ -1,5 +1,6 @@
 using Microsoft.Extensions.Logging;
 using RaftKv.Consensus.Groups.Node;
+using RaftKv.Engine.Callbacks;
 using RaftKv.Engine.Encryption;
 using RaftKv.Engine.Io;
 using RaftKv.Engine.Store;
@@ -18,6 +19,7 @@ internal sealed class NodeLifecycle : IAsyncDisposable, IDisposable
     private readonly Lock _gate = new();
     private readonly Lazy<Task> _stopped;
     private Task? _opening;
+    private Action? _flushLog;
     private volatile string _notStarted = "this node has not started yet";
 
     // Null before the start and after a failed one. It stays after a stop, for descriptions of the node.
@@ -132,18 +134,20 @@ internal sealed class NodeLifecycle : IAsyncDisposable, IDisposable
     private async Task OpenOnceAsync(ILoggerFactory loggers, CancellationToken cancellationToken)
     {
         using var either = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, _stopping.Token);
+        // The messages of the start are written when it returns or throws.
+        using var queued = new QueuedLoggerFactory(loggers);
+        _flushLog = queued.Flush;
         try
         {
             either.Token.ThrowIfCancellationRequested();
             if (Refusal is not null)
                 throw Refusal;
-            loggers = new ForgivingLoggerFactory(loggers);
+            loggers = queued;
             var open = await OpenPartsAsync(loggers, either.Token).ConfigureAwait(false);
             var running = new RunningNode(Parts, open, loggers, isInMemory: Starter is not null, _firstReady, _stopping.Token);
             Parts.Connect(open);
             _running = running;
-            _ = open.Runtime.Failure.ContinueWith(
-                (failed, failure) => ((TaskCompletionSource<string>)failure!).TrySetResult(failed.Result), _failure, TaskScheduler.Default);
+            _ = ReportFailureAsync(open.Runtime.Failure);
             running.Start();
             _ = ClosePortOnFailureAsync();
             Parts.AdmitRequests();
@@ -208,6 +212,14 @@ internal sealed class NodeLifecycle : IAsyncDisposable, IDisposable
         }
     }
 
+    private async Task ReportFailureAsync(Task<string> failure)
+    {
+        var reason = await failure.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+        // The application may exit at once, and the log has the cause.
+        _flushLog!();
+        _failure.TrySetResult(reason);
+    }
+
     /// <summary>Sends the Redis clients to other nodes. The application of a removed node runs on, and would keep them.</summary>
     private async Task ClosePortOnFailureAsync()
     {
@@ -240,5 +252,7 @@ internal sealed class NodeLifecycle : IAsyncDisposable, IDisposable
             await running.DisposeAsync().ConfigureAwait(false);
         else
             Parts.Metrics.Dispose();
+        ListenerQueue.Flush();
+        _flushLog?.Invoke();
     }
 }

@@ -4,6 +4,7 @@ using RaftKv.Consensus.Groups.Node;
 using RaftKv.Consensus.Groups.Status;
 using RaftKv.Consensus.Transport;
 using RaftKv.Engine.Budgets;
+using RaftKv.Engine.Callbacks;
 using RaftKv.Engine.Io;
 using RaftKv.Hosting.Cluster;
 using RaftKv.Hosting.Node;
@@ -43,6 +44,9 @@ internal sealed class NodeMetrics : IDisposable
     public void Observe(NodeRuntime runtime, ulong self, UsageReader usage, IFileSystem files, string directory)
     {
         _usage = usage;
+        Meter.CreateObservableCounter(
+            "raftkv.telemetry.dropped", static () => ListenerQueue.Dropped, "{item}",
+            "Measurements and spans of this process that were dropped, because a listener was too slow.");
         Instruments.Groups = () => runtime.Views.Where(v => v.HasReplica).Select(v => v.Group);
         ObserveGroups("raftkv.group.has_leader", null, "1 if this node knows the leader of the group, otherwise 0.", v => v.Leader != 0 ? 1 : 0);
         ObserveGroups(
@@ -150,7 +154,11 @@ internal sealed class NodeMetrics : IDisposable
             await usage.RefreshAsync().WaitAsync(atMost).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
-    public void Dispose() => Meter.Dispose();
+    public void Dispose()
+    {
+        ListenerQueue.Flush();
+        Meter.Dispose();
+    }
 
     private static KeyValuePair<string, object?> NameOf(TenantUsage tenant) => Tag("db.namespace", tenant.Name);
 

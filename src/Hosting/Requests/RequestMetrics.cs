@@ -2,6 +2,7 @@ using System.Diagnostics;
 using System.Diagnostics.Metrics;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Status;
+using RaftKv.Engine.Callbacks;
 using RaftKv.Engine.State;
 using UnknownTenantException = RaftKv.Hosting.Tenants.UnknownTenantException;
 
@@ -31,6 +32,9 @@ internal sealed class RequestMetrics(Meter meter)
 
     private long _webRequests;
 
+    /// <inheritdoc cref="Tracing.HasListeners"/>
+    public static bool IsTracing => Tracing.HasListeners;
+
     /// <summary>Names of the tenants in the metrics.</summary>
     public BusyTenants Tenants { get; } = new();
 
@@ -51,6 +55,11 @@ internal sealed class RequestMetrics(Meter meter)
     /// request needs an activity.
     /// </summary>
     public int RequestsPerTrace { get; set; } = 1;
+
+    /// <summary>
+    /// True if spans go to the exporter of <c>raftkv serve</c>, which never blocks. A shard's thread may call <see cref="StartRequest"/> only then.
+    /// </summary>
+    public bool HasOwnExporter { get; set; }
 
     /// <summary>Starts the span of an embedded call, below the caller's current one; null if it is not sampled.</summary>
     public Activity? StartCall(CommandKind operation, long startedAt) =>
@@ -102,8 +111,7 @@ internal sealed class RequestMetrics(Meter meter)
     /// null or one of a few words.
     /// </summary>
     /// <remarks>With <paramref name="isClientError"/>, the metric has the error and the span does not.</remarks>
-    public void RecordRequest(
-        string? tenant, string operation, long startedAt, string? error, bool isRefused = false, Activity? span = null, bool isClientError = false)
+    public void RecordRequest(string? tenant, string operation, long startedAt, string? error, Activity? span = null, bool isClientError = false)
     {
         if (span is not null)
             End(span, tenant, operation, isClientError ? null : error);
@@ -114,9 +122,22 @@ internal sealed class RequestMetrics(Meter meter)
             _requests.Record(seconds, name, kind);
         else
             _requests.Record(seconds, name, kind, new("error.type", error));
-        if (isRefused)
-            _refused.Add(1, name);
     }
+
+    /// <summary>Like <see cref="RecordRequest"/>, for a shard's thread: another thread calls the listeners.</summary>
+    public void PostRequest(string? tenant, string operation, long startedAt, string? error, bool isRefused, Activity? span)
+    {
+        if (span is not null)
+            PostEnd(span.SetEndTime(DateTime.UtcNow), tenant, operation, error);
+        var seconds = Stopwatch.GetElapsedTime(startedAt).TotalSeconds;
+        var name = TagOfTenant(tenant);
+        ListenerQueue.Record(_requests, seconds, name, new("db.operation.name", operation), error is null ? default : new("error.type", error));
+        if (isRefused)
+            ListenerQueue.Increment(_refused, name);
+    }
+
+    private static void PostEnd(Activity span, string? tenant, string operation, string? error) =>
+        ListenerQueue.Post(() => End(span, tenant, operation, error));
 
     private static Activity? Start(string operation, ActivityKind kind, long startedAt, in ActivityContext parent)
     {

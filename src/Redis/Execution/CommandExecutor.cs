@@ -5,6 +5,7 @@ using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Machine;
 using RaftKv.Engine.Store;
+using RaftKv.Hosting.Requests;
 using RaftKv.Redis.Protocol;
 
 namespace RaftKv.Redis.Execution;
@@ -41,6 +42,7 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
 
     // Timestamp at which the last command began; 0 if it is not measured.
     private long _startedAt;
+    private bool _isTraced;
 
     // Error of the parser that waits for earlier replies.
     private string? _pendingError;
@@ -68,6 +70,9 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
         BeginMeasurement();
         var command = session.LastCommand = commands.Find(arguments);
         Current = command?.Name ?? UnknownCommand;
+        // The application's sampler may block, and a write needs its decision before it is submitted.
+        if (_isTraced && !isPoolThread && !context.Metrics!.HasOwnExporter)
+            return CommandProgress.AwaitsPoolThread;
         if (!isPoolThread && command is not null
             && (command.IsSlow || arguments.Count > ManyArguments || command.IsSlowWhen?.Invoke(session, arguments) is true))
             return CommandProgress.AwaitsPoolThread;
@@ -232,11 +237,12 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
     private void BeginMeasurement()
     {
         _startedAt = context.Metrics is { MeasuresRequests: true } ? Stopwatch.GetTimestamp() : 0;
+        _isTraced = _startedAt != 0 && RequestMetrics.IsTracing;
         if (_startedAt != 0)
             session.Writer.LastError = null;
     }
 
-    private Activity? StartSpan(string command) => _startedAt == 0 ? null : context.Metrics!.StartRequest(command, _startedAt);
+    private Activity? StartSpan(string command) => _isTraced ? context.Metrics!.StartRequest(command, _startedAt) : null;
 
     /// <summary>Reports the last command, which was answered at once, if it is measured.</summary>
     private void EndMeasurement(string? command) => EndMeasurement(command, _startedAt, StartSpan(command ?? UnknownCommand));
@@ -247,7 +253,7 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
         if (startedAt == 0)
             return;
         var code = session.Writer.LastError?.Split(' ', 2)[0];
-        context.Metrics!.RecordRequest(session.Tenant, command ?? UnknownCommand, startedAt, code, code == Replies.QuotaCode, span);
+        context.Metrics!.PostRequest(session.Tenant, command ?? UnknownCommand, startedAt, code, code == Replies.QuotaCode, span);
     }
 
     private bool KeysFit(RespCommand command, RespArguments arguments) => command.LongestKeyLength(arguments) <= context.Limits.MaxKeyBytes;

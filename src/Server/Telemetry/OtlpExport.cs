@@ -4,6 +4,7 @@ using OpenTelemetry.Exporter;
 using OpenTelemetry.Metrics;
 using OpenTelemetry.Resources;
 using OpenTelemetry.Trace;
+using RaftKv.Engine.Callbacks;
 using RaftKv.Hosting.Metrics;
 
 namespace RaftKv.Server.Telemetry;
@@ -49,9 +50,10 @@ internal sealed class OtlpExport : IDisposable
             .AddEnvironmentVariables()
             .AddInMemoryCollection([new("OTEL_EXPORTER_OTLP_ENDPOINT", collector)])
             .Build();
-        if (string.IsNullOrEmpty(settings[Sampler]))
+        foreach (var source in sources)
         {
-            foreach (var source in sources)
+            source.Requests.HasOwnExporter = true;
+            if (string.IsNullOrEmpty(settings[Sampler]))
                 source.Requests.RequestsPerTrace = RequestsPerTrace;
         }
 
@@ -97,6 +99,7 @@ internal sealed class OtlpExport : IDisposable
 
     public void Dispose()
     {
+        ListenerQueue.Flush();
         // In parallel: without a collector, each of them uses its whole time.
         Parallel.Invoke(() => _traces.Shutdown(LastExport), () => _metrics.Shutdown(LastExport));
         _traces.Dispose();

@@ -126,6 +126,28 @@ public sealed class HandlerThreadTests : IDisposable
     }
 
     [Fact]
+    public void Slow_calls_in_any_number_of_groups_leave_time_for_heartbeats_and_no_group_starves()
+    {
+        const int Groups = 200;
+        for (var group = 3u; group <= Groups; group++)
+            _shard.AddGroup(group);
+        _shard.Run(1_500);
+        var calls = Enumerable.Range(0, 4 * Groups).Select(i => _shard.Ask(Call("~"), group: 1 + ((uint)i / 4))).ToArray();
+        for (var turn = 0; calls.Any(call => call.CompletedAt < 0); turn++)
+        {
+            // The first groups alone could fill each turn.
+            for (var i = 0u; i < 4 * 60; i++)
+                _shard.Ask(Call("~"), group: 1 + (i / 4));
+            var began = _shard.Now;
+            _shard.Run(1);
+            Assert.InRange((_shard.Now - began) / 1_000_000, 0, 60);
+            Assert.InRange(turn, 0, 30);
+        }
+
+        Await(calls);
+    }
+
+    [Fact]
     public void A_series_halts_at_the_entry_that_cannot_be_applied()
     {
         var first = _shard.Ask(Call("a"));

@@ -20,6 +20,7 @@ internal sealed partial class NodeShutdown(Shard[] shards, Action refuseRequests
     private volatile bool _isRemoved;
     private volatile TaskCompletionSource _transfersEnded = NewSignal();
     private int _disposed;
+    private bool _hasLoggedFailure;
 
     /// <inheritdoc cref="NodeRuntime.Failure"/>
     public Task<string> Failure => _failure.Task;
@@ -46,13 +47,14 @@ internal sealed partial class NodeShutdown(Shard[] shards, Action refuseRequests
     /// <summary>Stops the node because of an error. Only the first error counts.</summary>
     public void Fail(Exception failure)
     {
-        // Set before the result, which others wait for.
+        // Both precede the result, on which the application may exit.
+        if (!Interlocked.Exchange(ref _hasLoggedFailure, true))
+            LogFailed(logger, failure, failure.Message);
         HasDamagedStore |= !_failure.Task.IsCompleted && failure is StoreDamagedException;
         if (!_failure.TrySetResult(failure.Message))
             return;
         Refuse();
         SignalTransfersEnded();
-        LogFailed(logger, failure, failure.Message);
     }
 
     /// <summary>

@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using RaftKv.Consensus.Raft;
+using RaftKv.Engine.Callbacks;
 
 namespace RaftKv.Consensus.Groups.Proposing;
 
@@ -21,9 +22,10 @@ internal sealed class ProposalSpans(uint group, ulong self, Func<ulong, string> 
     public void Begin(ulong index, in ActivityContext request)
     {
         var kind = request.IsRemote ? ActivityKind.Server : ActivityKind.Internal;
-        if (_open.Count == MaxOpen || Tracing.Start("replicate", kind, request) is not { } span)
+        if (_open.Count == MaxOpen || !Tracing.HasListeners)
             return;
-        span.SetTag("db.system.name", "raftkv").SetTag("raftkv.group", group).SetTag("raftkv.node", nameOf(self));
+        var span = Tracing.StartDeferred(
+            "replicate", kind, request, [new("db.system.name", "raftkv"), new("raftkv.group", group), new("raftkv.node", nameOf(self))]);
         _open.Enqueue(new TracedEntry(index, span));
     }
 
@@ -55,17 +57,17 @@ internal sealed class ProposalSpans(uint group, ulong self, Func<ulong, string> 
             return;
         _open.Dequeue();
         entry.Add("applied");
-        Tracing.End(entry.Span);
+        entry.Span.End();
     }
 
     /// <summary>Ends all spans: this node has lost the leadership, and the next leader may still commit the entries.</summary>
     public void LoseAll()
     {
         while (_open.TryDequeue(out var entry))
-            Tracing.End(entry.Span, "leadership_lost");
+            entry.Span.End("leadership_lost");
     }
 
-    private sealed record TracedEntry(ulong Index, Activity Span)
+    private sealed record TracedEntry(ulong Index, DeferredSpan Span)
     {
         private readonly HashSet<(string, string?)> _events = [];
 

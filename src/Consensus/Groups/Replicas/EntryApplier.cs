@@ -4,6 +4,7 @@ using RaftKv.Consensus.Raft;
 using RaftKv.Consensus.Raft.Messages;
 using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
+using RaftKv.Engine.Callbacks;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Transfers;
 using RaftKv.Engine.State.Encoding;
@@ -33,7 +34,7 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
     /// <summary>Nanoseconds after which a group applies its further entries in the next turn.</summary>
     private const long LongestApply = 10_000_000;
 
-    /// <summary>The same in an overdue turn. Otherwise thirty busy groups would delay the heartbeats for an election timeout.</summary>
+    /// <summary>The same in an overdue turn. A quiet group then waits less for many busy ones.</summary>
     private const long LongestOverdueApply = 1_000_000;
 
     /// <summary>Number of entries between two looks at the clock. An entry takes long if it needs the old value of a key on disk.</summary>
@@ -74,19 +75,29 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
     /// <summary>Set while an entry that cannot be applied stops this replica.</summary>
     public ApplyHalt? Halt { get; private set; }
 
+    /// <summary>True while committed entries wait because other groups have used up the turn.</summary>
+    public bool IsSkipped { get; private set; }
+
     private StateMachine Machine => replica.Machine;
 
     /// <summary>
-    /// Returns true if committed entries should wait for the next turn, because there are many and newer entries are
-    /// ready to be sent and written. Followers then work on the newer ones while this node applies.
+    /// Returns true if committed entries should wait for the next turn: this one is used up, or there are many and newer
+    /// entries are ready to be sent and written. Followers then work on the newer ones while this node applies.
     /// </summary>
     /// <remarks>
-    /// It never returns true twice in succession, and not under a lease, which is off while the commit index is ahead
+    /// The second reason never applies after a wait, and not under a lease, which is off while the commit index is ahead
     /// of the applied index.
     /// </remarks>
     public bool ShouldPostpone()
     {
         var core = replica.Core;
+        IsSkipped = core is { HasEntriesToApply: true, Owner.IsApplyPaused: false } && !context.Budget.TryBeginApplying();
+        if (IsSkipped)
+        {
+            context.Replicas.Skipped.Enqueue(replica);
+            return _hasPostponed = true;
+        }
+
         var backlog = core.Role == RaftRole.Leader ? BacklogEntries : FollowerBacklogEntries;
         _hasPostponed = !_hasPostponed && core is { HasEntriesToWrite: true, Owner.IsApplyPaused: false }
             && core.CommitIndex >= Machine.Applied.Index + backlog && core.LeaseUntil <= context.Now;
@@ -355,7 +366,7 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
         context.Checkpoints.OnApplied(Math.Max(entry.Payload.Length, touched), entry.Kind == EntryKind.Command ? Machine.Accesses : 0);
         if (replica.Proposals.OnApplied(entry.Index, entry.Term, result.Span) is { } proposedAt
             && context.Instruments is { CommitDuration.Enabled: true } instruments)
-            instruments.CommitDuration.Record((context.Now - proposedAt) / 1e9, _groupTag);
+            ListenerQueue.Record(instruments.CommitDuration, (context.Now - proposedAt) / 1e9, _groupTag);
         // A session never drops a result without a body. A leader's own writes are complete by now.
         if (result.Length > CommandResult.HeadSize && entry.Kind == EntryKind.Command
             && (replica.Core.Role != RaftRole.Leader || entry.Term != replica.Core.Term))

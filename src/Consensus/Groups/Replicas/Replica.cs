@@ -648,7 +648,9 @@ internal sealed class Replica : IReplicaAccess
             return;
         Reads.ServeApplied(_context.Now);
         Reads.ServeOrRequestReadIndex(_context.Now);
-        Reads.StartLongRead();
+        // The group would be busy when its turn comes.
+        if (!_applier.IsSkipped)
+            Reads.StartLongRead();
         if (Reads.HasLeftOver)
             _context.Inbox.Post(_schedule);
     }

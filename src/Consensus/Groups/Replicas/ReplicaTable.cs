@@ -16,6 +16,9 @@ internal sealed class ReplicaTable : IReadOnlyList<Replica>
     /// <summary>Replicas that the shard processes in this turn. <see cref="Replica.Schedule"/> adds to it.</summary>
     public List<Replica> Scheduled { get; } = [];
 
+    /// <summary>Replicas for whose entries this turn had no time. They go first in the next turn, in this order, so that none starves.</summary>
+    public Queue<Replica> Skipped { get; } = [];
+
     public Replica this[int index] => _all[index];
 
     /// <summary>Returns the replica of a group; null if this node has none.</summary>

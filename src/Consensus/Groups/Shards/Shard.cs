@@ -304,6 +304,8 @@ internal sealed partial class Shard : IWalCompletion
         Context.Time.BeginTurn();
         Volatile.Write(ref _lastTurn, Now);
         Context.Budget.BeginTurn();
+        while (Replicas.Skipped.TryDequeue(out var skipped))
+            skipped.Schedule();
         if (Context.Host.Members is var members && members != Context.Members)
         {
             var before = Context.Members;

@@ -1,11 +1,12 @@
 using System.Collections.Concurrent;
 using System.Diagnostics.Metrics;
+using RaftKv.Engine.Callbacks;
 
 namespace RaftKv.Consensus.Groups.Status;
 
 /// <summary>
 /// Instruments that the shards and the log of a node record. Without a listener a measurement costs one comparison: it
-/// reads no clock. Thread-safe.
+/// reads no clock. Record them with <see cref="ListenerQueue"/>. Thread-safe.
 /// </summary>
 internal sealed class NodeInstruments
 {
@@ -49,7 +50,7 @@ internal sealed class NodeInstruments
     public void RecordLeaderChange(LeaderChange change)
     {
         _leaderChanges.AddOrUpdate((change.Group, change.Cause), 1, static (_, count) => count + 1);
-        _leaderGap.Record((change.CommittedAt - change.SeenAt) / 1e9, TagOf(change.Group), TagOfCause(change.Cause));
+        ListenerQueue.Record(_leaderGap, (change.CommittedAt - change.SeenAt) / 1e9, TagOf(change.Group), TagOfCause(change.Cause));
     }
 
     private static KeyValuePair<string, object?> TagOfCause(string cause) => new("raftkv.cause", cause);

@@ -16,8 +16,8 @@ internal sealed class TurnBudget(IClock clock)
     /// </summary>
     private const long LongestPhase = 5_000_000;
 
-    /// <summary>Nanoseconds by which a phase may exceed its time, because each group may do some work in each turn.</summary>
-    private const long LongestExcess = 40_000_000;
+    /// <summary>Nanoseconds beyond the time of a phase after which the remaining groups apply very little, and nothing.</summary>
+    private const long OverdueExcess = 20_000_000, LongestExcess = 45_000_000;
 
     /// <summary>Entries applied in one turn. Each 4 KiB of an entry count as one more. Takes some tens of milliseconds.</summary>
     private const int MaxApplied = 2048;
@@ -29,6 +29,7 @@ internal sealed class TurnBudget(IClock clock)
     private const int MaxServed = 8192;
 
     private int _applied;
+    private int _applyingGroups;
     private int _served;
     private long _phaseEnd;
 
@@ -42,12 +43,15 @@ internal sealed class TurnBudget(IClock clock)
     public bool HasReceivedEnough => clock.Now >= _phaseEnd;
 
     /// <summary>True if the phase has taken so long that the remaining groups should do very little.</summary>
-    public bool IsOverdue(long now) => now - _phaseEnd >= LongestExcess;
+    public bool IsOverdue(long now) => now - _phaseEnd >= OverdueExcess;
+
+    /// <summary>Returns false if a group must leave all its entries to a later turn. The first group of a turn never has to.</summary>
+    public bool TryBeginApplying() => _applyingGroups++ == 0 || clock.Now - _phaseEnd < LongestExcess;
 
     /// <summary>Begins a turn with its first phase, in which the shard receives events.</summary>
     public void BeginTurn()
     {
-        _applied = _served = 0;
+        _applied = _applyingGroups = _served = 0;
         BeginPhase();
     }
 

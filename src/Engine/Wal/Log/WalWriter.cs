@@ -1,5 +1,6 @@
 using System.Diagnostics.Metrics;
 using System.Runtime.InteropServices;
+using RaftKv.Engine.Callbacks;
 using RaftKv.Engine.Io;
 using RaftKv.Engine.Wal.Write;
 
@@ -493,7 +494,7 @@ public sealed class WalWriter : IDisposable
     {
         _writtenAt = _log.Now;
         if (failure is null && _isMeasured)
-            SyncDuration!.Record((_writtenAt - _beganAt) / 1e9);
+            ListenerQueue.Record(SyncDuration!, (_writtenAt - _beganAt) / 1e9);
         _isMeasured = false;
         for (var i = 0; i < count; i++)
         {

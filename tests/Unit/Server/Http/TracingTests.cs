@@ -41,7 +41,7 @@ public sealed class TracingTests
         Assert.Same(trace.Root, Activity.Current);
         await put;
         Assert.Same(trace.Root, Activity.Current);
-        var spans = trace.Ended;
+        var spans = trace.Ended.OrderBy(s => s.Kind).ToList();
         Assert.Equal(["replicate", "Put"], spans.Select(s => s.OperationName));
         Assert.Equal((trace.Root.SpanId, ActivityKind.Client), (spans[1].ParentSpanId, spans[1].Kind));
         Assert.Equal((spans[1].SpanId, true), (spans[0].ParentSpanId, spans[0].HasRemoteParent));
@@ -51,8 +51,8 @@ public sealed class TracingTests
         // A read has no second span, and a failure its kind.
         await follower.DefaultTenant.GetAsync("secret");
         await Assert.ThrowsAsync<WrongValueException>(() => follower.DefaultTenant.IncrementAsync("secret").AsTask());
-        Assert.Equal(["Get", "replicate", "Increment"], trace.Ended.Skip(2).Select(s => s.OperationName));
-        var failed = trace.Ended[^1];
+        Assert.Equal(["Get", "Increment", "replicate"], trace.Ended.Skip(2).Select(s => s.OperationName).Order(StringComparer.Ordinal));
+        var failed = trace.Ended.Single(s => s.OperationName == "Increment");
         Assert.Equal((ActivityStatusCode.Error, "RaftKv.Hosting.WrongValueException"), (failed.Status, failed.GetTagItem("error.type")));
         Assert.Equal("Increment default", failed.DisplayName);
     }
@@ -125,7 +125,8 @@ public sealed class TracingTests
         using var answer = await http.PutAsync(new Uri("/v1/tenants/traced/keys/secret", UriKind.Relative), value);
         Assert.Equal(HttpStatusCode.NoContent, answer.StatusCode);
         Assert.True(SpinWait.SpinUntil(() => trace.Ended.Count == 3, Patience));
-        var (leader, call, request) = (trace.Ended[0], trace.Ended[1], trace.Ended[2]);
+        var spans = trace.Ended.OrderBy(s => s.OperationName != "replicate").ToList();
+        var (leader, call, request) = (spans[0], spans[1], spans[2]);
         Assert.Equal("PUT /v1/tenants/{name}/keys/{**key}", request.OperationName);
         Assert.Equal((ActivityKind.Server, true), (request.Kind, request.HasRemoteParent));
         Assert.Equal((request.SpanId, call.SpanId), (call.ParentSpanId, leader.ParentSpanId));

@@ -11,6 +11,7 @@ using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.SignalR;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
 using RaftKv.Consensus.Groups;
 using RaftKv.Hosting;
@@ -20,6 +21,7 @@ using RaftKv.Redis.Execution;
 using RaftKv.Redis.Listeners;
 using RaftKv.Testing;
 using RaftKv.Tests.Harness;
+using RaftKv.Tests.Unit.Callbacks;
 using RaftKv.Tests.Unit.Hosting;
 using StackExchange.Redis;
 using Xunit;
@@ -144,6 +146,28 @@ public sealed class RedisPortTests : IDisposable
         await host.StopAsync();
         Assert.Equal(["+OK", "+OK"], replies);
         Assert.Null(await waiting.ReadAsync());
+    }
+
+    [Fact]
+    public async Task No_logger_listener_or_sampler_runs_on_a_thread_of_the_node()
+    {
+        using var calls = new CallbackRecorder();
+        using var host = Build(services => services.AddSingleton<ILoggerProvider>(calls).AddRaftKvRedisPort(AnyPort)
+            .AddRaftKv(o => SmallNode.Configure(o, _directory, FreePorts.Take())));
+        await host.StartAsync();
+        using (var client = await Client.ConnectAsync(host))
+        {
+            Assert.Equal(":1", await client.AskAsync($"{CallbackRecorder.SampledCommand} k 0 v"));
+            Assert.Equal("$1 v", await client.AskAsync("GET k", lines: 2));
+            Assert.StartsWith("-ERR", await client.AskAsync("NONSENSE"), StringComparison.Ordinal);
+            Assert.StartsWith("-WRONGPASS", await client.AskAsync("AUTH nobody wrong"), StringComparison.Ordinal);
+        }
+
+        await host.StopAsync();
+        HashSet<string> expected =
+            ["log", "raftkv.commit.duration", "raftkv.wal.sync.duration", "raftkv.request.duration", "replicate", CallbackRecorder.SampledCommand];
+        Assert.Superset(expected, calls.Names);
+        Assert.Empty(calls.OnThreadsOfNodes);
     }
 
     [Fact]

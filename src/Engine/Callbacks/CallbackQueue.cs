@@ -1,0 +1,123 @@
+namespace RaftKv.Engine.Callbacks;
+
+/// <summary>
+/// Passes items in order to code of the application, on a thread that exists while items arrive. It is no thread of the pool, which the
+/// application may have exhausted. Thread-safe.
+/// </summary>
+/// <remarks>Invariant: a callback that blocks or throws loses items, and never delays <see cref="Post"/> (CallbackQueueTests).</remarks>
+/// <param name="name">Name of the thread.</param>
+/// <param name="capacity">Maximum number of undelivered items. Further ones are dropped.</param>
+/// <param name="pause">Milliseconds between two batches, so that frequent items share one change of threads.</param>
+/// <param name="callback">Receives each item.</param>
+public sealed class CallbackQueue<T>(string name, int capacity, int pause, Action<T> callback)
+{
+    /// <summary>Milliseconds without an item after which the thread ends.</summary>
+    private const int IdleTime = 1_000;
+
+    /// <summary>Milliseconds for which <see cref="Flush"/> waits at most.</summary>
+    private const int FlushTime = 5_000;
+
+    private readonly object _gate = new();
+    private List<T> _waiting = [];
+    private long _posted;
+    private long _delivered;
+    private long _flushUntil;
+    private long _dropped;
+    private bool _hasThread;
+    private bool _isIdle;
+
+    /// <summary>Number of items that have found the queue full.</summary>
+    public long Dropped => Volatile.Read(ref _dropped);
+
+    public void Post(in T item)
+    {
+        lock (_gate)
+        {
+            if (_posted - _delivered >= capacity)
+            {
+                _dropped++;
+            }
+            else
+            {
+                _waiting.Add(item);
+                _posted++;
+            }
+
+            _hasThread = _hasThread || TryStartThread();
+            if (_isIdle)
+                Monitor.PulseAll(_gate);
+            _isIdle = false;
+        }
+    }
+
+    /// <summary>Waits until the items that were posted before are delivered, for five seconds at most.</summary>
+    public void Flush()
+    {
+        var end = Environment.TickCount64 + FlushTime;
+        lock (_gate)
+        {
+            var posted = _flushUntil = _posted;
+            if (_delivered < posted)
+                Monitor.PulseAll(_gate);
+            while (_delivered < posted && end - Environment.TickCount64 is > 0 and var left)
+                Monitor.Wait(_gate, (int)left);
+        }
+    }
+
+    private bool TryStartThread()
+    {
+        try
+        {
+            new Thread(Run) { Name = name, IsBackground = true }.UnsafeStart();
+            return true;
+        }
+        catch (OutOfMemoryException)
+        {
+            // The process is out of threads or descriptors. The next item tries again.
+            return false;
+        }
+    }
+
+    private void Run()
+    {
+        for (List<T> batch = []; TryExchange(ref batch);)
+        {
+            foreach (var item in batch)
+                Deliver(item);
+        }
+    }
+
+    /// <summary>Exchanges a delivered batch for the next one. Returns false if the thread should end.</summary>
+    private bool TryExchange(ref List<T> batch)
+    {
+        var count = batch.Count;
+        batch.Clear();
+        lock (_gate)
+        {
+            _delivered += count;
+            Monitor.PulseAll(_gate);
+            if (count > 0 && _delivered >= _flushUntil)
+                Monitor.Wait(_gate, pause);
+            _isIdle = _waiting.Count == 0;
+            if (_isIdle)
+                Monitor.Wait(_gate, IdleTime);
+            (batch, _waiting) = (_waiting, batch);
+            return _hasThread = batch.Count > 0;
+        }
+    }
+
+    private void Deliver(T item)
+    {
+        try
+        {
+            callback(item);
+        }
+#pragma warning disable CA1031 // an exception would end the process
+        catch (Exception)
+#pragma warning restore CA1031
+        {
+            // The error cannot be reported: the code that takes reports has failed.
+            return;
+        }
+    }
+}
