@@ -13,10 +13,13 @@ public sealed class FairAllowance<TOwner>(int ratio)
 
     public long Used => Volatile.Read(ref _used);
 
-    public bool HasRoom(TOwner owner, long amount, long limit)
+    public bool HasRoom(TOwner owner, long amount, long limit) => FindNeeded(owner, amount) is not { } needed || needed <= limit - Used;
+
+    /// <summary>Returns the amount that must be free for a request; null for the owner's first one.</summary>
+    public long? FindNeeded(TOwner owner, long amount)
     {
         lock (_gate)
-            return !_owned.TryGetValue(owner, out var owned) || (owned + amount + ratio - 1) / ratio <= limit - _used - amount;
+            return _owned.TryGetValue(owner, out var owned) ? amount + ((owned + amount + ratio - 1) / ratio) : null;
     }
 
     /// <summary>Takes an amount, also beyond the limit. A negative amount is given back.</summary>

@@ -25,8 +25,11 @@ public sealed class MemoryBudget(Func<long> limit, int shards)
     /// <summary>Bytes of data above which the process is likely to end. Snapshots and long commands may exceed the budget up to here.</summary>
     public long Ceiling { get => Math.Max(field, Limit); init; }
 
-    /// <summary>Bytes of data and waiting commands that the process can hold for the time of a burst.</summary>
+    /// <summary>Bytes of data and waiting commands that an otherwise empty process can hold for the time of a burst.</summary>
     public long BurstCeiling { get => Math.Max(field, Ceiling); init; }
+
+    /// <summary>The heap that the application and other nodes leave for a burst; null in a process without an application.</summary>
+    public FreeHeap? Heap { get; init; }
 
     /// <summary>Bytes that only the removal of data frees.</summary>
     public long DataBytes => BytesOf(MemoryPart.Indexes) + BytesOf(MemoryPart.Sessions);

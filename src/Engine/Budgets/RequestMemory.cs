@@ -12,6 +12,7 @@ public sealed class RequestMemory(MemoryBudget budget)
     private const long FewBytes = 4 << 20;
 
     private readonly FairAllowance<string> _allowance = new(Ratio);
+    private readonly FreeHeap? _heap = budget.Heap;
     private volatile MemoryBudget _budget = budget;
 
     public long Used => _allowance.Used;
@@ -23,8 +24,13 @@ public sealed class RequestMemory(MemoryBudget budget)
         _budget = running;
     }
 
-    public bool HasRoom(string tenant, long bytes) => Used + bytes <= FewBytes || _allowance.HasRoom(tenant, bytes, _budget.RequestLimit);
+    public bool HasRoom(string tenant, long bytes) => Used + bytes <= FewBytes || _allowance.FindNeeded(tenant, bytes) is not { } needed
+        || (needed <= _budget.RequestLimit - Used && _heap?.HasRoom(needed) is not false);
 
     /// <inheritdoc cref="FairAllowance{TOwner}.Add"/>
-    public void Add(string tenant, long bytes) => _allowance.Add(tenant, bytes);
+    public void Add(string tenant, long bytes)
+    {
+        _allowance.Add(tenant, bytes);
+        _heap?.Add(bytes);
+    }
 }

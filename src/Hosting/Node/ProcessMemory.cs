@@ -5,14 +5,20 @@ namespace RaftKv.Hosting.Node;
 
 /// <summary>Gives the nodes of a process their memory budgets. Nodes without a budget in their options share the default. Thread-safe.</summary>
 /// <param name="available">Bytes that the process may use.</param>
-internal sealed class ProcessMemory(long available)
+/// <param name="measureHeap">Returns the bytes in the heap; with true, after a full collection.</param>
+internal sealed class ProcessMemory(long available, Func<bool, long> measureHeap)
 {
     /// <summary>Heap that a node needs to work off a burst.</summary>
     private const long WorkingBytes = 144L << 20;
 
+    /// <summary>Heap that a burst leaves free for each node, beside the buffers and caches that it has already.</summary>
+    private const long SpareBytes = 64L << 20;
+
+    private FreeHeap? _heap;
+    private int _nodes;
     private int _sharingNodes;
 
-    public static ProcessMemory Current { get; } = new(MemoryDefaults.Available);
+    public static ProcessMemory Current { get; } = new(MemoryDefaults.Available, MeasureHeap);
 
     /// <summary>Returns the budget that a node has while it is the only one of its process.</summary>
     public long BudgetOf(RaftKvOptions options, int shards = 1)
@@ -37,12 +43,32 @@ internal sealed class ProcessMemory(long available)
         {
             Ceiling = MemoryDefaults.Budget(available, ownsProcess: true),
             BurstCeiling = available - WorkingBytes,
+            Heap = options.OwnsProcess ? null : LazyInitializer.EnsureInitialized(ref _heap, CreateHeap),
         };
 
         long Limit() => isShared ? Math.Max(MemoryDefaults.LeastBudget, bytes / Math.Max(1, Volatile.Read(ref _sharingNodes))) : bytes;
     }
 
-    public void OnNodeStarted(RaftKvOptions options) => Interlocked.Add(ref _sharingNodes, options.MemoryBytes == 0 ? 1 : 0);
+    public void OnNodeStarted(RaftKvOptions options) => CountNodes(options, 1);
 
-    public void OnNodeStopped(RaftKvOptions options) => Interlocked.Add(ref _sharingNodes, options.MemoryBytes == 0 ? -1 : 0);
+    public void OnNodeStopped(RaftKvOptions options) => CountNodes(options, -1);
+
+    private static long MeasureHeap(bool collects)
+    {
+        // GetTotalMemory would collect repeatedly, and wait for the application's finalizers.
+        if (collects)
+            GC.Collect();
+        return GC.GetTotalMemory(forceFullCollection: false);
+    }
+
+    private FreeHeap CreateHeap() => new(
+        () => available - Math.Min(available / 3, SpareBytes * Math.Max(1, Volatile.Read(ref _nodes))),
+        measureHeap,
+        static () => Environment.TickCount64);
+
+    private void CountNodes(RaftKvOptions options, int change)
+    {
+        Interlocked.Add(ref _nodes, change);
+        Interlocked.Add(ref _sharingNodes, options.MemoryBytes == 0 ? change : 0);
+    }
 }

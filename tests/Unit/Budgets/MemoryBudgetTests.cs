@@ -78,7 +78,7 @@ public sealed class MemoryBudgetTests
     public void A_burst_may_wait_in_the_free_memory_of_the_process(long setting, long data, long burst, long heap = 384)
     {
         var options = new RaftKvOptions { MemoryBytes = setting * Mebibyte, StoreMemoryBytes = 128 * Mebibyte, ChangeHistoryBytes = Mebibyte };
-        var budget = new ProcessMemory(heap * Mebibyte).CreateBudget(options, shards: 1);
+        var budget = new ProcessMemory(heap * Mebibyte, static _ => 0).CreateBudget(options, shards: 1);
         budget.Add(MemoryPart.Indexes, data * Mebibyte);
         var requests = new RequestMemory(budget);
         while (requests.HasRoom("a", Mebibyte))
@@ -89,7 +89,7 @@ public sealed class MemoryBudgetTests
     [Fact]
     public void The_nodes_of_a_process_share_the_default_but_not_a_budget_of_their_own()
     {
-        var process = new ProcessMemory(8192 * Mebibyte);
+        var process = new ProcessMemory(8192 * Mebibyte, static _ => 0);
         RaftKvOptions[] nodes = [new(), new(), new() { MemoryBytes = 100 * Mebibyte }];
         var budgets = nodes.Select(options => process.CreateBudget(options, shards: 1)).ToList();
         Array.ForEach(nodes, process.OnNodeStarted);
@@ -100,7 +100,8 @@ public sealed class MemoryBudgetTests
 
     [Fact]
     public void A_larger_store_raises_the_default_budget() => Assert.Equal(
-        (3072 + (2 * 768)) * Mebibyte, new ProcessMemory(8192 * Mebibyte).BudgetOf(new() { StoreMemoryBytes = 1024 * Mebibyte }, shards: 2));
+        (3072 + (2 * 768)) * Mebibyte,
+        new ProcessMemory(8192 * Mebibyte, static _ => 0).BudgetOf(new() { StoreMemoryBytes = 1024 * Mebibyte }, shards: 2));
 
     [Theory]
     [InlineData(false, 72)]

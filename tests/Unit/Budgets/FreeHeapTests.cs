@@ -1,0 +1,51 @@
+using RaftKv.Engine.Budgets;
+using RaftKv.Hosting.Node;
+using Xunit;
+
+namespace RaftKv.Tests.Unit.Budgets;
+
+public sealed class FreeHeapTests
+{
+    private const long Mebibyte = 1 << 20;
+
+    [Theory]
+    [InlineData(0, 0, 825, 126)]
+    [InlineData(0, 1000, 825, 126)]
+    [InlineData(640, 0, 300, 18)]
+    public void The_nodes_of_a_process_share_the_heap_that_the_application_leaves(long application, long garbage, long first, long second)
+    {
+        var nodes = new List<RequestMemory>();
+        var process = new ProcessMemory(1024 * Mebibyte, collects => ((application + (collects ? 0 : garbage)) * Mebibyte) + nodes.Sum(n => n.Used));
+        foreach (var expected in new[] { first, second })
+        {
+            var node = new RequestMemory(process.CreateBudget(new(), shards: 1));
+            nodes.Add(node);
+            while (node.HasRoom("a", Mebibyte))
+                node.Add("a", Mebibyte);
+            Assert.Equal(expected, node.Used / Mebibyte);
+        }
+    }
+
+    [Fact]
+    public void A_full_heap_is_collected_seldom_and_ended_commands_make_room_at_once()
+    {
+        long now = 0, collections = 0, live = 1_000;
+        var heap = new FreeHeap(static () => 1_000, Measure, () => now);
+        heap.Add(100);
+        for (; now < 200; now++)
+            Assert.False(heap.HasRoom(1));
+        heap.Add(-100);
+        Assert.Equal((true, false, 1), (heap.HasRoom(100), heap.HasRoom(101), collections));
+        (now, live) = (300, 0);
+        Assert.True(heap.HasRoom(1_000));
+
+        long Measure(bool collects)
+        {
+            if (!collects)
+                return 1_000;
+            collections++;
+            now += 10;
+            return live;
+        }
+    }
+}
