@@ -44,7 +44,7 @@ public static class RaftKvDataProtectionBuilderExtensions
                 keys.Store,
                 services.GetRequiredService<Tenant>(),
                 services.GetService<ILogger<WatchedKeyRing>>() ?? NullLogger<WatchedKeyRing>.Instance,
-                services.GetService<RaftKvNode>()?.Parts.Tenants.Clients.Stopping ?? default);
+                services.GetService<Hosting.Tenants.TenantDirectory>()?.Parts.Clients.Stopping ?? default);
 
         IKeyRingProvider Create() => (IKeyRingProvider)ActivatorUtilities.CreateInstance(services, original);
     }

@@ -1,7 +1,11 @@
+using System.Collections.Concurrent;
 using System.Diagnostics;
 using RaftKv.Consensus.Groups.Status;
 using RaftKv.Consensus.Raft;
 using RaftKv.Hosting;
+using RaftKv.Hosting.Locks;
+using RaftKv.Hosting.Remote;
+using RaftKv.Hosting.Requests;
 using RaftKv.Testing.Machines;
 
 namespace RaftKv.Testing;
@@ -28,6 +32,7 @@ public sealed class TestCluster : IAsyncDisposable
     private static readonly TimeSpan MaxElection = TimeSpan.FromSeconds(30);
 
     private readonly SemaphoreSlim _advancing = new(1);
+    private readonly ConcurrentQueue<RaftKvClient> _clients = new();
     private bool _hasCommands;
 
     private TestCluster(int nodes, Action<RaftKvOptions>? configure)
@@ -96,6 +101,25 @@ public sealed class TestCluster : IAsyncDisposable
                 $"RaftKv.Testing {own?.ToString(3)} needs the same version of the package RaftKv, which is {other?.ToString(3)} here.");
     }
 
+    /// <summary>
+    /// Returns a new client without data that connects to all nodes, in memory. Disposing it is like the end of its process. The cluster disposes
+    /// the remaining ones.
+    /// </summary>
+    /// <param name="configure">Changes the options. The token defaults to that of an administrator. Addresses and TLS have no meaning here.</param>
+    /// <exception cref="ArgumentException">An option is not allowed.</exception>
+    public RaftKvClient CreateClient(Action<RaftKvClientOptions>? configure = null) => CreateClient(new TestDialler(Nodes), configure);
+
+    internal RaftKvClient CreateClient(INodeDialler dialler, Action<RaftKvClientOptions>? configure)
+    {
+        var options = new RaftKvClientOptions { Name = $"c{_clients.Count + 1}", RequestTimeout = Nodes[0].Node.Options.RequestTimeout };
+        configure?.Invoke(options);
+        options.Addresses = "memory";
+        options.Token ??= options.TokenFile is null ? TestDialler.AdministratorToken : null;
+        var client = new RaftKvClient(options.CheckAndCopy(), null, dialler, new NodeClock(Clock), new ClientClock(Clock));
+        _clients.Enqueue(client);
+        return client;
+    }
+
     private static async Task<TestCluster> StartNodesAsync(int nodes, Action<RaftKvOptions>? configure)
     {
         var cluster = new TestCluster(nodes, configure);
@@ -117,6 +141,8 @@ public sealed class TestCluster : IAsyncDisposable
     /// nodes.</exception>
     public async ValueTask DisposeAsync()
     {
+        foreach (var client in _clients)
+            client.Dispose();
         var differing = _hasCommands ? await FindDifferingGroupAsync().ConfigureAwait(false) : null;
         await Task.WhenAll(Nodes.Select(n => n.EndAsync())).ConfigureAwait(false);
         if (differing is { } group)
@@ -163,6 +189,7 @@ public sealed class TestCluster : IAsyncDisposable
             await AwaitLeadersAsync().ConfigureAwait(false);
             // Holders learn of the loss before a group gives their locks to others.
             await Task.WhenAll(Nodes.Select(n => n.SkipTimeOfLocksAsync(time))).ConfigureAwait(false);
+            await Task.WhenAll(_clients.Select(c => c.Renewer.SkipTimeAsync(time))).ConfigureAwait(false);
             var running = Nodes.Where(n => n.IsRunning && !n.IsPaused).ToList();
             var replicas = running.SelectMany(n => n.Node.Runtime.Views.Where(v => v.HasReplica).Select(v => (Node: n, View: v)))
                 .ToLookup(r => r.View.Group);
@@ -190,14 +217,17 @@ public sealed class TestCluster : IAsyncDisposable
     }
 
     /// <summary>Commits the time of a group and renews its locks and messages. Without a majority nothing expires until there is a leader.</summary>
-    private static async Task CommitTimeAsync(GroupView group, List<TestNode> running)
+    private async Task CommitTimeAsync(GroupView group, List<TestNode> running)
     {
         var served = NodesWithMajority(group, running);
         if (served.Count == 0)
             return;
         await served[0].CommitAsync(group.Group).ConfigureAwait(false);
-        await Task.WhenAll(served.Select(n => n.Node.Renewer.RenewAllAsync(group.Group))).ConfigureAwait(false);
-        await Task.WhenAll(served.Select(n => NodeQueues.Of(n.Tenant.Client.Context).RefreshAsync(group.Group))).ConfigureAwait(false);
+        var clients = _clients.Where(c => c.IsConnected).ToList();
+        clients.ForEach(c => c.Executor.Times.Set(group.Group, served[0].Node.Runtime.TimeOf(group.Group)));
+        var callers = served.Select(n => n.Tenant.Client).Concat(clients.Select(c => c.Tenant.Client)).ToList();
+        await Task.WhenAll(callers.Select(c => LockRenewer.Of(c).RenewAllAsync(group.Group))).ConfigureAwait(false);
+        await Task.WhenAll(callers.Select(c => NodeQueues.Of(c.Context).RefreshAsync(group.Group))).ConfigureAwait(false);
     }
 
     /// <summary>Returns the running nodes that reach a majority of a group's voters.</summary>

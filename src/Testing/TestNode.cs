@@ -73,6 +73,7 @@ public sealed class TestNode
         {
             if (IsRunning)
             {
+                Node.Running.CloseClients();
                 _network.Remove(_number);
                 Node.Runtime.Fail("the test has killed this node");
             }

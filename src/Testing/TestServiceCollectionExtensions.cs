@@ -27,4 +27,13 @@ public static class TestServiceCollectionExtensions
         // The container disposes no instance that it has not created.
         return services.Replace(ServiceDescriptor.Singleton(node.Node));
     }
+
+    /// <summary>Like <c>AddRaftKvClient</c>, with a client of <see cref="TestCluster"/>. It replaces the application's own client.</summary>
+    /// <param name="services">Services of the application.</param>
+    /// <param name="client">The client, which outlives the application.</param>
+    public static IServiceCollection AddRaftKvClient(this IServiceCollection services, RaftKvClient client)
+    {
+        ArgumentNullException.ThrowIfNull(client);
+        return services.AddRaftKvClient(static _ => { }).Replace(ServiceDescriptor.Singleton(client));
+    }
 }

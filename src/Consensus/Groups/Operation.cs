@@ -241,6 +241,12 @@ public abstract class Operation
 
     public IKeyRouter? Router => _router;
 
+    /// <summary>True if a write has its identity from its sender, and not from this node's session.</summary>
+    internal virtual bool HasOwnIdentity => false;
+
+    /// <summary>The group of each result of a transaction; null for other operations.</summary>
+    internal uint[]? GroupsOfResults => _groupsOfResults;
+
     /// <summary>True if the sender finds the partition again when a group does not hold it.</summary>
     internal virtual bool CanPartitionMove => false;
 

@@ -209,6 +209,29 @@ public sealed class RaftKvOptions
     [Setting("Lets a new cluster beyond this machine start without a secret or certificates", HasVariable = false)]
     public bool InsecurePeers { get; set; }
 
+    /// <summary>Address at which this node accepts .NET clients without data. Defaults to none.</summary>
+    /// <remarks>See <see cref="RaftKvClient"/>. Any address but a loopback address needs <see cref="ClientCertificateFile"/>.</remarks>
+    [Setting("Address at which this node accepts .NET clients without data", Placeholder = AddressRule, HasVariable = false)]
+    public string? ClientAddress { get; set => field = AddressOrNull(value, AddressUse.ListenForClients); }
+
+    /// <summary>PEM file with the certificate that this node shows to .NET clients. Defaults to none.</summary>
+    /// <remarks>Needs <see cref="ClientKeyFile"/>. The node reads the files again every ten seconds.</remarks>
+    [Setting("PEM file with the certificate that this node shows to .NET clients", Key = "clientCert", Placeholder = "FILE", HasVariable = false)]
+    public string? ClientCertificateFile { get; set => field = PathOrNull(value); }
+
+    /// <summary>PEM file with the key of the certificate for .NET clients. Defaults to none.</summary>
+    [Setting("PEM file with the key of the certificate for .NET clients", Key = "clientKey", Placeholder = "FILE", HasVariable = false)]
+    public string? ClientKeyFile { get; set => field = PathOrNull(value); }
+
+    /// <summary>File with a token that makes a .NET client an administrator, or two during a rotation. Defaults to none.</summary>
+    /// <remarks>The tokens that the cluster has created work without it. The node reads the file again every ten seconds.</remarks>
+    [Setting("File with a token that makes a .NET client an administrator, or two during a rotation", Placeholder = "FILE", HasVariable = false)]
+    public string? ClientTokenFile { get; set => field = PathOrNull(value); }
+
+    /// <summary>Maximum number of .NET clients that are connected to this node. Defaults to 1000. Allowed: 1 to 100000.</summary>
+    [Setting("Maximum number of .NET clients that are connected to this node", Minimum = 1, Maximum = 100_000, HasVariable = false)]
+    public int ClientConnections { get; set => field = InRange(value); } = 1_000;
+
     /// <summary>
     /// Initial number of Raft groups; commands add and remove groups later. Defaults to that of the cluster, 8 in a new one.
     /// Allowed: 1 to 1024.
@@ -588,6 +611,7 @@ public sealed class RaftKvOptions
         RefuseSecretAsPath(KeyFile, nameof(KeyFile));
         RefuseSecretAsPath(PeerKeyFile, nameof(PeerKeyFile));
         CheckPeerSecurity();
+        CheckClientPort();
         Check(
             HeartbeatInterval >= TimeSpan.FromMilliseconds(1) && HeartbeatInterval <= ElectionTimeout / 3,
             nameof(HeartbeatInterval),
@@ -609,6 +633,20 @@ public sealed class RaftKvOptions
         var isRepeated = addresses.Where((a, i) => addresses.Take(i).Any(a.IsSame)).Any();
         Check(!isRepeated, nameof(Members), string.Join(',', Members.Select(m => m.Address)), "each address once");
         Check(names.Contains(NodeName), nameof(NodeName), NodeName, $"one of the members ({string.Join(", ", names)})");
+    }
+
+    internal HostPort ParseClientAddress() => ParseAddress(ClientAddress!, AddressUse.ListenForClients, nameof(ClientAddress));
+
+    private void CheckClientPort()
+    {
+        RefuseSecretAsPath(ClientKeyFile, nameof(ClientKeyFile));
+        RefuseSecretAsPath(ClientTokenFile, nameof(ClientTokenFile));
+        if (ClientCertificateFile is null != ClientKeyFile is null)
+            throw new ArgumentException($"{nameof(ClientCertificateFile)} and {nameof(ClientKeyFile)} belong together: set both.");
+        if (ClientAddress is not null && ClientCertificateFile is null && !ParseClientAddress().IsLoopback)
+            throw new ArgumentException($"{nameof(ClientCertificateFile)} is missing: clients on other machines send their tokens only over TLS.");
+        if (ClientTokenFile is not null && ClientTokenFile == ClusterSecretFile)
+            throw new ArgumentException($"{nameof(ClientTokenFile)} is the file of the cluster's secret, which no client may have.");
     }
 
     /// <summary>Checks the options for TLS between nodes.</summary>

@@ -6,7 +6,7 @@ using RaftKv.Hosting.Cluster;
 
 namespace RaftKv.Hosting.Tenants;
 
-/// <summary>Creates, lists, changes and drops the cluster's tenants. Works on any node. Thread-safe.</summary>
+/// <summary>Creates, lists, changes and drops the cluster's tenants. Works on any node, and in a client. Thread-safe.</summary>
 /// <remarks>
 /// <para>Names have 1 to 64 characters of A-Z a-z 0-9 _ . -. The tenant <c>default</c> always exists. It can have tokens,
 /// a weight and limits for each node, but no quota of keys and bytes.</para>
@@ -17,7 +17,13 @@ namespace RaftKv.Hosting.Tenants;
 /// </remarks>
 public sealed partial class TenantDirectory
 {
-    internal TenantDirectory(TenantParts parts) => Parts = parts;
+    private readonly ITenantOperations _operations;
+
+    internal TenantDirectory(TenantParts parts)
+    {
+        Parts = parts;
+        _operations = parts.Clients.Remote ?? new LocalTenantOperations(parts);
+    }
 
     /// <summary>Creates a directory on an executor without a node.</summary>
     internal TenantDirectory(
@@ -25,6 +31,7 @@ public sealed partial class TenantDirectory
     {
         var catalogue = new Catalogue(executor, timeout);
         Parts = new TenantParts(catalogue, new TenantClients(catalogue, limits, limiters), ring, audit: null);
+        _operations = new LocalTenantOperations(Parts);
     }
 
     internal TenantParts Parts { get; }
@@ -45,19 +52,19 @@ public sealed partial class TenantDirectory
     /// <exception cref="UnavailableException">The tenant is being restored from a backup, or a group has no leader.</exception>
     public async Task<Tenant> CreateAsync(string name, TenantSettings? settings = null, CancellationToken cancellationToken = default)
     {
-        await Parts.Administration.CreateAsync(name, settings, cancellationToken).ConfigureAwait(false);
+        await _operations.CreateAsync(name, settings, cancellationToken).ConfigureAwait(false);
         return Open(name);
     }
 
     /// <summary>Lists the tenants in the order of their names, the default one first.</summary>
     public IAsyncEnumerable<TenantDescription> ListAsync(CancellationToken cancellationToken = default) =>
-        Parts.Descriptions.ListAsync(cancellationToken);
+        _operations.ListAsync(cancellationToken);
 
     /// <summary>Returns the settings and the usage of a tenant.</summary>
     /// <exception cref="ArgumentException">The name is not allowed.</exception>
     /// <exception cref="UnknownTenantException">The tenant does not exist.</exception>
     public Task<TenantDescription> DescribeAsync(string name, CancellationToken cancellationToken = default) =>
-        Parts.Descriptions.DescribeAsync(name, cancellationToken);
+        _operations.DescribeAsync(name, cancellationToken);
 
     /// <summary>Changes the settings of a tenant.</summary>
     /// <remarks>
@@ -73,7 +80,7 @@ public sealed partial class TenantDirectory
     /// before, or the change gives the default tenant a quota or several partitions.</exception>
     /// <exception cref="UnknownTenantException">The tenant does not exist.</exception>
     public Task AlterAsync(string name, Func<TenantSettings, TenantSettings> change, CancellationToken cancellationToken = default) =>
-        Parts.Administration.AlterAsync(name, change, cancellationToken);
+        _operations.AlterAsync(name, change, cancellationToken);
 
     /// <summary>
     /// Drops a tenant with all its keys. The time does not depend on the number of keys. Their space is freed in the
@@ -81,7 +88,7 @@ public sealed partial class TenantDirectory
     /// </summary>
     /// <exception cref="ArgumentException">The name is not allowed, or is that of the default tenant.</exception>
     public Task<bool> DropAsync(string name, CancellationToken cancellationToken = default) =>
-        Parts.Administration.DropAsync(name, cancellationToken);
+        _operations.DropAsync(name, cancellationToken);
 
     /// <summary>
     /// Creates another token that gives access to a tenant over the network, and returns it. The cluster stores its hash
@@ -90,12 +97,12 @@ public sealed partial class TenantDirectory
     /// <exception cref="UnknownTenantException">The tenant does not exist.</exception>
     /// <exception cref="ArgumentException">The tenant has 100 tokens.</exception>
     public Task<string> CreateTokenAsync(string name, CancellationToken cancellationToken = default) =>
-        Parts.Tokens.CreateTokenAsync(name, cancellationToken);
+        _operations.CreateTokenAsync(name, cancellationToken);
 
     /// <summary>Revokes all tokens of a tenant, also those with a name. Servers disconnect their clients.</summary>
     /// <exception cref="UnknownTenantException">The tenant does not exist.</exception>
     public Task RevokeTokensAsync(string name, CancellationToken cancellationToken = default) =>
-        Parts.Tokens.RevokeTokensAsync(name, cancellationToken);
+        _operations.RevokeTokensAsync(name, cancellationToken);
 
     /// <summary>
     /// Moves a partition of a tenant to another group while clients use it, and pins it there. Without a group, the
@@ -107,7 +114,7 @@ public sealed partial class TenantDirectory
     /// </remarks>
     /// <inheritdoc cref="BeginMoveAsync"/>
     public Task MoveAsync(string name, int partition, uint? group, CancellationToken cancellationToken = default) =>
-        Parts.MoveRequests.MoveAsync(name, partition, group, cancellationToken);
+        _operations.MoveAsync(name, partition, group, cancellationToken);
 
     /// <summary>Starts to move a partition. <see cref="ListMovesAsync"/> returns the progress. See <see cref="MoveAsync"/>.</summary>
     /// <param name="name">Name of the tenant.</param>
@@ -125,11 +132,11 @@ public sealed partial class TenantDirectory
     /// another group.</exception>
     public Task<PartitionMoveDescription> BeginMoveAsync(
         string name, int partition, uint? group, bool dryRun = false, CancellationToken cancellationToken = default) =>
-        Parts.MoveRequests.BeginMoveAsync(name, partition, group, dryRun, cancellationToken);
+        _operations.BeginMoveAsync(name, partition, group, dryRun, cancellationToken);
 
     /// <summary>Lists the partitions that are on their way to another group.</summary>
     public IAsyncEnumerable<PartitionMoveDescription> ListMovesAsync(CancellationToken cancellationToken = default) =>
-        Parts.Moves.ListMovesAsync(cancellationToken);
+        _operations.ListMovesAsync(cancellationToken);
 
     /// <inheritdoc cref="TenantAdministration.OpenOrCreate"/>
     internal Tenant OpenOrCreate(string name, TenantSettings? settings) => new(Parts.Administration.OpenOrCreate(name, settings));

@@ -151,8 +151,7 @@ internal sealed class NodeLifecycle : IAsyncDisposable, IDisposable
             running.Start();
             _ = ClosePortOnFailureAsync();
             Parts.AdmitRequests();
-            if (Options.RestoreFrom is { } path)
-                await RestoreInitiallyAsync(path, loggers, either.Token).ConfigureAwait(false);
+            await PrepareToServeAsync(loggers, either.Token).ConfigureAwait(false);
             Parts.CompleteStart();
         }
         catch (Exception e) when (e is DataDirectoryException or InvalidDataException or IOException or UnauthorizedAccessException
@@ -197,16 +196,22 @@ internal sealed class NodeLifecycle : IAsyncDisposable, IDisposable
         return open;
     }
 
-    private async Task RestoreInitiallyAsync(string path, ILoggerFactory loggers, CancellationToken cancellationToken)
+    private async Task PrepareToServeAsync(ILoggerFactory loggers, CancellationToken cancellationToken)
     {
         try
         {
-            var restore = new InitialRestore(Parts.Tenants, Parts.Backups, Options, Parts.Files, path, NodeLog.Create(loggers));
-            await restore.RunAsync(Failure, cancellationToken).ConfigureAwait(false);
+            if (Options.RestoreFrom is { } path)
+            {
+                var restore = new InitialRestore(Parts.Tenants, Parts.Backups, Options, Parts.Files, path, NodeLog.Create(loggers));
+                await restore.RunAsync(Failure, cancellationToken).ConfigureAwait(false);
+            }
+
+            if (Options.ClientAddress is not null && Starter is null)
+                await Running.ListenForClientsAsync(cancellationToken).ConfigureAwait(false);
         }
         catch
         {
-            // The node must not serve an empty cluster. The stop waits for this call, so it is not awaited.
+            // The node must not serve an empty cluster, or run without its port. The stop waits for this call, so it is not awaited.
             _ = StopAsync(CancellationToken.None);
             throw;
         }
@@ -220,10 +225,11 @@ internal sealed class NodeLifecycle : IAsyncDisposable, IDisposable
         _failure.TrySetResult(reason);
     }
 
-    /// <summary>Sends the Redis clients to other nodes. The application of a removed node runs on, and would keep them.</summary>
+    /// <summary>Sends the clients to other nodes. The application of a removed node runs on, and would keep them.</summary>
     private async Task ClosePortOnFailureAsync()
     {
         await Failure.ConfigureAwait(false);
+        Running.CloseClients();
         await Parts.Port.CloseAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 

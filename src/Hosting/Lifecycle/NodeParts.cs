@@ -42,6 +42,7 @@ internal sealed class NodeParts
         Routers = new TenantRouters(_starting, ClientClock.Default, Options.RestoreFrom is null ? null : "the cluster was restored", requests);
         var context = new ClientContext(Clock)
         {
+            InstanceName = Name,
             Metrics = Metrics.Requests,
             Commands = Commands,
             Level = _link.Level,

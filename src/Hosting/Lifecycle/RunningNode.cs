@@ -7,6 +7,7 @@ using RaftKv.Hosting.Cluster;
 using RaftKv.Hosting.Commands;
 using RaftKv.Hosting.Metrics;
 using RaftKv.Hosting.Node;
+using RaftKv.Hosting.Remote;
 using RaftKv.Hosting.Tenants;
 
 namespace RaftKv.Hosting;
@@ -67,12 +68,27 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
         _membership = new MembershipKeeper(node.Members, open, node.Options, _logger);
         _refusedTenants = new RefusedTenants(node.Catalogue, Runtime);
         _keepers = new KeeperLoop(CreateKeepers(firstReady), CreateLeaderKeepers, Task.Run, LogDefect, stopping);
+        Clients = new ClientPort(Runtime, node.Tenants, node.Audit)
+        {
+            Identity = () => open.Own.Current,
+            Limiters = node.Limiters,
+            Limits = node.DefaultClient.Limits,
+            Tokens = new PortTokens(node.Tenants.Tokens),
+            Log = new PortLog(_logger, Runtime, node.Audit),
+            MaxConnections = node.Options.ClientConnections,
+        };
         node.Renewer.OnDefect = LogDefect;
         node.Routers.Memory.AttachTo(Runtime.Memory);
         ProcessMemory.Current.OnNodeStarted(node.Options);
     }
 
     public OpenNode Open { get; }
+
+    /// <summary>Serves the clients without data.</summary>
+    public ClientPort Clients { get; }
+
+    /// <summary>Null unless the options have an address for clients.</summary>
+    public PortListener? ClientListener { get; private set; }
 
     /// <summary>The shards and groups of the node.</summary>
     public NodeRuntime Runtime => Open.Runtime;
@@ -104,6 +120,20 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
         _timer.Start();
         if (_node.Options is { ArchiveDirectory: { } directory } options)
             _archiving = RunArchiveAsync(new(directory, options.ArchiveInterval, options.ArchiveKeep) { MaxBytesPerSecond = options.ArchiveRate });
+    }
+
+    /// <inheritdoc cref="PortListener.OpenAsync"/>
+    public async Task ListenForClientsAsync(CancellationToken cancellationToken)
+    {
+        ClientListener = await PortListener.OpenAsync(Clients, _node.Options, cancellationToken).ConfigureAwait(false);
+        _node.Metrics.Certificates["dotnet"] = () => ClientListener.CertificateExpires?.UtcDateTime;
+    }
+
+    /// <summary>Sends the clients without data to other nodes.</summary>
+    public void CloseClients()
+    {
+        ClientListener?.Dispose();
+        Clients.Dispose();
     }
 
     /// <summary>Returns the cluster as this node sees it.</summary>
@@ -178,6 +208,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
     /// <summary>Transfers the leaderships, waits for requests under way, takes a checkpoint, and closes the files. Call it once.</summary>
     public async ValueTask DisposeAsync()
     {
+        CloseClients();
         _timer.Dispose();
         ProcessMemory.Current.OnNodeStopped(_node.Options);
         await _archiving.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);

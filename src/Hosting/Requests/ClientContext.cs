@@ -10,6 +10,9 @@ internal sealed class ClientContext(ClientClock clock)
 
     public ClientClock Clock => clock;
 
+    /// <summary>Name of the node or the client.</summary>
+    public string InstanceName { get; init; } = Environment.MachineName;
+
     /// <summary>Null if callers do not wait for a feature level.</summary>
     public LevelGate? Level { get; init; }
 

@@ -42,7 +42,7 @@ internal static class RouteLookup
     public static async Task AwaitLogTimesAsync(this TenantClient client, CancellationToken cancellationToken)
     {
         if (await client.WaitForRoutesAsync(null, cancellationToken).ConfigureAwait(false) is { HasNoTenant: false } failure)
-            throw new UnavailableException(failure.Reason);
+            throw PortRefusal.ToException(failure.Reason) ?? new UnavailableException(failure.Reason);
     }
 
     private static bool ReadAnyAnswer(Operation operation)

@@ -109,6 +109,8 @@ internal static class TenantChecks
         var reason = operation.Reason ?? "no reason was given";
         if (operation.IsTenantMissing)
             throw UnknownTenantException.Because(reason);
+        if (operation.Status == OperationStatus.Unavailable && PortRefusal.ToException(reason) is { } refusal)
+            throw refusal;
         // A split has separated the keys of a custom command. Another attempt would not help.
         if (operation is { IsPartitionDivided: true, PartitionIndex: null })
             throw KeysApart();

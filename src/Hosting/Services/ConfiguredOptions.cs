@@ -30,7 +30,7 @@ internal static class ConfiguredOptions
                 + "check where the application looks for appsettings.json, or call AddRaftKv() without it.");
         foreach (var field in fields)
         {
-            var property = Array.Find(Properties, p => p.Name.Equals(field.Key, StringComparison.OrdinalIgnoreCase)) ?? throw Unknown(field);
+            var property = Find(Properties, field);
             var declared = SettingAttribute.Of(typeof(RaftKvOptions), property.Name);
             if (Read(field, property.PropertyType, declared) is not { } value)
             {
@@ -82,9 +82,24 @@ internal static class ConfiguredOptions
         return SettingText.TryRead(type, declared.Unit, timeUnit: TimeSpan.Zero, field.Value, out var allowed) ?? throw Refuse(field, allowed);
     }
 
-    private static ArgumentException Unknown(IConfigurationSection field)
+    /// <summary>Sets the options of a client. Its addresses and its timeout have the forms of the node's options.</summary>
+    public static void Apply(IConfiguration section, RaftKvClientOptions options)
     {
-        var nearest = NearestName.Of(field.Key, Properties.Select(p => p.Name)) is { } name ? $"; the nearest one is '{name}'"
+        foreach (var field in section.GetChildren())
+        {
+            var property = Find(typeof(RaftKvClientOptions).GetProperties(), field);
+            var like = property.Name == nameof(options.Addresses) ? nameof(RaftKvOptions.Join) : nameof(RaftKvOptions.RequestTimeout);
+            if (Read(field, property.PropertyType, SettingAttribute.Of(typeof(RaftKvOptions), like)) is { } value)
+                property.SetValue(options, value);
+        }
+    }
+
+    private static PropertyInfo Find(PropertyInfo[] properties, IConfigurationSection field) =>
+        Array.Find(properties, p => p.Name.Equals(field.Key, StringComparison.OrdinalIgnoreCase)) ?? throw Unknown(properties, field);
+
+    private static ArgumentException Unknown(PropertyInfo[] properties, IConfigurationSection field)
+    {
+        var nearest = NearestName.Of(field.Key, properties.Select(p => p.Name)) is { } name ? $"; the nearest one is '{name}'"
             : field.Path == field.Key ? "; pass the section with the options, such as configuration.GetSection(\"RaftKv\")" : "";
         return new ArgumentException($"{field.Path} is not known{nearest}.");
     }

@@ -13,7 +13,7 @@ internal sealed class RaftKvHealthCheck(RaftKvNode node, IEnumerable<SettingsSou
 {
     public Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default)
     {
-        var (result, services) = (Check(), new ServicesHealthCheck(node).Check());
+        var (result, services) = (Check(), new ServicesHealthCheck(node.Tenants).Check());
         return Task.FromResult(services.Status == HealthStatus.Healthy
             ? result : new HealthCheckResult(result.Status, $"{result.Description}; {services.Description}", data: services.Data));
     }

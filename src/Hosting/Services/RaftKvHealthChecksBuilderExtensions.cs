@@ -27,8 +27,13 @@ public static class RaftKvHealthChecksBuilderExtensions
         ArgumentNullException.ThrowIfNull(builder);
         return builder.Add(new HealthCheckRegistration("raftkv", Create, failureStatus: null, tags));
 
-        static RaftKvHealthCheck Create(IServiceProvider services) =>
-            new(services.GetRequiredService<RaftKvNode>(), services.GetServices<IConfiguration>().SelectMany(SettingsSource.FindIn));
+        static IHealthCheck Create(IServiceProvider services)
+        {
+            var settings = services.GetServices<IConfiguration>().SelectMany(SettingsSource.FindIn);
+            return services.GetService<RaftKvNode>() is null && services.GetService<RaftKvClient>() is { } client
+                ? new ClientHealthCheck(client, settings)
+                : new RaftKvHealthCheck(services.GetRequiredService<RaftKvNode>(), settings);
+        }
     }
 
     /// <summary>Adds the health check <c>raftkv-services</c>, which is degraded while a background service of this process waits.</summary>
@@ -39,7 +44,8 @@ public static class RaftKvHealthChecksBuilderExtensions
     {
         ArgumentNullException.ThrowIfNull(builder);
         return builder.Add(new HealthCheckRegistration(
-            "raftkv-services", provider => new ServicesHealthCheck(provider.GetRequiredService<RaftKvNode>()), failureStatus: null, tags));
+            "raftkv-services", provider => new ServicesHealthCheck(provider.GetRequiredService<Tenants.TenantDirectory>()),
+            failureStatus: null, tags));
     }
 
     /// <summary>Adds the health check <c>raftkv-replicas</c>, which is degraded while a group lacks a replica. It needs a node.</summary>

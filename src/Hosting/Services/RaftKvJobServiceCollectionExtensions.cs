@@ -43,7 +43,7 @@ public static class RaftKvJobServiceCollectionExtensions
         var key = new Registration(CheckName(name ?? typeof(T).ToString()), TenantOf(options));
         if (services.Any(s => key.Equals(s.ServiceKey) && s.ServiceType == typeof(T)))
             return services;
-        AddCandidate(services, key, options, (_, _) =>
+        AddCandidate(services, key, options, _ =>
         {
             if (services.Any(s => !s.IsKeyedService && s.ServiceType == typeof(IHostedService)
                 && (s.ImplementationType == typeof(T) || s.ImplementationFactory is Func<IServiceProvider, T> || s.ImplementationInstance is T)))
@@ -91,10 +91,10 @@ public static class RaftKvJobServiceCollectionExtensions
         ArgumentNullException.ThrowIfNull(services);
         ArgumentNullException.ThrowIfNull(handler);
         var (key, schedule) = (new Registration($"schedule:{CheckName(name)}", TenantOf(options)), ParseSchedule(cron, timeZone));
-        AddCandidate(services, key, options, (singleton, node) =>
+        AddCandidate(services, key, options, singleton =>
         {
             var queue = singleton.Tenant.Queue(singleton.Name, queueOptions);
-            var planner = new SchedulePlanner(singleton, schedule, queue, DateTimeOffset.FromUnixTimeMilliseconds(node.DefaultTenant.Client.WallNow));
+            var planner = new SchedulePlanner(singleton, schedule, queue, DateTimeOffset.FromUnixTimeMilliseconds(singleton.Tenant.Client.WallNow));
             return scope => new ScheduleWorker(planner, queue, scope.GetRequiredService<Leadership>(), singleton.Scopes, handler);
         });
         return services;
@@ -105,7 +105,7 @@ public static class RaftKvJobServiceCollectionExtensions
         IServiceCollection services,
         Registration key,
         SingletonOptions? options,
-        Func<Singleton, RaftKvNode, Func<IServiceProvider, IHostedService>> prepare)
+        Func<Singleton, Func<IServiceProvider, IHostedService>> prepare)
     {
         if (services.Any(s => key.Equals(s.ServiceKey)))
             throw new ArgumentException($"The name '{key.Name}' belongs to another singleton or schedule of this tenant.");
@@ -113,13 +113,14 @@ public static class RaftKvJobServiceCollectionExtensions
         ScopedLeadership.Register(services);
         services.AddSingleton<IHostedService>(provider =>
         {
-            var node = provider.GetService<RaftKvNode>() ?? throw new InvalidOperationException($"'{key.Name}' needs a node: call AddRaftKv.");
+            if (provider.GetService<Tenants.TenantDirectory>() is null)
+                throw new InvalidOperationException($"'{key.Name}' needs a node: call AddRaftKv.");
             var tenant = key.Tenant is null ? provider.GetRequiredService<Tenant>() : provider.GetKeyedService<Tenant>(key.Tenant)
                 ?? throw new InvalidOperationException($"'{key.Name}' needs its tenant: call AddTenant(\"{key.Tenant}\").");
             var singleton = new Singleton(
                 key.Name, tenant, (options ?? new()).LockTime, provider.GetRequiredService<IServiceScopeFactory>(),
                 new ForgivingLoggerFactory(provider.GetRequiredService<ILoggerFactory>()).CreateLogger<RaftKvNode>());
-            return new SingletonCandidate(singleton, node.Name, prepare(singleton, node));
+            return new SingletonCandidate(singleton, tenant.Client.Context.InstanceName, prepare(singleton));
         });
     }
 

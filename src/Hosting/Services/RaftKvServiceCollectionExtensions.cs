@@ -39,9 +39,15 @@ public static class RaftKvServiceCollectionExtensions
         services.TryAddSingleton(provider => RaftKvNode.ForHost(provider.GetRequiredService<IOptions<RaftKvOptions>>()));
         services.AddHostedService<RaftKvHostedService>();
         InitialRestoreService.AddTo(services);
-        SettingsService.AddTo(services);
         services.TryAddSingleton(provider => provider.GetRequiredService<RaftKvNode>().DefaultTenant);
         services.TryAddSingleton(provider => provider.GetRequiredService<RaftKvNode>().Tenants);
+        return services.AddTenantServices();
+    }
+
+    /// <summary>Adds the services that a node and a client have in common.</summary>
+    internal static IServiceCollection AddTenantServices(this IServiceCollection services)
+    {
+        SettingsService.AddTo(services);
         services.TryAddSingleton(provider => new RaftKvSynchronizationProvider(provider.GetRequiredService<Tenant>()));
         services.TryAddSingleton<IDistributedLockProvider>(provider => provider.GetRequiredService<RaftKvSynchronizationProvider>());
         services.TryAddSingleton<IDistributedReaderWriterLockProvider>(provider => provider.GetRequiredService<RaftKvSynchronizationProvider>());
@@ -81,6 +87,6 @@ public static class RaftKvServiceCollectionExtensions
     {
         ArgumentNullException.ThrowIfNull(services);
         TenantRules.CheckNotDefault(name);
-        return services.AddKeyedSingleton(name, (provider, _) => provider.GetRequiredService<RaftKvNode>().Tenants.OpenOrCreate(name, settings));
+        return services.AddKeyedSingleton(name, (provider, _) => provider.GetRequiredService<TenantDirectory>().OpenOrCreate(name, settings));
     }
 }

@@ -2,8 +2,8 @@ using Microsoft.Extensions.Diagnostics.HealthChecks;
 
 namespace RaftKv.Hosting;
 
-/// <summary>Reports the <see cref="ServiceProblems"/> of this process's node. It sends no request.</summary>
-internal sealed class ServicesHealthCheck(RaftKvNode node) : IHealthCheck
+/// <summary>Reports the <see cref="ServiceProblems"/> of this process. It sends no request.</summary>
+internal sealed class ServicesHealthCheck(Tenants.TenantDirectory tenants) : IHealthCheck
 {
     /// <summary>Number of services in the description. The data has all.</summary>
     private const int MaxDescribed = 5;
@@ -13,7 +13,7 @@ internal sealed class ServicesHealthCheck(RaftKvNode node) : IHealthCheck
 
     public HealthCheckResult Check()
     {
-        var problems = node.DefaultTenant.Client.Context.Problems.List();
+        var problems = tenants.Parts.Clients.Context!.Problems.List();
         if (problems.Count == 0)
             return HealthCheckResult.Healthy("no service waits");
         var description = string.Join("; ", problems.Take(MaxDescribed).Select(p => $"{p.Service}: {p.Reason.TrimEnd('.')}"))

@@ -22,13 +22,13 @@ internal sealed class JoinAddresses
     public bool IsSearched => _listed.Count != 1;
 
     /// <exception cref="ArgumentException">The text has none of the forms.</exception>
-    public static JoinAddresses Parse(string text)
+    public static JoinAddresses Parse(string text, string option = "Join")
     {
         if (text.StartsWith(DnsPrefix, StringComparison.OrdinalIgnoreCase) && text.LastIndexOf(':') >= DnsPrefix.Length
             && !text.Contains(',', StringComparison.Ordinal))
-            return new([], ParseOne(text[DnsPrefix.Length..]));
+            return new([], ParseOne(text[DnsPrefix.Length..], option));
         var parts = text.Contains(',', StringComparison.Ordinal) ? text.Split(',', StringSplitOptions.TrimEntries) : [text];
-        return new([.. parts.Select(part => ParseOne(part).ToString())], null);
+        return new([.. parts.Select(part => ParseOne(part, option).ToString())], null);
     }
 
     /// <summary>Returns the addresses as HOST:PORT; none while the name cannot be resolved.</summary>
@@ -47,7 +47,7 @@ internal sealed class JoinAddresses
         }
     }
 
-    private static HostPort ParseOne(string text) => HostPort.TryParse(text, AddressUse.Advertise, out var address, out var problem)
+    private static HostPort ParseOne(string text, string option) => HostPort.TryParse(text, AddressUse.Advertise, out var address, out var problem)
         ? address
-        : throw new ArgumentException($"Join: {problem}.");
+        : throw new ArgumentException($"{option}: {problem}.");
 }

@@ -97,7 +97,10 @@ internal sealed class TenantAdministration(
                 var isNew = await catalogue.FindTenantAsync(name, default).ConfigureAwait(false) is null;
                 if (isNew)
                     await catalogue.CheckNotRestoredAsync(name, default).ConfigureAwait(false);
-                await (isNew ? CreateAsync(name, settings, default) : CreateUnrecordedAsync(name, settings, default)).ConfigureAwait(false);
+                if (isNew)
+                    await (clients.Remote?.CreateAsync(name, settings, default) ?? CreateAsync(name, settings, default)).ConfigureAwait(false);
+                else if (clients.Remote is null)
+                    await CreateUnrecordedAsync(name, settings, default).ConfigureAwait(false);
                 return null;
             }
             catch (Exception e) when (e is UnavailableException or OutcomeUnknownException or ObjectDisposedException)

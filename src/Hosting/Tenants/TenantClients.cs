@@ -17,6 +17,9 @@ internal sealed class TenantClients(Catalogue catalogue, CommandLimits limits, T
     /// <summary>Completes when the application may create tenants: the initial restore has ended, or the node has none.</summary>
     public Task Restored { get; init; } = Task.CompletedTask;
 
+    /// <summary>In a client without data: administers tenants through a node. Null in a node.</summary>
+    public ITenantOperations? Remote { get; init; }
+
     public TenantRouters Routers { get; init; } = new(catalogue.Executor, catalogue.Clock);
 
     /// <inheritdoc cref="TenantDirectory.Open"/>

@@ -24,6 +24,7 @@ public sealed partial class LogEventTests
     private static readonly (string Namespace, string Section)[] Sections =
     [
         ("RaftKv.Consensus.Transport", "Connections between nodes"), ("RaftKv.Consensus", "Groups"),
+        ("RaftKv.Hosting.Remote", "Clients"),
         ("RaftKv.Hosting.Backup", "Archive"), ("RaftKv.Hosting", "Node"), ("RaftKv.Caching", "Cache"),
         ("RaftKv.Redis.Audit", "Administration"), ("RaftKv.Redis", "Clients"), ("RaftKv.AspNetCore", "Clients"), ("RaftKv.Server", "Clients"),
     ];
@@ -35,7 +36,7 @@ public sealed partial class LogEventTests
         ("Node", "info", [1, 2, 3, 5, 6, 7, 8, 9, 10, 11, 16, 17, 18, 21, 37, 48, 344, 400]), ("Node", "debug", [19]),
         ("Groups", "info", [10, 31, 42, 58, 72]),
         ("Connections between nodes", "info", [1, 2, 9, 11, 12, 15, 17, 21]), ("Connections between nodes", "debug", [7, 14]),
-        ("Clients", "info", [61, 64, 81]), ("Clients", "debug", [22, 24, 63]),
+        ("Clients", "info", [61, 64, 81, 520, 530]), ("Clients", "debug", [22, 24, 63, 521]),
         ("Node", "info", [361, 362]), ("Archive", "info", [2, 381, 382]), ("Administration", "info", [1]),
     ];
 

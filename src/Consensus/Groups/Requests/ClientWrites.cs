@@ -526,13 +526,13 @@ internal sealed partial class ClientWrites : IProposer
     /// it from the peer.
     /// </summary>
     private static bool NeedsIdentity(Operation operation) =>
-        operation is not RelayedWrite && CommandEnvelope.Kind(operation.Command.Span).IsOrdered();
+        !operation.HasOwnIdentity && CommandEnvelope.Kind(operation.Command.Span).IsOrdered();
 
     private Operation OldestWithIdentity()
     {
         var entry = _outstanding.First!;
         while (entry.Next is not null
-            && (entry.Value is RelayedWrite || CommandEnvelope.Kind(entry.Value.Command.Span) == CommandKind.PrepareTransaction))
+            && (entry.Value.HasOwnIdentity || CommandEnvelope.Kind(entry.Value.Command.Span) == CommandKind.PrepareTransaction))
             entry = entry.Next;
         return entry.Value;
     }

@@ -25,6 +25,8 @@ internal sealed class RelayedWrite : Operation
     /// <summary>The peer's number for the request.</summary>
     public ulong Number { get; }
 
+    internal override bool HasOwnIdentity => true;
+
     protected internal override void OnCompleted()
     {
         _requests.OnRelayed(this);

@@ -8,7 +8,10 @@ namespace RaftKv.Consensus.Groups.Transactions;
 public sealed class NodeTransactions(IOperationExecutor executor)
 {
     /// <summary>Reserves the ids of votes.</summary>
-    internal TransactionSessions Sessions { get; } = new(executor);
+    internal TransactionSessions Sessions { get; init; } = new(executor);
+
+    /// <summary>In a client without data: hands a batch that needs votes to a node. Null in a node.</summary>
+    internal Action<Operation>? Forward { get; init; }
 
     /// <summary>Sends the outcomes of transactions to their groups.</summary>
     internal TransactionEndings Endings { get; } = new(executor);

@@ -101,6 +101,12 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
             return;
         }
 
+        if (caller is IRemoteCaller && _parts.TrueForAll(p => p.Route.Group == _parts[0].Route.Group))
+        {
+            Finish(OperationStatus.Deferred, null);
+            return;
+        }
+
         if (_parts.Count == 1)
         {
             SubmitToPartition();
@@ -124,6 +130,8 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
         _isSequential |= isReadOnly;
         if (_participants.Count == 1)
             SubmitToGroup();
+        else if (node.Forward is { } forward)
+            HandOver(forward);
         else
             node.Sessions.ReserveVotes([.. _participants.Select(p => p.Parts[0].Route.Group)], caller.Deadline,
                 (votes, refusal) => Run(static (coordinator, r) => coordinator.PrepareAllGroups(r.votes, r.refusal), (votes, refusal)));
@@ -157,10 +165,15 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
             return;
         }
 
-        Release();
         caller.Address(found);
+        HandOver(executor.Submit);
+    }
+
+    private void HandOver(Action<Operation> submit)
+    {
+        Release();
         _hasEnded = true;
-        executor.Submit(caller);
+        submit(caller);
     }
 
     /// <summary>Refreshes the routes of all tenants and databases in the batch, then splits it again.</summary>
@@ -245,6 +258,22 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
             _participants[i].Vote = votes[i];
         // A caller without an answer can ask for the outcome: the home's vote stands for the transaction.
         caller.Request = new RequestId(votes[0].Group, votes[0].Session, votes[0].Sequence);
+        if (caller is IRemoteCaller remote)
+            remote.Announce(_participants, isConfirmed => Run(static (coordinator, known) => coordinator.OnAnnounced(known), isConfirmed));
+        else
+            SendPrepares(votes);
+    }
+
+    private void OnAnnounced(bool isConfirmed)
+    {
+        if (isConfirmed)
+            SendPrepares([.. _participants.Select(p => p.Vote)]);
+        else
+            Finish(OperationStatus.Unavailable, "the client did not confirm its transaction in time");
+    }
+
+    private void SendPrepares(VoteId[] votes)
+    {
         var patience = (uint)Math.Clamp((caller.Deadline - executor.Now) / 1_000_000, 0, uint.MaxValue);
         foreach (var participant in _participants)
         {

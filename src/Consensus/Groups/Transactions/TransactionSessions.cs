@@ -1,5 +1,6 @@
 using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Sessions;
 using RaftKv.Engine.State.Transactions;
 
 namespace RaftKv.Consensus.Groups.Transactions;
@@ -11,7 +12,9 @@ namespace RaftKv.Consensus.Groups.Transactions;
 /// <remarks>
 /// Invariant: the id of a vote is assigned once, and its request never gets another (TransactionSessionsTests).
 /// </remarks>
-internal sealed class TransactionSessions(IOperationExecutor executor)
+/// <param name="executor">Opens the sessions.</param>
+/// <param name="prefix">See <see cref="OwnedSession.NumberOf"/>.</param>
+internal sealed class TransactionSessions(IOperationExecutor executor, uint prefix = 0)
 {
     /// <summary>Reason of a refusal after which the caller should refresh its routes.</summary>
     public const string NoGroup = "a group of the transaction's keys was removed, or is not yet known to this node";
@@ -136,7 +139,7 @@ internal sealed class TransactionSessions(IOperationExecutor executor)
         if (isOpen)
             ended(null);
         else
-            new Opening(this, executor, group, deadline).Start();
+            new Opening(this, executor, group, prefix, deadline).Start();
     }
 
     private void OnOpened(uint group, ulong number, Refusal? refusal)
@@ -167,14 +170,17 @@ internal sealed class TransactionSessions(IOperationExecutor executor)
         public List<Action<Refusal?>> Waiting { get; set; } = [];
     }
 
-    private sealed class Opening(TransactionSessions owner, IOperationExecutor executor, uint group, long deadline) : Operation
+    private sealed class Opening(TransactionSessions owner, IOperationExecutor executor, uint group, uint prefix, long deadline) : Operation
     {
         internal override bool CanPartitionMove => true;
 
         public void Start()
         {
             (Kind, Route, Deadline) = (OperationKind.Write, new PartitionRoute(group, 0), deadline);
-            OpenSessionCommand.Encode(Command);
+            if (prefix == 0)
+                OpenSessionCommand.Encode(Command);
+            else
+                OpenSessionCommand.EncodeOwned(Command, prefix);
             executor.Submit(this);
         }
 
@@ -182,7 +188,7 @@ internal sealed class TransactionSessions(IOperationExecutor executor)
         {
             var isDone = Status == OperationStatus.Completed && !HasMoved;
             var reason = HasMoved ? NoGroup : Reason;
-            var number = isDone ? new CommandResult(Result.Span).Revision : 0;
+            var number = isDone ? OwnedSession.NumberOf(prefix, new CommandResult(Result.Span).Revision) : 0;
             Command.Dispose();
             Result.Dispose();
             owner.OnOpened(group, number, isDone ? null : new Refusal(reason, executor.Now >= deadline));

@@ -41,6 +41,7 @@ internal sealed class RecordLookup(TenantRouter router, RouterWork work, Partiti
         if (revision <= _revision || node.Awaited is not null)
             return;
         _revision = revision;
+        node.OnRecord?.Invoke(router.Name, record);
         queues.SetRecord(record);
         node.SetKnown(router, true);
     }

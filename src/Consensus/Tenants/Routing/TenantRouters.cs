@@ -51,6 +51,9 @@ public sealed class TenantRouters
     public Func<string, Action<string>, Task<(string Reason, bool HasNoTenant)?>> OnMissing { get; set; } =
         static (name, _) => Task.FromResult<(string, bool)?>(($"there is no tenant {TenantDatabase.TenantOf(name)}", true));
 
+    /// <summary>Called with the name and the record of a tenant before its router uses the record. Must be quick.</summary>
+    public Action<string, TenantRecord>? OnRecord { get; init; }
+
     /// <summary>An event before which no tenant has routes, in words for messages; null after <see cref="Release"/>.</summary>
     internal string? Awaited => _awaited;
 

@@ -4,7 +4,7 @@ using RaftKv.Engine.Buffers;
 namespace RaftKv.Engine.State.Encoding;
 
 /// <summary>Writes the format of <see cref="ByteReader"/> to a <see cref="PooledBuffer"/>.</summary>
-internal static class ByteWriter
+public static class ByteWriter
 {
     /// <summary>Begins a command: writes its envelope, without session and sequence number.</summary>
     public static void WriteEnvelope(this PooledBuffer into, CommandKind kind)

@@ -33,6 +33,18 @@ public readonly ref struct CommandResult
         into.WriteUInt64(0);
     }
 
+    /// <summary>Bytes before the value in an Ok result of Get.</summary>
+    public const int RecordHeadSize = HeadSize + 9;
+
+    /// <summary>Completes the result of a Get whose value stands at <see cref="RecordHeadSize"/>.</summary>
+    public static void WriteRecordHead(Span<byte> result, in RecordHeader header)
+    {
+        result[0] = (byte)ResultStatus.Ok;
+        BinaryPrimitives.WriteUInt64LittleEndian(result[1..], header.Revision);
+        result[HeadSize] = (byte)header.Kind;
+        BinaryPrimitives.WriteInt64LittleEndian(result[(HeadSize + 1)..], header.ExpireAt);
+    }
+
     public ResultStatus Status => (ResultStatus)_encoded[0];
 
     /// <summary>

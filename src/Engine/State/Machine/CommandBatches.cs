@@ -8,7 +8,7 @@ namespace RaftKv.Engine.State.Machine;
 /// Reads the batches of an encoded command, each with its partition: a batch has one, a transaction over several partitions has
 /// one for each.
 /// </summary>
-internal ref struct CommandBatches
+public ref struct CommandBatches
 {
     private readonly uint _partition;
     private readonly BatchCommand _batch;

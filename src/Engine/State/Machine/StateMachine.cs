@@ -335,8 +335,11 @@ public sealed partial class StateMachine : IDisposable
         _context.Request = shouldApply ? new VoteId(State.Group, CommandEnvelope.Session(command), CommandEnvelope.Sequence(command)) : default;
         _context.AcknowledgedBelow = shouldApply ? CommandLink.AcknowledgedBelow(command) : 0;
 
-        var concernsSessions = shouldApply && IsSessionCommand(command);
-        if (shouldApply && CommandEnvelope.Kind(command) == CommandKind.SkipEntry)
+        var isCancelled = shouldApply && session is { IsOfClient: true } && SessionTable.MustCancel(session, command);
+        var concernsSessions = shouldApply && !isCancelled && IsSessionCommand(command);
+        if (isCancelled)
+            _context.Reply.Write(ResultStatus.Cancelled);
+        else if (shouldApply && CommandEnvelope.Kind(command) == CommandKind.SkipEntry)
             SkipEntryCommand.Apply(_context, State, command[CommandEnvelope.Size..]);
         else if (shouldApply && !concernsSessions && CommandLink.Of(command) is { } link)
             ApplyLinked(command, link, session!);
@@ -444,7 +447,8 @@ public sealed partial class StateMachine : IDisposable
         var body = command[CommandEnvelope.Size..];
         return CommandEnvelope.Kind(command) switch
         {
-            CommandKind.OpenSession => body.IsEmpty && CommandEnvelope.Session(command) == 0,
+            CommandKind.OpenSession => CommandEnvelope.Session(command) == 0
+                && (body.IsEmpty || (CommandEnvelope.Level(command) >= OwnedSession.Level && OpenSessionCommand.PrefixOf(body) != 0)),
             // A request that resolves itself would have two outcomes.
             CommandKind.ResolveOutcome => ResolveOutcomeCommand.TryRead(body, out var session, out var sequence)
                 && (session != CommandEnvelope.Session(command) || sequence != CommandEnvelope.Sequence(command)),
@@ -455,7 +459,7 @@ public sealed partial class StateMachine : IDisposable
     private void ApplyToSessions(CommandKind kind, ReadOnlySpan<byte> body)
     {
         if (kind == CommandKind.OpenSession)
-            OpenSessionCommand.Apply(_context, _sessions);
+            OpenSessionCommand.Apply(_context, _sessions, body);
         else if (ResolveOutcomeCommand.TryRead(body, out var session, out var sequence))
             ResolveOutcomeCommand.Apply(_context, _sessions, session, sequence);
     }

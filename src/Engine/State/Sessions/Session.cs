@@ -1,6 +1,7 @@
 using System.Buffers.Binary;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.Store;
 
 namespace RaftKv.Engine.State.Sessions;
 
@@ -57,6 +58,16 @@ internal sealed class Session(ulong number)
     /// <summary>True if the session has changed since it was saved.</summary>
     public bool IsDirty { get; set; }
 
+    /// <summary>True if a client without data numbers its writes in the session.</summary>
+    public bool IsOfClient => OwnedSession.IsOfClient(Number);
+
+    /// <summary>Header of the session's saved records.</summary>
+    public RecordHeader Header => new(OwnedSession.IsOwned(Number) ? 1 : Number, 0);
+
+    private ulong Window => IsOfClient ? SessionLimits.ClientWindow : (ulong)SessionLimits.Window;
+
+    private int MaxRetainedBytes => IsOfClient ? SessionLimits.ClientResultBytes + CommandLimits.ResultCeiling : SessionLimits.MaxRetainedBytes;
+
     /// <summary>Records a request.</summary>
     public void Touch(ulong index, long time) => (LastIndex, LastTime) = (index, time);
 
@@ -111,7 +122,7 @@ internal sealed class Session(ulong number)
             body = result;
         if (head.Revision == revision && body.Length == 8)
             (outcome.Body, outcome.Inline) = (OutcomeBody.Inline, BinaryPrimitives.ReadUInt64LittleEndian(body));
-        else if (body.Length > SessionLimits.MaxRetainedBytes || (body.Length > 0 && sequence < DroppedBelow))
+        else if (body.Length > MaxRetainedBytes || (body.Length > 0 && sequence < DroppedBelow))
             outcome.Body = OutcomeBody.Dropped;
         else if (body.Length > 0)
             outcome.Body = head.Revision == revision ? OutcomeBody.Retained : OutcomeBody.RetainedWhole;
@@ -119,7 +130,7 @@ internal sealed class Session(ulong number)
             Retain(sequence, body);
         _ring.Change(sequence) = outcome;
         _dirty.Set(Page(sequence), true);
-        if (RetainedBytes > SessionLimits.MaxRetainedBytes)
+        if (RetainedBytes > MaxRetainedBytes)
             DropOldest();
     }
 
@@ -275,7 +286,7 @@ internal sealed class Session(ulong number)
     {
         if (sequence <= Highest)
             return;
-        var floor = sequence > SessionLimits.Window ? Math.Max(Floor, sequence - SessionLimits.Window) : Floor;
+        var floor = sequence > Window ? Math.Max(Floor, sequence - Window) : Floor;
         for (var forgotten = Floor + 1; forgotten <= floor && forgotten <= Highest; forgotten++)
         {
             Drop(forgotten);
@@ -307,7 +318,7 @@ internal sealed class Session(ulong number)
     private void DropOldest()
     {
         var sequence = Math.Max(DroppedBelow, Floor + 1);
-        for (; RetainedBytes > SessionLimits.MaxRetainedBytes; sequence++)
+        for (; RetainedBytes > MaxRetainedBytes; sequence++)
             Drop(sequence);
         DroppedBelow = sequence;
     }

@@ -23,6 +23,15 @@ public static class SessionLimits
     /// </summary>
     public const int MaxRetainedInAll = 64 * 1024 * 1024;
 
+    /// <summary>Like <see cref="Window"/>, for the session of a client.</summary>
+    public const int ClientWindow = 1_024;
+
+    /// <summary>Maximum number of clients' sessions in a group. Another one evicts the longest idle session of the owner with the most.</summary>
+    public const int MaxClientSessions = 1_024;
+
+    /// <summary>Bytes of unacknowledged results above which the session of a client cancels further writes.</summary>
+    public const int ClientResultBytes = 4 * 1024 * 1024;
+
     /// <summary>Number of outcomes in one saved record.</summary>
     internal const int PageSize = 256;
 }

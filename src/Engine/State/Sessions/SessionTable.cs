@@ -53,12 +53,19 @@ internal sealed class SessionTable : IDisposable
     }
 
     /// <summary>Opens a session. Evicts the longest idle one if there are too many.</summary>
-    public void Open(ulong number, long time)
+    public void Open(ulong index, long time, uint prefix = 0)
     {
+        var number = OwnedSession.NumberOf(prefix, index);
+        // The numbers of an owner repeat after 2^32 entries.
+        if (prefix != 0 && _sessions.TryGetValue(number, out var namesake))
+            Evict(namesake);
+        if (OwnedSession.IsOfClient(number) && _sessions.Count >= SessionLimits.MaxClientSessions
+            && ListClients().Count() >= SessionLimits.MaxClientSessions)
+            Evict(FindOldestOfLargestOwner(static _ => 1)!);
         if (_sessions.Count == SessionLimits.MaxSessions)
             Evict(_oldest!);
         var session = new Session(number);
-        session.Touch(number, time);
+        session.Touch(index, time);
         Invariant.That(_sessions.TryAdd(number, session), $"session {number} opened twice");
         Append(session);
         MarkDirty(session);
@@ -70,6 +77,32 @@ internal sealed class SessionTable : IDisposable
         while (_oldest is { } session && IsIdle(session, time))
             Evict(session);
     }
+
+    /// <summary>
+    /// True if a client's write must be cancelled: it is a probe, or the client has yet to collect long results, or the write before it was
+    /// cancelled. The client sends cancelled writes again, and the last rule keeps their order.
+    /// </summary>
+    public static bool MustCancel(Session session, ReadOnlySpan<byte> command)
+    {
+        var sequence = CommandEnvelope.Sequence(command);
+        if (CommandEnvelope.Kind(command) == CommandKind.ResolveOutcome)
+            return true;
+        return CommandLink.AcknowledgedBelow(command) < sequence
+            && (session.RetainedBytes > SessionLimits.ClientResultBytes
+                || (session.TryFind(sequence - 1, out var previous, out _) && previous.Status == ResultStatus.Cancelled));
+    }
+
+    private IEnumerable<Session> ListClients()
+    {
+        for (var session = _oldest; session is not null; session = session.Newer)
+        {
+            if (session.IsOfClient)
+                yield return session;
+        }
+    }
+
+    private Session? FindOldestOfLargestOwner(Func<Session, long> sizeOf) =>
+        ListClients().Where(s => sizeOf(s) > 0).GroupBy(static s => OwnedSession.OwnerOf(s.Number)).MaxBy(owned => owned.Sum(sizeOf))?.First();
 
     private static bool IsIdle(Session session, long time) => time - session.LastTime >= SessionLimits.IdleTime;
 
@@ -101,7 +134,8 @@ internal sealed class SessionTable : IDisposable
                 context.Reply.Write(ResultStatus.Forgotten);
             return false;
         }
-        if (forgotten)
+        // A client may fetch the result of a vote, but must not change the node's session.
+        if (forgotten || (OwnedSession.IsOwned(session.Number) && !session.IsOfClient && CommandEnvelope.Kind(command) == CommandKind.ResolveOutcome))
         {
             Sometimes.Reached(Sometimes.DuplicateForgotten);
             context.Reply.Write(sequence == 0 ? ResultStatus.Malformed : ResultStatus.Forgotten);
@@ -134,6 +168,13 @@ internal sealed class SessionTable : IDisposable
         var before = session.RetainedBytes;
         session.Record(sequence, revision, result);
         _retainedBytes += session.RetainedBytes - before;
+        // Clients that never acknowledge must not displace the results of other tenants.
+        while (_retainedBytes > SessionLimits.MaxRetainedInAll && FindOldestOfLargestOwner(static s => s.RetainedBytes) is { } client)
+        {
+            Drop(client, client.Highest + 1);
+            MarkDirty(client);
+        }
+
         for (var oldest = _oldest; _retainedBytes > SessionLimits.MaxRetainedInAll && oldest is not null; oldest = oldest.Newer)
         {
             if (oldest.RetainedBytes == 0)
@@ -153,7 +194,7 @@ internal sealed class SessionTable : IDisposable
         if (!_sessions.TryGetValue(number, out var session))
             return ResultStatus.UnknownSession;
         // Cancelling a request moves the window up to it. A request far ahead would push out outcomes that clients still need.
-        if (sequence > session.Highest && sequence - session.Highest > SessionLimits.Window / 2)
+        if (!session.IsOfClient && sequence > session.Highest && sequence - session.Highest > SessionLimits.Window / 2)
             return ResultStatus.Malformed;
         if (!session.TryFind(sequence, out var found, out var forgotten))
         {
@@ -273,7 +314,7 @@ internal sealed class SessionTable : IDisposable
         session.IsDirty = false;
         _value.Clear();
         session.WriteHead(_value);
-        state.Write(Keyspace.System, HeadKey(session), new RecordHeader(session.Number, 0), _value.Span);
+        state.Write(Keyspace.System, HeadKey(session), session.Header, _value.Span);
         for (var page = session.NextDirtyPage(-1); page >= 0; page = session.NextDirtyPage(page))
             SavePage(state, session, page);
     }
@@ -283,7 +324,7 @@ internal sealed class SessionTable : IDisposable
         _value.Clear();
         var wasSaved = session.WritePage(page, _value);
         if (_value.Length > 0)
-            state.Write(Keyspace.System, PageKey(session, page), new RecordHeader(session.Number, 0), _value.Span);
+            state.Write(Keyspace.System, PageKey(session, page), session.Header, _value.Span);
         else if (wasSaved)
             state.Remove(Keyspace.System, PageKey(session, page));
     }

@@ -3,6 +3,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using RaftKv.Hosting.Node;
+using RaftKv.Hosting.Tenants;
 
 namespace RaftKv.Hosting;
 
@@ -45,26 +46,28 @@ internal sealed class SettingsService : IHostedService, IDisposable
         List<SettingsSource> sources = [.. services.GetServices<IConfiguration>().SelectMany(SettingsSource.FindIn).Distinct()];
         if (sources.Count > 0)
         {
-            var (node, loggers) = (services.GetRequiredService<RaftKvNode>(), services.GetRequiredService<ILoggerFactory>());
+            var tenants = services.GetRequiredService<TenantDirectory>();
+            var (node, loggers) = (services.GetService<RaftKvNode>(), services.GetRequiredService<ILoggerFactory>());
             var stopping = services.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping;
             var times = services.GetService<FirstReadTimes>() ?? FirstReadTimes.Default;
-            Task.Run(() => service.LoadAsync(sources, node, times, loggers, stopping)).GetAwaiter().GetResult();
+            Task.Run(() => service.LoadAsync(sources, tenants, node, times, loggers, stopping)).GetAwaiter().GetResult();
         }
 
         return service;
     }
 
     private async Task LoadAsync(
-        List<SettingsSource> sources, RaftKvNode node, FirstReadTimes times, ILoggerFactory loggers, CancellationToken stopping)
+        List<SettingsSource> sources, TenantDirectory tenants, RaftKvNode? node, FirstReadTimes times, ILoggerFactory loggers,
+        CancellationToken stopping)
     {
         // If the node cannot start, its own hosted service throws the reason. The watchers log it, because a validator can fail first.
-        var opening = node.Lifecycle.OpenAsync(loggers, stopping);
-        await Task.WhenAny(opening, node.Lifecycle.Searching).ConfigureAwait(false);
+        var opening = node?.Lifecycle.OpenAsync(loggers, stopping) ?? Task.CompletedTask;
+        await Task.WhenAny(opening, node?.Lifecycle.Searching ?? opening).ConfigureAwait(false);
         await opening.WaitAsync(times.Search, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        _stop = CancellationTokenSource.CreateLinkedTokenSource(node.Parts.Tenants.Clients.Stopping);
+        _stop = CancellationTokenSource.CreateLinkedTokenSource(tenants.Parts.Clients.Stopping);
         var stop = _stop.Token;
         using var forgiving = new ForgivingLoggerFactory(loggers);
-        var watchers = sources.ConvertAll(source => new SettingsWatcher(source, node, times, forgiving.CreateLogger<RaftKvNode>()));
+        var watchers = sources.ConvertAll(source => new SettingsWatcher(source, tenants, node, times, forgiving.CreateLogger<RaftKvNode>()));
         _watchers = Task.WhenAll(watchers.Select(WatchAsync));
         if (opening.IsCompleted)
         {

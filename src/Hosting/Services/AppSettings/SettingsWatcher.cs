@@ -5,6 +5,7 @@ using RaftKv.Consensus.Tenants;
 using RaftKv.Engine;
 using RaftKv.Engine.State;
 using RaftKv.Hosting.Requests;
+using RaftKv.Hosting.Tenants;
 using RaftKv.Hosting.Watches;
 
 namespace RaftKv.Hosting;
@@ -17,7 +18,7 @@ namespace RaftKv.Hosting;
 /// Settings never go back in time, because only the first read can be stale.
 /// Invariant: only the stop ends the rounds, and no log line has a value: <c>AppSettingsTests</c>.
 /// </remarks>
-internal sealed partial class SettingsWatcher(SettingsSource source, RaftKvNode node, FirstReadTimes times, ILogger logger)
+internal sealed partial class SettingsWatcher(SettingsSource source, TenantDirectory tenants, RaftKvNode? node, FirstReadTimes times, ILogger logger)
 {
     /// <summary>Pauses between rounds. The shortest gathers changes for one reload. It doubles while rounds fail.</summary>
     private static readonly TimeSpan ShortestPause = TimeSpan.FromMilliseconds(200), LongestPause = TimeSpan.FromSeconds(3);
@@ -45,7 +46,7 @@ internal sealed partial class SettingsWatcher(SettingsSource source, RaftKvNode 
             {
                 await RunRoundAsync(stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
                 _firstRead.TrySetResult();
-                await node.DefaultTenant.Client.Clock.DelayAsync(_pauses.Next(), stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                await tenants.Parts.Catalogue.Clock.DelayAsync(_pauses.Next(), stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
 
             source.Watching.Release();
@@ -91,7 +92,7 @@ internal sealed partial class SettingsWatcher(SettingsSource source, RaftKvNode 
         if (!FirstRead.IsCompleted)
             round.CancelAfter(times.Cluster);
         // The name can belong to a new tenant since the last round. A quota that is smaller than a round would refuse every round.
-        var tenant = node.Tenants.OpenWithoutQuota(source.Tenant, times.Cluster);
+        var tenant = tenants.OpenWithoutQuota(source.Tenant, times.Cluster);
         var signal = new KeySignal(tenant.Client, source.Prefix.ToArray(), round.Token) { IsPrefix = true };
         await using (signal.ConfigureAwait(false))
         {
@@ -122,7 +123,7 @@ internal sealed partial class SettingsWatcher(SettingsSource source, RaftKvNode 
     {
         using var read = CancellationTokenSource.CreateLinkedTokenSource(stop);
         read.CancelAfter(times.Replica);
-        if (await node.Parts.Tenants.Clients.OpenLocallyAsync(source.Tenant, times.Replica, read.Token).ConfigureAwait(false) is not { } client)
+        if (await tenants.Parts.Clients.OpenLocallyAsync(source.Tenant, times.Replica, read.Token).ConfigureAwait(false) is not { } client)
             return;
         var tenant = new Tenant(client);
         var keys = await SettingsScan.ReadAsync(o => tenant.ScanAsync(source.Prefix, o, read.Token), ReadConsistency.Stale).ConfigureAwait(false);
@@ -130,7 +131,7 @@ internal sealed partial class SettingsWatcher(SettingsSource source, RaftKvNode 
     }
 
     private bool ReportProblem(string service, string reason) =>
-        node.DefaultTenant.Client.Context.Problems.Report(service, reason, LongestPause + times.Total + node.Options.RequestTimeout);
+        tenants.Parts.Clients.Context!.Problems.Report(service, reason, LongestPause + times.Total + tenants.Parts.Catalogue.Timeout);
 
     private void LoadSaved()
     {
@@ -142,7 +143,9 @@ internal sealed partial class SettingsWatcher(SettingsSource source, RaftKvNode 
     {
         try
         {
-            use(new SettingsFile(node.Running.Open.Directory, source));
+            // A client has no directory for a copy.
+            if (node is not null)
+                use(new SettingsFile(node.Running.Open.Directory, source));
             return true;
         }
         catch (Exception e) when (e is IOException or InvalidDataException or UnauthorizedAccessException)

@@ -20,9 +20,21 @@ public static class OpenSessionCommand
 
     public static void Encode(PooledBuffer into) => into.WriteEnvelope(CommandKind.OpenSession);
 
-    internal static void Apply(CommandContext context, SessionTable sessions)
+    /// <summary>Encodes the opening of an <see cref="OwnedSession"/>. Body: the upper half of its number (4).</summary>
+    public static void EncodeOwned(PooledBuffer into, uint prefix)
     {
-        sessions.Open(context.Revision, context.Time);
+        Encode(into);
+        CommandEnvelope.RequireLevel(into.WritableSpan, OwnedSession.Level);
+        into.WriteUInt32(prefix);
+    }
+
+    /// <summary>Returns the upper half of an owned session's number; 0 for any other body.</summary>
+    internal static uint PrefixOf(ReadOnlySpan<byte> body) =>
+        body.Length == sizeof(uint) && new ByteReader(body).TryReadUInt32(out var prefix) && OwnedSession.IsOwned((ulong)prefix << 32) ? prefix : 0;
+
+    internal static void Apply(CommandContext context, SessionTable sessions, ReadOnlySpan<byte> body)
+    {
+        sessions.Open(context.Revision, context.Time, PrefixOf(body));
         context.Reply.Write(ResultStatus.Ok);
     }
 }

@@ -27,6 +27,17 @@ public static class ResolveOutcomeCommand
         into.WriteUInt64(sequence);
     }
 
+    /// <summary>
+    /// Encodes a probe: a command without a body that has the identity of a request in an <see cref="OwnedSession"/>. It gets the result of that
+    /// request. If a client's write has not been applied, the probe takes its place and ends as Cancelled.
+    /// </summary>
+    public static void EncodeProbe(PooledBuffer into, ulong session, ulong sequence)
+    {
+        into.WriteEnvelope(CommandKind.ResolveOutcome);
+        CommandEnvelope.RequireLevel(into.WritableSpan, OwnedSession.Level);
+        CommandEnvelope.SetIdentity(into.WritableSpan, session, sequence, 0);
+    }
+
     public static bool TryRead(ReadOnlySpan<byte> body, out ulong session, out ulong sequence)
     {
         sequence = 0;

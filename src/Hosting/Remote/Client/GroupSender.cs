@@ -1,0 +1,117 @@
+using RaftKv.Consensus.Groups;
+using RaftKv.Consensus.Transport;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Machine;
+
+namespace RaftKv.Hosting.Remote;
+
+/// <summary>
+/// Sends a client's requests for one group to the node that serves the group best. It repeats reads and other harmless requests until their
+/// deadline, and leaves writes to <see cref="SessionWrites"/>. Used under the <see cref="ClientGate"/>.
+/// </summary>
+internal sealed class GroupSender : IAnswerReceiver
+{
+    private readonly NodeConnections _nodes;
+    private readonly IClock _clock;
+    private readonly SessionWrites _writes;
+    private readonly LinkedList<RemoteRequest> _requests = new();
+
+    public GroupSender(uint group, NodeConnections nodes, IClock clock)
+    {
+        Group = group;
+        _nodes = nodes;
+        _clock = clock;
+        _writes = new SessionWrites(this);
+        Connection = nodes.Choose(group, null);
+    }
+
+    public uint Group { get; }
+
+    public NodeConnection? Connection { get; private set; }
+
+    public ClientGate Gate => _nodes.Gate;
+
+    public long Now => _clock.Now;
+
+    public void Add(RemoteRequest request)
+    {
+        if (request.Operation is { Kind: OperationKind.Write } write and not NodeCall && !CommandEnvelope.Kind(write.Command.Span).IsInternal())
+        {
+            _writes.Add(request);
+            return;
+        }
+
+        request.Owner = this;
+        _requests.AddLast(request.Place);
+        TrySend(request, Now);
+    }
+
+    /// <summary>Moves the requests to another node if their node is gone, or another one serves the group better.</summary>
+    public void OnNodesChanged()
+    {
+        var best = _nodes.Choose(Group, Connection);
+        if (best == Connection)
+            return;
+        Connection = best;
+        _writes.OnConnectionChanged();
+        OnTick();
+    }
+
+    /// <summary>Ends the requests that are past their deadline, and sends those that wait.</summary>
+    public void OnTick()
+    {
+        var now = Now;
+        for (var place = _requests.First; place is not null;)
+        {
+            var request = place.Value;
+            place = place.Next;
+            var call = request.Operation as NodeCall;
+            if (request.SentOn is { } former && former != Connection && (call is null || !former.IsReady))
+                request.Withdraw();
+            if (call is not null && request is { SentOn: null, MayHaveEffect: true })
+                Abandon(request, "the connection to the node has ended");
+            // The node limits each step of an administrative call, and a move can take any time.
+            else if (request.IsExpired(now) && (call?.Type != RequestType.Directory || request.SentOn is null))
+                Expire(request);
+            else if (request.SentOn is null)
+                TrySend(request, now);
+        }
+
+        _writes.OnTick(now);
+    }
+
+    public void OnAnswer(RemoteRequest request, in AnswerFrame answer)
+    {
+        if (answer.Status != OperationStatus.Deferred || request.Operation is NodeCall { Type: RequestType.Transaction })
+            Gate.End(request, answer);
+        else
+            request.MayHaveEffect = false;
+    }
+
+    public void EndAll(string reason)
+    {
+        while (_requests.First is { } first)
+            Abandon(first.Value, reason);
+        _writes.EndAll(reason);
+    }
+
+    public void Expire(RemoteRequest request) =>
+        Abandon(request, request.Reason is { } reason && Connection is not null ? $"its deadline passed: {reason}" : DescribeSilence());
+
+    /// <summary>Ends a request without an answer.</summary>
+    public void Abandon(RemoteRequest request, string reason) =>
+        Gate.End(request, request.MayHaveEffect ? OperationStatus.OutcomeUnknown : OperationStatus.Unavailable, reason);
+
+    public string DescribeSilence() => Connection is { } node
+        ? $"the deadline of the request passed, and no leader of group {Group} had answered through the node at {node.Address}"
+        : $"the deadline of the request passed, and the client is connected to no node ({_nodes.Describe()})";
+
+    private void TrySend(RemoteRequest request, long now)
+    {
+        var operation = request.Operation;
+        if (Connection is not { HasRoom: true } node || now < operation.NotBefore)
+            return;
+        request.MayHaveEffect = operation is { Kind: OperationKind.Write } and not NodeCall { Type: RequestType.Transaction };
+        node.Send(request, operation.Command.Span, now);
+    }
+}

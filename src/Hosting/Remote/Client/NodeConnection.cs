@@ -1,0 +1,150 @@
+using System.Text;
+using RaftKv.Consensus.Groups;
+using RaftKv.Consensus.Transport;
+using RaftKv.Engine;
+using RaftKv.Engine.State.Encoding;
+
+namespace RaftKv.Hosting.Remote;
+
+/// <summary>The client's end of one connection. Its callbacks take the <see cref="ClientGate"/>, and its other members need it.</summary>
+internal sealed class NodeConnection(NodeConnections all, IFrameChannel channel, string address) : IFrameReceiver
+{
+    // Times are counted in ticks, so that a pause of this process closes no connection.
+    private const int SilentTicks = 2 * RemoteExecutor.TicksPerSecond, GreetingTicks = 10 * RemoteExecutor.TicksPerSecond;
+
+    private const int MaxUnsentBytes = 4 << 20;
+
+    private readonly Dictionary<ulong, RemoteRequest> _awaited = [];
+    private readonly Dictionary<uint, GroupReport> _groups = [];
+    private ulong _lastId;
+    private long _ticks, _heardAt, _unsent;
+
+    public string Address => address;
+
+    /// <summary>True from the node's welcome until the end.</summary>
+    public bool IsReady { get; private set; }
+
+    /// <summary>The reason why the connection has ended; null until then.</summary>
+    public string? EndReason { get; private set; }
+
+    public bool HasRoom => Volatile.Read(ref _unsent) < MaxUnsentBytes;
+
+    /// <summary>Returns a value that is the greater, the better this node serves a group. A deposed leader has an earlier term.</summary>
+    public (bool HasLeader, ulong Term, GroupReach Reach, bool IsKnown) RankFor(uint group) =>
+        !_groups.TryGetValue(group, out var report) ? default
+        : report.Reach == GroupReach.NoLeader ? (false, 0, report.Reach, true)
+        : (true, report.Term, report.Reach, true);
+
+    public void Send(RemoteRequest request, ReadOnlySpan<byte> command, long now)
+    {
+        var operation = request.Operation;
+        request.Id = ++_lastId;
+        request.SentOn = this;
+        _awaited.Add(request.Id, request);
+        new RequestFrame
+        {
+            Id = request.Id,
+            Type = (operation as NodeCall)?.Type ?? (RequestType)operation.Kind,
+            HasDates = operation.HasDates && !request.IsProbed,
+            TimeoutMilliseconds = uint.CreateSaturating(((operation.Deadline - now) / 1_000_000) + 1),
+            Group = operation.Group,
+            Tenant = request.Tenant,
+            Command = command,
+        }.SendTo(channel);
+    }
+
+    public void Forget(ulong id) => _awaited.Remove(id);
+
+    public void OnTick()
+    {
+        if (++_ticks - _heardAt > (IsReady ? SilentTicks : GreetingTicks))
+            End("it does not answer");
+        else if (_ticks % RemoteExecutor.TicksPerSecond == 0)
+            channel.Send(ClientFrame.Ping, []);
+    }
+
+    public void End(string reason)
+    {
+        if (EndReason is not null)
+            return;
+        EndReason = reason;
+        IsReady = false;
+        channel.Close();
+        all.OnEnded(this);
+    }
+
+    public bool TryAdmit(int length) =>
+        length <= (IsReady ? AnswerFrame.MaxBytes : ushort.MaxValue) ? true : throw new InvalidDataException(DescribeStranger());
+
+    public void OnHeard() => _heardAt = _ticks;
+
+    public void OnUnsentChanged(int bytes) => Interlocked.Add(ref _unsent, bytes);
+
+    public void OnClosed(Exception? failure)
+    {
+        using (all.Gate.Enter())
+            End(IsReady ? failure?.Message.TrimEnd('.') ?? "it has closed the connection" : DescribeStranger());
+    }
+
+    public void OnFrame(ClientFrame type, ReadOnlySpan<byte> payload)
+    {
+        using var scope = all.Gate.Enter();
+        if (EndReason is not null)
+            return;
+        var reader = new ByteReader(payload);
+        switch (type)
+        {
+            case ClientFrame.Answer:
+                OnAnswer(AnswerFrame.Read(payload));
+                break;
+            case ClientFrame.Welcome when reader.TryReadUInt32(out var version) && version == ClientHello.Version && reader.TryReadUInt64(out var id):
+                IsReady = all.TryWelcome(this, id);
+                OnStatus(reader);
+                break;
+            case ClientFrame.Status:
+                OnStatus(reader);
+                break;
+            case ClientFrame.Votes when reader.TryReadUInt64(out var request):
+                if (_awaited.GetValueOrDefault(request) is not { Operation: NodeCall call } transaction)
+                    break;
+                call.Votes = AnnouncedVote.ReadAll(reader);
+                transaction.MayHaveEffect = true;
+                channel.Send(ClientFrame.Proceed, payload[..sizeof(ulong)]);
+                break;
+            case ClientFrame.Goodbye:
+                End(PrintableText.Of(Encoding.UTF8.GetString(payload)));
+                break;
+            default:
+                throw new InvalidDataException($"it has sent an unexpected frame of type {(int)type}");
+        }
+    }
+
+    private static string DescribeStranger() =>
+        "it has not greeted the client; check that this is the node's ClientAddress, and set CaFile if the node uses TLS on this machine";
+
+    private void OnAnswer(in AnswerFrame answer)
+    {
+        if (!_awaited.Remove(answer.Id, out var request))
+            return;
+        request.SentOn = null;
+        request.Reason = answer.Reason;
+        all.Times.Set(request.Operation.Group, answer.Time);
+        request.Owner.OnAnswer(request, answer);
+    }
+
+    private void OnStatus(ByteReader reader)
+    {
+        if (!IsReady)
+            return;
+        _groups.Clear();
+        while (!reader.AtEnd)
+        {
+            var report = GroupReport.Read(ref reader);
+            _groups[report.Group] = report;
+            if (report.Reach != GroupReach.NoLeader)
+                all.Times.Set(report.Group, report.Time);
+        }
+
+        all.OnChanged();
+    }
+}

@@ -1,0 +1,156 @@
+using Microsoft.Extensions.Logging;
+using RaftKv.Consensus.Transport;
+using RaftKv.Hosting.Requests;
+
+namespace RaftKv.Hosting.Remote;
+
+/// <summary>Keeps one connection to each address, and chooses the best one for a group. Used under the <see cref="ClientGate"/>.</summary>
+/// <param name="dialler">Connects to nodes.</param>
+/// <param name="greet">Returns the greeting for a new connection, with the present token.</param>
+/// <param name="times">Gets the log times that nodes report.</param>
+/// <param name="context">The client's clock, logger and end.</param>
+internal sealed partial class NodeConnections(INodeDialler dialler, Func<ClientHello> greet, GroupTimes times, ClientContext context)
+{
+    private const int LongestPauseTicks = RemoteExecutor.TicksPerSecond / 2, ResolveTicks = 2 * RemoteExecutor.TicksPerSecond;
+
+    private readonly List<Target> _targets = [];
+    private Task _resolving = Task.CompletedTask;
+    private long _ticks;
+    private ulong? _cluster;
+
+    public ClientGate Gate { get; } = new();
+
+    public GroupTimes Times => times;
+
+    /// <summary>Called after a connection has ended, or a node has reported its groups.</summary>
+    public Action OnChanged { get; set; } = static () => { };
+
+    public bool IsConnected => _targets.Exists(static t => t.Connection is { IsReady: true });
+
+    /// <summary>The refusal of the token, if a node has given one and no other node may still accept it; otherwise null.</summary>
+    public string? Denial => _targets.Exists(static t => t.Problem is null) ? null
+        : _targets.Find(static t => t.Problem!.StartsWith(PortRefusal.Denied, StringComparison.Ordinal))?.Problem;
+
+    /// <summary>Returns the state of each address, for a message.</summary>
+    public string Describe() => _targets.Count == 0 ? "the name of the nodes has no address yet"
+        : string.Join("; ", _targets.Select(t => $"{t.Address}: {(t.Connection is { IsReady: true } ? "connected" : t.Shown ?? "connecting")}"));
+
+    /// <summary>Returns the best connection for a group, and the present one among equals; null if there is none.</summary>
+    public NodeConnection? Choose(uint group, NodeConnection? present)
+    {
+        var best = present is { IsReady: true } ? present : null;
+        foreach (var target in _targets)
+        {
+            if (target.Connection is { IsReady: true } other && (best is null || other.RankFor(group).CompareTo(best.RankFor(group)) > 0))
+                best = other;
+        }
+
+        return best;
+    }
+
+    /// <summary>Checks the connections, and begins those that are due. Takes the gate itself.</summary>
+    public void Tick()
+    {
+        if (_ticks++ % ResolveTicks == 0 && _resolving.IsCompleted)
+            _resolving = ResolveAsync();
+        List<Target> due;
+        using (Gate.Enter())
+        {
+            _targets.ForEach(static t => t.Connection?.OnTick());
+            due = _targets.FindAll(t => t.RetryAt <= _ticks);
+            due.ForEach(static t => t.RetryAt = long.MaxValue);
+        }
+
+        due.ForEach(target => _ = ConnectAsync(target));
+    }
+
+    public void CloseAll(string reason) => _targets.ForEach(t => t.Connection?.End(reason));
+
+    /// <summary>Accepts a node of the cluster that answered first. Routes and sessions mean nothing in another cluster.</summary>
+    public bool TryWelcome(NodeConnection connection, ulong cluster)
+    {
+        if ((_cluster ??= cluster) != cluster)
+        {
+            connection.End("it belongs to another cluster than the first node of this client; if the cluster was replaced, restart the client");
+            return false;
+        }
+
+        var target = _targets.Find(t => t.Connection == connection)!;
+        target.Problem = null;
+        target.PauseTicks = 1;
+        LogConnected(context.Logger, target.Address);
+        return true;
+    }
+
+    public void OnEnded(NodeConnection connection) => OnFailed(_targets.Find(t => t.Connection == connection)!, connection.EndReason!);
+
+    [LoggerMessage(530, LogLevel.Information, "the client is connected to the node at {address}")]
+    private static partial void LogConnected(ILogger logger, string address);
+
+    [LoggerMessage(531, LogLevel.Warning, "the client has no connection to the node at {address}: {reason}")]
+    private static partial void LogDisconnected(ILogger logger, string address, string? reason);
+
+    private void OnFailed(Target target, string reason)
+    {
+        var isNew = target.Problem != reason;
+        target.Connection = null;
+        target.Problem = reason;
+        target.RetryAt = _ticks + target.PauseTicks;
+        target.PauseTicks = Math.Min(2 * target.PauseTicks, LongestPauseTicks);
+        if (isNew && !context.Stopping.IsCancellationRequested)
+            LogDisconnected(context.Logger, target.Address, target.Shown);
+        OnChanged();
+    }
+
+    private async Task ResolveAsync()
+    {
+        var addresses = await dialler.ResolveAsync(context.Stopping).ConfigureAwait(false);
+        using (Gate.Enter())
+        {
+            // A connection outlasts its address, which a name server may leave out while the node is not ready.
+            _targets.RemoveAll(t => addresses.Count > 0 && t.RetryAt != long.MaxValue && !addresses.Contains(t.Address));
+            _targets.AddRange(addresses.Except(_targets.ConvertAll(static t => t.Address)).Select(static address => new Target(address)));
+        }
+    }
+
+    private async Task ConnectAsync(Target target)
+    {
+        try
+        {
+            var hello = greet();
+            var channel = await dialler.ConnectAsync(target.Address, context.Stopping).ConfigureAwait(false);
+            using (Gate.Enter())
+            {
+                target.Connection = new NodeConnection(this, channel, target.Address);
+                channel.Start(target.Connection);
+                hello.SendTo(channel);
+                if (context.Stopping.IsCancellationRequested)
+                    target.Connection.End(RemoteExecutor.Stopped);
+            }
+        }
+#pragma warning disable CA1031 // the next attempt follows
+        catch (Exception e)
+#pragma warning restore CA1031
+        {
+            using (Gate.Enter())
+                OnFailed(target, e.Message.TrimEnd('.'));
+        }
+    }
+
+    private sealed class Target(string address)
+    {
+        public string Address => address;
+
+        public NodeConnection? Connection { get; set; }
+
+        /// <summary>The latest failure; null before the first one, and while connected.</summary>
+        public string? Problem { get; set; }
+
+        public string? Shown => Problem?.Replace(PortRefusal.Denied, "", StringComparison.Ordinal).TrimEnd('.');
+
+        /// <summary>Tick of the next attempt; <see cref="long.MaxValue"/> during an attempt or a connection.</summary>
+        public long RetryAt { get; set; }
+
+        public int PauseTicks { get; set; } = 1;
+    }
+}

@@ -1,0 +1,192 @@
+using System.Collections.Concurrent;
+using System.Text;
+using Microsoft.Extensions.Logging;
+using RaftKv.Consensus.Groups;
+using RaftKv.Consensus.Groups.Transactions;
+using RaftKv.Consensus.Tenants;
+using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Machine;
+using RaftKv.Engine.State.Sessions;
+using RaftKv.Engine.Store;
+using RaftKv.Hosting.Requests;
+
+namespace RaftKv.Hosting.Remote;
+
+/// <summary>
+/// Executes operations in a process without data. Routers and transactions run above it as in a node, so it only has to bring an operation to
+/// its group. It has no socket and no thread, so a simulation can run it. See docs/inside/remote.md. Thread-safe.
+/// </summary>
+internal sealed partial class RemoteExecutor : IOperationExecutor, IDisposable
+{
+    public const int TicksPerSecond = 40;
+
+    public const string Stopped = "this client has stopped";
+
+    private static readonly TimeSpan TickInterval = TimeSpan.FromSeconds(1) / TicksPerSecond;
+
+    private readonly IClock _clock;
+    private readonly ClientContext _context;
+    private readonly NodeConnections _nodes;
+    private readonly NodeTransactions _transactions;
+    private readonly Dictionary<uint, GroupSender> _groups = [];
+
+    // The name of each partition's tenant, which a node needs to check a request.
+    private readonly ConcurrentDictionary<uint, byte[]> _tenants = new() { [0] = Encoding.UTF8.GetBytes(TenantRecord.Default) };
+    private readonly ITimer _timer;
+    private volatile bool _isDisposed;
+
+    public RemoteExecutor(INodeDialler dialler, Func<ClientHello> greet, IClock clock, ClientContext context)
+    {
+        _clock = clock;
+        _context = context;
+        _nodes = new NodeConnections(dialler, greet, new GroupTimes(clock), context) { OnChanged = OnNodesChanged };
+        _transactions = new NodeTransactions(this) { Forward = batch => _ = new RemoteTransaction(this, _transactions!, batch).RunAsync() };
+        _timer = context.Clock.CreateTimer(_ => Tick(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
+        _timer.Change(TimeSpan.Zero, Timeout.InfiniteTimeSpan);
+    }
+
+    public long Now => _clock.Now;
+
+    public TimeProvider? CallerClock { get; init; }
+
+    /// <summary>Nodes accept no client below this level.</summary>
+    public int FeatureLevel => OwnedSession.Level;
+
+    public GroupTimes Times => _nodes.Times;
+
+    public bool IsDisposed => _isDisposed;
+
+    /// <summary>Returns whether a node is connected, and the state of each address.</summary>
+    public (bool IsConnected, string Description) Describe()
+    {
+        using (_nodes.Gate.Enter())
+            return (_nodes.IsConnected, _nodes.Describe());
+    }
+
+    /// <summary>Call it before a router uses the record of a tenant.</summary>
+    public void OnRecord(string tenant, TenantRecord record)
+    {
+        var name = Encoding.UTF8.GetBytes(tenant);
+        foreach (var partition in record.Partitions)
+            _tenants[partition.Number] = name;
+    }
+
+    public void Submit(Operation operation)
+    {
+        if (operation.TryPassToRouter())
+            return;
+        if (operation.IsTransaction)
+        {
+            _transactions.Run(operation);
+            return;
+        }
+
+        operation.Begin();
+        if (operation.Route == PartitionRoute.Unknown)
+            operation.CompleteAsMoved();
+        // That command names the partitions of any tenants. Without an answer, the renewer renews each lock alone.
+        else if (CommandEnvelope.Kind(operation.Command.Span) == CommandKind.RenewLocks)
+            operation.Complete(OperationStatus.Unavailable, "clients renew each lock alone");
+        else
+            Send(operation);
+    }
+
+    /// <summary>Sends a call to the node that serves the group of its route.</summary>
+    public Task CallAsync(NodeCall call)
+    {
+        Send(call);
+        return call.Ended;
+    }
+
+    public bool TryReadLocal(PartitionRoute route, ReadOnlySpan<byte> key, PooledBuffer value, out bool found, out RecordHeader header)
+    {
+        found = false;
+        header = default;
+        return false;
+    }
+
+    public GroupTime TimeOf(uint group) => Times.Of(group);
+
+    public bool IsLeaderReachable(uint group)
+    {
+        using (_nodes.Gate.Enter())
+            return SenderOf(group).Connection?.RankFor(group).HasLeader ?? false;
+    }
+
+    public string DescribeSilence(uint group)
+    {
+        using (_nodes.Gate.Enter())
+            return SenderOf(group).DescribeSilence();
+    }
+
+    /// <summary>Ends all requests, and closes the connections.</summary>
+    public void Dispose()
+    {
+        using var scope = _nodes.Gate.Enter();
+        _isDisposed = true;
+        _timer.Dispose();
+        foreach (var group in _groups.Values)
+            group.EndAll(Stopped);
+        _nodes.CloseAll(Stopped);
+    }
+
+    [LoggerMessage(532, LogLevel.Error, "the client had an internal error")]
+    private static partial void LogDefect(ILogger logger, Exception defect);
+
+    private void Send(Operation operation)
+    {
+        if (operation.Command.Length > CommandLimits.CommandCeiling)
+        {
+            CommandCheck.WriteRefusal(operation.Result, CeilingKind.Command);
+            operation.Complete(OperationStatus.Completed, null);
+            return;
+        }
+
+        var request = new RemoteRequest(operation, operation.Route == PartitionRoute.Catalogue ? [] : _tenants[operation.Route.Partition]);
+        using var scope = _nodes.Gate.Enter();
+        if (_isDisposed)
+            _nodes.Gate.End(request, OperationStatus.Unavailable, Stopped);
+        else
+            SenderOf(operation.Group).Add(request);
+    }
+
+    private GroupSender SenderOf(uint group) =>
+        _groups.TryGetValue(group, out var sender) ? sender : _groups[group] = new GroupSender(group, _nodes, _clock);
+
+    private void OnNodesChanged()
+    {
+        foreach (var group in _groups.Values)
+            group.OnNodesChanged();
+    }
+
+    private void Tick()
+    {
+        try
+        {
+            _nodes.Tick();
+            using var scope = _nodes.Gate.Enter();
+            var denial = _nodes.Denial;
+            foreach (var group in _groups.Values)
+            {
+                if (denial is null)
+                    group.OnTick();
+                else
+                    group.EndAll(denial);
+            }
+        }
+#pragma warning disable CA1031 // an exception of a timer would end the process
+        catch (Exception defect)
+#pragma warning restore CA1031
+        {
+            LogDefect(_context.Logger, defect);
+        }
+
+        using (_nodes.Gate.Enter())
+        {
+            if (!_isDisposed)
+                _timer.Change(TickInterval, Timeout.InfiniteTimeSpan);
+        }
+    }
+}

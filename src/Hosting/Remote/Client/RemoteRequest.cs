@@ -1,0 +1,62 @@
+using RaftKv.Consensus.Groups;
+
+namespace RaftKv.Hosting.Remote;
+
+/// <summary>An operation on its way from a client to a node. Used under the <see cref="ClientGate"/>.</summary>
+internal sealed class RemoteRequest
+{
+    /// <summary>Nanoseconds for which a client waits beyond a deadline. The node's answer at the deadline can tell that nothing happened.</summary>
+    private const long Grace = 200_000_000;
+
+    public RemoteRequest(Operation operation, byte[] tenant)
+    {
+        Operation = operation;
+        Tenant = tenant;
+        Place = new(this);
+    }
+
+    public Operation Operation { get; }
+
+    /// <summary>Name of the tenant; empty for the catalogue.</summary>
+    public byte[] Tenant { get; }
+
+    public LinkedListNode<RemoteRequest> Place { get; }
+
+    /// <summary>Gets the answer.</summary>
+    public IAnswerReceiver Owner { get; set; } = null!;
+
+    /// <summary>The connection on which an answer is awaited; null if there is none.</summary>
+    public NodeConnection? SentOn { get; set; }
+
+    public ulong Id { get; set; }
+
+    /// <summary>True from the sending of a write until an answer shows that it had no effect.</summary>
+    public bool MayHaveEffect { get; set; }
+
+    /// <summary>True if the awaited answer is that of a probe.</summary>
+    public bool IsProbed { get; set; }
+
+    /// <summary>True if a later write that may have the same key has taken effect.</summary>
+    public bool IsOvertaken { get; set; }
+
+    /// <summary>The latest reason that a node has given.</summary>
+    public string? Reason { get; set; }
+
+    public OperationStatus Outcome { get; set; }
+
+    public RemoteRequest? NextEnded { get; set; }
+
+    public bool IsExpired(long now) => now - (SentOn is null ? 0 : Grace) >= Operation.Deadline;
+
+    /// <summary>Stops waiting for the answer, which is ignored if it arrives.</summary>
+    public void Withdraw()
+    {
+        SentOn?.Forget(Id);
+        SentOn = null;
+    }
+}
+
+internal interface IAnswerReceiver
+{
+    void OnAnswer(RemoteRequest request, in AnswerFrame answer);
+}

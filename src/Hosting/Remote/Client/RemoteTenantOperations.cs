@@ -1,0 +1,97 @@
+using System.Runtime.CompilerServices;
+using System.Text.Json;
+using RaftKv.Consensus.Groups;
+using RaftKv.Consensus.Tenants;
+using RaftKv.Hosting.Cluster;
+using RaftKv.Hosting.Requests;
+using RaftKv.Hosting.Tenants;
+
+namespace RaftKv.Hosting.Remote;
+
+/// <summary>Administers tenants through a node.</summary>
+internal sealed class RemoteTenantOperations(RemoteExecutor executor, Catalogue catalogue) : ITenantOperations
+{
+    public Task CreateAsync(string name, TenantSettings? settings, CancellationToken cancellationToken) =>
+        CallAsync(new(DirectoryCall.Create, name) { Settings = settings }, cancellationToken);
+
+    public IAsyncEnumerable<TenantDescription> ListAsync(CancellationToken cancellationToken) =>
+        ListAsync(DirectoryCall.List, static reply => reply.Tenants!, cancellationToken);
+
+    public async Task<TenantDescription> DescribeAsync(string name, CancellationToken cancellationToken) =>
+        (await CallAsync(new(DirectoryCall.Describe, name), cancellationToken).ConfigureAwait(false)).Tenants![0];
+
+    public async Task AlterAsync(string name, Func<TenantSettings, TenantSettings> change, CancellationToken cancellationToken)
+    {
+        ArgumentNullException.ThrowIfNull(change);
+        DirectoryCall call;
+        do
+        {
+            var (record, _) = await catalogue.GetTenantAsync(TenantRules.CheckName(name), cancellationToken).ConfigureAwait(false);
+            var present = TenantRules.SettingsOf(record);
+            call = new(DirectoryCall.Change, name) { Expected = present, Settings = change(present) };
+        }
+        while (!(await CallAsync(call, cancellationToken).ConfigureAwait(false)).IsDone);
+    }
+
+    public async Task<bool> DropAsync(string name, CancellationToken cancellationToken) =>
+        (await CallAsync(new(DirectoryCall.Drop, name), cancellationToken).ConfigureAwait(false)).IsDone;
+
+    public async Task<string> CreateTokenAsync(string name, CancellationToken cancellationToken) =>
+        (await CallAsync(new(DirectoryCall.CreateToken, name), cancellationToken).ConfigureAwait(false)).Text!;
+
+    public Task RevokeTokensAsync(string name, CancellationToken cancellationToken) =>
+        CallAsync(new(DirectoryCall.RevokeTokens, name), cancellationToken);
+
+    public Task MoveAsync(string name, int partition, uint? group, CancellationToken cancellationToken) =>
+        CallAsync(new(DirectoryCall.Move, name) { Partition = partition, Group = group, ShouldWait = true }, cancellationToken);
+
+    public async Task<PartitionMoveDescription> BeginMoveAsync(
+        string name, int partition, uint? group, bool dryRun, CancellationToken cancellationToken)
+    {
+        var call = new DirectoryCall(DirectoryCall.Move, name) { Partition = partition, Group = group, IsDryRun = dryRun };
+        return (await CallAsync(call, cancellationToken).ConfigureAwait(false)).Moves![0];
+    }
+
+    public IAsyncEnumerable<PartitionMoveDescription> ListMovesAsync(CancellationToken cancellationToken) =>
+        ListAsync(DirectoryCall.ListMoves, static reply => reply.Moves!, cancellationToken);
+
+    private async IAsyncEnumerable<T> ListAsync<T>(
+        string action, Func<DirectoryReply, List<T>> select, [EnumeratorCancellation] CancellationToken cancellationToken)
+    {
+        foreach (var item in select(await CallAsync(new(action, TenantRecord.Default), cancellationToken).ConfigureAwait(false)))
+            yield return item;
+    }
+
+    private async Task<DirectoryReply> CallAsync(DirectoryCall call, CancellationToken cancellationToken)
+    {
+        TenantRules.CheckName(call.Tenant);
+        cancellationToken.ThrowIfCancellationRequested();
+        if (executor.IsDisposed)
+            throw TenantChecks.NodeDisposed();
+        var request = new NodeCall(RequestType.Directory, catalogue.Clock)
+        {
+            Kind = call.IsReadOnly ? OperationKind.Read : OperationKind.Write,
+            Route = PartitionRoute.Catalogue,
+            Deadline = executor.Now + TenantChecks.Nanoseconds(null, catalogue.Timeout),
+        };
+        request.Command.Write(JsonSerializer.SerializeToUtf8Bytes(call, DirectoryJson.Default.DirectoryCall));
+        await executor.CallAsync(request).WaitAsync(cancellationToken).ConfigureAwait(false);
+        if (request.Status == OperationStatus.OutcomeUnknown)
+            throw new OutcomeUnknownException($"The outcome is not known: {request.Reason}. Repeat the call.", default);
+        TenantChecks.ThrowUnlessCompleted(request);
+        var reply = JsonSerializer.Deserialize(request.Result.Span, DirectoryJson.Default.DirectoryReply)!;
+        return reply.Error is null ? reply : throw ToException(reply.Error, reply.Text!, call.Tenant);
+    }
+
+    private static Exception ToException(string type, string message, string tenant) => type switch
+    {
+        nameof(ArgumentException) => new ArgumentException(message),
+        nameof(ClientAccessException) => new ClientAccessException(message),
+        nameof(TenantExistsException) => new TenantExistsException(tenant),
+        nameof(UnknownTenantException) => UnknownTenantException.Because(message.TrimEnd('.')),
+        nameof(UnavailableException) => new UnavailableException(message),
+        nameof(OutcomeUnknownException) => new OutcomeUnknownException($"{message} Repeat the call.", default),
+        nameof(GroupChangeException) => new GroupChangeException(message),
+        _ => new RaftKvException(message),
+    };
+}

@@ -1,0 +1,169 @@
+using System.Collections.Concurrent;
+using RaftKv.Consensus.Groups.Node;
+using RaftKv.Consensus.Groups.Status;
+using RaftKv.Consensus.Groups.Transactions;
+using RaftKv.Consensus.Tenants;
+using RaftKv.Consensus.Transport;
+using RaftKv.Engine.Budgets;
+using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Sessions;
+using RaftKv.Hosting.Audit;
+using RaftKv.Hosting.Requests;
+using RaftKv.Hosting.Tenants;
+
+namespace RaftKv.Hosting.Remote;
+
+/// <summary>
+/// Serves clients without data, over any kind of channel. It holds their connections and tells them which groups this node leads. It has no
+/// socket and no thread, so a simulation can run it. See docs/inside/remote.md. Thread-safe.
+/// </summary>
+internal sealed class ClientPort : IDisposable
+{
+    public const int TicksPerSecond = 20;
+
+    /// <summary>Maximum number of connections without a valid token. Another one closes the oldest.</summary>
+    public const int MaxStrangers = 128;
+
+    private const int TicksPerStatus = 5;
+
+    private static readonly TimeSpan TickInterval = TimeSpan.FromSeconds(1) / TicksPerSecond;
+
+    private readonly Lock _gate = new();
+    private readonly List<PortConnection> _connections = [];
+    private readonly FairAllowance<uint> _slots = new(ratio: 15);
+    private readonly ConcurrentDictionary<uint, NodeTransactions> _transactions = new();
+    private readonly ITimer _timer;
+    private List<GroupReport> _reported = [];
+    private long _ticks;
+    private bool _isClosed;
+
+    public ClientPort(NodeRuntime runtime, TenantParts tenants, AuditTrail? audit = null)
+    {
+        Runtime = runtime;
+        Tenants = tenants;
+        Directory = new DirectoryCalls(new LocalTenantOperations(tenants), audit);
+        _timer = Clock.CreateTimer(_ => Tick(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
+    }
+
+    public NodeRuntime Runtime { get; }
+
+    public TenantParts Tenants { get; }
+
+    public DirectoryCalls Directory { get; }
+
+    /// <summary>Returns the identity of this node, which changes when the cluster is founded.</summary>
+    public required Func<NodeIdentity> Identity { get; init; }
+
+    public required TenantLimiters Limiters { get; init; }
+
+    public required PortTokens Tokens { get; init; }
+
+    public required PortLog Log { get; init; }
+
+    public CommandLimits Limits { get; init; } = CommandLimits.Default;
+
+    public int MaxConnections { get; init; } = 1_000;
+
+    public ClientClock Clock => Tenants.Catalogue.Clock;
+
+    public RequestMemory Memory => Tenants.Clients.Routers.Memory;
+
+    /// <summary>Number of connections with a valid token.</summary>
+    public long Clients => _slots.Used;
+
+    /// <summary>Takes over a new connection.</summary>
+    public void Accept(IFrameChannel channel, string address)
+    {
+        var connection = new PortConnection(this, channel, address);
+        lock (_gate)
+        {
+            if (_connections.Count - Clients >= MaxStrangers)
+                _connections.Find(static c => c.IsStranger)?.Close();
+            _connections.Add(connection);
+            channel.Start(connection);
+            if (_isClosed)
+                connection.Close();
+            else if (_connections.Count == 1)
+                _timer.Change(TickInterval, Timeout.InfiniteTimeSpan);
+        }
+    }
+
+    public void Remove(PortConnection connection)
+    {
+        lock (_gate)
+            _connections.Remove(connection);
+    }
+
+    /// <summary>Counts a connection. The clients of one tenant leave some connections to others.</summary>
+    public bool TryTakeSlot(uint owner)
+    {
+        lock (_slots)
+        {
+            var hasRoom = Clients < MaxConnections && (owner == OwnedSession.Administrator || _slots.HasRoom(owner, 1, MaxConnections));
+            if (hasRoom)
+                _slots.Add(owner, 1);
+            return hasRoom;
+        }
+    }
+
+    public void ReleaseSlot(uint owner) => _slots.Add(owner, -1);
+
+    /// <summary>Returns the coordinator whose votes the clients of an owner may ask about.</summary>
+    public NodeTransactions TransactionsOf(uint owner) => _transactions.GetOrAdd(
+        owner, static (id, runtime) => new NodeTransactions(runtime) { Sessions = new(runtime, OwnedSession.ForVotes(id)) }, Runtime);
+
+    /// <summary>Returns the payload of a <see cref="ClientFrame.Status"/>.</summary>
+    public byte[] EncodeStatus()
+    {
+        using var payload = new PooledBuffer();
+        ListGroups().ForEach(report => (report with { Time = Runtime.TimeOf(report.Group) }).WriteTo(payload));
+        return payload.Span.ToArray();
+    }
+
+    /// <summary>Closes all connections. Their clients continue at other nodes.</summary>
+    public void Dispose()
+    {
+        lock (_gate)
+        {
+            _isClosed = true;
+            _timer.Dispose();
+            _connections.ForEach(static connection => connection.Close());
+        }
+    }
+
+    private List<GroupReport> ListGroups()
+    {
+        var own = Identity().Number;
+        return [.. Runtime.Views.Select(view => new GroupReport(view.Group, ReachOf(view), view.Term, default))];
+
+        GroupReach ReachOf(GroupView view) =>
+            !view.IsHealthy ? GroupReach.NoLeader : view.Leader == own ? GroupReach.Leads : GroupReach.ReachesLeader;
+    }
+
+    private void Tick()
+    {
+        List<PortConnection> connections;
+        lock (_gate)
+            connections = [.. _connections];
+        try
+        {
+            var groups = ListGroups();
+            var status = ++_ticks % TicksPerStatus == 0 || !groups.SequenceEqual(_reported) ? EncodeStatus() : null;
+            _reported = groups;
+            connections.ForEach(connection => connection.OnTick(status));
+        }
+#pragma warning disable CA1031 // an exception of a timer would end the process
+        catch (Exception defect)
+#pragma warning restore CA1031
+        {
+            Log.OnDefect(defect);
+        }
+
+        lock (_gate)
+        {
+            if (!_isClosed && _connections.Count > 0)
+                _timer.Change(TickInterval, Timeout.InfiniteTimeSpan);
+        }
+    }
+}

@@ -1,0 +1,205 @@
+using System.Text;
+using RaftKv.Consensus.Groups;
+using RaftKv.Consensus.Placement;
+using RaftKv.Consensus.Tenants;
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Batches;
+using RaftKv.Engine.State.Commands.Custom;
+using RaftKv.Engine.State.Commands.Strings;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Machine;
+using RaftKv.Hosting.Requests;
+
+namespace RaftKv.Hosting.Remote;
+
+/// <summary>Checks the bytes of a client's command: its kinds, its partitions, its lengths, and the role that it needs.</summary>
+/// <remarks>Invariant: a kind that is not listed here is refused, so a new command is closed to clients (<c>ClientPortTests</c>).</remarks>
+internal struct CommandReview(PortOperation operation, TenantMap map, TokenGrant grant, ClientPort port)
+{
+    public const string NotForClients = PortRefusal.Denied + "Clients cannot send this command.";
+    public const string ReadOnlyToken = PortRefusal.Denied + "The token allows only to read.";
+
+    /// <summary>The reason why the command must not run; null if there is none.</summary>
+    public string? Refusal { get; private set; }
+
+    /// <summary>True if the refusal is likely to end soon.</summary>
+    public bool IsTemporary { get; private set; }
+
+    /// <summary>True if the tenant's record has no such partition in the group, or has a key of the command in another partition.</summary>
+    public bool IsMisrouted { get; private set; }
+
+    /// <summary>Number of operations that the tenant's quota counts.</summary>
+    public int Operations { get; private set; }
+
+    /// <summary>True if a used-up quota does not refuse the command, because it continues or ends work that the quota has admitted.</summary>
+    public readonly bool IsAdmitted => Operations == 0 || operation.CommandKind is CommandKind.RenewLock or CommandKind.ReleaseLock;
+
+    public static CommandReview Of(PortOperation operation, TenantMap map, TokenGrant grant, ClientPort port)
+    {
+        var review = new CommandReview(operation, map, grant, port);
+        review.CheckAll();
+        return review;
+    }
+
+    /// <summary>
+    /// Any token reads its tenant's record. An administrator reads all records, watches whole groups, and writes the keys of Data Protection.
+    /// </summary>
+    public static bool MayRunWithoutTenant(PortOperation operation, TokenGrant grant)
+    {
+        var kind = operation.CommandKind;
+        var body = operation.Command.Span[CommandEnvelope.Size..];
+        if (kind == CommandKind.WatchGroup)
+            return grant.IsAdministrator && operation is { Type: RequestType.Read, Route.Partition: 0 };
+        if (operation.Route != PartitionRoute.Catalogue || operation.HasDates)
+            return false;
+        if (!grant.IsAdministrator)
+        {
+            return operation.Kind != OperationKind.Write && kind == CommandKind.Get && GetCommand.TryRead(body, out var get)
+                && get.Key.SequenceEqual(TenantRecord.KeyOf(grant.Tenant!));
+        }
+
+        if (operation.Kind != OperationKind.Write)
+            return kind is CommandKind.Get or CommandKind.Scan or CommandKind.Watch;
+        if (kind != CommandKind.Batch || !BatchCommand.TryRead(body, out var batch))
+            return kind == CommandKind.OpenSession || WritesKeyRing(kind, body);
+        for (var commands = batch.Commands; BatchCommand.TryReadCommand(ref commands, out var partKind, out var part);)
+        {
+            if (!WritesKeyRing(partKind, part))
+                return false;
+        }
+
+        return true;
+    }
+
+    private static bool WritesKeyRing(CommandKind kind, ReadOnlySpan<byte> body)
+    {
+        var keys = CommandTable.ReadKeys(kind, body).GetEnumerator();
+        return kind is CommandKind.Put or CommandKind.CompareAndSet && keys.MoveNext() && keys.Current.StartsWith("key-ring"u8);
+    }
+
+    /// <summary>The commands of the .NET API.</summary>
+    private static bool IsForClients(CommandKind kind) => kind is CommandKind.Get or CommandKind.Put or CommandKind.Delete
+        or CommandKind.CompareAndSet or CommandKind.Increment or CommandKind.Expire or CommandKind.Scan or CommandKind.SampleKeys
+        or CommandKind.Watch or CommandKind.ReadTenure or CommandKind.TakePermits or CommandKind.Custom or CommandKind.Preview
+        or CommandKind.AcquireLock or CommandKind.RenewLock or CommandKind.ReleaseLock or CommandKind.AwaitLock or CommandKind.SetGuard
+        or CommandKind.ListGuards or CommandKind.ElementGet or CommandKind.ElementPut or CommandKind.ElementRemove or CommandKind.ElementRequire
+        or CommandKind.ElementScan or CommandKind.ElementBrowse or CommandKind.HashIncrement or CommandKind.ListPush or CommandKind.ListPop
+        or CommandKind.ListRange or CommandKind.SortedSetAdd or CommandKind.SortedSetGet or CommandKind.SortedSetRange
+        or CommandKind.SortedSetRemove or CommandKind.SortedSetRemoveRange or CommandKind.StreamAdd or CommandKind.StreamRange
+        or CommandKind.QueueAdd or CommandKind.QueueTake or CommandKind.QueueSettle or CommandKind.QueueDeadLetter or CommandKind.QueueClear
+        or CommandKind.QueuePeek or CommandKind.QueueList or CommandKind.QueueBrowse or CommandKind.QueueRemove or CommandKind.QueueMove;
+
+    private static CommandKind WithinQuota(CommandKind kind) => kind switch
+    {
+        CommandKind.PutBeyondQuota => CommandKind.Put,
+        CommandKind.QueueAddBeyondQuota => CommandKind.QueueAdd,
+        CommandKind.AcquireLockBeyondQuota => CommandKind.AcquireLock,
+        _ => kind,
+    };
+
+    private static int LongestValue(CommandKind kind, ReadOnlySpan<byte> body) => kind switch
+    {
+        CommandKind.Put when PutCommand.TryRead(body, out var put) => put.Value.Length,
+        CommandKind.CompareAndSet when CompareAndSetCommand.TryRead(body, out var set) => set.Value.Length,
+        _ => 0,
+    };
+
+    private void CheckAll()
+    {
+        var command = operation.Command.WritableSpan;
+        var kind = operation.CommandKind;
+        var isTransaction = operation.Type == RequestType.Transaction;
+        var index = isTransaction ? -1 : FindPartition(operation.Route.Partition);
+        if (kind == CommandKind.OpenSession && operation.Type == RequestType.Write)
+            return;
+        var hasBatches = kind == CommandKind.Batch
+            || (!isTransaction && kind == (operation.Kind == OperationKind.Write ? CommandKind.GroupBatch : CommandKind.ReadTransaction));
+        if (hasBatches && CommandBatches.TryRead(command, out var batches))
+        {
+            while (batches.TryReadNext(out var partition, out var batch))
+                CheckBatch(command, batch, isTransaction ? -1 : FindPartition(partition));
+            Operations = Math.Max(1, Operations);
+        }
+        else if (isTransaction)
+        {
+            Refusal = NotForClients;
+        }
+        else
+        {
+            Check(ref command[0], command[CommandEnvelope.Size..], index);
+        }
+
+        // A body without room for its date throws here, and not on the shard's thread.
+        if (operation.HasDates && Refusal is null)
+            CommandTable.ShiftDates(command, 0);
+    }
+
+    private void CheckBatch(Span<byte> command, BatchCommand batch, int index)
+    {
+        var parts = batch.Parts;
+        for (var i = 0u; i < batch.ConditionCount && BatchCommand.TryReadCondition(ref parts, out _, out var key); i++)
+            CheckKey(key, index);
+        while (Refusal is null && BatchCommand.TryReadCommand(ref parts, out var kind, out var body))
+        {
+            RequiredCommand.Unwrap(ref kind, ref body);
+            // The byte of the kind stands before the body.
+            if (((ReadOnlySpan<byte>)command).Overlaps(body, out var start))
+                Check(ref command[start - 1], body, index);
+            else
+                Refusal = NotForClients;
+        }
+    }
+
+    private void Check(ref byte encodedKind, ReadOnlySpan<byte> body, int index)
+    {
+        var kind = WithinQuota((CommandKind)encodedKind);
+        if (!grant.IsAdministrator)
+            encodedKind = (byte)kind;
+        if (!IsForClients(kind))
+        {
+            Refusal = NotForClients;
+            return;
+        }
+
+        if (!kind.IsReadOnly() && (grant.Role == TokenRole.ReadOnly || operation.Kind != OperationKind.Write))
+            Refusal = grant.Role == TokenRole.ReadOnly ? ReadOnlyToken : NotForClients;
+        foreach (var key in CommandTable.ReadKeys(kind, body))
+            CheckKey(key, index);
+        if (body.Length > port.Limits.MaxValueBytes && port.Limits.CheckValue(LongestValue(kind, body)) is { } tooLong)
+            Refusal ??= PortRefusal.TooLong + tooLong;
+        if (Refusal is null && kind == CommandKind.Custom && CustomCommand.TryRead(body, out var custom))
+            CheckCustom(Encoding.UTF8.GetString(custom.Name));
+        if (kind is not (CommandKind.Watch or CommandKind.AwaitLock or CommandKind.ReadTenure or CommandKind.QueueSettle
+            or CommandKind.QueueDeadLetter))
+            Operations++;
+    }
+
+    private void CheckKey(ReadOnlySpan<byte> key, int index)
+    {
+        if (port.Limits.CheckKey(key.Length) is { } tooLong)
+            Refusal ??= PortRefusal.TooLong + tooLong;
+        IsMisrouted |= index >= 0 && map.Record.Partitions.Count > 1 && map.IndexOf(KeyPartitioner.HashOf(key)) != index;
+    }
+
+    private void CheckCustom(string name)
+    {
+        try
+        {
+            if (port.Tenants.Clients.Context?.Commands is not { } commands || commands.FindObstacle(name) is not { } obstacle)
+                return;
+            Refusal = $"command {name} cannot be called: {obstacle}";
+            IsTemporary = commands.IsIncomplete;
+        }
+        catch (ArgumentException e)
+        {
+            Refusal = PortRefusal.Invalid + e.Message;
+        }
+    }
+
+    private int FindPartition(uint partition)
+    {
+        var index = map.Record.IndexOf(partition);
+        IsMisrouted |= index < 0 || map.Record.Partitions[index].Group != operation.Group;
+        return index;
+    }
+}

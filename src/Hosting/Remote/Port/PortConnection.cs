@@ -1,0 +1,244 @@
+using System.Text;
+using RaftKv.Consensus.Tenants;
+using RaftKv.Consensus.Transport;
+using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Sessions;
+using RaftKv.Hosting.Requests;
+
+namespace RaftKv.Hosting.Remote;
+
+/// <summary>The node's end of a client's connection: its greeting, its token, its heartbeats and its memory. Thread-safe.</summary>
+/// <remarks>Invariant: nothing of a connection stays in the node after its requests have ended (<c>ClientPortTests</c>).</remarks>
+internal sealed class PortConnection(ClientPort port, IFrameChannel channel, string address) : IFrameReceiver
+{
+    /// <summary>Frames up to this length need no room in the node's memory.</summary>
+    private const int FewBytes = 16 << 10;
+
+    private const int MaxUnsentBytes = 8 << 20;
+
+    // Times are counted in ticks, so that a pause of this process closes no connection.
+    private const int GreetingTicks = 10 * ClientPort.TicksPerSecond, SilentTicks = 30 * ClientPort.TicksPerSecond;
+
+    private readonly Lock _gate = new(), _memoryGate = new();
+
+    // Null until the token is accepted, and after the end.
+    private volatile PortRequests? _requests;
+    private volatile bool _isClosed;
+    private TenantLimiter? _limiter;
+    private Task _tokenCheck = Task.CompletedTask;
+    private bool _hasGreeted;
+    private long _ticks, _heardAt, _sentAt, _unsent;
+    private long _closesAt = GreetingTicks;
+    private int _admitted;
+
+    // Accounts in the node's memory. They are apart from the tenant's commands, so that the first frame and the first answer always have room.
+    private string _inputAccount = "", _outputAccount = "";
+
+    public ClientPort Port => port;
+
+    public IFrameChannel Channel => channel;
+
+    public string Address => address;
+
+    public bool IsStranger => _requests is null && !_isClosed;
+
+    /// <summary>True if an answer of this length may wait for the client.</summary>
+    public bool HasRoomFor(int bytes) => Volatile.Read(ref _unsent) is var unsent
+        && (unsent + bytes <= FewBytes || (unsent < MaxUnsentBytes && port.Memory.HasRoom(_outputAccount, bytes)));
+
+    public void Close()
+    {
+        _isClosed = true;
+        channel.Close();
+    }
+
+    public bool TryAdmit(int length)
+    {
+        if (length > (_requests is null ? ClientHello.MaxBytes : RequestFrame.MaxBytes))
+            throw new InvalidDataException(_hasGreeted ? "its frame is too long" : "it is no RaftKv client, or expects TLS");
+        if (!HasRoomFor(0) || (length > FewBytes && !port.Memory.HasRoom(_inputAccount, length)))
+            return false;
+        SetAdmitted(length > FewBytes ? length : 0);
+        return true;
+    }
+
+    public void OnFrame(ClientFrame type, ReadOnlySpan<byte> payload)
+    {
+        SetAdmitted(0);
+        switch (type)
+        {
+            case ClientFrame.Hello when !_hasGreeted:
+                _hasGreeted = true;
+                _ = GuardAsync(GreetAsync(ClientHello.Read(payload)));
+                break;
+            case ClientFrame.Request when _hasGreeted:
+                _requests?.OnRequest(RequestFrame.Read(payload));
+                break;
+            case ClientFrame.Proceed when _hasGreeted && new ByteReader(payload).TryReadUInt64(out var id):
+                _requests?.OnProceed(id);
+                break;
+            case ClientFrame.Ping when _hasGreeted:
+                break;
+            default:
+                throw new InvalidDataException($"it has sent an unexpected frame of type {(int)type}");
+        }
+    }
+
+    public void OnHeard() => _heardAt = _ticks;
+
+    public void OnUnsentChanged(int bytes)
+    {
+        lock (_memoryGate)
+        {
+            if (bytes < 0 || _unsent == 0)
+                _sentAt = _ticks;
+            var counted = Math.Max(_unsent + bytes, FewBytes) - Math.Max(_unsent, FewBytes);
+            _unsent += bytes;
+            if (counted != 0)
+                port.Memory.Add(_outputAccount, counted);
+        }
+    }
+
+    public void OnClosed(Exception? failure)
+    {
+        _isClosed = true;
+        SetAdmitted(0);
+        EndRequests();
+        port.Remove(this);
+        if (failure is InvalidDataException)
+            port.Log.OnRefused(address, failure.Message);
+        else if (failure is not (null or IOException))
+            port.Log.OnDefect(failure);
+    }
+
+    /// <summary>Checks the times and the token, and sends a status unless it is null.</summary>
+    public void OnTick(byte[]? status)
+    {
+        _ticks++;
+        if (_ticks > _closesAt || _ticks - _heardAt > SilentTicks || (_unsent > 0 && _ticks - _sentAt > SilentTicks))
+            Close();
+        if (_requests is not { } requests)
+            return;
+        if (status is not null)
+            channel.Send(ClientFrame.Status, status);
+        requests.OnTick();
+        if (_ticks % ClientPort.TicksPerSecond == 0 && _tokenCheck.IsCompleted)
+            _tokenCheck = GuardAsync(CheckTokenAsync(requests.Grant));
+    }
+
+    /// <summary>Closes the connection if work in the background fails.</summary>
+    public async Task GuardAsync(Task work)
+    {
+        await work.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (work.Exception?.InnerException is RaftKvException failure)
+            Dismiss(failure.Message);
+        else if (!work.IsCompletedSuccessfully && !_isClosed)
+            Fail(work.Exception?.InnerException ?? new OperationCanceledException());
+    }
+
+    /// <summary>Closes the connection because of a defect. May be called on a shard's thread.</summary>
+    public void Fail(Exception defect)
+    {
+        Close();
+        port.Log.OnDefect(defect);
+    }
+
+    private async Task GreetAsync(ClientHello hello)
+    {
+        if (port.Runtime.FeatureLevel < OwnedSession.Level)
+        {
+            Dismiss($"clients need feature level {OwnedSession.Level}, and the cluster is starting or has nodes of an earlier version");
+            return;
+        }
+
+        if (await port.Tokens.FindAsync(hello).ConfigureAwait(false) is not { } grant)
+        {
+            port.Log.OnRefused(address, "its token is not valid");
+            Dismiss(PortRefusal.Denied + "The token is unknown or has expired, or the option Tenant does not name its tenant.");
+            return;
+        }
+
+        var record = grant.Tenant is null ? null : await port.Tenants.Catalogue.ReadLocalRecordAsync(grant.Tenant, default).ConfigureAwait(false);
+        if (TryBeginRequests(grant, record) is { } refusal)
+        {
+            port.Log.OnRefused(address, refusal);
+            Dismiss(refusal);
+            return;
+        }
+
+        port.Log.OnConnected(hello.Name, address, grant.Name);
+    }
+
+    /// <summary>Returns null, or the reason why there is no room for the connection.</summary>
+    private string? TryBeginRequests(TokenGrant grant, TenantRecord? record)
+    {
+        lock (_gate)
+        {
+            if (_isClosed)
+                return null;
+            var requests = new PortRequests(this, grant);
+            var limiter = grant.Tenant is null ? null : requests.Open(grant.Tenant).Limiter;
+            if (record is not null)
+                limiter!.ApplyLimits(record);
+            var refusal = limiter?.TryAddConnection();
+            if (refusal is null && !port.TryTakeSlot(requests.Owner))
+            {
+                limiter?.RemoveConnection();
+                refusal = $"the node has no room for another such client: {nameof(RaftKvOptions.ClientConnections)} is {port.MaxConnections}";
+            }
+
+            if (refusal is not null)
+            {
+                requests.Dispose();
+                return refusal;
+            }
+
+            _limiter = limiter;
+            _inputAccount = $"{grant.Tenant} frames";
+            _outputAccount = $"{grant.Tenant} answers";
+            _closesAt = long.MaxValue;
+            _requests = requests;
+            using var welcome = new PooledBuffer();
+            welcome.WriteUInt32(ClientHello.Version);
+            welcome.WriteUInt64(port.Identity().Cluster);
+            channel.Send(ClientFrame.Welcome, welcome.Span, port.EncodeStatus());
+            return null;
+        }
+    }
+
+    private void EndRequests()
+    {
+        lock (_gate)
+        {
+            if (_requests is not { } requests)
+                return;
+            _requests = null;
+            _limiter?.RemoveConnection();
+            port.ReleaseSlot(requests.Owner);
+            requests.Dispose();
+        }
+    }
+
+    private async Task CheckTokenAsync(TokenGrant grant)
+    {
+        // The client connects again: it may have a new token by now.
+        if (!await port.Tokens.IsStillValidAsync(grant).ConfigureAwait(false))
+            Dismiss("the token was revoked or has expired");
+    }
+
+    /// <summary>Serves no further request, and gives the client a second to read the reason.</summary>
+    private void Dismiss(string reason)
+    {
+        EndRequests();
+        _closesAt = _ticks + ClientPort.TicksPerSecond;
+        channel.Send(ClientFrame.Goodbye, Encoding.UTF8.GetBytes(reason));
+    }
+
+    private void SetAdmitted(int bytes)
+    {
+        if (bytes != _admitted)
+            port.Memory.Add(_inputAccount, bytes - _admitted);
+        _admitted = bytes;
+    }
+}

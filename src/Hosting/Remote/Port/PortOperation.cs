@@ -1,0 +1,171 @@
+using System.Buffers.Binary;
+using System.Text;
+using RaftKv.Consensus.Groups;
+using RaftKv.Consensus.Groups.Node;
+using RaftKv.Consensus.Groups.Transactions;
+using RaftKv.Consensus.Tenants;
+using RaftKv.Consensus.Transport;
+using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Strings;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Sessions;
+using RaftKv.Engine.Store;
+
+namespace RaftKv.Hosting.Remote;
+
+/// <summary>The request of a client on its way through the node. Its end sends the answer. Pooled.</summary>
+internal sealed class PortOperation : Operation, IRemoteCaller
+{
+    /// <summary>Nanoseconds for which a node keeps a request, whose client may be gone. A client with more time sends it again.</summary>
+    private const long LongestStay = 60_000_000_000;
+
+    /// <summary>Approximate memory of an operation without its command.</summary>
+    private const int OwnBytes = 512;
+
+    private static readonly ObjectPool<PortOperation> Pool = new(1_024);
+
+    private PortRequests _requests = null!;
+    private string _account = "";
+    private int _counted;
+    private bool _hasMoreTime;
+
+    public ulong Id { get; private set; }
+
+    public RequestType Type { get; private set; }
+
+    /// <summary>Counts the bytes of the result; null if no quota applies.</summary>
+    public TenantLimiter? Limiter { get; set; }
+
+    public CommandKind CommandKind => CommandEnvelope.Kind(Command.Span);
+
+    internal override bool HasOwnIdentity => true;
+
+    // To a question for an outcome, Moved would mean that the write had no effect.
+    internal override bool CanPartitionMove => CommandKind != CommandKind.ResolveOutcome;
+
+    protected internal override int MaxTransactionResultBytes => AnswerFrame.MaxBytes / 2;
+
+    private PortConnection Connection => _requests.Connection;
+
+    /// <summary>Copies a request, and counts it for a tenant. Returns null if the node's memory has no room.</summary>
+    public static PortOperation? TryRent(PortRequests requests, in RequestFrame request, string account)
+    {
+        var port = requests.Connection.Port;
+        var bytes = request.Command.Length + OwnBytes;
+        if (!port.Memory.HasRoom(account, bytes))
+            return null;
+        if (!Pool.TryTake(out var operation))
+            operation = new PortOperation();
+        operation.Command.Write(request.Command);
+        port.Memory.Add(account, bytes);
+        var timeout = request.TimeoutMilliseconds * 1_000_000L;
+        operation._requests = requests;
+        operation._account = account;
+        operation._counted = bytes;
+        operation._hasMoreTime = timeout > LongestStay;
+        operation.Id = request.Id;
+        operation.Type = request.Type;
+        operation.Kind = request.Type == RequestType.Transaction ? OperationKind.Write : (OperationKind)request.Type;
+        operation.HasDates = request.HasDates;
+        operation.Deadline = port.Runtime.Now + Math.Min(timeout, LongestStay);
+        operation.Route = new PartitionRoute(request.Group, CommandEnvelope.Partition(request.Command));
+        operation.Attempts = 0;
+        operation.Begin();
+        return operation;
+    }
+
+    /// <summary>Ends the request without effect, and makes the client send it again.</summary>
+    public void Defer(string reason) => Complete(OperationStatus.Deferred, reason);
+
+    /// <summary>Submits the operation to its group. A read of one key at its leader needs no other thread.</summary>
+    public void Run()
+    {
+        var runtime = Connection.Port.Runtime;
+        if (Kind != OperationKind.Write && CommandKind == CommandKind.Get && TryReadLocal(runtime))
+            Complete(OperationStatus.Completed, null);
+        else
+            runtime.Submit(this);
+    }
+
+    public void Announce(IReadOnlyList<Participant> participants, Action<bool> confirmed)
+    {
+        using var payload = new PooledBuffer();
+        payload.WriteUInt64(Id);
+        foreach (var participant in participants)
+        {
+            var vote = participant.Vote;
+            new AnnouncedVote(new(vote.Group, vote.Session, vote.Sequence), [.. participant.Parts.Select(p => p.Route.Partition)]).WriteTo(payload);
+        }
+
+        var channel = Connection.Channel;
+        if (_requests.TryAwaitProceed(Id, Deadline, confirmed))
+            channel.Send(ClientFrame.Votes, payload.Span);
+        else
+            confirmed(false);
+    }
+
+    protected internal override bool HasRoom(int resultBytes) => Connection.HasRoomFor(resultBytes);
+
+    protected internal override void OnCompleted()
+    {
+        var port = Connection.Port;
+        try
+        {
+            SendAnswer(port.Runtime);
+            if (Defect is not null)
+                port.Log.OnDefect(Defect);
+        }
+#pragma warning disable CA1031 // this thread can be a shard's
+        catch (Exception defect)
+#pragma warning restore CA1031
+        {
+            Connection.Fail(defect);
+        }
+
+        port.Memory.Add(_account, -_counted);
+        Command.Dispose();
+        Result.Dispose();
+        Limiter = null;
+        _requests = null!;
+        // A coordinator refers to its operation beyond the end.
+        if (Type != RequestType.Transaction)
+            Pool.Return(this);
+    }
+
+    private bool TryReadLocal(NodeRuntime runtime)
+    {
+        if (!GetCommand.TryRead(Command.Span[CommandEnvelope.Size..], out var get) || get.HeaderOnly)
+            return false;
+        Result.SetLength(CommandResult.RecordHeadSize);
+        if (!runtime.TryReadLocal(Route, get.Key, Result, out var found, out var header) || !found || header.Kind != ValueKind.Bytes)
+            return false;
+        CommandResult.WriteRecordHead(Result.WritableSpan, header);
+        return true;
+    }
+
+    private void SendAnswer(NodeRuntime runtime)
+    {
+        var (status, reason) = Status switch
+        {
+            OperationStatus.Unavailable when _hasMoreTime && runtime.Now >= Deadline => (OperationStatus.Deferred, Reason),
+            OperationStatus.Completed when Attempts > 1 && Result.Span[0] == (byte)ResultStatus.UnknownSession && CanPartitionMove =>
+                (OperationStatus.OutcomeUnknown, "its session has ended"),
+            // The session retains the result of a write, and the client asks for it again. Votes are released at once.
+            OperationStatus.Completed when Result.Length > OwnBytes && Type != RequestType.Transaction && !HasRoom(Result.Length) =>
+                (Kind == OperationKind.Write ? OperationStatus.OutcomeUnknown : OperationStatus.Deferred, "the node had no room for the result"),
+            _ => (Status, Reason),
+        };
+        // The client learns the number of its session in the place of the revision.
+        if (CommandKind == CommandKind.OpenSession && Result.Span is [(byte)ResultStatus.Ok, ..])
+        {
+            var session = OwnedSession.NumberOf(OwnedSession.ForWrites(_requests.Owner), new CommandResult(Result.Span).Revision);
+            BinaryPrimitives.WriteUInt64LittleEndian(Result.WritableSpan[1..], session);
+        }
+
+        var body = status == OperationStatus.Completed ? Result.Span : Encoding.UTF8.GetBytes(reason ?? "the node has deferred it");
+        Limiter?.CountBytes(body.Length);
+        var time = IsTransaction ? default : runtime.TimeOf(Group);
+        new AnswerFrame { Id = Id, Status = status, Time = time, Groups = GroupsOfResults, Body = body }.SendTo(Connection.Channel);
+    }
+}

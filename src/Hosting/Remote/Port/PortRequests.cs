@@ -1,0 +1,218 @@
+using System.Text;
+using System.Text.Json;
+using RaftKv.Consensus.Groups;
+using RaftKv.Consensus.Tenants;
+using RaftKv.Consensus.Transport;
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Control;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Sessions;
+using RaftKv.Hosting.Requests;
+
+namespace RaftKv.Hosting.Remote;
+
+/// <summary>Decides what each request of an authenticated connection concerns, and whether its token allows that. Thread-safe.</summary>
+/// <remarks>Invariant: a tenant's token reaches only that tenant's partitions, record and sessions (<c>ClientPortTests</c>).</remarks>
+internal sealed class PortRequests(PortConnection connection, TokenGrant grant) : IDisposable
+{
+    private const int MaxCalls = 16;
+
+    /// <summary>Higher numbers would reach into the bits of a <see cref="CommandLink"/>.</summary>
+    private const ulong MaxSequence = 1UL << 44;
+
+    private readonly Lock _gate = new();
+    private readonly Dictionary<string, PortTenant> _tenants = new(StringComparer.Ordinal);
+    private readonly Dictionary<ulong, (long Deadline, Action<bool> Confirmed)> _announced = [];
+#pragma warning disable CA2213 // it has no timer, and calls under way still use its token
+    private readonly CancellationTokenSource _ended = new();
+#pragma warning restore CA2213
+    private int _calls;
+
+    public PortConnection Connection => connection;
+
+    public TokenGrant Grant => grant;
+
+    /// <summary>The owner of the client's sessions.</summary>
+    public uint Owner { get; } = grant.IsAdministrator ? OwnedSession.Administrator : grant.TenantId;
+
+    private ClientPort Port => connection.Port;
+
+    public PortTenant Open(ReadOnlySpan<char> name)
+    {
+        lock (_gate)
+        {
+            if (_tenants.GetAlternateLookup<ReadOnlySpan<char>>().TryGetValue(name, out var tenant))
+                return tenant;
+            if (_ended.IsCancellationRequested)
+                throw new IOException("the connection has ended");
+            var text = name.ToString();
+            return _tenants[text] = RaftKvOptions.IsName(text) ? new PortTenant(this, text) : throw new InvalidDataException("it names no tenant");
+        }
+    }
+
+    public void OnRequest(in RequestFrame request)
+    {
+        if (request.Type == RequestType.Directory)
+        {
+            OnCall(request);
+            return;
+        }
+
+        Span<char> name = stackalloc char[RequestFrame.MaxTenantBytes];
+        name = name[..Encoding.Latin1.GetChars(request.Tenant, name)];
+        var kind = CommandEnvelope.Kind(request.Command);
+        var isQuestion = kind == CommandKind.ResolveOutcome;
+        var hasTenant = !isQuestion && kind != CommandKind.WatchGroup
+            && (request.Type == RequestType.Transaction || request.Group != NodeConfiguration.MetaGroup);
+        if (hasTenant && !grant.IsAdministrator && !name.SequenceEqual(grant.Tenant))
+        {
+            Answer(request.Id, OperationStatus.Unavailable, DescribeOtherTenant());
+            return;
+        }
+
+        var tenant = hasTenant ? Open(name) : null;
+        if (PortOperation.TryRent(this, request, tenant?.Limiter.Name ?? grant.Tenant ?? "") is not { } operation)
+            Answer(request.Id, OperationStatus.Unavailable, Operation.NoMemory);
+        else if (operation.Type == RequestType.Write && grant.Role == TokenRole.ReadOnly)
+            operation.Refuse(CommandReview.ReadOnlyToken);
+        else if (isQuestion)
+            OnQuestion(operation);
+        else if (!TryRewriteEnvelope(operation))
+            RefuseSession(operation);
+        else if (tenant is not null)
+            tenant.Submit(operation);
+        else if (CommandReview.MayRunWithoutTenant(operation, grant))
+            operation.Run();
+        else
+            operation.Refuse(grant.IsAdministrator ? CommandReview.NotForClients : DescribeOtherTenant());
+    }
+
+    /// <summary>Keeps the callback until the client confirms the votes of a transaction. False if the connection has ended.</summary>
+    public bool TryAwaitProceed(ulong id, long deadline, Action<bool> confirmed)
+    {
+        lock (_gate)
+            return !_ended.IsCancellationRequested && _announced.TryAdd(id, (deadline, confirmed));
+    }
+
+    public void OnProceed(ulong id) => EndAnnouncement(id, isConfirmed: true);
+
+    public void OnTick() => ExpireAnnouncements(Port.Runtime.Now);
+
+    public void Dispose()
+    {
+        _ended.Cancel();
+        ExpireAnnouncements(long.MaxValue);
+        lock (_gate)
+        {
+            foreach (var tenant in _tenants.Values)
+                Port.Limiters.Release(tenant.Limiter);
+            _tenants.Clear();
+        }
+    }
+
+    /// <summary>The client then opens a session of its own. Its token may have been replaced by one of another owner.</summary>
+    private static void RefuseSession(PortOperation operation)
+    {
+        CommandResult.Write(operation.Result, ResultStatus.UnknownSession);
+        operation.Complete(OperationStatus.Completed, null);
+    }
+
+    /// <summary>Keeps only the fields of the envelope that a client may choose. False if a write names no session of this owner.</summary>
+    private bool TryRewriteEnvelope(PortOperation operation)
+    {
+        var command = operation.Command.WritableSpan;
+        if (operation.Type != RequestType.Write)
+        {
+            command[1] = Math.Min(command[1], (byte)Port.Runtime.FeatureLevel);
+            CommandEnvelope.SetTenure(command, 0);
+            CommandEnvelope.SetIdentity(command, 0, 0, 0);
+            return true;
+        }
+
+        if (operation.CommandKind == CommandKind.OpenSession)
+        {
+            operation.Command.Clear();
+            OpenSessionCommand.EncodeOwned(operation.Command, OwnedSession.ForWrites(Owner));
+            return true;
+        }
+
+        command[1] = OwnedSession.Level;
+        var session = CommandEnvelope.Session(command);
+        var sequence = CommandEnvelope.Sequence(command);
+        return OwnedSession.IsOfClient(session) && OwnedSession.OwnerOf(session) == Owner && sequence is > 0 and < MaxSequence
+            && CommandEnvelope.AcknowledgedBelow(command) <= sequence;
+    }
+
+    /// <summary>Handles a probe, or a question for an outcome. Both can cancel a write.</summary>
+    private void OnQuestion(PortOperation operation)
+    {
+        var command = operation.Command.Span;
+        var isProbe = !ResolveOutcomeCommand.TryRead(command[CommandEnvelope.Size..], out var session, out var sequence);
+        if (isProbe)
+            (session, sequence) = (CommandEnvelope.Session(command), CommandEnvelope.Sequence(command));
+        var isAllowed = OwnedSession.OwnerOf(session) == Owner || (grant.IsAdministrator && !isProbe);
+        if (!isAllowed || operation.Type != RequestType.Write || (OwnedSession.IsOwned(session) && sequence >= MaxSequence))
+        {
+            operation.Refuse(PortRefusal.Denied + "The id does not belong to a write of a client with a token of this tenant.");
+            return;
+        }
+
+        operation.Command.Clear();
+        if (isProbe)
+            ResolveOutcomeCommand.EncodeProbe(operation.Command, session, sequence);
+        else
+            ResolveOutcomeCommand.Encode(operation.Command, session, sequence);
+        operation.Route = new PartitionRoute(operation.Group, 0);
+        operation.Run();
+    }
+
+    private void OnCall(in RequestFrame request)
+    {
+        DirectoryCall? call;
+        try
+        {
+            call = request.Command.Length > DirectoryCall.MaxBytes ? null
+                : JsonSerializer.Deserialize(request.Command, DirectoryJson.Default.DirectoryCall);
+        }
+        catch (Exception e) when (e is JsonException or ArgumentException)
+        {
+            call = null;
+        }
+
+        if (call is not { Action: not null, Tenant: not null })
+            throw new InvalidDataException("it has sent a malformed call");
+        if (Volatile.Read(ref _calls) >= MaxCalls)
+            Answer(request.Id, OperationStatus.Deferred, $"{MaxCalls} other administrative calls of this client were under way");
+        else
+            _ = connection.GuardAsync(CallAsync(request.Id, call));
+    }
+
+    private async Task CallAsync(ulong id, DirectoryCall call)
+    {
+        Interlocked.Increment(ref _calls);
+        var reply = await Port.Directory.RunAsync(call, grant, connection.Address, _ended.Token).ConfigureAwait(false);
+        Interlocked.Decrement(ref _calls);
+        Answer(id, OperationStatus.Completed, JsonSerializer.Serialize(reply, DirectoryJson.Default.DirectoryReply));
+    }
+
+    private string DescribeOtherTenant() => $"{PortRefusal.Denied}The token opens only the keys of tenant {grant.Tenant}.";
+
+    private void Answer(ulong id, OperationStatus status, string text) =>
+        new AnswerFrame { Id = id, Status = status, Body = Encoding.UTF8.GetBytes(text) }.SendTo(connection.Channel);
+
+    private void ExpireAnnouncements(long now)
+    {
+        List<ulong>? due;
+        lock (_gate)
+            due = _announced.Count == 0 ? null : [.. _announced.Where(pair => pair.Value.Deadline <= now).Select(static pair => pair.Key)];
+        due?.ForEach(id => EndAnnouncement(id, isConfirmed: false));
+    }
+
+    private void EndAnnouncement(ulong id, bool isConfirmed)
+    {
+        (long, Action<bool> Confirmed) announced;
+        lock (_gate)
+            _announced.Remove(id, out announced);
+        announced.Confirmed?.Invoke(isConfirmed);
+    }
+}

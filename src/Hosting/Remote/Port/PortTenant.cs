@@ -1,0 +1,123 @@
+using RaftKv.Consensus.Groups;
+using RaftKv.Consensus.Tenants;
+using RaftKv.Hosting.Requests;
+
+namespace RaftKv.Hosting.Remote;
+
+/// <summary>Checks the requests of one connection for one tenant against its routes and quota, and submits them. Thread-safe.</summary>
+/// <remarks>
+/// If a request names a route that this node does not know, either side may have an old record. The request then waits for a linearizable read of
+/// the record, and so do those behind it.
+/// Invariant: requests reach their groups in the order of their arrival.
+/// </remarks>
+internal sealed class PortTenant(PortRequests requests, string name) : IThreadPoolWorkItem
+{
+    private const long LookupTime = 1_000_000_000;
+
+    private readonly Lock _gate = new();
+    private readonly Queue<PortOperation> _held = [];
+    private readonly TenantRouter _router = (TenantRouter)requests.Connection.Port.Tenants.Clients.Routers.Of(name);
+
+    // Number of the held requests that arrived before the running look-up began.
+    private int _covered;
+    private (string Reason, bool HasNoTenant)? _failure;
+
+    public TenantLimiter Limiter { get; } = requests.Connection.Port.Limiters.Acquire(name);
+
+    private ClientPort Port => requests.Connection.Port;
+
+    public void Submit(PortOperation operation)
+    {
+        lock (_gate)
+        {
+            if (_held.Count == 0 && TryDecide(operation))
+                return;
+            _held.Enqueue(operation);
+            if (_held.Count == 1)
+                LookUp();
+        }
+    }
+
+    /// <summary>Continues after a look-up.</summary>
+    public void Execute()
+    {
+        lock (_gate)
+        {
+            for (; _held.TryPeek(out var operation); _held.Dequeue(), _covered--)
+            {
+                if (TryDecide(operation))
+                    continue;
+                if (_covered <= 0)
+                {
+                    LookUp();
+                    return;
+                }
+
+                if (_failure is { HasNoTenant: false } || operation.Type == RequestType.Transaction)
+                    operation.Defer(_failure?.Reason ?? "its tenant has changed");
+                else
+                    operation.CompleteAsMoved();
+            }
+        }
+    }
+
+    private void LookUp()
+    {
+        _covered = _held.Count;
+        _router.Refresh(Port.Runtime.Now + LookupTime, failure =>
+        {
+            _failure = failure;
+            Port.Clock.Continue(this);
+        });
+    }
+
+    /// <summary>Submits or ends an operation. False if its route is not the tenant's, as far as this node knows.</summary>
+    private bool TryDecide(PortOperation operation)
+    {
+        var generation = operation.Generation;
+        try
+        {
+            if (_router.Table.Map is not { } map || (!requests.Grant.IsAdministrator && map.Record.Id != requests.Grant.TenantId))
+                return false;
+            var review = CommandReview.Of(operation, map, requests.Grant, Port);
+            if (review.Refusal is { } refusal)
+                operation.Complete(review.IsTemporary ? OperationStatus.Deferred : OperationStatus.Unavailable, refusal);
+            else if (review.IsMisrouted)
+                return false;
+            else if (!review.IsAdmitted && Limiter.OperationRefusal is { } exceeded)
+                operation.Complete(OperationStatus.Unavailable, PortRefusal.Quota + exceeded);
+            else
+                Run(operation, map, review.Operations);
+        }
+#pragma warning disable CA1031 // a defect costs the request
+        catch (Exception defect)
+#pragma warning restore CA1031
+        {
+            if (operation.Generation == generation)
+                operation.CompleteAfterDefect(defect);
+            else
+                requests.Connection.Fail(defect);
+        }
+
+        return true;
+    }
+
+    private void Run(PortOperation operation, TenantMap map, int operations)
+    {
+        if (operations > 0)
+        {
+            Limiter.CountOperations(operations);
+            Limiter.CountBytes(operation.Command.Length);
+            operation.Limiter = Limiter;
+        }
+
+        if (operation.Type != RequestType.Transaction)
+        {
+            operation.Run();
+            return;
+        }
+
+        operation.AddressTransaction(new AdmittedRouter(_router, map.Record.Id));
+        Port.TransactionsOf(requests.Owner).Run(operation);
+    }
+}

@@ -1,0 +1,17 @@
+using Microsoft.Extensions.Diagnostics.HealthChecks;
+
+namespace RaftKv.Hosting;
+
+/// <summary>Reports a client as degraded while it has no node, or has not loaded its settings. It sends no request.</summary>
+internal sealed class ClientHealthCheck(RaftKvClient client, IEnumerable<SettingsSource> settings) : IHealthCheck
+{
+    public Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default)
+    {
+        var (isConnected, nodes) = client.Executor.Describe();
+        var unread = settings.FirstOrDefault(source => !source.IsLoaded && !source.WasAbsent);
+        return Task.FromResult(
+            !isConnected ? HealthCheckResult.Degraded($"the client is connected to no node ({nodes})")
+            : unread is not null ? HealthCheckResult.Degraded($"the client is connected, but the settings {unread} are not loaded")
+            : HealthCheckResult.Healthy($"the client is connected ({nodes})"));
+    }
+}
