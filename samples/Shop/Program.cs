@@ -1,5 +1,6 @@
 using System.Threading.RateLimiting;
 using Microsoft.AspNetCore.DataProtection;
+using RaftKv.AspNetCore;
 using RaftKv.Caching;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Jobs;
@@ -60,8 +61,10 @@ var app = builder.Build();
 app.UseExceptionHandler();
 app.UseRateLimiter();
 app.MapHealthChecks("/health");
+
+// The console, and the routes for the command raftkv. A service with a login adds RequireAuthorization for its operators.
 if (app.Configuration["OperatorKey"] is { Length: > 0 } operatorKey)
-    app.MapOperator(operatorKey);
+    app.MapRaftKv("/raftkv").AllowTokens(operatorKey);
 
 app.MapGet("/", (ShopSettings settings) => settings.Greeting);
 app.MapPost("/cards", (string customer, Cards cards) => cards.Issue(customer));

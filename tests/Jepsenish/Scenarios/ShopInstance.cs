@@ -8,7 +8,7 @@ namespace RaftKv.Tests.Jepsenish.Scenarios;
 /// <summary>An instance of <c>samples/Shop</c> as a real process, and a client of it.</summary>
 internal sealed class ShopInstance(string name, string directory) : IDisposable
 {
-    private const string OperatorKey = "key-of-the-test";
+    private const string OperatorKey = "the-key-of-the-test";
 
     private static readonly TimeSpan ClientTimeout = TimeSpan.FromSeconds(8);
 
@@ -73,13 +73,14 @@ internal sealed class ShopInstance(string name, string directory) : IDisposable
     public Task<string?> ReadTextAsync(HttpMethod method, string path) =>
         AskAsync(method, path, async answer => answer.IsSuccessStatusCode ? await answer.Content.ReadAsStringAsync() : null);
 
-    /// <summary>Calls an endpoint of the operator. Returns the status and the text of the answer.</summary>
-    public async Task<(HttpStatusCode Status, string Text)> OperateAsync(HttpMethod method, string path, TimeSpan timeout)
+    /// <summary>Calls the HTTP API as the operator. Returns the status and the body of the answer.</summary>
+    public async Task<(HttpStatusCode Status, byte[] Body)> OperateAsync(HttpMethod method, string path, TimeSpan timeout, byte[]? body = null)
     {
         using var limit = new CancellationTokenSource(timeout);
-        using var request = new HttpRequestMessage(method, $"operator/{path}") { Headers = { Authorization = new("Bearer", OperatorKey) } };
+        using var request = new HttpRequestMessage(method, $"raftkv/v1/{path}") { Headers = { Authorization = new("Bearer", OperatorKey) } };
+        request.Content = body is null ? null : new ByteArrayContent(body);
         using var answer = await _http.SendAsync(request, limit.Token);
-        return (answer.StatusCode, await answer.Content.ReadAsStringAsync());
+        return (answer.StatusCode, await answer.Content.ReadAsByteArrayAsync());
     }
 
     public void Dispose()

@@ -1,4 +1,5 @@
 using System.Net;
+using System.Text;
 using RaftKv.Hosting.Cluster;
 using RaftKv.Hosting.Tenants;
 using Xunit;
@@ -13,6 +14,8 @@ internal sealed class Operator(ShopCluster cluster, Customers customers, ShopChe
 {
     /// <summary>The customers need 4 s for so many orders. A message of the shop that fails for 3 s has used all its attempts.</summary>
     private const int LongOutage = 160;
+
+    private byte[]? _backup;
 
     private string TenantPath => $"tenants/{cluster.Tenant}";
 
@@ -113,7 +116,7 @@ internal sealed class Operator(ShopCluster cluster, Customers customers, ShopChe
     public async Task SplitAsync()
     {
         var partitions = (await DescribeTenantAsync()).Groups.Count + 2;
-        await cluster.OperateAsync(HttpMethod.Patch, $"{TenantPath}?partitions={partitions}");
+        await ChangeTenantAsync("partitions", partitions);
         await cluster.AwaitAsync($"there are {partitions} partitions", DescribeTenantAsync, tenant => tenant.Groups.Count == partitions);
     }
 
@@ -121,7 +124,8 @@ internal sealed class Operator(ShopCluster cluster, Customers customers, ShopChe
     public async Task MovePartitionAsync()
     {
         var target = (await DescribeTenantAsync()).Groups[0] == 2 ? 3u : 2u;
-        await cluster.OperateAsync(HttpMethod.Post, $"{TenantPath}/move?partition=0&group={target}");
+        await cluster.OperateAsync(HttpMethod.Post, $"{TenantPath}/partitions/0/move?group={target}");
+        await cluster.UntilAsync("the move has ended", async () => await cluster.DescribeAsync<object[]>("moves") is []);
         Assert.Equal(target, (await DescribeTenantAsync()).Groups[0]);
     }
 
@@ -129,11 +133,11 @@ internal sealed class Operator(ShopCluster cluster, Customers customers, ShopChe
     public async Task ExhaustQuotaAsync(string quota, int limit)
     {
         await Task.WhenAll(Enumerable.Range(0, 60).Select(_ => customers.OrderAsync(cluster.All[0])));
-        await cluster.OperateAsync(HttpMethod.Patch, $"{TenantPath}?{quota}={limit}");
+        await ChangeTenantAsync(quota, limit);
         await customers.AwaitAnswersAsync(HttpStatusCode.TooManyRequests, 1);
         cluster.SkipToNextMinute();
         await customers.AwaitAnswersAsync(HttpStatusCode.TooManyRequests, LongOutage);
-        await cluster.OperateAsync(HttpMethod.Patch, $"{TenantPath}?{quota}=0");
+        await ChangeTenantAsync(quota, 0);
     }
 
     /// <summary>security.md: the three steps of a rotation, and the restarts after a theft.</summary>
@@ -188,9 +192,12 @@ internal sealed class Operator(ShopCluster cluster, Customers customers, ShopChe
         checks.Expected = expected;
     }
 
-    private async Task BackUpAsync() => await cluster.OperateAsync(HttpMethod.Post, "backup");
+    private async Task BackUpAsync() => _backup = await cluster.OperateAsync(HttpMethod.Post, "backup");
 
-    private async Task RestoreAsync(string query) => await cluster.OperateAsync(HttpMethod.Post, $"restore?{query}");
+    private async Task RestoreAsync(string query) => await cluster.OperateAsync(HttpMethod.Post, $"restores?{query}", _backup);
+
+    private async Task ChangeTenantAsync(string setting, int value) =>
+        await cluster.OperateAsync(HttpMethod.Patch, TenantPath, Encoding.UTF8.GetBytes($$"""{"{{setting}}":{{value}}}"""));
 
     /// <summary>Waits until the archive has a restore point from after this call. The next file can still have an earlier one.</summary>
     private Task AwaitRestorePointAsync()

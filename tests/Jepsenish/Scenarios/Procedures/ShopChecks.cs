@@ -1,4 +1,5 @@
 using System.Net;
+using RaftKv.AspNetCore.Http;
 using RaftKv.Tests.Jepsenish.Workloads;
 using Xunit;
 
@@ -23,9 +24,10 @@ internal sealed class ShopChecks(ShopCluster cluster, Customers customers)
     public async Task OpenShopAsync()
     {
         await cluster.AddAsync("n1", "n2", "n3");
-        Assert.Equal(HttpStatusCode.Unauthorized, await cluster.All[0].SendAsync(HttpMethod.Get, "operator/nodes"));
+        Assert.Equal(HttpStatusCode.Unauthorized, await cluster.All[0].SendAsync(HttpMethod.Get, "raftkv/v1/nodes"));
         await SetPriceAsync("tea", $"{Tea}");
-        _login = new(cluster.Tenant, await cluster.OperateAsync(HttpMethod.Post, $"tenants/{cluster.Tenant}/tokens"));
+        var created = await cluster.OperateAsync(HttpMethod.Post, $"tenants/{cluster.Tenant}/tokens");
+        _login = new(cluster.Tenant, ClusterJson.Deserialize<TenantToken>(created).Token);
         await ChangeAllAsync();
     }
 

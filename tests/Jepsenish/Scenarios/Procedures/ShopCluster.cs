@@ -1,5 +1,6 @@
 using System.Net;
 using System.Security.Cryptography;
+using System.Text;
 using System.Text.Json;
 using RaftKv.Tests.Jepsenish.Nemesis;
 using Xunit;
@@ -114,12 +115,12 @@ internal sealed class ShopCluster : IDisposable
     }
 
     /// <summary>Calls an endpoint of the operator at n1, and returns the answer. Repeats the call only after "unavailable".</summary>
-    public async Task<string> OperateAsync(HttpMethod method, string path)
+    public async Task<byte[]> OperateAsync(HttpMethod method, string path, byte[]? body = null)
     {
-        var answer = await AwaitAsync(
-            $"{method} {path} is served", () => _all[0].OperateAsync(method, path, Patience), a => a.Status != HttpStatusCode.ServiceUnavailable);
-        Assert.True(answer.Status == HttpStatusCode.OK, $"{method} {path} has failed: {answer}");
-        return answer.Text;
+        var answer = await AwaitAsync($"{method} {path} is served",
+            () => _all[0].OperateAsync(method, path, Patience, body), a => a.Status != HttpStatusCode.ServiceUnavailable);
+        Assert.True((int)answer.Status is >= 200 and < 300, $"{method} {path} has failed: {answer.Status} {Encoding.UTF8.GetString(answer.Body)}");
+        return answer.Body;
     }
 
     /// <summary>Reads an endpoint of the operator.</summary>
@@ -170,7 +171,7 @@ internal sealed class ShopCluster : IDisposable
         string[] archive = instance.Name == "n1" ? [$"--RaftKv:ArchiveDirectory={Archive}", "--RaftKv:ArchiveInterval=1s"] : [];
         instance.Start(
             join,
-            [ShopInstance.OperatorSetting, $"--OwnTenant={Tenant != "default"}", $"--Backups={Path.Combine(_directory, "backups")}",
+            [ShopInstance.OperatorSetting, $"--OwnTenant={Tenant != "default"}",
                 "--Shop:PaymentTime=00:00:00.2", "--Logging:Console:FormatterOptions:TimestampFormat=HH:mm:ss.fff ",
                 $"--RaftKv:ClusterSecretFile={instance.DataDirectory}.secret", $"--RaftKv:KeyFile={instance.DataDirectory}.key",
                 "--RaftKv:Groups=4", "--RaftKv:LogSegmentBytes=4MiB", .. archive, .. Settings],
