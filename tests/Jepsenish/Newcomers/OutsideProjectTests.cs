@@ -34,14 +34,18 @@ public sealed class OutsideProjectTests(Packages packages)
         Console.WriteLine($"{entries.Count} key: {entries[0].Entry.Text}");
         """;
 
-    /// <summary>Continues the program with an application that has the Redis port.</summary>
-    private const string RedisPort = """
+    /// <summary>Continues the program with an application that has the Redis port and the console.</summary>
+    private const string Ports = """
 
         await node.StopAsync();
-        var builder = Host.CreateEmptyApplicationBuilder(null);
+        var builder = WebApplication.CreateSlimBuilder(["--urls=http://127.0.0.1:0", "--hostBuilder:reloadConfigOnChange=false"]);
+        builder.Logging.ClearProviders();
         builder.Services.AddRaftKv().AddRaftKvRedisPort("127.0.0.1:0");
         using var host = builder.Build();
+        host.MapRaftKv("/raftkv").AllowAnonymous();
         await host.StartAsync();
+        using var http = new HttpClient(new HttpClientHandler { UseProxy = false });
+        Console.WriteLine($"console: {(await http.GetAsync($"{host.Urls.Single()}/raftkv")).Content.Headers.ContentType?.MediaType}");
         using (var client = new System.Net.Sockets.TcpClient())
         {
             await client.ConnectAsync(host.Services.GetRequiredService<RaftKvRedisPort>().EndPoint!);
@@ -66,9 +70,12 @@ public sealed class OutsideProjectTests(Packages packages)
         var output = await BuildAndRunAsync($"""
             <PackageReference Include="RaftKv" Version="[{packages.Version}]" />
             <PackageReference Include="RaftKv.Redis" Version="[{packages.Version}]" />
+            <PackageReference Include="RaftKv.AspNetCore" Version="[{packages.Version}]" />
+            <Using Include="Microsoft.AspNetCore.Builder;Microsoft.Extensions.Logging;RaftKv.AspNetCore" />
             <Using Include="Microsoft.Extensions.DependencyInjection;Microsoft.Extensions.Hosting;RaftKv.Redis" />
-            """, Program + RedisPort);
+            """, Program + Ports);
         Assert.Contains("+PONG", output.Lines);
+        Assert.Contains("console: text/html", output.Lines);
         Skip.If(OperatingSystem.IsWindows(), "the tool is stopped by a signal");
         await RunToolAsync();
     }
@@ -99,7 +106,7 @@ public sealed class OutsideProjectTests(Packages packages)
         using var specification = package.GetEntry($"{name}.nuspec")!.Open();
         Assert.DoesNotContain(
             XDocument.Load(specification).Descendants().Where(e => e.Name.LocalName == "dependency").Select(e => e.Attribute("id")!.Value),
-            id => id.StartsWith("RaftKv.", StringComparison.Ordinal));
+            id => id.StartsWith("RaftKv.", StringComparison.Ordinal) && (name, id) != ("RaftKv.AspNetCore", "RaftKv.Redis"));
     }
 
     private async Task RunToolAsync()

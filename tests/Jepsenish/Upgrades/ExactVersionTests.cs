@@ -23,6 +23,7 @@ public sealed class ExactVersionTests : IDisposable
 
     [Theory]
     [InlineData("src/Package", Faster)]
+    [InlineData("src/AspNetCore", "RaftKv.Redis")]
     [InlineData("src/Caching", "RaftKv")]
     [InlineData("src/Redis", "RaftKv")]
     [InlineData("src/Testing", "RaftKv")]

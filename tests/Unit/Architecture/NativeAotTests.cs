@@ -1,5 +1,6 @@
 using System.Reflection;
 using System.Runtime.CompilerServices;
+using RaftKv.AspNetCore.Http;
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine;
 using RaftKv.Hosting;
@@ -15,7 +16,7 @@ public sealed class NativeAotTests
     [Fact]
     public void The_text_of_every_record_can_be_compiled()
     {
-        var invalid = new[] { typeof(Invariant), typeof(Operation), typeof(RaftKvNode), typeof(RaftKvRedisPort) }
+        var invalid = new[] { typeof(Invariant), typeof(Operation), typeof(RaftKvNode), typeof(RaftKvRedisPort), typeof(HttpApi) }
             .SelectMany(t => t.Assembly.GetTypes())
             .Where(type => !type.ContainsGenericParameters)
             .Select(type => type.GetMethod("PrintMembers", BindingFlags.Instance | BindingFlags.NonPublic | BindingFlags.DeclaredOnly))
