@@ -17,7 +17,7 @@ internal sealed class ConsolePage
     private static readonly string[] Scripts =
     [
         "elements.js", "requests.js", "charts.js", "cluster.js", "failovers.js", "locks.js", "keys.js", "collections.js", "changes.js", "access.js",
-        "queues.js", "start.js",
+        "queues.js", "survey.js", "tenants.js", "navigation.js", "start.js",
     ];
 
     private readonly NodeView _node;

@@ -18,7 +18,7 @@ function showSummary({ summary, load, node, cluster }) {
   const gone = cluster.nodes.filter(n => !n.alive && n.disconnectedAt).slice(0, 2)
     .flatMap(n => [`${n.id} has been gone for `, make('b', {}, distance(n.disconnectedAt)), '. '])
   showState(summary.isServing ? summary.problems.length === 0 ? 'good' : 'impaired' : 'bad', summary.headline,
-    ...gone, `${summary.nodes} `, make('br'), `${plural(load.connections, 'Redis client')}, `,
+    ...gone, `${summary.nodes} `, make('br'), load.connections ? `${plural(load.connections, 'Redis client')}, ` : '',
     make('b', {}, number.format(rate.count)), `${rate.count === 1 ? ' request' : ' requests'}${rate.isLow ? ' in the last minute' : '/s'}`,
     ...(p99 === null ? [] : [', p50 ', make('b', {}, duration(p50)), ', p99 ', make('b', {}, duration(p99))]), '.')
   const problems = summary.problems.map(p => make('div', { className: 'problem' }, ...describeProblem(p)))
@@ -46,13 +46,13 @@ const keepFlagsWhole = text => text.split(/(--[a-z-]+)/).map((part, i) => i % 2 
 function rateOf({ requestsPerSecond }) {
   const lastMinute = requestsPerSecond.slice(-60)
   const sum = lastMinute.reduce((all, count) => all + count, 0)
-  return sum < 60 ? { count: sum, isLow: true } : { count: lastMinute.at(-1), isLow: false }
+  return sum < Math.max(1, lastMinute.length) ? { count: sum, isLow: true } : { count: lastMinute.at(-1), isLow: false }
 }
 
-/* The first sentences. The title shows problems in a tab that is not open. */
+/* The first sentences. */
 function showState(health, headline, ...sentence) {
-  document.title = health === 'good' ? 'RaftKv' : '(!) RaftKv'
   document.body.className = health
+  showTitle()
   show($('summary'), make('h1', { 'aria-live': 'polite' }, headline), make('p', {}, ...sentence))
 }
 
@@ -62,7 +62,7 @@ function stateOf(group, node) {
   if (group.leader === node.id)
     return ['leader', 'leader']
   if (group.learners.includes(node.id))
-    return ['late', 'catching up']
+    return ['learner', 'learner, without a vote']
   return ['follower', 'follower']
 }
 
@@ -83,8 +83,17 @@ function showReplicas({ cluster, load }) {
       make('div', { className: node.alive ? 'node' : 'node away', title: node.address }, make('b', {}, node.id),
         make('small', {}, node.alive ? `leads ${leads}` : node.disconnectedAt ? `gone for ${distance(node.disconnectedAt)}` : 'not connected')),
       make('div', { className: 'cells' }, ...cells),
+      make('div', { className: 'usage' }, ...(node.alive ? describeUsage(load.requestsOfNodes?.[node.id], resources) : [])),
       make('div', { className: 'resources' }, ...describeFree('disk', resources?.disk), ...describeFree('memory', resources?.memory))]
   }))
+}
+
+function describeUsage(requests, resources) {
+  if (requests === undefined)
+    return []
+  const title = 'Processor time of the process, in percent of one core, and its memory'
+  return [make('div', {}, make('b', {}, number.format(requests)), requests === 1 ? ' request/s' : ' requests/s'),
+    resources?.processBytes ? make('div', { title }, `CPU ${resources.cpuPercent} % · ${size(resources.processBytes)}`) : '']
 }
 
 function describeFree(name, capacity) {
@@ -126,14 +135,6 @@ function showDetails({ details }) {
   fill($('moves').querySelector('table'), ['Tenant', '#Partition', '#From group', '#To group', '#Sent'], details.moves.map(m => [
     m.tenant, String(m.partition), String(m.from), m.halves.length ? m.halves.join(' and ') : String(m.to),
     used(Math.min(m.sent, m.bytes), m.bytes, size, 1)]))
-  $('tenants').hidden = details.tenants.length === 0
-  $('tenants-more').textContent = details.hasMoreTenants ? `the first ${details.tenants.length}` : ''
-  fill($('tenants').querySelector('table'), ['Name', '#Keys', '#Size', '#Partitions', '#Operations/s'], details.tenants.map(t => [
-    // By keyboard, a tenant is chosen in its field.
-    make('button', { className: 'link', tabIndex: -1, title: 'Show its keys and locks', onclick: () => choose(t.name) }, t.name),
-    used(t.keys, t.settings.maxKeys, number.format), used(t.bytes, t.settings.maxBytes, size), number.format(t.settings.partitions),
-    t.settings.maxOperationsPerSecond ? `up to ${number.format(t.settings.maxOperationsPerSecond)}` : 'no limit']))
-  show($('names'), ...details.tenants.map(t => make('option', { value: t.name })))
   refreshEmptyList(details.tenants)
 }
 
@@ -150,6 +151,7 @@ function showLive(status) {
   showSummary(status)
   showReplicas(status)
   showCharts(status)
+  showBusiestTenants(status)
   showDetails(status)
 }
 
@@ -168,7 +170,7 @@ function showLoss(reason) {
   const hasOthers = latest?.cluster.nodes.some(n => n.alive && n.id !== latest.node)
   showState('bad', reason ? `${node} refuses to show its state.` : `${node} does not answer.`,
     latest ? `This page shows its state of ${timeOf(latest.time)} UTC, ${distance(latest.time)} ago. ` : '',
-    reason ?? `Start it again, or check the network.${hasOthers ? ' The other nodes may still serve: each has this page.' : ''}`)
+    reason ?? `Start it again, or check the network.${hasOthers ? ' The other nodes may still serve.' : ''}`)
 }
 
 async function follow() {
@@ -180,7 +182,7 @@ async function follow() {
         await followTenant()
         continue
       }
-      for await (const { data } of events('/v1/live', { silence: patience })) {
+      for await (const { data } of events('v1/live', { silence: patience })) {
         showLive(JSON.parse(data))
         if (isNew)
           startBrowser()

@@ -47,11 +47,12 @@ function show(parent, ...children) {
     parent.lastChild.remove()
 }
 
-/* Number of rows that a table shows until the user asks for all. */
-const firstRows = 10
+/* Number of rows of a table in the overview. */
+const overviewRows = 5
 
-/* Shows a table. Columns that begin with # contain numbers. */
-function fill(table, columns, rows) {
+/* Shows a table, with its first rows until the user asks for all. Columns that begin with # contain numbers. */
+function fill(table, columns, rows, firstRows = 10) {
+  table.hidden = rows.length === 0
   const cell = (kind, value, column) => make(kind, { className: column.startsWith('#') ? 'number' : 'name' }, value)
   const isWhole = table.classList.contains('whole')
   const toggle = make('button', { type: 'button', className: 'link soft' }, isWhole ? 'Show fewer' : `Show all ${rows.length}`)
@@ -59,7 +60,7 @@ function fill(table, columns, rows) {
     table.classList.toggle('whole')
     table.redraw()
   }
-  table.redraw = () => fill(table, columns, rows)
+  table.redraw = () => fill(table, columns, rows, firstRows)
   show(table,
     make('thead', {}, make('tr', {}, ...columns.map(c => cell('th', c.replace('#', ''), c)))),
     make('tbody', {}, ...(isWhole ? rows : rows.slice(0, firstRows)).map(r => make('tr', {}, ...r.map((value, i) => cell('td', value, columns[i]))))),

@@ -8,7 +8,7 @@ const causes = {
 }
 
 function showFailovers(failovers) {
-  $('failovers').hidden = failovers.length === 0
+  $('failovers').querySelector('p').hidden = failovers.length > 0
   // The longest one fills the column.
   const longest = Math.max(0.001, ...failovers.map(f => f.gapMs))
   // The duration comes early, so that a narrow window shows it.

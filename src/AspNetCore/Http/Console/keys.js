@@ -2,6 +2,9 @@
 
 const filter = $('filter').elements
 const editor = $('editor').elements
+// The tenant whose keys are shown. Its field can have a name that the user is still typing.
+let dataTenant = null
+let isDataOpen = false
 let current = null
 // The key that the user has asked for last; null for a new key.
 let chosen = null
@@ -14,7 +17,11 @@ let shouldRetry = false
 
 const changedText = 'Another client has changed this key. Select it again to see its value.'
 
-const tenantPath = () => `/v1/tenants/${encodeURIComponent(filter.tenant.value.trim())}`
+/* A browser resolves the names . and .. of a shared address to another route. */
+function tenantPath(tenant = dataTenant) {
+  return `v1/tenants/${encodeURIComponent(/^\.\.?$/.test(tenant) ? `'${tenant}'` : tenant)}`
+}
+
 const keysPath = () => `${tenantPath()}/keys`
 
 /* A key is its path: escaped bytes, since keys need not be text. */
@@ -59,7 +66,7 @@ function showKeys() {
   // The Tab key visits one key only; the arrow keys visit the others.
   const visited = Math.max(0, listed.findIndex(entry => nameOf(entry) === current?.name))
   const items = listed.map((entry, i) => make('li', {}, make('button', {
-    type: 'button', title: nameOf(entry), onclick: () => load(entry), 'aria-current': String(current?.name === nameOf(entry)),
+    type: 'button', title: nameOf(entry), onclick: () => select(entry), 'aria-current': String(current?.name === nameOf(entry)),
     tabIndex: i === visited ? 0 : -1,
   }, quote(nameOf(entry)), isCollection(entry) ? make('small', {}, entry.kind) : '',
   make('span', {}, entry.expiresAt ? left(entry.expiresAt) : ''))))
@@ -166,10 +173,13 @@ const sayFailure = error => say(current && [409, 412].includes(error.status) ? c
 async function save() {
   const query = editor.ttl.value ? `?ttlMs=${Math.round(1000 * editor.ttl.value)}` : current ? '?keepExpiry=true' : ''
   const headers = current ? { 'If-Match': `"${current.revision}"` } : { 'If-None-Match': '*' }
+  const tenant = dataTenant
   try {
     const key = current?.key ?? { key: editor.key.value }
     await send(`${current?.path ?? `${keysPath()}/${pathOf(key)}`}${query}`, { method: 'PUT', headers, body: editor.value.value })
-    await load(key)
+    if (tenant !== dataTenant)
+      return
+    await select(key)
     say('Saved.')
     list()
   } catch (error) {
@@ -183,6 +193,7 @@ async function remove() {
   try {
     await send(current.path, { method: 'DELETE', headers: { 'If-Match': `"${current.revision}"` } })
     edit(null)
+    setDataAddress(false)
     say('Deleted.')
     list()
   } catch (error) {
@@ -242,8 +253,8 @@ let countedKeys = 0
 
 /* Reads an empty list again if the table of tenants counts keys. Once for each count, because the list does not show all that is counted. */
 function refreshEmptyList(tenants) {
-  const keys = tenants.find(t => t.name === filter.tenant.value.trim())?.keys
-  if (listed?.length !== 0 || filter.prefix.value || keys === countedKeys)
+  const keys = tenants.find(t => t.name === dataTenant)?.keys
+  if (!isDataOpen || listed?.length !== 0 || filter.prefix.value || keys === countedKeys)
     return
   countedKeys = keys
   if (keys)
@@ -265,37 +276,66 @@ function showTimesLeft() {
   showLocks()
 }
 
-/* Called for each new connection to the node. */
-function startBrowser() {
-  if ($('browse').hidden)
-    restart()
-  else
+/* Shows what an address names. A key that is open already keeps the text that the user has typed. */
+function openData({ tenant, prefix = '', key, keyBase64 }) {
+  tenant ||= 'default'
+  const asked = key ? { key } : keyBase64 ? { keyBase64 } : null
+  const isOtherList = tenant !== dataTenant || prefix !== filter.prefix.value
+  const isOtherKey = tenant !== dataTenant || asked?.key !== current?.key.key || asked?.keyBase64 !== current?.key.keyBase64 || (chosen && !current)
+  filter.tenant.value = dataTenant = tenant
+  filter.prefix.value = prefix
+  $('its-queues').href = addressOf('queues', { tenant })
+  if (isOtherList) {
+    listed = null
+    countedKeys = 0
+    show($('keys'))
+    list()
+  }
+  if (isOtherKey) {
+    edit(null)
+    say('')
+    if (asked)
+      load(asked)
+  } else {
+    // The read of another key may be under way.
+    chosen = current?.key ?? null
+  }
+  if (!isOtherList && !isDataOpen)
     refresh(true)
-  $('browse').hidden = false
+  if (isOtherList || !isDataOpen) {
+    followLocks()
+    watch()
+  }
+  isDataOpen = true
+  setDataAddress(false)
 }
 
-function restart() {
-  listed = null
-  countedKeys = 0
-  show($('keys'))
-  edit(null)
-  say('')
-  list()
-  followLocks()
-  restartQueues()
-  watch()
+function closeData() {
+  isDataOpen = false
+  lockReading.abort()
+  watching.abort()
 }
 
-/* Shows the keys and locks of a tenant. */
-function choose(tenant) {
-  filter.tenant.value = tenant
-  restart()
-  $('browse').scrollIntoView()
+/* The link of the navigation leads back to the same place. */
+function setDataAddress(isStep) {
+  const address = addressOf('data', { tenant: dataTenant, prefix: filter.prefix.value, key: chosen?.key, keyBase64: chosen?.keyBase64 })
+  $('to-data').href = address
+  if (isDataOpen)
+    setAddress(address, isStep)
+}
+
+function select(key) {
+  const loading = load(key)
+  setDataAddress(true)
+  return loading
 }
 
 $('filter').onsubmit = event => event.preventDefault()
-filter.tenant.onchange = restart
-filter.prefix.oninput = () => list()
+filter.tenant.onchange = () => navigate('data', { tenant: filter.tenant.value.trim(), prefix: filter.prefix.value })
+filter.prefix.oninput = () => {
+  list()
+  setDataAddress(false)
+}
 filter.prefix.onchange = () => {
   followLocks()
   watch()
@@ -308,6 +348,7 @@ $('editor').onsubmit = event => {
 $('delete').onclick = remove
 $('new').onclick = () => {
   edit(null)
+  setDataAddress(true)
   say('')
   editor.key.focus()
 }

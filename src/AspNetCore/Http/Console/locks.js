@@ -12,6 +12,7 @@ async function followLocks() {
   lockReading = new AbortController()
   const { signal } = lockReading
   locks = []
+  showLocks()
   while (!signal.aborted) {
     let wait = 2000
     try {
@@ -34,7 +35,7 @@ function showLocks() {
   $('locks-more').textContent = locks.length > maxLocks ? `the first ${maxLocks}` : ''
   fill($('locks').querySelector('table'), ['Lock', 'Held by', '#Fencing token', '#Time left', 'Waiting'], locks.slice(0, maxLocks).flatMap(lock => {
     const holders = lock.holders.slice(0, maxOwners).map(h => [
-      quote(h.owner), String(h.fencingToken), h.expiresAt ? left(h.expiresAt) : ''])
+      describeOwner(h.owner), String(h.fencingToken), h.expiresAt ? left(h.expiresAt) : ''])
     if (holders.length === 0)
       holders.push(['', '', ''])
     if (lock.holders.length > maxOwners)
@@ -43,7 +44,13 @@ function showLocks() {
   }))
 }
 
+/* The library names an owner after its instance, with a random part for each call. */
+function describeOwner(owner) {
+  const [, instance, call] = owner.match(/^(.+)(\/[0-9a-f]{4})[0-9a-f]{12}$/) ?? []
+  return instance ? make('bdi', { title: owner }, instance, make('small', { className: 'soft' }, call)) : quote(owner)
+}
+
 function describeWaiting(owners) {
-  const shown = owners.slice(0, maxOwners).flatMap(owner => [', ', quote(owner)]).slice(1)
+  const shown = owners.slice(0, maxOwners).flatMap(owner => [', ', describeOwner(owner)]).slice(1)
   return make('span', {}, ...shown, owners.length > maxOwners ? ` and ${number.format(owners.length - maxOwners)} more` : '')
 }

@@ -2,13 +2,18 @@
 
 const [maxQueues, lettersPerPage] = [200, 10]
 
+const queueColumns = ['Queue', '#Dead letters', '#Ready', '#Oldest has waited', '#Delayed or in work']
+const queueFilter = $('queue-filter').elements
+
+// The tenant whose queues are shown; empty for all tenants.
+let queueTenant = ''
 let queues = []
 let queueReading = new AbortController()
 // The queue whose dead letters are shown, with the `next` of each page before the shown one; null for none.
 let letters = null
 
 /* A URL cannot contain the names . and .., but the same names in braces. */
-const queuePath = name => `${tenantPath()}/queues/${encodeURIComponent(/^\.\.?$/.test(name) ? `{${name}}` : name)}`
+const queuePath = name => `${tenantPath(queueTenant)}/queues/${encodeURIComponent(/^\.\.?$/.test(name) ? `{${name}}` : name)}`
 
 const action = (text, className, onclick) => make('button', { type: 'button', className, onclick }, text)
 
@@ -17,12 +22,24 @@ function sayOfQueues(text, isBad = false) {
   $('queue-message').className = isBad ? 'bad' : 'soft'
 }
 
-function restartQueues() {
-  queues = []
+function openQueues({ tenant = '', queue }) {
+  queueReading.abort()
+  if (tenant !== queueTenant) {
+    queues = []
+    showQueues(tenant && 'Searching')
+  }
+  queueFilter.tenant.value = queueTenant = tenant
+  queueFilter.tenant.readOnly = !isAdministrator()
   letters = null
-  $('queues').hidden = $('letters').hidden = true
+  $('letters').hidden = true
+  $('all-queues').hidden = tenant !== ''
+  $('its-keys').hidden = !tenant
+  $('its-keys').href = addressOf('data', { tenant })
   sayOfQueues('')
-  followQueues()
+  if (tenant)
+    followQueues()
+  if (tenant && queue)
+    openLetters(queue)
 }
 
 /* Reads the queues again and again, until the next call. */
@@ -36,8 +53,7 @@ async function followQueues() {
     try {
       await readQueues(signal)
     } catch (error) {
-      // The list of keys shows why a tenant cannot be read at all.
-      if (!signal.aborted && (queues.length > 0 || error.status === 429 || error.message.includes('feature level')))
+      if (!signal.aborted)
         showQueues(error.message)
     }
     // The node looks through all keys for queues. A tenant with many keys is read less often.
@@ -49,26 +65,25 @@ async function followQueues() {
 async function readQueues(signal) {
   const found = []
   for (let after = ''; after !== null;) {
-    const page = await (await send(`${tenantPath()}/queues?limit=${maxQueues + 1 - found.length}${after}`, { signal })).json()
+    const page = await (await send(`${tenantPath(queueTenant)}/queues?limit=${maxQueues + 1 - found.length}${after}`, { signal })).json()
     found.push(...page.queues)
     after = page.next && found.length <= maxQueues ? `&after=${page.next}` : null
     if (after === null || found.length >= queues.length) {
       queues = [...found]
-      showQueues(found.length > maxQueues ? `the first ${maxQueues}` : '')
+      showQueues(found.length > maxQueues ? `the first ${maxQueues}` : found.length ? '' : after ? 'Searching' : 'This tenant has no messages.')
     }
   }
 }
 
+const lettersLink = (tenant, { name, dead }) => linkTo('queues', { tenant, queue: name }, plural(dead, 'dead letter'), 'danger')
+
+const describeQueue = (tenant, queue) => [quote(queue.name), queue.dead ? lettersLink(tenant, queue) : '0',
+  number.format(queue.ready), queue.ready ? period(queue.oldestWaitMs) : '', number.format(queue.notDue)]
+
 function showQueues(note) {
-  $('queues').hidden = queues.length === 0 && !note && !letters
   $('queues-more').textContent = note
   $('queue-list').hidden = queues.length === 0
-  const rows = queues.slice(0, maxQueues).map(({ name, ready, notDue, dead, oldestWaitMs }) => [
-    quote(name), number.format(ready), ready ? period(oldestWaitMs) : '', number.format(notDue),
-    // The title makes buttons of different queues unequal, so that `show` replaces their handlers.
-    dead ? make('button', { type: 'button', className: 'link danger', title: `Show the dead letters of ${name}`, onclick: () => openLetters(name) },
-      plural(dead, 'dead letter')) : '0'])
-  fill($('queue-list').querySelector('table'), ['Queue', '#Ready', '#Oldest has waited', '#Delayed or in work', '#Dead letters'], rows)
+  fill($('queue-list').querySelector('table'), queueColumns, queues.slice(0, maxQueues).map(queue => describeQueue(queueTenant, queue)))
 }
 
 /* Shows a page of dead letters. It stays until the user acts, so that no other message moves under the pointer. */
@@ -129,7 +144,7 @@ async function changeLetters(name, change, id) {
   } catch (error) {
     said = [error.message, true]
   }
-  if (letters !== opened)
+  if (letters !== opened || view !== 'queues')
     return
   followQueues()
   await openLetters(name, opened.afters, said)
@@ -145,3 +160,6 @@ async function download(name, id) {
     sayOfQueues(error.message, true)
   }
 }
+
+$('queue-filter').onsubmit = event => event.preventDefault()
+queueFilter.tenant.onchange = () => navigate('queues', { tenant: queueFilter.tenant.value.trim() })

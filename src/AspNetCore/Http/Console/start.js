@@ -1,4 +1,5 @@
 setConnection('connecting', '')
 follow()
 followAccess()
-setInterval(() => document.hidden || showTimesLeft(), 1000)
+followSurvey()
+setInterval(() => document.hidden || view !== 'data' || showTimesLeft(), 1000)
