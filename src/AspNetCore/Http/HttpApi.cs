@@ -65,6 +65,7 @@ internal static class HttpApi
             TenantApi.Map(app, tenants);
             TokenApi.Map(app, tenants);
             MoveApi.Map(app, tenants);
+            ConsoleApi.Map(app, tenants.Parts, TimeProvider.System);
             var keys = app.MapGroup("").WithMetadata(new RouteRights(RouteAccess.WriteTenant));
             KeyApi.Map(keys, tenants);
             ElementApi.Map(keys, tenants);

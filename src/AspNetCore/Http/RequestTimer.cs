@@ -17,6 +17,7 @@ internal sealed class RequestTimer(RequestMetrics metrics)
 
     public async Task RunAsync(HttpContext context, RequestDelegate next)
     {
+        RequestMetrics.EnterRequest();
         var isCounted = !EventStream.IsRequested(context) && !RouteRights.IsPublic(context.Request.Path)
             && context.Request.Path != "/" && !context.Request.Headers.ContainsKey(ConsoleHeader) && !IsStream(context.GetEndpoint());
         if (isCounted)

@@ -32,7 +32,7 @@ public readonly record struct LockOptions
     /// </remarks>
     public TimeSpan? Wait { get; init; }
 
-    /// <summary>Name of the owner, 1 to 256 bytes of UTF-8. Defaults to a random name.</summary>
+    /// <summary>Name of the owner, 1 to 256 bytes of UTF-8. Defaults to the name of this instance, a slash and a random part.</summary>
     /// <remarks>An owner can acquire a lock again while it holds it, on any node. It must release it as often.</remarks>
     public string? Owner { get; init; }
 

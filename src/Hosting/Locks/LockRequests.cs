@@ -1,4 +1,5 @@
 using System.Runtime.CompilerServices;
+using System.Security.Cryptography;
 using System.Text;
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine.State;
@@ -127,7 +128,8 @@ internal static class LockRequests
     private static async Task<(HeldLock? Held, LockState State)> HoldAsync(
         this TenantClient client, string name, LockOptions options, CancellationToken cancellationToken)
     {
-        options = options with { Owner = options.Owner ?? Guid.NewGuid().ToString("N") };
+        if (options.Owner is null)
+            options = options with { Owner = $"{client.Context.InstanceName}/{RandomNumberGenerator.GetHexString(16, lowercase: true)}" };
         var claim = client.CreateClaim(name, options);
         var state = await claim.RunAsync(cancellationToken).ConfigureAwait(false);
         var held = state.IsHeld

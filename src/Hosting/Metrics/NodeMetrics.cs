@@ -24,9 +24,13 @@ internal sealed class NodeMetrics : IDisposable
     {
         Meter = new Meter(new MeterOptions("RaftKv") { Version = PeerVersions.Program, Tags = [new("raftkv.node", node)] });
         (Instruments, Requests) = (new NodeInstruments(Meter), new RequestMetrics(Meter));
+        Load = new LoadExchange(node, Requests, TimeProvider.System);
     }
 
     public Meter Meter { get; }
+
+    /// <summary>The load of all nodes. Each node takes part, also one that serves no console.</summary>
+    public LoadExchange Load { get; }
 
     /// <summary>Instruments of the shards and the log.</summary>
     public NodeInstruments Instruments { get; }
@@ -47,6 +51,10 @@ internal sealed class NodeMetrics : IDisposable
         Meter.CreateObservableCounter(
             "raftkv.telemetry.dropped", static () => ListenerQueue.Dropped, "{item}",
             "Measurements and spans of this process that were dropped, because a listener was too slow.");
+        Load.Broadcast = runtime.Messages.Broadcast;
+        Load.MeasureDisk = () => new Capacity(files.FreeBytes(directory), SizeOfDisk(directory)) is (< long.MaxValue, < long.MaxValue) disk
+            ? disk : null;
+        runtime.Messages.BroadcastReceived = message => Load.TryReceive(message);
         Instruments.Groups = () => runtime.Views.Where(v => v.HasReplica).Select(v => v.Group);
         ObserveGroups("raftkv.group.has_leader", null, "1 if this node knows the leader of the group, otherwise 0.", v => v.Leader != 0 ? 1 : 0);
         ObserveGroups(
@@ -157,6 +165,7 @@ internal sealed class NodeMetrics : IDisposable
     public void Dispose()
     {
         ListenerQueue.Flush();
+        Load.Stop();
         Meter.Dispose();
     }
 

@@ -19,14 +19,15 @@ internal static class QueueListing
 
     public static IAsyncEnumerable<QueueDescription> ListQueuesAsync(this TenantClient client, CancellationToken cancellationToken = default) =>
         new GuardedEnumerable<QueueDescription>(
-            client.FindQueuesAsync(null, cancellationToken).Where(static found => found.Queue is not null).Select(static found => found.Queue!));
+            client.FindQueuesAsync(null, default, cancellationToken)
+                .Where(static found => found.Queue is not null).Select(static found => found.Queue!));
 
     /// <summary>Returns a page of the list, and the key behind which the next one begins. An empty page need not be the last.</summary>
     public static async Task<(List<QueueDescription> Queues, byte[]? Next)> ListQueuesAsync(
-        this TenantClient client, byte[]? after, int limit, CancellationToken cancellationToken)
+        this TenantClient client, byte[]? after, int limit, ScanOptions options, CancellationToken cancellationToken)
     {
         var (queues, emptyPages, bytes) = (new List<QueueDescription>(), 0, 0);
-        await foreach (var (key, queue) in client.FindQueuesAsync(after, cancellationToken).ConfigureAwait(false))
+        await foreach (var (key, queue) in client.FindQueuesAsync(after, options, cancellationToken).ConfigureAwait(false))
         {
             if (queue is not null)
                 queues.Add(queue);
@@ -60,14 +61,14 @@ internal static class QueueListing
 
     /// <summary>Lists the queues behind a key, and between them the keys at which pages have ended.</summary>
     private static async IAsyncEnumerable<(ReadOnlyMemory<byte> Key, QueueDescription? Queue)> FindQueuesAsync(
-        this TenantClient client, byte[]? after, [EnumeratorCancellation] CancellationToken cancellationToken)
+        this TenantClient client, byte[]? after, ScanOptions options, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
         var first = FirstQueueKey.ToArray();
         (byte[] From, byte[] End)[] ranges = after is not null && after.AsSpan().SequenceCompareTo(first) < 0
             ? [(after, first)] : [(after ?? first, []), ([], first)];
         foreach (var (from, end) in ranges)
         {
-            var scan = new MergedScan(client, default, (operation, page) =>
+            var scan = new MergedScan(client, options, (operation, page) =>
                 QueueListCommand.Encode(operation.Command, client.Executor.TimeOf(operation.Group).Now, page.From.Span, page.IsExclusive, end))
             {
                 HasLogTime = true,

@@ -57,6 +57,7 @@ internal sealed class PendingOperation<T> : Operation, IValueTaskSource<T>, IThr
     private Activity? _span;
     private long _startedAt;
     private TimeSpan _duration;
+    private bool _isLoad;
 
     /// <summary>The client that has rented the operation, so that a reader of the result needs no closure. Unset if no client has.</summary>
     public TenantClient Client { get; set; } = null!;
@@ -113,7 +114,7 @@ internal sealed class PendingOperation<T> : Operation, IValueTaskSource<T>, IThr
 
     /// <summary>Begins to measure the duration of a tenant's call.</summary>
     public void BeginMeasurement(RequestMetrics metrics, string tenant) =>
-        (_metrics, _tenant, _startedAt) = (metrics, tenant, Stopwatch.GetTimestamp());
+        (_metrics, _tenant, _startedAt, _isLoad) = (metrics, tenant, Stopwatch.GetTimestamp(), metrics.IsCallLoad);
 
     /// <summary>Reports the duration of a read that this thread has served without a command, if it is measured.</summary>
     public void ReportLocalRead()
@@ -280,8 +281,11 @@ internal sealed class PendingOperation<T> : Operation, IValueTaskSource<T>, IThr
     /// <summary>Ends the measurement when the answer arrives. The caller may read the result much later.</summary>
     private void EndMeasurement()
     {
-        if (_metrics is not null)
-            _duration = Stopwatch.GetElapsedTime(_startedAt);
+        if (_metrics is null)
+            return;
+        _duration = Stopwatch.GetElapsedTime(_startedAt);
+        if (_isLoad)
+            _metrics.LoadObserver?.Invoke(_tenant, _duration.TotalSeconds);
     }
 
     private void ReportMeasurement(Exception? failure) => _metrics?.RecordCall(_tenant!, MeasuredKind, _duration, failure, _span);

@@ -17,6 +17,7 @@ internal sealed class RequestMetrics(Meter meter)
 {
     private static readonly KeyValuePair<string, object?> SystemTag = new("db.system.name", "raftkv");
     private static readonly string[] Names = NamesOf(Enum.GetValues<CommandKind>());
+    private static readonly AsyncLocal<bool> IsInRequest = new();
 
     private readonly Histogram<double> _calls = meter.CreateHistogram(
         "db.client.operation.duration", "s", "Duration of a call of an embedded tenant.", advice: NodeInstruments.Durations);
@@ -38,17 +39,20 @@ internal sealed class RequestMetrics(Meter meter)
     /// <summary>Names of the tenants in the metrics.</summary>
     public BusyTenants Tenants { get; } = new();
 
-    /// <summary>Histogram of the durations of clients' requests.</summary>
-    public Instrument RequestDuration => _requests;
+    /// <summary>Gets the tenant and the seconds of each request and call, while a console is open; otherwise null. It does not block.</summary>
+    public Action<string?, double>? LoadObserver { get; set; }
+
+    /// <summary>True if a call that begins now goes to <see cref="LoadObserver"/>.</summary>
+    public bool IsCallLoad => LoadObserver is not null && !IsInRequest.Value;
 
     /// <summary>Number of HTTP requests, without event streams and probes.</summary>
     public long WebRequests => Interlocked.Read(ref _webRequests);
 
     /// <summary>True if a listener wants the durations or spans of embedded calls.</summary>
-    public bool MeasuresCalls => _calls.Enabled || _refused.Enabled || Tracing.HasListeners;
+    public bool MeasuresCalls => LoadObserver is not null || _calls.Enabled || _refused.Enabled || Tracing.HasListeners;
 
     /// <summary>True if a listener wants the durations or spans of clients' requests.</summary>
-    public bool MeasuresRequests => _requests.Enabled || _refused.Enabled || Tracing.HasListeners;
+    public bool MeasuresRequests => LoadObserver is not null || _requests.Enabled || _refused.Enabled || Tracing.HasListeners;
 
     /// <summary>
     /// Number of requests of which one begins a trace, if their clients send none. 1 leaves the choice to the listener, for which each
@@ -60,6 +64,9 @@ internal sealed class RequestMetrics(Meter meter)
     /// True if spans go to the exporter of <c>raftkv serve</c>, which never blocks. A shard's thread may call <see cref="StartRequest"/> only then.
     /// </summary>
     public bool HasOwnExporter { get; set; }
+
+    /// <summary>Keeps the calls of the calling async method out of the load, because they serve a request that counts by itself.</summary>
+    public static void EnterRequest() => IsInRequest.Value = true;
 
     /// <summary>Starts the span of an embedded call, below the caller's current one; null if it is not sampled.</summary>
     public Activity? StartCall(CommandKind operation, long startedAt) =>
@@ -116,6 +123,7 @@ internal sealed class RequestMetrics(Meter meter)
         if (span is not null)
             End(span, tenant, operation, isClientError ? null : error);
         var seconds = Stopwatch.GetElapsedTime(startedAt).TotalSeconds;
+        LoadObserver?.Invoke(tenant, seconds);
         var name = TagOfTenant(tenant);
         var kind = new KeyValuePair<string, object?>("db.operation.name", operation);
         if (error is null)
@@ -130,6 +138,7 @@ internal sealed class RequestMetrics(Meter meter)
         if (span is not null)
             PostEnd(span.SetEndTime(DateTime.UtcNow), tenant, operation, error);
         var seconds = Stopwatch.GetElapsedTime(startedAt).TotalSeconds;
+        LoadObserver?.Invoke(tenant, seconds);
         var name = TagOfTenant(tenant);
         ListenerQueue.Record(_requests, seconds, name, new("db.operation.name", operation), error is null ? default : new("error.type", error));
         if (isRefused)

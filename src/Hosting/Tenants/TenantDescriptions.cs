@@ -25,6 +25,26 @@ internal sealed class TenantDescriptions(Catalogue catalogue, GroupRequests requ
             ?? throw new UnknownTenantException(name);
     }
 
+    /// <summary>Describes some tenants at once, without those that do not exist.</summary>
+    public async Task<List<TenantDescription>> DescribeManyAsync(IEnumerable<string> names, CancellationToken cancellationToken)
+    {
+        var tokens = await namedTokens.CountByTenantAsync(cancellationToken).ConfigureAwait(false);
+        return [.. (await Task.WhenAll(names.Select(FindAsync)).ConfigureAwait(false)).OfType<TenantDescription>()];
+
+        async Task<TenantDescription?> FindAsync(string name) =>
+            name == TenantRecord.Default ? await DescribeDefaultAsync(tokens, cancellationToken).ConfigureAwait(false)
+            : await catalogue.FindTenantAsync(name, cancellationToken).ConfigureAwait(false) is not { } record ? null
+            : await DescribeWithDatabasesAsync(name, record, tokens, cancellationToken).ConfigureAwait(false);
+    }
+
+    /// <summary>Returns the names of all tenants in their order, the default one first. It asks no data group.</summary>
+    public async Task<List<string>> ListNamesAsync(CancellationToken cancellationToken) =>
+    [
+        TenantRecord.Default,
+        .. await catalogue.ListTenantsAsync(cancellationToken).Select(e => e.Name).Where(name => !TenantDatabase.IsName(name))
+            .ToListAsync(cancellationToken).ConfigureAwait(false),
+    ];
+
     /// <summary>Returns a tenant's partitions in their order. An index changes when a partition before it is split. Numbers never change.</summary>
     public async Task<IReadOnlyList<TenantPartition>> ListPartitionsAsync(string name, CancellationToken cancellationToken) =>
         (await catalogue.GetTenantAsync(TenantRules.CheckName(name), cancellationToken).ConfigureAwait(false)).Record.Partitions;

@@ -65,7 +65,12 @@ internal sealed class RespServerBuilder(RaftKvNode node, ILogger logger, Adminis
                 MaxQueuedBytes = options.MaxValueBytes,
             },
         };
-        runtime.Messages.BroadcastReceived = message => channels.Receive(message);
+        var load = node.Metrics.Load;
+        runtime.Messages.BroadcastReceived = message =>
+        {
+            if (!load.TryReceive(message))
+                channels.Receive(message);
+        };
         runtime.Messages.QuestionReceived = context.AnswerNode;
         runtime.Messages.AnswerReceived = channels.Nodes.OnAnswer;
         var maxMemory = MaxMemory ?? ClientMemory.LimitOf(options.SizingBytes);
@@ -74,6 +79,8 @@ internal sealed class RespServerBuilder(RaftKvNode node, ILogger logger, Adminis
             MaxClients = MaxClients,
         };
         runtime.Memory.Track("Redis connections", MemoryPart.Requests, () => server.HeldBytes + channels.WaitingBytes);
+        load.CountConnections = () => server.Count;
+        load.ReadEarlierRequests = () => server.RecentRequestsPerSecond;
         return server;
     }
 }

@@ -45,6 +45,7 @@ internal sealed record NodeView(
         new(node.Describe, node.DescribeReadiness, node.SkipEntryAsync, node.Tenants, node.Members, node.Groups, administrators, node.Transactions)
         {
             Metrics = node.Metrics,
+            Load = node.Metrics.Load.Read,
             Failovers = node.Failovers,
             Restore = node.RestoreAsync,
             Encryption = node.Encryption,

@@ -1,4 +1,5 @@
 using RaftKv.Hosting.Cluster;
+using RaftKv.Hosting.Metrics;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Hosting.Transactions;
 
@@ -23,3 +24,37 @@ internal sealed record LiveStatus(
 internal sealed record LiveDetails(
     IReadOnlyList<TenantDescription> Tenants, bool HasMoreTenants, IReadOnlyList<PartitionMoveDescription> Moves, bool HasMoreMoves,
     IReadOnlyList<FailoverDescription> Failovers, IReadOnlyList<TransactionDescription> InDoubt, int InDoubtCount, string? Problem = null);
+
+/// <summary>A page of the tenants whose names contain a text.</summary>
+/// <param name="Tenants">The tenants of the page, in the order of their names. The default one is the first.</param>
+/// <param name="Count">Number of tenants in all pages.</param>
+/// <param name="Page">Number of the page, from 1.</param>
+/// <param name="Pages">Number of pages.</param>
+internal sealed record TenantPage(IReadOnlyList<TenantDescription> Tenants, int Count, int Page, int Pages);
+
+/// <summary>The result of a search for the queues of all tenants.</summary>
+/// <param name="StartedAt">Beginning of the search.</param>
+/// <param name="Tenants">Number of all tenants; 0 until it is known.</param>
+internal sealed record SurveyResult(DateTimeOffset StartedAt, int Tenants)
+{
+    /// <summary>The queues with the most dead letters, and then those with the longest waits.</summary>
+    public IReadOnlyList<SurveyedQueue> Queues { get; init; } = [];
+
+    /// <summary>Number of all queues that have messages or dead letters.</summary>
+    public long QueueCount { get; init; }
+
+    /// <summary>Dead letters of all these queues.</summary>
+    public long Dead { get; init; }
+
+    /// <summary>Number of tenants that were searched to their end.</summary>
+    public int SearchedTenants { get; init; }
+
+    /// <summary>True while this search or the next one is under way. It goes on with each request.</summary>
+    public bool IsSearching { get; init; }
+
+    /// <summary>Reason why a tenant could not be searched; null if there is none.</summary>
+    public string? Problem { get; init; }
+}
+
+/// <summary>A queue with the name of its tenant.</summary>
+internal sealed record SurveyedQueue(string Tenant, ListedQueue Queue);

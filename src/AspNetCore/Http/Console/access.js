@@ -7,7 +7,7 @@ const isAdministrator = () => rights?.role === 'administrator'
 const canWrite = () => isAdministrator() || rights?.role === 'read-write'
 
 async function readRights(signal) {
-  rights = await (await send('/v1/access', { signal })).json()
+  rights = await (await send('v1/access', { signal })).json()
   show($('role'), ...(rights.name === null ? [] : [quote(rights.name), ` · ${rights.role}`]))
   $('new').hidden = $('save').hidden = $('delete').hidden = !canWrite()
   filter.tenant.readOnly = !isAdministrator()
@@ -23,7 +23,7 @@ async function followTenant() {
   setConnection('', '')
   if (rights.role === 'metrics') {
     $('browse').hidden = true
-    showState('good', 'This token opens the metrics only.', 'They are at ', make('code', {}, '/metrics'), '.')
+    showState('good', 'This token opens the metrics only.', 'They are at ', make('code', {}, new URL('metrics', location).pathname), '.')
   } else {
     showState('good', `Tenant ${rights.tenant}`, canWrite() ? '' : 'This token can only read.')
     startBrowser()
@@ -39,7 +39,7 @@ async function followAccess() {
     if (document.hidden || !isAdministrator())
       continue
     try {
-      const [tokens, audit] = await Promise.all(['/v1/tokens', '/v1/audit?limit=10'].map(async path => (await send(path)).json()))
+      const [tokens, audit] = await Promise.all(['v1/tokens', 'v1/audit?limit=10'].map(async path => (await send(path)).json()))
       showTokens(tokens)
       showAudit(audit.entries)
     } catch {

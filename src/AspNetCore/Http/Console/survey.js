@@ -17,14 +17,14 @@ async function followSurvey() {
   }
 }
 
-/* "No dead letters" is true only if all tenants were read. */
+/* The numbers are complete only if all tenants were read. */
 function describeSurvey({ dead, queueCount, tenants, searchedTenants, startedAt, problem }) {
-  const found = `${plural(dead ?? 0, 'dead letter')} in ${plural(queueCount ?? 0, 'queue')}`
+  const found = `${plural(dead ?? 0, 'dead letter')}. ${plural(queueCount ?? 0, 'queue')} in use`
   const age = timeUntil(startedAt) < -10_000 ? `, as of ${distance(startedAt)} ago` : ''
   return [
     !tenants ? problem ? '' : 'Searching'
       : searchedTenants < tenants ? `${found} so far: ${number.format(searchedTenants)} of ${plural(tenants, 'tenant')} searched${age}.`
-      : `${found} of ${plural(tenants, 'tenant')}${age}.`,
+      : `${found} by ${plural(tenants, 'tenant')}${age}.`,
     problem ? make('span', { className: 'danger' }, ` The search is incomplete: ${problem}`) : '']
 }
 

@@ -28,7 +28,7 @@ internal static class QueueApi
         routes.MapGet("/v1/tenants/{name}/queues", (HttpContext context, string name) => ApiResponse.WriteAsync(context, async () =>
         {
             var query = new ByteQuery(context);
-            var (queues, next) = await tenants.Open(name).Client.ListQueuesAsync(AfterOf(query), LimitOf(query), context.RequestAborted);
+            var (queues, next) = await tenants.Open(name).Client.ListQueuesAsync(AfterOf(query), LimitOf(query), default, context.RequestAborted);
             return ApiResponse.Ok(new QueueList(queues.ConvertAll(ListedQueue.Of), TextOf(next)));
         })).WithMetadata(new RouteDescription("listQueues", "Returns queues with the numbers of their messages.", typeof(QueueList))
         {

@@ -195,15 +195,7 @@ internal sealed partial class HostRun(ClientEndpoints endpoints, IReadOnlyList<R
             Administrators = administrators,
             InitialEvents = settings.InitialEvents,
         }.Build();
-        var load = new LoadExchange(
-            () => new NodeLoad(node.Name, server.Count, server.RecentRequestsPerSecond, []), node.Metrics.Requests,
-            node.Runtime.Messages.Broadcast, TimeProvider.System);
-        node.Runtime.Messages.BroadcastReceived = message =>
-        {
-            if (!load.TryReceive(message))
-                server.Context.Channels.Receive(message);
-        };
-        var view = NodeView.Of(node, administrators) with { Web = settings.ToWebSettings(options.Members), Load = load.Read };
+        var view = NodeView.Of(node, administrators) with { Web = settings.ToWebSettings(options.Members) };
         return ServerHost.Build(server, view, endpoints, certificate, settings.MinimumLevel, settings.LogsJson);
     }
 

@@ -3,6 +3,7 @@ using System.Net.Sockets;
 using System.Text;
 using RaftKv.AspNetCore.Http;
 using RaftKv.Hosting.Cluster;
+using RaftKv.Hosting.Metrics;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Server.Cli;
 using RaftKv.Tests.Harness;

@@ -28,7 +28,7 @@ public sealed class Browser : IAsyncLifetime
             ExecutablePath = BrowserFactAttribute.Chromium,
             // Chromium cannot use its sandbox as root.
             ChromiumSandbox = !Environment.IsPrivilegedProcess,
-            Args = ["--disable-quic", "--disable-sync"],
+            Args = ["--disable-quic", "--disable-sync", "--disable-background-networking", "--disable-component-update"],
         });
         if (_context is not null)
             await _context.CloseAsync();
@@ -52,6 +52,9 @@ public sealed class Browser : IAsyncLifetime
         await page.GotoAsync(address.ToString());
         return page;
     }
+
+    /// <summary>Changes the address behind <c>#/</c>, as a user who edits it. The page is not loaded again.</summary>
+    public static Task GoToAsync(IPage page, string address) => page.EvaluateAsync("address => { location.hash = `#/${address}` }", address);
 
     /// <summary>Tells a page that its tab is hidden, or visible again.</summary>
     public static Task SetHiddenAsync(IPage page, bool isHidden) => page.EvaluateAsync(

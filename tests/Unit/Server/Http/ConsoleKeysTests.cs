@@ -15,7 +15,7 @@ public sealed class ConsoleKeysTests(Browser browser) : IClassFixture<Browser>
     {
         await using var node = await HttpNode.StartAsync();
         var page = await browser.OpenAsync(node.Address);
-        await page.GetByRole(AriaRole.Button, new() { Name = "orders", Exact = true }).ClickAsync();
+        await Browser.GoToAsync(page, "data?tenant=orders");
         await Expect(page.GetByText("This tenant has no keys yet.")).ToBeVisibleAsync();
         await node.Tenants.Open("orders").PutAsync("k", "0");
         await Expect(page.GetByRole(AriaRole.Button, new() { Name = "k", Exact = true })).ToBeVisibleAsync();
@@ -172,7 +172,7 @@ public sealed class ConsoleKeysTests(Browser browser) : IClassFixture<Browser>
         {
             Body = $$"""{"keys":[{"key":"long","expiresAt":"{{expiresAt:O}}"},{"key":"past","expiresAt":"2020-01-01T00:00:00Z"}]}""",
         }), new() { Times = 1 });
-        await page.GetByRole(AriaRole.Button, new() { Name = "orders", Exact = true }).ClickAsync();
+        await Browser.GoToAsync(page, "data?tenant=orders");
         // The expiry makes the page ask the node, which has another key.
         await Expect(page.Locator("#keys bdi")).ToHaveTextAsync(["k"]);
 
@@ -205,8 +205,7 @@ public sealed class ConsoleKeysTests(Browser browser) : IClassFixture<Browser>
         foreach (var value in new[] { "<b>first</b>", "second", "third" })
             await queue.DeadLetters.EnqueueAsync(value);
         var page = await browser.OpenAsync(node.Address);
-        await page.GetByRole(AriaRole.Button, new() { Name = "orders", Exact = true }).ClickAsync();
-        await page.GetByRole(AriaRole.Button, new() { Name = "3 dead letters" }).ClickAsync();
+        await page.GetByRole(AriaRole.Link, new() { Name = "3 dead letters", Exact = true }).ClickAsync();
         foreach (var value in new[] { "<b>first</b>", "second" })
         {
             await page.GetByRole(AriaRole.Row, new() { Name = value }).GetByRole(AriaRole.Button, new() { Name = "Retry" }).ClickAsync();
@@ -229,7 +228,7 @@ public sealed class ConsoleKeysTests(Browser browser) : IClassFixture<Browser>
 
     private static async Task<IPage> OpenKeyAsync(IPage page)
     {
-        await page.GetByRole(AriaRole.Button, new() { Name = "orders", Exact = true }).ClickAsync();
+        await Browser.GoToAsync(page, "data?tenant=orders");
         await page.GetByRole(AriaRole.Button, new() { Name = "k", Exact = true }).ClickAsync();
         await Expect(ValueOf(page)).ToHaveValueAsync("0");
         return page;

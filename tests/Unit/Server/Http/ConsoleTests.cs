@@ -62,9 +62,11 @@ public sealed class ConsoleTests(Browser browser) : IClassFixture<Browser>, IDis
         await Expect(page.GetByRole(AriaRole.Heading, new() { Level = 1 })).ToHaveTextAsync(Headline);
         await Expect(page.GetByText($"Node n1: {Harmful}")).ToBeVisibleAsync();
         await Expect(page.Locator("#replicas .leader")).ToHaveCountAsync(2);
-        await Expect(page.Locator("#replicas .late")).ToHaveCountAsync(1);
+        await Expect(page.Locator("#replicas .learner")).ToHaveCountAsync(1);
+        await Browser.GoToAsync(page, "tenants");
         await Expect(page.Locator("#tenants tbody tr")).ToHaveCountAsync(2);
 
+        await Browser.GoToAsync(page, "data");
         await page.GetByLabel("Tenant", new() { Exact = true }).FillAsync("orders");
         await page.GetByLabel("Prefix").FocusAsync();
         await page.GetByRole(AriaRole.Button, new() { Name = Harmful }).ClickAsync();
@@ -103,7 +105,7 @@ public sealed class ConsoleTests(Browser browser) : IClassFixture<Browser>, IDis
         await page.GetByRole(AriaRole.Button, new() { Name = "Delete" }).ClickAsync();
         await Expect(page.GetByText("Deleted.")).ToBeVisibleAsync();
         Assert.Null(await orders.GetAsync("a/b ä"));
-        await Expect(page).ToHaveTitleAsync("(!) RaftKv");
+        await Expect(page).ToHaveTitleAsync("(!) Data · RaftKv");
         Assert.Empty(browser.Errors);
     }
 
@@ -115,7 +117,7 @@ public sealed class ConsoleTests(Browser browser) : IClassFixture<Browser>, IDis
         var held = await orders.AcquireLockAsync(Harmful, "holder", new LockOptions { TimeToLive = TimeSpan.FromHours(5) });
         _ = orders.AcquireLockAsync(Harmful, Harmful, new LockOptions { TimeToLive = TimeSpan.FromHours(5), Wait = TimeSpan.FromHours(1) });
         var page = await browser.OpenAsync(node.Address);
-        await page.GetByRole(AriaRole.Button, new() { Name = "orders", Exact = true }).ClickAsync();
+        await Browser.GoToAsync(page, "data?tenant=orders");
         await Expect(page.GetByLabel("Tenant", new() { Exact = true })).ToHaveValueAsync("orders");
         await Expect(page.Locator("#locks td")).ToHaveTextAsync([Harmful, "holder", $"{held.FencingToken}", "5 h", Harmful]);
         await orders.ReleaseLockAsync(Harmful, "holder");
@@ -134,6 +136,7 @@ public sealed class ConsoleTests(Browser browser) : IClassFixture<Browser>, IDis
         var summary = ClusterSummary.Of(Describe(), new ReadinessDescription("n1", true, null, []), details);
         var status = new LiveStatus(DateTimeOffset.UtcNow, "n1", summary, Describe(), ClusterLoad.Unknown, details);
         var page = await browser.OpenAsync(node.Address, ClusterJson.ToText(status));
+        await Browser.GoToAsync(page, "activity");
         await Expect(page.Locator("#failovers td:not(:first-child)"))
             .ToHaveTextAsync(["12 ms", "", "3", "n1 → n2", "connection lost", "535 µs", "9.5 ms", "2 ms"]);
         await Expect(page.Locator("#moves td")).ToHaveTextAsync(["orders", "2", "3", "7", "1000 B of 3.9 KiB"]);
@@ -152,6 +155,7 @@ public sealed class ConsoleTests(Browser browser) : IClassFixture<Browser>, IDis
         var summary = ClusterSummary.Of(Describe(), new ReadinessDescription("n1", true, null, []), details);
         var status = new LiveStatus(DateTimeOffset.UtcNow, "n1", summary, Describe(), ClusterLoad.Unknown, details);
         var page = await browser.OpenAsync(node.Address, ClusterJson.ToText(status));
+        await Browser.GoToAsync(page, "activity");
         await page.SetViewportSizeAsync(400, 3000);
         await Expect(page.Locator("#failovers td b").Last).ToBeInViewportAsync(new() { Ratio = 1 });
         await Expect(page.Locator("#failovers td").First).ToHaveTextAsync("2026-01-02 23:04:05");
@@ -202,7 +206,7 @@ public sealed class ConsoleTests(Browser browser) : IClassFixture<Browser>, IDis
         using var metrics = new NodeMetrics("n1");
         await using var node = await HttpNode.StartAsync(view => view with { Describe = Describe, Metrics = metrics });
         var page = await browser.OpenAsync(node.Address);
-        await page.GetByRole(AriaRole.Button, new() { Name = "orders", Exact = true }).ClickAsync();
+        await Browser.GoToAsync(page, "data?tenant=orders");
         await Expect(page.GetByText("This tenant has no keys yet.")).ToBeVisibleAsync();
         Assert.Equal(HttpStatusCode.OK, await node.StatusAsync("GET", "/v1/live"));
         Assert.Equal(0, metrics.Requests.WebRequests);
@@ -239,6 +243,7 @@ public sealed class ConsoleTests(Browser browser) : IClassFixture<Browser>, IDis
         await page.GetByLabel("Token", new() { Exact = true }).FillAsync(token.Trim());
         await page.Keyboard.PressAsync("Enter");
         await Expect(page.GetByRole(AriaRole.Heading, new() { Level = 1 })).ToHaveTextAsync(Headline);
+        await Browser.GoToAsync(page, "data");
         await Expect(page.GetByRole(AriaRole.Button, new() { Name = "New key" })).ToBeVisibleAsync();
     }
 
@@ -259,6 +264,13 @@ public sealed class ConsoleTests(Browser browser) : IClassFixture<Browser>, IDis
             await Expect(page.GetByLabel("Value", new() { Exact = true })).ToHaveValueAsync("v");
             await Expect(page.GetByRole(AriaRole.Button, new() { Name = "Save" })).ToBeVisibleAsync(new() { Visible = role == TokenRole.ReadWrite });
             await Expect(page.Locator("#cluster")).ToBeHiddenAsync();
+            await Expect(page.Locator("nav a:visible")).ToHaveTextAsync(["Data", "Queues"]);
+            foreach (var (asked, shown) in new[] { ("queues", "queues"), ("tenants", "data"), ("data?tenant=default&key=k", "data") })
+            {
+                await Browser.GoToAsync(page, asked);
+                await Expect(page).ToHaveURLAsync($"{node.Address}#/{shown}?tenant=orders");
+            }
+
             Assert.Empty(browser.Errors);
         }
 

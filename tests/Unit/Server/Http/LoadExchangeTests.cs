@@ -1,6 +1,5 @@
 using System.Diagnostics;
 using System.Text;
-using RaftKv.AspNetCore.Http;
 using RaftKv.Hosting.Metrics;
 using RaftKv.Tests.Harness;
 using Xunit;
@@ -35,10 +34,12 @@ public sealed class LoadExchangeTests : IDisposable
         Assert.Equal([5L, 34], load.RequestsPerSecond);
         // Requests of the other node determine the percentiles, too.
         _first.Record(TimeSpan.FromSeconds(1), 90, "orders");
-        _second.Record(TimeSpan.FromSeconds(100), 10);
+        _second.Record(TimeSpan.FromSeconds(100), 10, "carts");
         _clock.Tick();
         await ReadUntilAsync(l => l.Connections == 4);
-        Assert.Equal([new("orders", 90), new("other", 10)], _first.Exchange.Read().Tenants);
+        Assert.Equal([new("orders", 90), new("carts", 10)], _first.Exchange.Read().Tenants);
+        Assert.Equal([5L, 34, 100], _first.Exchange.Read().RequestsPerSecond);
+        Assert.Equal(10, _first.Exchange.Read().RequestsOfNodes!["n2"]);
         _clock.Tick();
         load = await ReadUntilAsync(l => l.P99Ms.Count == 3);
         Assert.Contains(load.P50Ms, p => p is >= 1000 and < 50_000);
@@ -66,7 +67,7 @@ public sealed class LoadExchangeTests : IDisposable
 
         var load = _first.Exchange.Read();
         Assert.Equal(["n1"], load.Nodes);
-        Assert.Equal([9L, 30], load.RequestsPerSecond);
+        Assert.Equal([5L, 30, 4, 0], load.RequestsPerSecond);
     }
 
     [Fact]
@@ -77,8 +78,8 @@ public sealed class LoadExchangeTests : IDisposable
         _clock.Tick();
         using var restarted = new Node("n1", [7], _clock) { Peer = _second };
         restarted.Exchange.Read();
-        var load = await ReadUntilAsync(l => l.RequestsPerSecond.Count == 3, _second);
-        Assert.Equal([5L, 30, 7 + 4], load.RequestsPerSecond);
+        var load = await ReadUntilAsync(l => l.RequestsPerSecond.Count == 3 && l.Connections == 3, _second);
+        Assert.Equal([5L, 30 + 4, 7], load.RequestsPerSecond);
     }
 
     [Fact]
@@ -124,12 +125,15 @@ public sealed class LoadExchangeTests : IDisposable
         public Node(string name, long[] requestsPerSecond, ManualClock clock)
         {
             Metrics = new NodeMetrics(name);
-            Metrics.Observe("raftkv.disk.free", "By", "", () => [new(requestsPerSecond[0])]);
-            Metrics.Observe("raftkv.disk.size", "By", "", () => [new(100)]);
             // The number of connections tells how often the load was measured.
             var measured = 0;
-            Exchange = new LoadExchange(() => new NodeLoad(name, ++measured, requestsPerSecond, []), Metrics.Requests,
-                message => Peer?.Exchange.TryReceive(message.Span), clock);
+            Exchange = new LoadExchange(name, Metrics.Requests, clock)
+            {
+                Broadcast = message => Peer?.Exchange.TryReceive(message.Span),
+                MeasureDisk = () => new(requestsPerSecond[0], 100),
+                CountConnections = () => ++measured,
+                ReadEarlierRequests = () => requestsPerSecond,
+            };
         }
 
         public NodeMetrics Metrics { get; }
@@ -138,11 +142,17 @@ public sealed class LoadExchangeTests : IDisposable
 
         public Node? Peer { get; set; }
 
-        /// <summary>Records requests that have lasted for a time.</summary>
+        /// <summary>Records requests that have lasted for a time, in turn as the HTTP port and the Redis port do.</summary>
         public void Record(TimeSpan duration, int count, string? tenant = null)
         {
             for (var i = 0; i < count; i++)
-                Metrics.Requests.RecordRequest(tenant, "get", Stopwatch.GetTimestamp() - (long)(duration.TotalSeconds * Stopwatch.Frequency), null);
+            {
+                var startedAt = Stopwatch.GetTimestamp() - (long)(duration.TotalSeconds * Stopwatch.Frequency);
+                if (i % 2 == 0)
+                    Metrics.Requests.RecordRequest(tenant, "get", startedAt, null);
+                else
+                    Metrics.Requests.PostRequest(tenant, "get", startedAt, null, isRefused: false, span: null);
+            }
         }
 
         public void Dispose() => Metrics.Dispose();

@@ -104,6 +104,8 @@ public sealed class OpenApiDocumentTests : IAsyncLifetime
             ("PUT", "/v1/tenants/{name}/keys/{key}", "/v1/tenants/orders/keys/a?ttlMs=60000", "1"),
             ("GET", "/v1/tenants/{name}/keys", "/v1/tenants/orders/keys", null),
             ("GET", "/v1/tenants/{name}/elements/{key}", "/v1/tenants/default/elements/cart", null),
+            ("GET", "/v1/live/tenants", "/v1/live/tenants", null),
+            ("GET", "/v1/live/queues", "/v1/live/queues", null),
             ("GET", "/v1/tenants/{name}/queues", "/v1/tenants/default/queues", null),
             ("GET", "/v1/tenants/{name}/queues/{queue}", "/v1/tenants/default/queues/mail?dead=true", null),
             ("POST", "/v1/tenants/{name}/queues/{queue}/retry", "/v1/tenants/default/queues/mail/retry", null),

@@ -1,6 +1,8 @@
-namespace RaftKv.AspNetCore.Http;
+using System.Text.Json.Serialization;
 
-/// <summary>Load of a node that serves clients. The nodes send it to each other.</summary>
+namespace RaftKv.Hosting.Metrics;
+
+/// <summary>Load of a node. The nodes send it to each other.</summary>
 /// <param name="Node">Name of the node.</param>
 /// <param name="Connections">Connected Redis clients.</param>
 /// <param name="RequestsPerSecond">Requests in each of the last 300 seconds, the latest one last.</param>
@@ -17,7 +19,7 @@ internal sealed record NodeLoad(
 internal sealed record TenantLoad(string Name, long Requests);
 
 /// <summary>Load of the cluster. Each list ends with the latest second.</summary>
-/// <param name="Nodes">Nodes whose load is known, sorted by name. Nodes that serve no clients are missing.</param>
+/// <param name="Nodes">Nodes whose load is known, sorted by name. Embedded nodes of earlier versions are missing.</param>
 /// <param name="Connections">Connected Redis clients.</param>
 /// <param name="RequestsPerSecond">Requests in each of the last 300 seconds.</param>
 /// <param name="P50Ms">Median duration of the requests in milliseconds; null for a second without requests. Begins with the first console.</param>
@@ -31,4 +33,13 @@ internal sealed record ClusterLoad(
 
     /// <summary>Free disk space and memory by the name of the node, for the nodes that have told them.</summary>
     public IReadOnlyDictionary<string, NodeResources>? Resources { get; init; }
+
+    /// <summary>Requests in the last second by the name of the node.</summary>
+    public IReadOnlyDictionary<string, long>? RequestsOfNodes { get; init; }
 }
+
+/// <summary>JSON of the messages of <see cref="LoadExchange"/>.</summary>
+[JsonSourceGenerationOptions(
+    PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase, RespectNullableAnnotations = true, RespectRequiredConstructorParameters = true)]
+[JsonSerializable(typeof(NodeLoad))]
+internal sealed partial class LoadJson : JsonSerializerContext;

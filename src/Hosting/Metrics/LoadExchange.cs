@@ -1,16 +1,13 @@
-using System.Diagnostics.Metrics;
 using System.Text.Json;
 using RaftKv.Hosting.Requests;
 
-namespace RaftKv.AspNetCore.Http;
+namespace RaftKv.Hosting.Metrics;
 
 /// <summary>
-/// Collects the load of all nodes for the console. While a console is open at any node, all nodes measure the durations of requests and
+/// Collects the load of all nodes for the console. While a console is open at any node, all nodes measure their calls and requests, and
 /// broadcast their load once a second. Without a console, nothing is measured or sent. Thread-safe.
 /// </summary>
-/// <param name="measure">Returns the load of this node, without durations and resources.</param>
-/// <param name="broadcast">Sends a message to all other nodes.</param>
-internal sealed class LoadExchange(Func<NodeLoad> measure, RequestMetrics metrics, Action<ReadOnlyMemory<byte>> broadcast, TimeProvider clock)
+internal sealed class LoadExchange(string node, RequestMetrics metrics, TimeProvider clock)
 {
     /// <summary>
     /// First byte of a message. Other broadcasts are messages of channels and begin with the length of a tenant's name, so nodes of earlier
@@ -18,12 +15,7 @@ internal sealed class LoadExchange(Func<NodeLoad> measure, RequestMetrics metric
     /// </summary>
     private const byte Mark = 0;
 
-    /// <summary>Length of <see cref="ClusterLoad.RequestsPerSecond"/>.</summary>
-    private const int Seconds = 300;
-
-    // Instruments of the node's meter.
-    private const string DiskFree = "raftkv.disk.free";
-    private const string DiskSize = "raftkv.disk.size";
+    private const int Seconds = LoadMeter.Seconds;
 
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
 
@@ -40,6 +32,19 @@ internal sealed class LoadExchange(Func<NodeLoad> measure, RequestMetrics metric
     private long? _readAt;
     private long? _askedAt;
     private bool _isRunning;
+    private bool _isStopped;
+
+    /// <summary>Sends a message to all other nodes; null until the node runs.</summary>
+    public Action<ReadOnlyMemory<byte>>? Broadcast { get; set; }
+
+    /// <summary>Measures the disk of the data directory; null until the node runs.</summary>
+    public Func<Capacity?>? MeasureDisk { get; set; }
+
+    /// <summary>Counts the clients of the Redis port; null without one.</summary>
+    public Func<int>? CountConnections { get; set; }
+
+    /// <summary>Returns the requests that the Redis port counts also without a console, for each second; null without a port.</summary>
+    public Func<IReadOnlyList<long>>? ReadEarlierRequests { get; set; }
 
     /// <summary>Returns the load of the cluster for a console. The first call begins the exchange; later calls keep it running.</summary>
     public ClusterLoad Read()
@@ -54,6 +59,7 @@ internal sealed class LoadExchange(Func<NodeLoad> measure, RequestMetrics metric
                 TenantCounts.Rank(fresh.SelectMany(l => l.Tenants ?? [])))
             {
                 Resources = fresh.Where(l => l.Resources is not null).ToDictionary(l => l.Node, l => l.Resources!),
+                RequestsOfNodes = fresh.ToDictionary(l => l.Node, l => l.RequestsPerSecond is [.., var last] ? last : 0),
             };
         }
     }
@@ -67,6 +73,13 @@ internal sealed class LoadExchange(Func<NodeLoad> measure, RequestMetrics metric
         // In a task, because an exception of a plain work item would end the process.
         _ = Task.Run(() => OnLoad(hasConsole, json));
         return true;
+    }
+
+    /// <summary>Ends the exchange for good, within a second.</summary>
+    public void Stop()
+    {
+        lock (_gate)
+            _isStopped = true;
     }
 
     private void OnLoad(bool hasConsole, byte[] json)
@@ -87,8 +100,9 @@ internal sealed class LoadExchange(Func<NodeLoad> measure, RequestMetrics metric
 
     private void Start()
     {
-        if (!_isRunning)
-            _ = Task.Run(RunAsync);
+        if (_isRunning || _isStopped)
+            return;
+        _ = Task.Run(RunAsync);
         _isRunning = true;
     }
 
@@ -96,44 +110,29 @@ internal sealed class LoadExchange(Func<NodeLoad> measure, RequestMetrics metric
     {
         try
         {
-            await ExchangeAsync();
+            await ExchangeAsync().ConfigureAwait(false);
         }
         catch
         {
             // The next sign of a console begins the exchange again.
             lock (_gate)
-                _isRunning = false;
+                (_isRunning, metrics.LoadObserver) = (false, null);
             throw;
         }
     }
 
     private async Task ExchangeAsync()
     {
-        var (own, tenants) = (new DurationCounts(), new TenantCounts());
-        using var listener = new MeterListener();
-        listener.SetMeasurementEventCallback<double>((_, seconds, tags, _) =>
-        {
-            own.Add(seconds);
-            tenants.Add(tags);
-        });
-        listener.EnableMeasurementEvents(metrics.RequestDuration);
-        Dictionary<string, long> disk = [];
-        listener.SetMeasurementEventCallback<long>((instrument, bytes, _, _) => disk[instrument.Name] = bytes);
-        listener.InstrumentPublished = (instrument, listening) =>
-        {
-            if (instrument.Meter == metrics.RequestDuration.Meter && instrument.Name is DiskFree or DiskSize)
-                listening.EnableMeasurementEvents(instrument);
-        };
-        listener.Start();
+        var meter = new LoadMeter(node, ReadEarlierRequests?.Invoke() ?? [], clock);
+        metrics.LoadObserver = meter.Add;
         using var timer = new PeriodicTimer(Interval, clock);
         do
         {
-            listener.RecordObservableInstruments();
-            var space = disk.TryGetValue(DiskFree, out var free) && disk.TryGetValue(DiskSize, out var size) ? new Capacity(free, size) : null;
-            var load = measure() with { Durations = own.Take(), Tenants = tenants.Take(), Resources = new(space, NodeResources.MeasureMemory()) };
-            broadcast(Encode(load, EndSecond(load)));
+            var load = meter.Take(CountConnections?.Invoke() ?? 0, MeasureDisk?.Invoke());
+            var hasConsole = EndSecond(load);
+            Broadcast?.Invoke(Encode(load, hasConsole));
         }
-        while (await timer.WaitForNextTickAsync() && !TryEnd());
+        while (await timer.WaitForNextTickAsync().ConfigureAwait(false) && !TryEnd());
     }
 
     /// <summary>Adds the load of this node and the percentiles of the last second. Returns true if this node has a console.</summary>
@@ -175,9 +174,10 @@ internal sealed class LoadExchange(Func<NodeLoad> measure, RequestMetrics metric
     {
         lock (_gate)
         {
-            if (IsRecent(_readAt) || IsRecent(_askedAt))
+            if (!_isStopped && (IsRecent(_readAt) || IsRecent(_askedAt)))
                 return false;
             _isRunning = false;
+            metrics.LoadObserver = null;
             _nodes.Clear();
             _percentiles.Clear();
             return true;
@@ -202,13 +202,14 @@ internal sealed class LoadExchange(Func<NodeLoad> measure, RequestMetrics metric
         return sum[^length..];
     }
 
-    private static byte[] Encode(NodeLoad load, bool hasConsole) => [Mark, hasConsole ? (byte)1 : (byte)0, .. ClusterJson.Serialize(load)];
+    private static byte[] Encode(NodeLoad load, bool hasConsole) =>
+        [Mark, hasConsole ? (byte)1 : (byte)0, .. JsonSerializer.SerializeToUtf8Bytes(load, LoadJson.Default.NodeLoad)];
 
     private static NodeLoad? Decode(byte[] json)
     {
         try
         {
-            return ClusterJson.Deserialize<NodeLoad>(json);
+            return JsonSerializer.Deserialize(json, LoadJson.Default.NodeLoad);
         }
         catch (JsonException)
         {

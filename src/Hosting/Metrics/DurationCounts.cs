@@ -1,4 +1,4 @@
-namespace RaftKv.AspNetCore.Http;
+namespace RaftKv.Hosting.Metrics;
 
 /// <summary>
 /// Counts durations in buckets, from a microsecond to two minutes. A bucket's bounds differ by at most an eighth. Thread-safe.
