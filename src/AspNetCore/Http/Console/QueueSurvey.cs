@@ -82,7 +82,8 @@ internal sealed class QueueSurvey(TenantParts tenants, TimeProvider clock)
         }
         while (_pending.Count > 0 && clock.GetElapsedTime(began) < StepTime);
 
-        _workTime += clock.GetElapsedTime(began);
+        // A step that is much longer has waited, for example for an election.
+        _workTime += TimeSpan.FromTicks(Math.Min(clock.GetElapsedTime(began).Ticks, 2 * StepTime.Ticks));
         var isSearching = _pending.Count > 0;
         if (!isSearching)
             _finished = _current;

@@ -1,6 +1,7 @@
-/* Charts of the last 300 seconds. A line has a value for each second, the latest one last, and null for a second without one. */
+/* Charts of the last minutes. A line has a value for each second, the latest one last, and null for a second without one. */
 
-const chartSeconds = 300
+// Width of the charts. It grows with the measured time, to five minutes.
+let chartSeconds = 60
 
 // Seconds before now at which the pointer is; null if it is on no chart.
 let pointedAt = null
@@ -43,7 +44,7 @@ function chart(title, lines, { isLogarithmic = false, format, figure }) {
       })),
       ...(known.length === 0 ? [draw('text', { class: 'empty', x: '50%', y: '25%', dy: 4 }, 'No request has been measured yet.')] : []),
       ...(pointedAt === null ? [] : [draw('line', { class: 'pointer', x1: pointer, x2: pointer, y2: '100%' })])),
-    make('div', { className: 'axis' }, make('span', {}, '5 min ago'),
+    make('div', { className: 'axis' }, make('span', {}, `${chartSeconds / 60} min ago`),
       make('span', {}, pointedAt ? `${Math.floor(pointedAt / 60)}:${String(pointedAt % 60).padStart(2, '0')} min ago` : ''),
       make('span', {}, 'now')))
 }

@@ -46,7 +46,7 @@ const keepFlagsWhole = text => text.split(/(--[a-z-]+)/).map((part, i) => i % 2 
 function rateOf({ requestsPerSecond }) {
   const lastMinute = requestsPerSecond.slice(-60)
   const sum = lastMinute.reduce((all, count) => all + count, 0)
-  return sum < Math.max(1, lastMinute.length) ? { count: sum, isLow: true } : { count: lastMinute.at(-1), isLow: false }
+  return sum < 60 && lastMinute.length === 60 ? { count: sum, isLow: true } : { count: lastMinute.at(-1) ?? 0, isLow: false }
 }
 
 /* The first sentences. */
@@ -105,6 +105,7 @@ function describeFree(name, capacity) {
 }
 
 function showCharts({ load, cluster }) {
+  chartSeconds = 60 * Math.ceil(Math.max(1, load.requestsPerSecond.length, load.p99Ms.length) / 60)
   const isWhole = cluster.nodes.every(n => !n.alive || load.nodes.includes(n.id))
   const of = isWhole ? '' : ` at ${load.nodes.join(', ')}`
   const rate = rateOf(load)

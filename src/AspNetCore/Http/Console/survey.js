@@ -18,13 +18,11 @@ async function followSurvey() {
 }
 
 /* The numbers are complete only if all tenants were read. */
-function describeSurvey({ dead, queueCount, tenants, searchedTenants, startedAt, problem }) {
-  const found = `${plural(dead ?? 0, 'dead letter')}. ${plural(queueCount ?? 0, 'queue')} in use`
+function describeSurvey({ dead, tenants, searchedTenants, startedAt, problem }) {
+  const part = searchedTenants < tenants ? `${number.format(searchedTenants)} of ` : ''
   const age = timeUntil(startedAt) < -10_000 ? `, as of ${distance(startedAt)} ago` : ''
   return [
-    !tenants ? problem ? '' : 'Searching'
-      : searchedTenants < tenants ? `${found} so far: ${number.format(searchedTenants)} of ${plural(tenants, 'tenant')} searched${age}.`
-      : `${found} by ${plural(tenants, 'tenant')}${age}.`,
+    tenants ? `Searched ${part}${plural(tenants, 'tenant')} and found ${plural(dead, 'dead letter')}${age}.` : problem ? '' : 'Searching',
     problem ? make('span', { className: 'danger' }, ` The search is incomplete: ${problem}`) : '']
 }
 
@@ -35,7 +33,7 @@ function showSurvey() {
   fill($('dead').querySelector('table'), ['Tenant', 'Queue', '#Dead letters'], queues.filter(q => q.queue.dead).slice(0, overviewRows).map(
     ({ tenant, queue }) => [tenant, quote(queue.name), lettersLink(tenant, queue)]))
   show($('all-queues').querySelector('p'), ...describeSurvey(survey),
-    queueCount > queues.length ? ` These ${queues.length} have the most dead letters and the longest waits.` : '')
+    queueCount > queues.length ? ` The list has the first ${queues.length} of ${plural(queueCount, 'queue')}.` : '')
   fill($('all-queues').querySelector('table'), ['Tenant', ...queueColumns],
     queues.map(({ tenant, queue }) => [linkTo('queues', { tenant }, tenant), ...describeQueue(tenant, queue)]), 25)
 }
