@@ -75,7 +75,8 @@ public static class CustomersCommand
         cluster.ForEach(node => node.Kill());
         var killedAt = Stopwatch.GetTimestamp();
         await ScaleCommand.StartAsync(cluster);
-        Console.WriteLine($"all killed, started again, and ready: {Stopwatch.GetElapsedTime(killedAt).TotalMilliseconds:F0} ms");
+        Console.WriteLine($"all killed, started again, and ready: {Stopwatch.GetElapsedTime(killedAt).TotalMilliseconds:F0} ms; "
+            + $"processor time of the nodes {string.Join(", ", cluster.Select(n => $"{n.ProcessorMs:F0}"))} ms");
         var waiting = Math.Min(100, tenants);
         await sender.AskAsync($"send {tenants - waiting + 1} {waiting} {Parallel}");
         await IdleAsync(cluster, "idle without workers", idle);

@@ -157,14 +157,18 @@ public sealed class WorkerPoolTests : IAsyncLifetime, IDisposable
         await Tenants.MoveAsync("a", 0, 2);
         Start(concurrency: 1);
         await UntilAsync(() => _begun.Contains("a hold"));
+        // The outage meets the completion of one tenant, and the take of another.
+        await CreateAsync("b", "waits");
+        await Tenants.MoveAsync("b", 0, 2);
         await cluster.StopAsync(holders[1]);
         _released.SetResult();
         await SendAndAwaitAsync("default", "1");
         await cluster.StartAsync(holders[1]);
         await AwaitEmptyAsync("a");
+        await AwaitEmptyAsync("b");
         await SendAndAwaitAsync("a", "last");
         await StopAsync();
-        Assert.Equal(["a hold", "default 1", "a next", "a last"], _begun);
+        Assert.Equal(["a hold", "a last", "a next", "b waits", "default 1"], _begun.Order(StringComparer.Ordinal));
     }
 
     [Fact]
