@@ -21,6 +21,9 @@ public sealed class TenantLimiter(string name, IClock clock)
 
     public string Name => name;
 
+    /// <summary>Set by the node when it has applied the catalogue's limits. A change clears it, because a caller's record can be older.</summary>
+    public bool IsChecked { get; set; }
+
     internal bool HasLimits => _limits is { Operations: > 0 } or { Connections: > 0 };
 
     internal bool IsFull => Volatile.Read(ref _fullAt) <= clock.Now;
@@ -32,6 +35,7 @@ public sealed class TenantLimiter(string name, IClock clock)
         if (_limits.Operations == operations && _limits.Connections == connections)
             return;
         _limits = new Limits(operations, connections, operations == 0 ? 0 : Math.Max(1, Second / operations));
+        IsChecked = false;
         Volatile.Write(ref _fullAt, clock.Now);
     }
 

@@ -68,7 +68,7 @@ public sealed class TenantLimiters(IClock clock)
         {
             foreach (var (name, (limiter, users)) in _limiters)
             {
-                if (users == 0 && limiter is { IsFull: true, HasLimits: false })
+                if (users == 0 && !limiter.HasLimits && limiter.IsFull)
                     _limiters.Remove(name);
             }
         }

@@ -525,7 +525,8 @@ internal sealed class ClientReads
     /// </summary>
     private bool MayLeaderRememberMore(Operation operation) =>
         operation is not PeerRead && Leader != _replica.Node
-        && (operation.Result.Span[0] == (byte)ResultStatus.Compacted || CommandEnvelope.Kind(operation.Command.Span) == CommandKind.ReadHistory);
+        && ((operation.Result.Span[0] == (byte)ResultStatus.Compacted && operation.Kind != OperationKind.StaleRead)
+            || CommandEnvelope.Kind(operation.Command.Span) == CommandKind.ReadHistory);
 
     /// <summary>
     /// If no leader can be asked now, the read waits. If the watcher were told that changes are missing, it would have

@@ -19,6 +19,9 @@ public sealed class TenantRouters
 
     // Routers of existing tenants. Sorted, so that a simulation is repeatable.
     private readonly SortedDictionary<string, TenantRouter> _known = new(StringComparer.Ordinal);
+
+    // Names that have become known since the last pass of the follower. Their first record can be older than that pass.
+    private readonly SortedSet<string> _unchecked = new(StringComparer.Ordinal);
     private int _untilTrim = FewRouters;
     private volatile string? _awaited;
     private volatile string? _refusal;
@@ -33,7 +36,7 @@ public sealed class TenantRouters
         _executor = executor;
         _time = time;
         _awaited = awaited;
-        _follower = new CatalogueFollower(executor, ListKnown);
+        _follower = new CatalogueFollower(executor, this);
         _default = Find(TenantRecord.Default);
         _default.Wake();
     }
@@ -59,6 +62,16 @@ public sealed class TenantRouters
 
     /// <summary>The reason why the awaited event will not happen; null while it can.</summary>
     internal string? Refusal => _refusal;
+
+    /// <summary>Number of routers that follow the catalogue.</summary>
+    internal int KnownCount
+    {
+        get
+        {
+            lock (_gate)
+                return _known.Count;
+        }
+    }
 
     /// <summary>Returns the router of a name. It leads to the tenant that has the name at the time of a request.</summary>
     public IKeyRouter Of(string name) => Find(name);
@@ -99,10 +112,23 @@ public sealed class TenantRouters
     {
         lock (_gate)
         {
-            if (isKnown)
-                _known[router.Name] = router;
-            else
+            if (!isKnown)
                 _known.Remove(router.Name);
+            else if (_known.TryAdd(router.Name, router))
+                _unchecked.Add(router.Name);
+        }
+    }
+
+    /// <summary>Returns the routers that have to read their records after some keys of the catalogue have changed; all routers for null.</summary>
+    internal List<TenantRouter> TakeOutdated(IReadOnlyList<string>? changedKeys)
+    {
+        lock (_gate)
+        {
+            List<TenantRouter> routers = changedKeys is null
+                ? [.. _known.Values]
+                : [.. _unchecked.Union(CatalogueCursor.TenantsOf(changedKeys)).Where(_known.ContainsKey).Select(name => _known[name])];
+            _unchecked.Clear();
+            return routers;
         }
     }
 
@@ -127,12 +153,6 @@ public sealed class TenantRouters
         foreach (var entry in _routers.Where(e => !e.Value.TryGetTarget(out _)))
             _routers.TryRemove(entry);
         _untilTrim = Math.Max(FewRouters, _routers.Count);
-    }
-
-    private List<TenantRouter> ListKnown()
-    {
-        lock (_gate)
-            return [.. _known.Values];
     }
 
     private void WakeAll()
