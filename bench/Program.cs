@@ -1,5 +1,6 @@
 using System.CommandLine;
 using RaftKv.Bench.Backup;
+using RaftKv.Bench.Clients;
 using RaftKv.Bench.Curves;
 using RaftKv.Bench.Cuts;
 using RaftKv.Bench.Failover;
@@ -27,6 +28,7 @@ var root = new RootCommand("RaftKv's measurements")
         NeighbourCommand.Create(),
         ScaleNode.Create(), SlowCommand.Create(), WatchCommand.Create(), CutsCommand.Create(), BackupCommand.Create(), QueueCommand.Create(),
         RestartCommand.Create(), StartCommand.Create(), PipelineCommand.Create(), CustomersCommand.Create(),
+        ClientCommand.Create(), ClientFootprint.Create(),
 };
 // After Ctrl+C there must be time to stop servers and delete their data.
 return await root.Parse(args).InvokeAsync(new InvocationConfiguration { ProcessTerminationTimeout = TimeSpan.FromSeconds(30) });

@@ -18,6 +18,9 @@ internal sealed class RaftKvPeer(string name, string program, int? shards = null
 
     private IReadOnlyList<RaftKvServer> _nodes = [];
 
+    /// <summary>Returns further arguments for the node with an index.</summary>
+    public Func<int, string>? OwnArguments { get; init; }
+
     /// <inheritdoc/>
     public override string Reference => reference;
 
@@ -29,7 +32,7 @@ internal sealed class RaftKvPeer(string name, string program, int? shards = null
     {
         var settings = Path.Combine(directory, "settings.json");
         await File.WriteAllTextAsync(settings, shards is null ? "{}" : $"{{\"shards\": {shards}}}", cancellation);
-        _nodes = RaftKvServer.Cluster(program, 3, directory, $"--config \"{settings}\" {arguments}");
+        _nodes = RaftKvServer.Cluster(program, 3, directory, $"--config \"{settings}\" {arguments}", OwnArguments);
         Servers.AddRange(_nodes.Select(node => node.Process));
         Servers.ForEach(server => server.Start());
         foreach (var node in _nodes)

@@ -29,7 +29,8 @@ public sealed class RaftKvServer : IDisposable
     public int HttpPort { get; }
 
     /// <summary>Describes the nodes of a new cluster with free ports and directories below <paramref name="directory"/>.</summary>
-    public static IReadOnlyList<RaftKvServer> Cluster(string program, int nodes, string directory, string extraArguments = "")
+    public static IReadOnlyList<RaftKvServer> Cluster(
+        string program, int nodes, string directory, string extraArguments = "", Func<int, string>? ownArguments = null)
     {
         var ports = LoopbackPorts.Free(nodes * 3);
         var members = string.Join(',', Enumerable.Range(0, nodes).Select(i => $"n{i + 1}=127.0.0.1:{ports[i]}"));
@@ -37,7 +38,7 @@ public sealed class RaftKvServer : IDisposable
         {
             var (id, resp, http) = ($"n{i + 1}", ports[nodes + i], ports[(2 * nodes) + i]);
             var arguments = $"serve --id {id} --data \"{Path.Combine(directory, id)}\" --cluster {members} --resp 127.0.0.1:{resp} --http "
-                + $"127.0.0.1:{http} {extraArguments}";
+                + $"127.0.0.1:{http} {extraArguments} {ownArguments?.Invoke(i)}";
             return new RaftKvServer(id, new ServerProcess(id, Path.Combine(directory, $"{id}.log"), program, arguments), resp, http);
         })];
     }

@@ -108,18 +108,23 @@ internal sealed class StreamChannel(Stream stream) : IFrameChannel, IThreadPoolW
         Exception? failure = null;
         try
         {
-            while (await stream.ReadAsync(input.GetMemory(ReadBytes / 2)).ConfigureAwait(false) is > 0 and var count)
+            while (await new NextCaller.Read(stream.ReadAsync(input.GetMemory(ReadBytes / 2)), NextCaller.End()) is > 0 and var count)
             {
                 input.Advance(count);
                 _receiver.OnHeard();
+                NextCaller.Begin();
                 while (!TryDispatch(input) && !_isClosed)
+                {
+                    NextCaller.Enqueue(NextCaller.End());
                     await ClientClock.Default.DelayAsync(AdmissionPause, default).ConfigureAwait(false);
+                }
             }
         }
 #pragma warning disable CA1031 // any failure ends only this connection
         catch (Exception e)
 #pragma warning restore CA1031
         {
+            NextCaller.Enqueue(NextCaller.End());
             failure = _isClosed ? null : e;
         }
 

@@ -310,7 +310,7 @@ internal sealed class PendingOperation<T> : Operation, IValueTaskSource<T>, IThr
         else if (_blocked is not null)
             _blocked.Continue(this);
         else
-            ThreadPool.UnsafeQueueUserWorkItem(this, preferLocal: false);
+            NextCaller.Continue(this);
     }
 
     private void Release()
