@@ -12,7 +12,7 @@ namespace RaftKv.Bench.Clients;
 /// <summary>Command <c>client</c>: measures <see cref="RaftKvClient"/> beside StackExchange.Redis at the leader of the same three nodes.</summary>
 public static class ClientCommand
 {
-    private const int Keys = 10_000, WarmUpRounds = 4;
+    private const int Keys = 10_000, WarmUpRounds = 7;
 
     /// <summary>Creates the command.</summary>
     public static Command Create()

@@ -47,7 +47,7 @@ public sealed partial class SecretText
     }
 
     /// <summary>True if a path names no file and has the form of a generated secret. A message must not show such a path.</summary>
-    public static bool IsSecretInsteadOfPath(string? path) => path is not null && RandomBytes().IsMatch(path) && !Path.Exists(path);
+    public static bool IsSecretInsteadOfPath(string? path) => path is not null && !Path.Exists(path) && IsRandomBytes(path);
 
     private static string? FindExtra(SecretLine line) =>
         line.WithoutComment != line.Text ? "the comment at its end"
@@ -65,7 +65,7 @@ public sealed partial class SecretText
             return "is not text in UTF-8, or in UTF-16 with a byte order mark";
         if (Secrets.Count == 0)
             return Comments is [.., var last] ? $"has only comments, the last one in line {last.Number}" : "is empty";
-        if (Secrets.FirstOrDefault(line => Armour().IsMatch(line.Text)) is { } armour)
+        if (Secrets.FirstOrDefault(line => line.Text.StartsWith('-') && IsArmour(line.Text)) is { } armour)
             return $"has the frame of a PEM file in line {armour.Number}";
         if (Secrets.Count > MaxSecrets)
             return $"has {Secrets.Count} lines that are no comments, but can have only a secret and the next or previous one";
@@ -73,6 +73,11 @@ public sealed partial class SecretText
             ? $"has {tooShort.WithoutComment.Length} characters in line {tooShort.Number}, at least {minLength} are needed"
             : null;
     }
+
+    // Methods of their own, so that a process with ordinary files does not load the library of regular expressions.
+    private static bool IsArmour(string line) => Armour().IsMatch(line);
+
+    private static bool IsRandomBytes(string text) => RandomBytes().IsMatch(text);
 
     [GeneratedRegex("^-----(BEGIN|END)[^-]*-----$")]
     private static partial Regex Armour();

@@ -95,6 +95,10 @@ public sealed class Reactor : IDisposable
         _sends = SocketBatch.TryCreateSender(MaxSendsPerCall, MaxBytesPerCall);
     }
 
+    /// <summary>The reactor whose posted work this thread runs after each turn; null on other threads.</summary>
+    [field: ThreadStatic]
+    public static Reactor? Current { get; set; }
+
     /// <summary>True if the system supports sockets on a reactor.</summary>
     public static bool HasSockets => Epoll.IsSupported;
 

@@ -1,6 +1,7 @@
 using System.Buffers.Binary;
 using RaftKv.Consensus.Transport;
 using RaftKv.Engine.Buffers;
+using RaftKv.Engine.Sockets;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Hosting.Requests;
 
@@ -54,7 +55,10 @@ internal sealed class StreamChannel(Stream stream) : IFrameChannel, IThreadPoolW
             _isAwaited = false;
         }
 
-        if (isInline)
+        // A shard sends the answers of a turn together, at its end.
+        if (Reactor.Current is { } shard)
+            shard.Post(this);
+        else if (isInline)
             Execute();
         else
             ThreadPool.UnsafeQueueUserWorkItem(this, preferLocal: false);
@@ -67,7 +71,13 @@ internal sealed class StreamChannel(Stream stream) : IFrameChannel, IThreadPoolW
             ThreadPool.UnsafeQueueUserWorkItem(static closed => closed.Dispose(), stream, preferLocal: false);
     }
 
-    public void Execute() => _ = WriteAsync();
+    public void Execute()
+    {
+        if (Reactor.Current is not null && _queued.Length > ReadBytes)
+            ThreadPool.UnsafeQueueUserWorkItem(this, preferLocal: false);
+        else
+            _ = WriteAsync();
+    }
 
     private async Task WriteAsync()
     {
@@ -106,11 +116,13 @@ internal sealed class StreamChannel(Stream stream) : IFrameChannel, IThreadPoolW
     {
         using var input = new PooledBuffer();
         Exception? failure = null;
+        var wanted = ReadBytes / 2;
         try
         {
-            while (await new NextCaller.Read(stream.ReadAsync(input.GetMemory(ReadBytes / 2)), NextCaller.End()) is > 0 and var count)
+            while (await new NextCaller.Read(stream.ReadAsync(input.GetMemory(wanted)), NextCaller.End()) is > 0 and var count)
             {
                 input.Advance(count);
+                wanted = Math.Clamp(2 * count, ReadBytes / 2, WriteBytes / 4);
                 _receiver.OnHeard();
                 NextCaller.Begin();
                 while (!TryDispatch(input) && !_isClosed)

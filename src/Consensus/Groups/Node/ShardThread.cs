@@ -74,6 +74,7 @@ internal sealed class ShardThread : IDisposable
             Times = ThreadTimes.TryOpen();
             var nextInterval = _clock.Now;
             var watch = shard.Context.Watch;
+            Reactor.Current = Reactor;
             Func<bool> mayWait = () => shard.Inbox.TryFallAsleep() && _stopReason is null;
             while (_stopReason is null)
             {
@@ -116,6 +117,7 @@ internal sealed class ShardThread : IDisposable
             ServeSockets();
         }
 
+        Reactor.Current = null;
         Reactor.RunPosted();
     }
 

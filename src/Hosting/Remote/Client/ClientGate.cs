@@ -45,8 +45,8 @@ internal sealed class ClientGate
             gate._first = null;
             gate._last = null;
             gate._lock.Exit();
-            for (; ended is not null; ended = ended.NextEnded)
-                ended.Operation.Complete(ended.Outcome, ended.Reason);
+            while (ended is not null)
+                ended = ended.Complete();
         }
     }
 }

@@ -144,7 +144,7 @@ internal sealed partial class RemoteExecutor : IOperationExecutor, IDisposable
             return;
         }
 
-        var request = new RemoteRequest(operation, operation.Route == PartitionRoute.Catalogue ? [] : _tenants[operation.Route.Partition]);
+        var request = RemoteRequest.Rent(operation, operation.Route == PartitionRoute.Catalogue ? [] : _tenants[operation.Route.Partition]);
         using var scope = _nodes.Gate.Enter();
         if (_isDisposed)
             _nodes.Gate.End(request, OperationStatus.Unavailable, Stopped);

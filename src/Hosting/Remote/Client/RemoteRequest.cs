@@ -1,4 +1,5 @@
 using RaftKv.Consensus.Groups;
+using RaftKv.Engine.Buffers;
 
 namespace RaftKv.Hosting.Remote;
 
@@ -8,17 +9,14 @@ internal sealed class RemoteRequest
     /// <summary>Nanoseconds for which a client waits beyond a deadline. The node's answer at the deadline can tell that nothing happened.</summary>
     private const long Grace = 200_000_000;
 
-    public RemoteRequest(Operation operation, byte[] tenant)
-    {
-        Operation = operation;
-        Tenant = tenant;
-        Place = new(this);
-    }
+    private static readonly ObjectPool<RemoteRequest> Pool = new(1_024);
 
-    public Operation Operation { get; }
+    private RemoteRequest() => Place = new(this);
+
+    public Operation Operation { get; private set; } = null!;
 
     /// <summary>Name of the tenant; empty for the catalogue.</summary>
-    public byte[] Tenant { get; }
+    public byte[] Tenant { get; private set; } = [];
 
     public LinkedListNode<RemoteRequest> Place { get; }
 
@@ -45,6 +43,31 @@ internal sealed class RemoteRequest
     public OperationStatus Outcome { get; set; }
 
     public RemoteRequest? NextEnded { get; set; }
+
+    public static RemoteRequest Rent(Operation operation, byte[] tenant)
+    {
+        if (!Pool.TryTake(out var request))
+            request = new RemoteRequest();
+        request.Operation = operation;
+        request.Tenant = tenant;
+        return request;
+    }
+
+    /// <summary>Completes the operation, outside of the gate, and returns this object to the pool. Returns <see cref="NextEnded"/>.</summary>
+    public RemoteRequest? Complete()
+    {
+        var next = NextEnded;
+        Operation.Complete(Outcome, Reason);
+        Operation = null!;
+        Owner = null!;
+        NextEnded = null;
+        Reason = null;
+        MayHaveEffect = false;
+        IsProbed = false;
+        IsOvertaken = false;
+        Pool.Return(this);
+        return next;
+    }
 
     public bool IsExpired(long now) => now - (SentOn is null ? 0 : Grace) >= Operation.Deadline;
 

@@ -213,7 +213,7 @@ internal sealed class SessionWrites(GroupSender group) : IAnswerReceiver
         var opening = new Opening(this) { Kind = OperationKind.Write, Route = write.Operation.Route, Deadline = write.Operation.Deadline };
         OpenSessionCommand.Encode(opening.Command);
         opening.Begin();
-        group.Add(new RemoteRequest(opening, write.Tenant));
+        group.Add(RemoteRequest.Rent(opening, write.Tenant));
     }
 
     private void OnOpened(Operation opening)
