@@ -63,7 +63,7 @@ internal static class ListenAddress
         var slash = text.IndexOf('/', host);
         if (slash < 0 || text[slash..].TrimEnd('/') is not { Length: > 0 } path)
             return (text, "");
-        if (path.Any(c => c is '?' or '#' or '\\' || char.IsWhiteSpace(c) || char.IsControl(c)))
+        if (path.Any(c => c is '?' or '#' or ':' or '\\' || char.IsWhiteSpace(c) || char.IsControl(c)))
             throw CommandLineException.Usage("--endpoint: the address must end with the prefix of MapRaftKv, as in https://HOST/raftkv");
         var server = text[..slash];
         var lacksPort = host > 0 && (server.EndsWith(']') || server.LastIndexOf(':') < host);

@@ -3,12 +3,14 @@ using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.DependencyInjection;
 using RaftKv.AspNetCore;
 using RaftKv.Testing;
+using RaftKv.Tests.Harness;
 using Xunit;
 using static RaftKv.Tests.Unit.Server.Mapping.MappedApplication;
 
 namespace RaftKv.Tests.Unit.Server.Mapping;
 
 /// <summary>The requests that <c>MapRaftKv</c> admits.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class MappedAccessTests : IAsyncLifetime
 {
     private const string Key = "/raftkv/v1/tenants/default/keys/k";

@@ -13,12 +13,14 @@ using Microsoft.Extensions.Hosting;
 using RaftKv.AspNetCore;
 using RaftKv.Hosting;
 using RaftKv.Testing;
+using RaftKv.Tests.Harness;
 using Xunit;
 using static RaftKv.Tests.Unit.Server.Mapping.MappedApplication;
 
 namespace RaftKv.Tests.Unit.Server.Mapping;
 
 /// <summary><c>MapRaftKv</c> beside the paths, options and middleware of an application.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class MappedApplicationTests : IAsyncLifetime
 {
     private const string Keys = "/v1/tenants/default/keys";

@@ -32,6 +32,7 @@ public sealed class MappedCommandTests : IDisposable
     [InlineData("https://app/raftkv/#/data")]
     [InlineData("https://app/raftkv?a=1")]
     [InlineData("app/raftkv")]
+    [InlineData("https://app/raftkv:5001")]
     public void An_endpoint_with_more_or_less_than_that_is_refused(string text) =>
         Assert.Throws<CommandLineException>(() => ListenAddress.ParseEndpoint(text));
 
