@@ -189,7 +189,7 @@ public abstract class Operation
     internal ulong Sequence { get; set; }
 
     /// <summary>
-    /// True for a write that got a second identity, because its first session had ended. Sequence numbers no longer
+    /// True for a write that got a second identity, because its session had ended or was full. Sequence numbers no longer
     /// ascend in the list of outstanding writes then.
     /// </summary>
     internal bool HasNewIdentity { get; set; }
@@ -203,7 +203,7 @@ public abstract class Operation
     /// <summary>Number of sends that a leader may have accepted, including this node. While it is 0, the operation has had no effect.</summary>
     internal int Attempts { get; set; }
 
-    /// <summary>Number of the node that the operation was sent to; 0 while it waits for a leader.</summary>
+    /// <summary>Number of the node that the operation was sent to; 0 while it waits for a leader. A parked write has this node.</summary>
     internal ulong SentTo { get; set; }
 
     /// <summary>Request number under which the operation was forwarded; 0 if it was not.</summary>
@@ -250,7 +250,7 @@ public abstract class Operation
     /// <summary>True if the sender finds the partition again when a group does not hold it.</summary>
     internal virtual bool CanPartitionMove => false;
 
-    /// <summary>True if a forwarded write will be declined. It then waits for no turn, because its sender needs the answer to continue.</summary>
+    /// <summary>True if a forwarded write will not run. It then waits for no turn, because its sender needs the answer to continue.</summary>
     internal virtual bool IsObsolete => false;
 
     /// <summary>True if <see cref="HasRoom"/> needs the length of a read's result. Finding it costs a look-up.</summary>

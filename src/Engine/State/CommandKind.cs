@@ -138,6 +138,9 @@ public enum CommandKind : byte
     [SinceLevel(4)]
     FindApplicationKey = 87,
 
+    [SinceLevel(4)]
+    ConfirmResults = 88,
+
     SetGuard = 96,
     ListGuards = 97,
     RenewLocks = 98,

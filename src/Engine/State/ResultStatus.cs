@@ -35,6 +35,7 @@ public enum ResultStatus : byte
 
     /// <summary>
     /// The request was cancelled before it was applied. Body, if the limit in its link was the reason: the length of its result (8).
+    /// If its session was full, see <see cref="Sessions.NoRoomResult"/>.
     /// </summary>
     Cancelled = 9,
 

@@ -93,14 +93,30 @@ public sealed class RemoteGroupTests : IDisposable
     }
 
     [Fact]
+    public void Large_writes_pass_a_tenant_that_is_stuck_at_the_leader_one_by_one()
+    {
+        OpenSession();
+        var writes = Enumerable.Range(0, 4).Select(_ => _node.Write("a", new string('v', 100_000), Group)).ToList();
+        for (var i = 0; i < writes.Count; i++)
+            writes[i].Route = new PartitionRoute(Group, (uint)i + 1);
+        TakeWrite();
+        foreach (var write in writes.Skip(1))
+        {
+            _node.Run(30);
+            Answer(TakeWrite().Request);
+            Assert.Equal(OperationStatus.Completed, write.Status);
+        }
+    }
+
+    [Fact]
     public void A_partition_that_waits_long_for_the_large_writes_of_others_refuses_nothing()
     {
         OpenSession();
-        for (var partition = 1u; partition <= 3; partition++)
+        for (var partition = 1u; partition <= 5; partition++)
             _node.Write("a", new string('v', 100_000), Group).Route = new PartitionRoute(Group, partition);
         _node.Run(2_500);
         var late = _node.Write("a", "1", Group);
-        late.Route = new PartitionRoute(Group, 3);
+        late.Route = new PartitionRoute(Group, 5);
         _node.Run(5);
         Assert.Equal((OperationStatus.Pending, 0), (late.Status, late.Attempts));
     }

@@ -1,172 +1,284 @@
+using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Peers;
+using RaftKv.Consensus.Groups.Requests;
+using RaftKv.Consensus.Raft.Messages;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Commands.Lists;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Encoding;
-using RaftKv.Tests.Unit.State;
+using RaftKv.Engine.State.Sessions;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Groups;
 
-/// <summary>A leader takes no more elements for a node without a replica than the session can repeat. The test plays that node.</summary>
+/// <summary>A node without a replica, a relay and a leader. The test carries their frames, and each takes the next one for node 2.</summary>
 public sealed class UnconfirmedResultTests : IDisposable
 {
-    private const ulong Peer = 2;
-    private const uint OtherPartition = 7;
+    private const ulong Next = 2, Previous = 3;
+    private const uint RemoteGroup = 2;
+    private const int Mebibyte = 1 << 20;
 
-    private readonly ShardFixture _node = new() { IsConnected = true };
-    private readonly ulong _session;
-    private ulong _request;
+    private readonly ShardFixture _leader = new() { IsConnected = true, FeatureLevel = FeatureLevel.Current };
+    private readonly ShardFixture _relay = new(members: 3) { IsConnected = true, FeatureLevel = FeatureLevel.Current };
+    private readonly ShardFixture _sender = new(members: 4) { IsConnected = true, FeatureLevel = FeatureLevel.Current };
+    private readonly List<(ulong Request, byte[] Command)> _delayed = [];
+    private Predicate<byte[]> _isDelayed = static _ => false;
+    private bool _usesRelay;
+    private long _mostRetained;
 
     public UnconfirmedResultTests()
     {
-        _node.Run(1_000);
-        _node.Answer(static into => SetFeatureLevelCommand.Encode(into, FeatureLevel.Current));
-        _session = new CommandResult(_node.Answer(OpenSessionCommand.Encode)).Revision;
+        _leader.Run(1_000);
+        _leader.Answer(static into => SetFeatureLevelCommand.Encode(into, FeatureLevel.Current));
+        _sender.Groups = GroupMap.CreateFirst(1, 4).With(DataGroup.New(RemoteGroup, 1, [2, 3, 4]));
+        _sender.Shard.Remotes.Add(RemoteGroup);
+        _sender.Connect(Next);
+        _relay.Connect(Next);
+        _sender.HearAnswer(Next, 0, ForwardAnswer.Declined, Hint(), RemoteGroup);
+        Await(Submit(0, Put(1)));
     }
 
-    public void Dispose() => _node.Dispose();
+    public void Dispose()
+    {
+        _leader.Dispose();
+        _relay.Dispose();
+        _sender.Dispose();
+    }
 
     [Theory]
-    [InlineData(200, 100_000, false)]
-    [InlineData(24, 1 << 20, true)]
-    [InlineData(2, 13 << 20, false)]
-    public void Pops_get_all_elements_in_order_although_answers_are_lost(int count, int length, bool isInBatch)
+    [InlineData(1, 200, 1, 100_000, false)]
+    [InlineData(1, 2, 17, Mebibyte, false)]
+    [InlineData(6, 6, 1, Mebibyte, false)]
+    [InlineData(2, 12, 1, Mebibyte, true)]
+    public void Pops_get_all_elements_in_order_although_answers_are_lost(uint partitions, int pops, int perPop, int length, bool usesRelay)
     {
-        Action<PooledBuffer> encode = static into => ListPopCommand.Encode(into, "jobs"u8, ListEnd.First);
-        var pops = new List<byte[]>();
-        var element = new byte[length];
-        for (var i = 0; i < count; i++)
+        _usesRelay = usesRelay;
+        Await(Submit(0, Put(1)));
+        var all = new List<List<Operation>>();
+        for (var partition = 1u; partition <= partitions; partition++)
         {
-            element[^1] = (byte)i;
-            _node.Answer(into => ListPushCommand.Encode(into, "jobs"u8, ListEnd.Last, element));
-            using var pop = new PooledBuffer();
-            (isInBatch ? StreamDriver.Batch([encode]) : encode)(pop);
-            CommandEnvelope.SetIdentity(pop.WritableSpan, _session, (ulong)i + 1, 1);
-            pops.Add(pop.Span.ToArray());
+            CreateList(partition, pops * perPop, length);
+            all.Add(SubmitPops(partition, pops, perPop));
+            // This short write would change the elements of the pops that it overtakes.
+            Submit(partition, static into => ListPushCommand.Encode(into, "jobs"u8, ListEnd.First, [byte.MaxValue]));
         }
 
-        var taken = new List<int>();
-        while (taken.Count < count)
+        while (all.Exists(static list => list[^1].Status == OperationStatus.Pending))
         {
-            var lost = Send(pops[taken.Count..]);
-            Assert.NotEmpty(lost);
-            taken.AddRange(Send(pops[taken.Count..]));
+            LoseAnswers();
+            Exchange(20);
         }
 
-        Assert.Equal(Enumerable.Range(0, count), taken);
+        Assert.All(all, list => AssertInOrder(list, perPop));
+        Assert.InRange(_mostRetained, SessionLimits.MaxRetainedBytes, SessionLimits.MaxRetainedBytes + (perPop * length) + 4096);
+        Exchange(20);
+        Assert.InRange(_leader.Replica.Machine.RetainedResultBytes, 0, 2 * Mebibyte);
     }
 
     [Fact]
-    public void The_first_write_is_not_declined_for_results_that_have_overtaken_it()
+    public void Pops_of_the_leader_itself_wait_for_room_in_order()
     {
-        CreateLists(count: 1, length: 13 << 20);
-        _node.DiskHangs = true;
-        for (var i = 0; i < 2; i++)
+        var all = new List<List<Operation>>();
+        for (var partition = 1u; partition <= 6; partition++)
+            CreateList(partition, 6, Mebibyte);
+        for (var partition = 1u; partition <= 6; partition++)
+            all.Add([.. Enumerable.Range(0, 6).Select(_ => Address(_leader.Ask(Pop(1)), partition))]);
+        _leader.DiskHangs = true;
+        _leader.Run(20);
+        _leader.DiskAnswers();
+        _leader.Run(500);
+        Assert.All(all, static list => AssertInOrder(list));
+    }
+
+    [Fact]
+    public void An_unanswered_write_of_another_tenant_keeps_no_room()
+    {
+        CreateList(1, 20, Mebibyte);
+        _isDelayed = static command => CommandEnvelope.Kind(command) == CommandKind.Put;
+        var stuck = Submit(0, Put(1));
+        Exchange(2);
+        var pops = SubmitPops(1, 20);
+        Await(pops[^1]);
+        AssertInOrder(pops);
+        Assert.Equal(OperationStatus.Pending, stuck.Status);
+    }
+
+    [Fact]
+    public void A_write_that_is_still_on_its_way_does_not_overtake_a_cancelled_one()
+    {
+        CreateList(1, 18, Mebibyte);
+        _isDelayed = static command => CommandEnvelope.Kind(command) == CommandKind.ListPush;
+        var pops = SubmitPops(1, 18);
+        var push = Submit(1, static into => ListPushCommand.Encode(into, "jobs"u8, ListEnd.First, [byte.MaxValue]));
+        LoseAnswers();
+        Exchange(100);
+        Assert.Equal((OperationStatus.Completed, OperationStatus.Pending), (pops[15].Status, pops[16].Status));
+        ApplyDelayed();
+        Await(push);
+        AssertInOrder(pops);
+    }
+
+    [Fact]
+    public void A_slow_write_gets_its_room_before_the_next_stopped_partition()
+    {
+        CreateList(1, 16, Mebibyte);
+        CreateList(2, 1, 1000);
+        CreateList(3, 1, 1000);
+        Submit(1, Pop(16));
+        Exchange(100, losesAnswers: true);
+        var (slow, quick) = (Submit(2, Pop(1)), Submit(3, Pop(1)));
+        LoseAnswers();
+        var cancelled = slow.Sequence;
+        _isDelayed = command => CommandEnvelope.Partition(command) == 2 && CommandEnvelope.Sequence(command) != cancelled;
+        Exchange(200);
+        Assert.Equal((OperationStatus.Pending, 0), (quick.Status, quick.Attempts));
+        ApplyDelayed();
+        Exchange(50);
+        AssertInOrder([slow]);
+        AssertInOrder([quick]);
+    }
+
+    /// <summary>A peer repeats its waiting writes whenever a later one was declined. A copy behind a new write has to stay behind it.</summary>
+    [Theory]
+    [InlineData(false, "12L")]
+    [InlineData(true, "1LN2")]
+    public void Repeated_writes_keep_their_places_at_the_leader(bool isOneInserted, string expected)
+    {
+        var session = new CommandResult(_leader.Answer(OpenSessionCommand.Encode)).Revision;
+        var request = 0UL;
+        _leader.DiskHangs = true;
+        _leader.Ask(Put(8 * Mebibyte));
+        _leader.Run(5);
+        Forward("12");
+        Forward("L", peer: 5);
+        Forward("12");
+        Forward(isOneInserted ? "1N2" : "12");
+        _leader.DiskAnswers();
+        _leader.Run(100);
+        var read = _leader.Read("order");
+        _leader.Run(5);
+        Assert.Equal(expected, System.Text.Encoding.UTF8.GetString(new CommandResult(read.Result.Span).Value));
+        Assert.Contains((request, ForwardAnswer.Done), _leader.Answers());
+
+        void Forward(string letters, ulong peer = 4)
         {
-            _node.Write("a", "1");
-            _node.Run(1);
+            foreach (var letter in letters)
+            {
+                using var command = new PooledBuffer();
+                AppendCommand.Encode(command, "order"u8, [(byte)letter]);
+                CommandEnvelope.SetIdentity(command.WritableSpan, session, letter, 1);
+                _leader.HearRequest(peer, ++request, isFirst: letter == letters[0], command.Span);
+            }
         }
-
-        Forward(0, Pop(1));
-        Forward(OtherPartition, Pop(1));
-        _node.DiskAnswers();
-        Assert.Equal([(2UL, ForwardAnswer.Done), (1UL, ForwardAnswer.Done)], AwaitAnswers());
-    }
-
-    [Fact]
-    public void A_waiting_write_keeps_its_place_when_a_later_pop_is_declined()
-    {
-        CreateLists(count: 1, length: 13 << 20);
-        Forward(OtherPartition, Pop(1));
-        _node.Run(50);
-        _node.DiskHangs = true;
-        Forward(OtherPartition, Put(8 << 20));
-        Forward(OtherPartition, Put(1));
-        Forward(0, Pop(1));
-        Forward(OtherPartition, Put(1));
-        _node.DiskAnswers();
-        Assert.Equal(
-            [ForwardAnswer.Done, ForwardAnswer.Done, ForwardAnswer.Done, ForwardAnswer.Declined, ForwardAnswer.Declined],
-            AwaitAnswers().Order().Select(static answer => answer.Answer));
-    }
-
-    [Fact]
-    public void A_costly_write_with_a_short_result_is_not_declined()
-    {
-        CreateLists(count: 20_000, length: 1);
-        Forward(OtherPartition, Pop(1));
-        _node.Run(50);
-        Forward(0, Pop(15_000));
-        Assert.Equal([(1UL, ForwardAnswer.Done), (2UL, ForwardAnswer.Done)], AwaitAnswers());
     }
 
     private static Action<PooledBuffer> Pop(int count) => into => ListPopCommand.Encode(into, "jobs"u8, ListEnd.First, count);
 
     private static Action<PooledBuffer> Put(int length) => into => PutCommand.Encode(into, "a"u8, new byte[length]);
 
-    /// <summary>Creates a list in partition 0, and one with a short element in the other partition.</summary>
-    private void CreateLists(int count, int length)
+    private static void AssertInOrder(List<Operation> pops, int perPop = 1)
     {
-        Apply(0, into =>
-        {
-            ListPushCommand.Encode(into, "jobs"u8, ListEnd.Last, new byte[length]);
-            for (var i = 1; i < count; i++)
-                ListPushCommand.AddValue(into, new byte[length]);
-        });
-        Apply(OtherPartition, static into => SetPartitionCommand.Encode(into, default));
-        Apply(OtherPartition, static into => ListPushCommand.Encode(into, "jobs"u8, ListEnd.Last, new byte[100]));
+        Assert.All(pops, static pop => Assert.True(pop.Status == OperationStatus.Completed, $"{pop.Status}: {pop.Reason}"));
+        Assert.All(pops, static pop => Assert.Equal(ResultStatus.Ok, new CommandResult(pop.Result.Span).Status));
+        Assert.Equal(Enumerable.Range(1, pops.Count).Select(i => i * perPop), pops.Select(static pop => (int)pop.Result.Span[^1]));
+    }
 
-        void Apply(uint partition, Action<PooledBuffer> encode)
+    private static byte[] Hint()
+    {
+        var hint = new byte[LeaderHint.Size];
+        new LeaderHint(Next, 5, 1_000_000).Write(hint);
+        return hint;
+    }
+
+    private static Operation Address(Operation write, uint partition)
+    {
+        write.Route = write.Route with { Partition = partition };
+        CommandEnvelope.SetPartition(write.Command.WritableSpan, partition);
+        return write;
+    }
+
+    private Operation Submit(uint partition, Action<PooledBuffer> encode) => Address(_sender.Ask(encode, RemoteGroup), partition);
+
+    private List<Operation> SubmitPops(uint partition, int count, int perPop = 1) =>
+        [.. Enumerable.Range(0, count).Select(_ => Submit(partition, Pop(perPop)))];
+
+    /// <summary>Creates a partition with a list. Each element ends with its number, from 1.</summary>
+    private void CreateList(uint partition, int count, int length)
+    {
+        ApplyAtLeader(partition, static into => SetPartitionCommand.Encode(into, default));
+        var element = new byte[length];
+        for (var i = 1; i <= count; i++)
         {
-            var write = _node.Ask(encode);
-            write.Route = write.Route with { Partition = partition };
-            CommandEnvelope.SetPartition(write.Command.WritableSpan, partition);
-            _node.Run(1_000);
-            Assert.Equal(ResultStatus.Ok, new CommandResult(write.Result.Span).Status);
+            element[^1] = (byte)i;
+            ApplyAtLeader(partition, into => ListPushCommand.Encode(into, "jobs"u8, ListEnd.Last, element));
         }
     }
 
-    private void Forward(uint partition, Action<PooledBuffer> encode)
+    private void ApplyAtLeader(uint partition, Action<PooledBuffer> encode)
     {
-        using var command = new PooledBuffer();
-        encode(command);
-        CommandEnvelope.SetPartition(command.WritableSpan, partition);
-        CommandEnvelope.SetIdentity(command.WritableSpan, _session, ++_request, 1);
-        _node.HearRequest(Peer, _request, isFirst: _request == 1, command.Span);
+        var write = Address(_leader.Ask(encode), partition);
+        while (write.Status == OperationStatus.Pending)
+            _leader.Run(1);
+        Assert.Equal(ResultStatus.Ok, new CommandResult(write.Result.Span).Status);
     }
 
-    private List<(ulong Request, ForwardAnswer Answer)> AwaitAnswers()
+    /// <summary>Gives the leader the last delayed write, from another peer because its number is outdated.</summary>
+    private void ApplyDelayed()
     {
-        _node.Run(2_000);
-        return _node.Answers().FindAll(static answer => answer.Request != 0);
+        _isDelayed = static _ => false;
+        _leader.HearRequest(Previous + 1, _delayed[^1].Request, isFirst: true, _delayed[^1].Command);
     }
 
-    /// <summary>Forwards pops, and returns the last bytes of the elements in the answers.</summary>
-    private List<int> Send(List<byte[]> pops)
+    private void Await(Operation write)
     {
-        _node.Sent.Clear();
-        _node.DiskHangs = true;
-        foreach (var pop in pops)
-            _node.HearRequest(Peer, ++_request, isFirst: pop == pops[0], pop);
-        _node.DiskAnswers();
-        _node.Run(500);
-        Assert.Equal(pops.Count, _node.Answers().Count(static answer => answer.Request != 0));
-        var taken = new List<int>();
-        foreach (var (_, frame) in _node.Sent.Where(static sent => sent.Frame[0] == (byte)FrameKind.ForwardAnswer))
+        while (write.Status == OperationStatus.Pending)
+            Exchange(1);
+        Assert.Equal(OperationStatus.Completed, write.Status);
+    }
+
+    private void LoseAnswers()
+    {
+        Exchange(100, losesAnswers: true);
+        _sender.Shard.Remotes.OnRequestsLost(Next);
+    }
+
+    private void Exchange(int milliseconds, bool losesAnswers = false)
+    {
+        for (var passed = 0; passed < milliseconds; passed++)
+        {
+            var origin = losesAnswers ? null : _sender;
+            _relay.Hear(new Heartbeat { From = Next, To = 1, Term = 5, CommitIndex = 0, SentAt = _relay.Now });
+            Carry(_sender, _usesRelay ? _relay : _leader, null);
+            Carry(_relay, _leader, origin);
+            Carry(_leader, null, _usesRelay ? _relay : origin);
+            _mostRetained = Math.Max(_mostRetained, _leader.Replica.Machine.RetainedResultBytes);
+        }
+    }
+
+    private void Carry(ShardFixture node, ShardFixture? next, ShardFixture? previous)
+    {
+        node.Run(1);
+        foreach (var (_, frame) in node.Sent)
         {
             ReadOnlySpan<byte> items = frame.AsSpan(1);
-            while (ForwardCodec.TryReadAnswer(ref items, out _, out _, out var answer, out var result))
+            var kind = (FrameKind)frame[0];
+            while (kind == FrameKind.Forward && ForwardCodec.TryReadRequest(ref items, out _, out var request, out var flags, out var command))
             {
-                if (answer == ForwardAnswer.Declined)
+                if (command.IsEmpty)
                     continue;
-                Assert.Equal(ResultStatus.Ok, new CommandResult(result).Status);
-                taken.Add(result[^1]);
+                var isFirst = (flags & ForwardCodec.IsFirst) != 0;
+                if (_isDelayed(command.ToArray()))
+                    _delayed.Add((request, command.ToArray()));
+                else
+                    next?.HearRequest(node == _relay ? Next : Previous, request, isFirst, command);
             }
+
+            while (kind == FrameKind.ForwardAnswer && ForwardCodec.TryReadAnswer(ref items, out _, out var request, out var answer, out var result))
+                previous?.HearAnswer(Next, request, answer, answer == ForwardAnswer.Declined ? Hint() : result, previous == _relay ? 1 : RemoteGroup);
         }
 
-        return taken;
+        node.Sent.Clear();
     }
 }

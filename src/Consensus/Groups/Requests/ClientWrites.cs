@@ -18,7 +18,7 @@ namespace RaftKv.Consensus.Groups.Requests;
 /// <remarks>
 /// Each write gets an identity (session and sequence number) and goes to the leader. If that leader is lost, the write
 /// goes to the next one. Its identity makes it take effect once.
-/// Invariant: a write keeps its identity once a leader may have accepted it (ExactlyOnceTests, simulation: Promises).
+/// Invariant: a write keeps its identity while a copy of it may take effect (ExactlyOnceTests, simulation: Promises).
 /// Invariant: a write that has waited for a transaction gets a new number before its session forgets the old one
 /// (TransactionWaitTests).
 /// Invariant: no write is sent more than half a window ahead of its session, so its outcome can be asked for (TransactionWaitTests).
@@ -52,6 +52,8 @@ internal sealed partial class ClientWrites : IProposer
     private readonly SessionRoom _room = new();
     private readonly SessionOpening _opening;
     private readonly HeldWrites _held;
+    private readonly Confirmation _confirmation;
+    private readonly StoppedPartitions _stopped;
     private ulong _session;
     private ulong _lastSequence;
     private ulong _lastRequest;
@@ -71,6 +73,8 @@ internal sealed partial class ClientWrites : IProposer
     {
         _group = group;
         _opening = new SessionOpening(this);
+        _confirmation = new Confirmation(this);
+        _stopped = new StoppedPartitions(this);
         _held = new HeldWrites(group.Configuration);
         // Starts at a random number, because a leader may still answer requests of an earlier process.
         _lastRequest = group.Configuration.Seed >> 2;
@@ -78,7 +82,7 @@ internal sealed partial class ClientWrites : IProposer
 
     public int Outstanding => _outstanding.Count;
 
-    public bool HasWaiting => _waitingCount > 0;
+    public bool HasWaiting => _waitingCount > 0 || _stopped.Any;
 
     /// <summary>Since when the oldest held write waits for a transaction; <see cref="long.MaxValue"/> if none does.</summary>
     public long OldestHeldSince => _heldCount == 0 ? long.MaxValue : _outstanding.First(static o => o.IsHeld).WaitsSince;
@@ -158,6 +162,10 @@ internal sealed partial class ClientWrites : IProposer
     /// <summary>Sends the waiting writes to the leader, in order, until one has to wait.</summary>
     public void SendWaiting()
     {
+        if (_stopped.Any)
+            _stopped.Advance();
+        if (_confirmation.IsDue)
+            _confirmation.Begin();
         if (_waitingCount == 0 || _group.Now < _retryAt)
             return;
         var target = _group.ForwardTarget;
@@ -211,6 +219,9 @@ internal sealed partial class ClientWrites : IProposer
     public void OnAppliedByFollower(ReadOnlySpan<byte> command, ReadOnlySpan<byte> result)
     {
         if (_session == 0 || CommandEnvelope.Session(command) != _session || !TakenData.MayBeReturnedBy(command))
+            return;
+        // The write would get another identity while the answer to its present attempt is still to come.
+        if (NoRoomResult.Matches(result))
             return;
         var sequence = CommandEnvelope.Sequence(command);
         foreach (var operation in _outstanding)
@@ -388,6 +399,8 @@ internal sealed partial class ClientWrites : IProposer
 
         // A write past its deadline is not sent: its outcome would become unknown.
         if (operation.Deadline <= _group.Now)
+            return true;
+        if (_stopped.Any && _stopped.TryPark(operation))
             return true;
         // The log time may have been unknown at the submission, for example before the first election (ClockTests).
         if (operation is { HasDates: true, Attempts: 0 })
@@ -616,6 +629,14 @@ internal sealed partial class ClientWrites : IProposer
         // A refusal may come from the leader and not from the log.
         if (status is ResultStatus.Ok or ResultStatus.NotFound && operation.Request.Session == _session)
             _highestApplied = Math.Max(_highestApplied, operation.Sequence);
+        _confirmation.OnResult(operation, result);
+        // The rest of a chain is repeated by its caller, a vote by its coordinator, and a relayed write by its node.
+        if (NoRoomResult.Matches(result) && operation is { Sequence: not 0, Place.HasPredecessor: false })
+        {
+            _stopped.OnCancelled(operation);
+            return;
+        }
+
         if (status == ResultStatus.UnknownSession && operation.Sequence != 0)
         {
             if (operation.Request.Session == _session)

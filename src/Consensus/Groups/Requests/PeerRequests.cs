@@ -30,8 +30,7 @@ namespace RaftKv.Consensus.Groups.Requests;
 /// Invariant: a peer's writes are proposed in the order in which its callers made them. On a new connection, and after a
 /// write was declined or dropped, no later one is proposed until the peer sends one that is marked as the first
 /// (ForwardedOperationTests, NewLeaderTests, simulation).
-/// Invariant: a declined write costs no earlier one its place in a queue, and the first one always has room for its result. Otherwise
-/// one tenant's pops would starve the waiting writes of others (UnconfirmedResultTests).
+/// Invariant: a declined write costs no earlier one its place in a queue, see <see cref="WaitingPeerWrites"/> (UnconfirmedResultTests).
 /// Invariant: a write that arrives before the new leader may propose waits here. It is declined if another node becomes
 /// the leader (NewLeaderTests).
 /// Invariant: a forwarded read does not wait for writes, and never becomes a log entry (NewLeaderTests).
@@ -73,9 +72,6 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
     // accepted, exclusive. It sends all others again. A peer without an entry has to mark a write first.
     private readonly Dictionary<ulong, (ulong First, ulong End)> _numbersInOrder = [];
 
-    // For each peer, the bytes of the results since its first write. It had all earlier answers when it sent the write.
-    private readonly Dictionary<ulong, long> _unconfirmedBytes = [];
-
     // Forwarded reads that are not answered yet, by the number that all copies of a read have.
     private readonly HashSet<(ulong Peer, ulong Number)> _reads = [];
 
@@ -91,6 +87,8 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
 
     /// <summary>Memory of the forwarded writes that wait here: for their turn, for a transaction, or for the leader if they are relayed.</summary>
     public long WaitingBytes { get; set; }
+
+    public WaitingPeerWrites Waiting { get; } = new();
 
     public bool HasHeldWrites => _heldWrites.Count > 0;
 
@@ -139,7 +137,7 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
         if (isFirst)
         {
             _numbersInOrder[peer] = (request, ulong.MaxValue);
-            _unconfirmedBytes.Remove(peer);
+            Waiting.BeginSeries(peer, request);
         }
 
         if (command.IsEmpty)
@@ -152,10 +150,8 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
             RefuseSkip(peer, request);
         else if (!CanPropose(peer, request, command))
             DeclineWrite(peer, request, command);
-        else if (context.Queue.TryAdmitForwarded(replica.Group, command, out var flow, out var cost))
-            Propose(peer, request, command, flow, cost, context.Now, trace);
-        else
-            context.Queue.Enqueue(flow, new PeerWrite(this, replica.Group, peer, request, command, context.Now) { Trace = trace });
+        else if (!Waiting.TryTakePlace(peer, request, command))
+            ProposeInTurn(peer, request, command, trace);
     }
 
     /// <summary>Sends a hint to all members, see <see cref="SendHint"/>.</summary>
@@ -224,19 +220,23 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
     /// </summary>
     public void Propose(PeerWrite write)
     {
-        // A write without a flow has left the queue as obsolete.
-        if (write.Flow is null || _machine.IsForgottenSoon(write.Command.Span))
+        if (_machine.IsForgottenSoon(write.Command.Span))
         {
-            write.Flow?.End(write.Cost);
+            write.Flow!.End(write.Cost);
             DeclineWrite(write.Peer, write.Number, write.Command.Span);
         }
         else
         {
-            Propose(write.Peer, write.Number, write.Command.Span, write.Flow, write.Cost, write.WaitsSince, write.Trace);
+            Propose(write.Peer, write.Number, write.Command.Span, write.Flow!, write.Cost, write.WaitsSince, write.Trace);
         }
 
         write.Release();
     }
+
+    /// <summary>True if a waiting write will be declined, or needs only a short entry to get the answer of its session.</summary>
+    public bool IsObsolete(PeerWrite write) =>
+        !IsInOrder(write.Peer, write.Number, write.Command.Span)
+        || (write.Command.Length < CommandCost.LongBytes && _machine.IsAnsweredBySession(write.Command.Span));
 
     /// <summary>Sends the result of a request to its peer.</summary>
     public void AnswerCompleted(ulong peer, ulong request, ReadOnlySpan<byte> result, bool isWrite = false)
@@ -269,8 +269,6 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
     void IProposer.OnApplied(in ProposalTag tag, ReadOnlySpan<byte> result)
     {
         ((PartitionFlow)tag.Subject!).End(tag.Cost);
-        if (result.Length > CommandResult.HeadSize + sizeof(long) && tag.Number >= _numbersInOrder.GetValueOrDefault(tag.Peer).First)
-            _unconfirmedBytes[tag.Peer] = _unconfirmedBytes.GetValueOrDefault(tag.Peer) + result.Length;
         AnswerCompleted(tag.Peer, tag.Number, result, isWrite: true);
     }
 
@@ -307,10 +305,18 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
         context.Inbox.Post(new RelayedWrite(this, replica.Group, peer, request, command) { Deadline = context.Now + wait, Trace = trace });
     }
 
+    private void ProposeInTurn(ulong peer, ulong request, ReadOnlySpan<byte> command, in ActivityContext trace)
+    {
+        if (context.Queue.TryAdmitForwarded(replica.Group, command, out var flow, out var cost))
+            Propose(peer, request, command, flow, cost, context.Now, trace);
+        else
+            context.Queue.Enqueue(flow, new PeerWrite(this, replica.Group, peer, request, command, context.Now) { Trace = trace, Flow = flow });
+    }
+
     private void Propose(
         ulong peer, ulong request, ReadOnlySpan<byte> command, PartitionFlow flow, long cost, long since, in ActivityContext trace)
     {
-        if (!CanPropose(peer, request, command) || !HasRoomInSession(peer, request, command, flow, cost))
+        if (!CanPropose(peer, request, command))
         {
             flow.End(cost);
             DeclineWrite(peer, request, command);
@@ -346,32 +352,12 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
         && !replica.MustWaitForSpace(command) && CanAnswer(peer, command) && _proposals.RefusalOf(command) is null
         && IsInOrder(peer, request, command);
 
-    /// <summary>
-    /// False if the result of a write could displace results that a peer without a replica may not have yet. If their answers are lost, the
-    /// session has the only copy. The sender of a linked write has reserved its room (<see cref="SessionRoom"/>).
-    /// </summary>
-    private bool HasRoomInSession(ulong peer, ulong request, ReadOnlySpan<byte> command, PartitionFlow flow, long cost)
-    {
-        if (HasRoomForResults(peer, flow.BytesUnderWay) || CommandLink.IsIn(command) || !TakenData.MayBeReturnedBy(command)
-            || _core.Configuration.MemberOn(peer) != 0 || request == _numbersInOrder.GetValueOrDefault(peer).First)
-            return true;
-        // The cost of a single write has no bound. It also stands for time and elements, which do not lengthen the result.
-        return flow.BytesUnderWay == cost && HasRoomForResults(peer, CommandCost.OfAnySize(command, _machine.State));
-    }
-
-    private bool HasRoomForResults(ulong peer, long bytesUnderWay)
-    {
-        // By default 12 of the session's 16 MiB, because the bytes under way are an estimate.
-        var room = Math.Max(0, (context.Configuration.MaxPartitionWriteBytes / 2 * 3) - bytesUnderWay);
-        return _machine.RetainedResultBytes <= room || _unconfirmedBytes.GetValueOrDefault(peer) <= room;
-    }
-
     /// <summary>False while earlier answers wait for room. Internal commands have short results, and other requests may wait for them.</summary>
     private bool CanAnswer(ulong peer, ReadOnlySpan<byte> command) =>
         !context.Outbox.HasWaitingAnswersFor(peer) || CommandEnvelope.Kind(command).IsInternal();
 
     /// <summary>False if the peer sends the write again, or an earlier one that has to come before it.</summary>
-    public bool IsInOrder(ulong peer, ulong request, ReadOnlySpan<byte> command) =>
+    private bool IsInOrder(ulong peer, ulong request, ReadOnlySpan<byte> command) =>
         !CommandEnvelope.Kind(command).IsOrdered() || IsInOrder(peer, request);
 
     private bool IsInOrder(ulong peer, ulong request) =>

@@ -19,6 +19,7 @@ internal sealed class PeerWrite : Operation
         Command.Write(command);
         _requests = requests;
         requests.WaitingBytes += Command.Capacity;
+        requests.Waiting.Add(this);
         // The vote of a transaction waits no longer than the transaction.
         if (CommandEnvelope.Kind(command) == CommandKind.PrepareTransaction)
             Deadline = since + (PrepareTransactionCommand.TimeoutOf(command) * 1_000_000L);
@@ -28,14 +29,15 @@ internal sealed class PeerWrite : Operation
     public ulong Peer { get; }
 
     /// <summary>The peer's number for the request.</summary>
-    public ulong Number { get; }
+    public ulong Number { get; set; }
 
-    internal override bool IsObsolete => !_requests.IsInOrder(Peer, Number, Command.Span);
+    internal override bool IsObsolete => _requests.IsObsolete(this);
 
     /// <summary>Returns the memory of the command.</summary>
     public void Release()
     {
         _requests.WaitingBytes -= Command.Capacity;
+        _requests.Waiting.Remove(this);
         Command.Dispose();
     }
 

@@ -3,7 +3,10 @@ using RaftKv.Engine.State.Encoding;
 
 namespace RaftKv.Consensus.Groups.Requests;
 
-/// <summary>Recognises writes whose result can be the only copy of data. Such a result must survive the loss of the leader's answer.</summary>
+/// <summary>
+/// Recognises writes whose result can be the only copy of data. A node takes such a result from its own replica, because a session below
+/// feature level 4 may drop it.
+/// </summary>
 internal static class TakenData
 {
     /// <summary>True if a command with its identity may remove data and return it.</summary>

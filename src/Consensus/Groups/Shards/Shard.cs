@@ -93,7 +93,9 @@ internal sealed partial class Shard : IWalCompletion
             Watch = new TurnWatch(number, configuration.Raft.ElectionTimeout, logger),
             Queue = new FairQueue(configuration, clock, time, group => replicas.Find(group)?.Machine.State)
             {
-                LargeWrites = new(configuration.MaxLargeWriteBytes, time, group => replicas.Find(group)?.Leader ?? Remotes!.Find(group)?.Leader ?? 0),
+                LargeWrites = new(
+                    configuration.MaxLargeWriteBytes, configuration.Self, time,
+                    group => replicas.Find(group)?.Leader ?? Remotes!.Find(group)?.Leader ?? 0),
             },
             Readers = new StoreReaders(clock, inbox, host, store.MaxDiskReaders),
             Defects = new DefectLog(logger),

@@ -125,6 +125,7 @@ public static class CommandTable
         ListGuardsCommand.Definition,
         OpenSessionCommand.Definition,
         ResolveOutcomeCommand.Definition,
+        ConfirmResultsCommand.Definition,
         SkipEntryCommand.Definition,
         CompareStatesCommand.Definition,
         SetFeatureLevelCommand.Definition,
@@ -212,6 +213,9 @@ public static class CommandTable
     /// <summary>True if clients send the command to work on their keys. False for moves, backups, expiry and other work of the nodes.</summary>
     public static bool IsClientWork(this CommandKind kind) =>
         !kind.Has(CommandTraits.IgnoresTransactions | CommandTraits.Internal | CommandTraits.Urgent);
+
+    /// <summary>True if a write waits behind one of its partition that a full session has cancelled.</summary>
+    public static bool IsOrderedClientWork(this CommandKind kind) => kind.IsOrdered() && kind.IsClientWork();
 
     public static bool KeepsData(this CommandKind kind) => kind.Has(CommandTraits.KeepsData);
 

@@ -35,7 +35,7 @@ namespace RaftKv.Engine.State.Machine;
 public sealed partial class StateMachine : IDisposable
 {
     private readonly CommandContext _context;
-    private readonly SessionTable _sessions = new();
+    private readonly SessionTable _sessions;
     private readonly PartitionTable _partitions = new();
     private readonly UndoLog _undo = new();
     private long _time;
@@ -54,6 +54,7 @@ public sealed partial class StateMachine : IDisposable
         {
             CustomCommands = customCommands ?? FrozenDictionary<string, CustomCode>.Empty,
         };
+        _sessions = new SessionTable(() => Level);
         _context.Records.BeginSeveralChanges = BeginSeveralChanges;
         Reader = new StateReader(this, _partitions, _context.Holds);
         Reload();
@@ -197,6 +198,11 @@ public sealed partial class StateMachine : IDisposable
     /// </summary>
     public bool IsForgottenSoon(ReadOnlySpan<byte> command) =>
         _sessions.IsForgottenSoon(CommandEnvelope.Session(command), CommandEnvelope.Sequence(command));
+
+    /// <inheritdoc cref="SessionTable.HasAnswer"/>
+    public bool IsAnsweredBySession(ReadOnlySpan<byte> command) =>
+        CommandEnvelope.Kind(command).IsOrderedClientWork()
+        && _sessions.HasAnswer(CommandEnvelope.Session(command), CommandEnvelope.Sequence(command), CommandEnvelope.Partition(command));
 
     /// <inheritdoc cref="SessionTable.IsUnapplied"/>
     public bool IsUnapplied(ReadOnlySpan<byte> command) => _sessions.IsUnapplied(CommandEnvelope.Session(command), CommandEnvelope.Sequence(command));
@@ -344,7 +350,7 @@ public sealed partial class StateMachine : IDisposable
         else if (shouldApply && !concernsSessions && CommandLink.Of(command) is { } link)
             ApplyLinked(command, link, session!);
         else if (shouldApply && !concernsSessions && TrySelectPartition(command))
-            ApplyToRecords(CommandEnvelope.Kind(command), command[CommandEnvelope.Size..]);
+            ApplyIfResultFits(command, session, 0);
         _context.Work.BeginLastSlice();
         ReloadPartitions();
         // Loaded from the state, because the change may have been rolled back.
@@ -442,13 +448,14 @@ public sealed partial class StateMachine : IDisposable
         return true;
     }
 
-    private static bool IsSessionCommand(ReadOnlySpan<byte> command)
+    private bool IsSessionCommand(ReadOnlySpan<byte> command)
     {
         var body = command[CommandEnvelope.Size..];
         return CommandEnvelope.Kind(command) switch
         {
             CommandKind.OpenSession => CommandEnvelope.Session(command) == 0
                 && (body.IsEmpty || (CommandEnvelope.Level(command) >= OwnedSession.Level && OpenSessionCommand.PrefixOf(body) != 0)),
+            CommandKind.ConfirmResults => Level >= NoRoomResult.Level && ConfirmResultsCommand.IsValid(body),
             // A request that resolves itself would have two outcomes.
             CommandKind.ResolveOutcome => ResolveOutcomeCommand.TryRead(body, out var session, out var sequence)
                 && (session != CommandEnvelope.Session(command) || sequence != CommandEnvelope.Sequence(command)),
@@ -460,6 +467,8 @@ public sealed partial class StateMachine : IDisposable
     {
         if (kind == CommandKind.OpenSession)
             OpenSessionCommand.Apply(_context, _sessions, body);
+        else if (kind == CommandKind.ConfirmResults)
+            ConfirmResultsCommand.Apply(_context, _sessions, body);
         else if (ResolveOutcomeCommand.TryRead(body, out var session, out var sequence))
             ResolveOutcomeCommand.Apply(_context, _sessions, session, sequence);
     }
@@ -468,17 +477,36 @@ public sealed partial class StateMachine : IDisposable
     {
         var kind = CommandEnvelope.Kind(command);
         var sequence = CommandEnvelope.Sequence(command);
-        var isVoteOrGroupBatch = kind is CommandKind.PrepareTransaction or CommandKind.GroupBatch;
-        if (!(kind.CanBeLinked() || (link.IsFirst && isVoteOrGroupBatch)) || link.Distance >= sequence)
+        if (!(link.IsFirst ? CanBeUndone(kind) : kind.CanBeLinked()) || link.Distance >= sequence)
             _context.Reply.Write(ResultStatus.Malformed);
         else if (!link.IsFirst && !session.HasRun(sequence - link.Distance))
             _context.Reply.Write(ResultStatus.Cancelled);
         else if (TrySelectPartition(command))
-            ApplyToRecords(kind, command[CommandEnvelope.Size..], link.MaxResultBytes);
+            ApplyIfResultFits(command, session, link.MaxResultBytes);
+    }
+
+    private static bool CanBeUndone(CommandKind kind) => kind.CanBeLinked() || kind is CommandKind.PrepareTransaction or CommandKind.GroupBatch;
+
+    /// <summary>Applies a command, unless its session could not keep the result, or has cancelled an earlier write for that reason.</summary>
+    private void ApplyIfResultFits(ReadOnlySpan<byte> command, Session? session, uint maxResultBytes)
+    {
+        var kind = CommandEnvelope.Kind(command);
+        var partition = CommandEnvelope.Partition(command);
+        var isStopped = session is not null && session.HasStopped(partition) && kind.IsOrderedClientWork();
+        var mustBeShort = session is not null && _sessions.IsFull(session) && kind.IsClientWork() && maxResultBytes is 0 or > NoRoomResult.ShortBytes;
+        if (isStopped || (mustBeShort && !CanBeUndone(kind)))
+        {
+            NoRoomResult.Write(_context, partition);
+            return;
+        }
+
+        ApplyToRecords(kind, command[CommandEnvelope.Size..], mustBeShort ? NoRoomResult.ShortBytes : maxResultBytes);
+        if (mustBeShort && CommandLink.NeededBytes(_context.Reply.Buffer.Span) > 0)
+            NoRoomResult.Write(_context, partition);
     }
 
     /// <summary>Applies a command. It is undone and cancelled if its result is longer than a limit other than 0.</summary>
-    private void ApplyToRecords(CommandKind kind, ReadOnlySpan<byte> body, uint maxResultBytes = 0)
+    private void ApplyToRecords(CommandKind kind, ReadOnlySpan<byte> body, uint maxResultBytes)
     {
         if (kind.Has(CommandTraits.ChangesSeveral) || (maxResultBytes != 0 && !kind.IsReadOnly()))
             BeginSeveralChanges();

@@ -17,10 +17,13 @@ internal sealed class Session(ulong number)
 {
     private readonly OutcomeRing _ring = new();
     private Dictionary<ulong, Retained>? _retained;
+
+    // Number of retained NoRoomResults of each partition.
+    private Dictionary<uint, int>? _stops;
     private readonly PageSet _dirty = new();
     private readonly PageSet _saved = new();
 
-    private readonly record struct Retained(byte[] Array, int Length)
+    private readonly record struct Retained(byte[] Array, int Length, uint? StoppedPartition)
     {
         public ReadOnlySpan<byte> Span => Array.AsSpan(0, Length);
     }
@@ -85,6 +88,9 @@ internal sealed class Session(ulong number)
     public bool HasRun(ulong sequence) =>
         TryFind(sequence, out var outcome, out _) && outcome.Status is not (ResultStatus.Cancelled or ResultStatus.Moved);
 
+    /// <summary>True while the session retains a <see cref="NoRoomResult"/> of a partition.</summary>
+    public bool HasStopped(uint partition) => _stops is { Count: > 0 } && _stops.ContainsKey(partition);
+
     /// <summary>Appends the stored result of a request. Returns false if its body was dropped.</summary>
     public bool TryWriteResult(in SessionOutcome outcome, PooledBuffer into)
     {
@@ -108,7 +114,8 @@ internal sealed class Session(ulong number)
     /// Stores the result of a request. Does nothing if the request is below the window: cancelling a later request may have moved the
     /// window past it.
     /// </summary>
-    public void Record(ulong sequence, ulong revision, ReadOnlySpan<byte> result)
+    /// <param name="canDrop">True to drop results beyond <see cref="MaxRetainedBytes"/>.</param>
+    public void Record(ulong sequence, ulong revision, ReadOnlySpan<byte> result, bool canDrop)
     {
         Invariant.That(!TryFind(sequence, out _, out var forgotten), $"session {Number}: sequence {sequence} ended twice");
         if (forgotten)
@@ -122,15 +129,15 @@ internal sealed class Session(ulong number)
             body = result;
         if (head.Revision == revision && body.Length == 8)
             (outcome.Body, outcome.Inline) = (OutcomeBody.Inline, BinaryPrimitives.ReadUInt64LittleEndian(body));
-        else if (body.Length > MaxRetainedBytes || (body.Length > 0 && sequence < DroppedBelow))
+        else if ((canDrop && body.Length > MaxRetainedBytes) || (body.Length > 0 && sequence < DroppedBelow))
             outcome.Body = OutcomeBody.Dropped;
         else if (body.Length > 0)
             outcome.Body = head.Revision == revision ? OutcomeBody.Retained : OutcomeBody.RetainedWhole;
         if (outcome.Body is OutcomeBody.Retained or OutcomeBody.RetainedWhole)
-            Retain(sequence, body);
+            Retain(outcome, body);
         _ring.Change(sequence) = outcome;
         _dirty.Set(Page(sequence), true);
-        if (RetainedBytes > MaxRetainedBytes)
+        if (canDrop && RetainedBytes > MaxRetainedBytes)
             DropOldest();
     }
 
@@ -150,12 +157,16 @@ internal sealed class Session(ulong number)
     {
         if (bound <= DroppedBelow)
             return;
-        if (_retained is { Count: > 0 })
-        {
-            for (var sequence = Math.Max(DroppedBelow, Floor + 1); sequence < bound && sequence <= Highest; sequence++)
-                Drop(sequence);
-        }
+        DropRange(0, bound - 1);
         DroppedBelow = bound;
+    }
+
+    /// <summary>Drops the result bodies from one sequence number to another, inclusive.</summary>
+    public void DropRange(ulong first, ulong last)
+    {
+        var below = Math.Max(Floor, Math.Max(Math.Max(first, DroppedBelow), 1) - 1);
+        for (var sequence = Math.Min(last, Highest); sequence > below && _retained is { Count: > 0 }; sequence--)
+            Drop(sequence);
     }
 
     /// <summary>Returns pooled memory. The session must not be used afterwards.</summary>
@@ -248,7 +259,7 @@ internal sealed class Session(ulong number)
             if (outcome.Body is OutcomeBody.Retained or OutcomeBody.RetainedWhole)
             {
                 Invariant.That(reader.TryReadBytes(out var body), $"session {Number}: saved page {page} is damaged");
-                Retain(outcome.Sequence, body);
+                Retain(outcome, body);
             }
             _ring.Change(outcome.Sequence) = outcome;
         }
@@ -297,11 +308,17 @@ internal sealed class Session(ulong number)
         Highest = sequence;
     }
 
-    private void Retain(ulong sequence, ReadOnlySpan<byte> body)
+    private void Retain(in SessionOutcome outcome, ReadOnlySpan<byte> body)
     {
         var array = PooledArrays.Rent(body.Length);
         body.CopyTo(array);
-        (_retained ??= []).Add(sequence, new Retained(array, body.Length));
+        var stopped = NoRoomResult.PartitionOf(outcome.Status, body);
+        if (stopped is { } partition)
+        {
+            _stops ??= [];
+            _stops[partition] = _stops.GetValueOrDefault(partition) + 1;
+        }
+        (_retained ??= []).Add(outcome.Sequence, new Retained(array, body.Length, stopped));
         RetainedBytes += body.Length;
     }
 
@@ -309,6 +326,8 @@ internal sealed class Session(ulong number)
     {
         if (_retained is null || !_retained.Remove(sequence, out var retained))
             return;
+        if (retained.StoppedPartition is { } partition && --_stops![partition] == 0)
+            _stops.Remove(partition);
         RetainedBytes -= retained.Length;
         PooledArrays.Return(retained.Array);
         _ring.Change(sequence).Body = OutcomeBody.Dropped;

@@ -13,13 +13,14 @@ public static class SessionLimits
     public const long IdleTime = 3_600_000;
 
     /// <summary>
-    /// Maximum bytes of result bodies that one session retains, not counting results of 8 bytes. The oldest are dropped first; repeating
-    /// such a request returns Forgotten.
+    /// Bytes of result bodies from which a session is full, not counting results of 8 bytes: see <see cref="NoRoomResult"/>. Below its level
+    /// the oldest bodies are dropped instead, and repeating such a request returns Forgotten.
     /// </summary>
     public const int MaxRetainedBytes = 16 * 1024 * 1024;
 
     /// <summary>
-    /// Maximum bytes of result bodies that all sessions of a group retain. Bodies of the longest idle sessions are dropped first.
+    /// Bytes of result bodies in all sessions of a group above which the bodies of the longest idle sessions are dropped. From
+    /// <see cref="NoRoomResult.Level"/> on, only abandoned sessions lose them, and the others become full sooner.
     /// </summary>
     public const int MaxRetainedInAll = 64 * 1024 * 1024;
 

@@ -11,7 +11,8 @@ namespace RaftKv.Engine.State.Sessions;
 /// <see cref="Keyspace.System"/> before every checkpoint and snapshot.
 /// Records have the key prefix 0x53 and no expiry. Prefix alone: index at which the table was saved (8). Prefix and session (8,
 /// big-endian): <see cref="Session.WriteHead"/>. Prefix, session and page (1): <see cref="Session.WritePage"/>. The revision of a
-/// session's records is its number.
+/// session's records is its number. A long page continues in records whose keys end with the number of the part (1), from 1.
+/// Invariant: from <see cref="NoRoomResult.Level"/> on, no result displaces that of a node which still waits (<c>FullSessionTests</c>).
 /// Invariant: a command is applied only if its sequence number is in the window and has no outcome. Otherwise it is answered
 /// without being applied (<c>SessionTests</c>).
 /// Invariant: sessions are ordered by LastIndex, and the longest idle one is evicted first, so all replicas evict the same
@@ -19,10 +20,20 @@ namespace RaftKv.Engine.State.Sessions;
 /// Invariant: a loaded table was saved at the applied index of the state, so it contains every command that the state contains
 /// (<c>SessionTests</c>).
 /// </summary>
-internal sealed class SessionTable : IDisposable
+/// <param name="level">Returns the feature level of the group.</param>
+internal sealed class SessionTable(Func<int> level) : IDisposable
 {
     private const byte Prefix = 0x53;
     private const int HeadKeySize = 9;
+
+    /// <summary>Longest record of a page. It fits into the store, and no page is longer below <see cref="NoRoomResult.Level"/>.</summary>
+    private const int PartBytes = SessionLimits.MaxRetainedBytes + (32 * SessionLimits.PageSize);
+
+    /// <summary>Bytes from which a session is full while the group exceeds <see cref="SessionLimits.MaxRetainedInAll"/>.</summary>
+    private const int ReducedBytes = 1 << 20;
+
+    /// <summary>Milliseconds of log time after which a silent session is abandoned. A node that waits for a result repeats its request.</summary>
+    private const long AbandonedAfter = 60_000;
 
     private readonly Dictionary<ulong, Session> _sessions = [];
     private readonly List<Session> _dirty = [];
@@ -152,6 +163,28 @@ internal sealed class SessionTable : IDisposable
     public bool IsUnapplied(ulong number, ulong sequence) =>
         _sessions.TryGetValue(number, out var session) && !session.TryFind(sequence, out _, out var forgotten) && !forgotten;
 
+    /// <summary>
+    /// True if a session takes no further long result until its node has confirmed some. For clients, see <see cref="MustCancel"/>.
+    /// </summary>
+    public bool IsFull(Session session) =>
+        session.RetainedBytes >= (_retainedBytes > SessionLimits.MaxRetainedInAll ? ReducedBytes : SessionLimits.MaxRetainedBytes)
+        && level() >= NoRoomResult.Level && !session.IsOfClient;
+
+    /// <summary>True if a request has an outcome already, or its session has stopped its partition.</summary>
+    public bool HasAnswer(ulong number, ulong sequence, uint partition) =>
+        _sessions.TryGetValue(number, out var session) && (session.HasStopped(partition) || session.TryFind(sequence, out _, out _));
+
+    /// <summary>Drops the results of a range of requests.</summary>
+    public void Confirm(ulong number, ulong first, ulong last)
+    {
+        if (!_sessions.TryGetValue(number, out var session))
+            return;
+        var before = session.RetainedBytes;
+        session.DropRange(first, last);
+        _retainedBytes += session.RetainedBytes - before;
+        MarkDirty(session);
+    }
+
     /// <summary>Updates the session after a command, whether the command was applied or not.</summary>
     public void RecordUse(Session session, ReadOnlySpan<byte> command, ulong index, long time)
     {
@@ -166,7 +199,8 @@ internal sealed class SessionTable : IDisposable
     public void Record(Session session, ulong sequence, ulong revision, ReadOnlySpan<byte> result)
     {
         var before = session.RetainedBytes;
-        session.Record(sequence, revision, result);
+        var canDrop = level() < NoRoomResult.Level;
+        session.Record(sequence, revision, result, canDrop || session.IsOfClient);
         _retainedBytes += session.RetainedBytes - before;
         // Clients that never acknowledge must not displace the results of other tenants.
         while (_retainedBytes > SessionLimits.MaxRetainedInAll && FindOldestOfLargestOwner(static s => s.RetainedBytes) is { } client)
@@ -177,6 +211,8 @@ internal sealed class SessionTable : IDisposable
 
         for (var oldest = _oldest; _retainedBytes > SessionLimits.MaxRetainedInAll && oldest is not null; oldest = oldest.Newer)
         {
+            if (!canDrop && session.LastTime - oldest.LastTime < AbandonedAfter)
+                break;
             if (oldest.RetainedBytes == 0)
                 continue;
             Drop(oldest, oldest.Highest + 1);
@@ -283,8 +319,9 @@ internal sealed class SessionTable : IDisposable
         var (key, next) = (_key, _nextKey);
         for (; state.TryGetNextKey(Keyspace.System, key.Span, true, next) && next.Span[0] == Prefix; (key, next) = (next, key))
         {
-            _value.Clear();
-            state.Read(Keyspace.System, next.Span, _value, out _);
+            if (next.Length > HeadKeySize + 1)
+                continue;
+            ReadParts(state, next.Span);
             var number = BinaryPrimitives.ReadUInt64BigEndian(next.Span[1..]);
             // The key of a session's head is a prefix of its pages' keys, so the head comes first.
             if (next.Length == HeadKeySize)
@@ -292,6 +329,7 @@ internal sealed class SessionTable : IDisposable
             else
                 loaded[^1].ReadPage(next.Span[HeadKeySize], _value.Span);
         }
+        _value.ClearAndTrim();
         loaded.Sort((a, b) => a.LastIndex.CompareTo(b.LastIndex));
         foreach (var session in loaded)
         {
@@ -323,17 +361,37 @@ internal sealed class SessionTable : IDisposable
     {
         _value.Clear();
         var wasSaved = session.WritePage(page, _value);
-        if (_value.Length > 0)
-            state.Write(Keyspace.System, PageKey(session, page), session.Header, _value.Span);
-        else if (wasSaved)
-            state.Remove(Keyspace.System, PageKey(session, page));
+        var part = 0;
+        for (var start = 0; start < _value.Length; start += PartBytes)
+        {
+            var bytes = _value.Span.Slice(start, Math.Min(PartBytes, _value.Length - start));
+            state.Write(Keyspace.System, PageKey(session, page, part++), session.Header, bytes);
+        }
+        _value.ClearAndTrim();
+        if (wasSaved)
+            RemoveParts(state, session, page, part);
+    }
+
+    /// <summary>Reads a record and its further parts into <see cref="_value"/>.</summary>
+    private void ReadParts(IGroupState state, ReadOnlySpan<byte> key)
+    {
+        _value.Clear();
+        state.Read(Keyspace.System, key, _value, out _);
+        for (byte part = 1; _value.Length == part * PartBytes; part++)
+            state.Read(Keyspace.System, [.. key, part], _value, out _);
+    }
+
+    private void RemoveParts(IGroupState state, Session session, int page, int first)
+    {
+        for (var part = first; state.GetValueLength(Keyspace.System, PageKey(session, page, part)) >= 0; part++)
+            state.Remove(Keyspace.System, PageKey(session, page, part));
     }
 
     private void RemoveRecords(IGroupState state, Session session)
     {
         state.Remove(Keyspace.System, HeadKey(session));
         for (var page = session.NextSavedPage(-1); page >= 0; page = session.NextSavedPage(page))
-            state.Remove(Keyspace.System, PageKey(session, page));
+            RemoveParts(state, session, page, 0);
     }
 
     private ReadOnlySpan<byte> HeadKey(Session session)
@@ -344,10 +402,12 @@ internal sealed class SessionTable : IDisposable
         return _key.Span;
     }
 
-    private ReadOnlySpan<byte> PageKey(Session session, int page)
+    private ReadOnlySpan<byte> PageKey(Session session, int page, int part)
     {
         HeadKey(session);
         _key.WriteByte((byte)page);
+        if (part > 0)
+            _key.WriteByte((byte)part);
         return _key.Span;
     }
 
