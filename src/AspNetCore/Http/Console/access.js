@@ -42,8 +42,11 @@ async function followAccess() {
       const [tokens, audit] = await Promise.all(['v1/tokens', 'v1/audit?limit=10'].map(async path => (await send(path)).json()))
       showTokens(tokens)
       showAudit(audit.entries)
-    } catch {
-      // The first sentence of the page shows the reason.
+    } catch (error) {
+      // A user with a name and no token had the login of an application, which has ended. Loading the page leads to the next login.
+      if ([401, 403].includes(error.status) && rights.name !== null && !token)
+        location.reload()
+      // The first sentence of the page shows other reasons.
     }
   }
 }
