@@ -11,6 +11,7 @@ using RaftKv.Tests.Jepsenish.Simulation.Clients;
 using RaftKv.Tests.Jepsenish.Simulation.Machines;
 using RaftKv.Tests.Jepsenish.Simulation.Network;
 using RaftKv.Tests.Jepsenish.Simulation.Oracles;
+using RaftKv.Tests.Jepsenish.Simulation.Remote;
 using static RaftKv.Tests.Jepsenish.Simulation.SimulatedTime;
 
 namespace RaftKv.Tests.Jepsenish.Simulation;
@@ -61,6 +62,8 @@ internal sealed class Cluster
     public OracleSet Oracles { get; }
 
     public ClientHistory History { get; }
+
+    public ClientNetwork Remote => field ??= new ClientNetwork(this);
 
     /// <summary>Machines that hold each group.</summary>
     public GroupPlaces Places { get; }

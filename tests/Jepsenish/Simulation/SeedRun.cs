@@ -28,8 +28,8 @@ internal sealed class SeedRun(SimulationTally tally, IEnumerable<ulong> seeds, T
     }
 
     /// <summary>Returns the next seeds that have a workload.</summary>
-    public static IEnumerable<ulong> With(WorkloadKinds workload, ulong from, int count) =>
-        Range(from, int.MaxValue).Where(seed => SimulationOptions.Draw(seed).Workloads.HasFlag(workload)).Take(count);
+    public static IEnumerable<ulong> With(WorkloadKinds workload, ulong from, int count, Func<ulong, SimulationOptions>? draw = null) =>
+        Range(from, int.MaxValue).Where(seed => (draw ?? SimulationOptions.Draw)(seed).Workloads.HasFlag(workload)).Take(count);
 
     /// <summary>Runs all seeds.</summary>
     public void Run()

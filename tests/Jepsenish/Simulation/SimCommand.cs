@@ -121,7 +121,7 @@ internal static class SimCommand
         }
 
         void RunAll(Action onProgress) =>
-            new SeedRun(tally, SeedRun.With(parsed.GetValue(With), parsed.GetValue(From), seeds), time, threads,
+            new SeedRun(tally, SeedRun.With(parsed.GetValue(With), parsed.GetValue(From), seeds, DrawOf(parsed)), time, threads,
                 parsed.GetValue(StopAtFirst) || parsed.GetValue(Shrink), result =>
         {
             OnResult(result);

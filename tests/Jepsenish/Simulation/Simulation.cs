@@ -57,21 +57,23 @@ internal sealed class Simulation
             var simulation = new Simulation(options, story, null);
             started?.Invoke(simulation._cluster.Scheduler);
             result = simulation.Run();
-            simulation.StopCommands();
+            simulation.Stop();
             if (result.Failure is not null || simulation._workloads.OfType<RestoreWorkload>().FirstOrDefault()?.Latest is not { } backup)
                 return;
             var other = new Simulation(options.ForRestore(), story, backup);
             started?.Invoke(other._cluster.Scheduler);
             result = result.With(other.Run());
-            other.StopCommands();
+            other.Stop();
         });
         return result!;
     }
 
-    private void StopCommands()
+    private void Stop()
     {
         foreach (var process in _cluster.Running)
             process.StopCommands();
+        foreach (var machine in _cluster.Remote.Machines)
+            machine.EndProcess();
     }
 
     private SimulationResult Run()
@@ -132,6 +134,7 @@ internal sealed class Simulation
         if (options.MovesPartitions)
             _cluster.Scheduler.After(Millisecond, () => Guard(_rebalancer.RunAsync()));
         RunUntil(options.Duration);
+        _cluster.Remote.IsMended = true;
         _faults.Mend(options.BrokenForGood, Randomness.Fork(options.Seed, "mend"));
         new Recovery(_cluster, RunUntil).AwaitLeaders();
         new Recovery(_cluster, RunUntil).AwaitPlacement();
@@ -171,6 +174,7 @@ internal sealed class Simulation
         {
             while (!steps.IsCompleted && _cluster.Scheduler.Now < faultsEnd)
                 RunUntil(_cluster.Scheduler.Now + (10 * Millisecond));
+            _cluster.Remote.IsMended = true;
             _faults.Mend(0, Randomness.Fork(_cluster.Options.Seed, "mend"));
             Await(() => steps.IsCompleted, 30 * Second, () => "order: the last step does not end when all is mended");
             // An abandoned restore ends after 15 s.
@@ -198,7 +202,8 @@ internal sealed class Simulation
         for (var i = 1; i <= _cluster.Options.Clients; i++)
         {
             // Place two clients of each kind in a group before using the next one.
-            var client = new Client(_cluster, i, (uint)(((i - 1) / (2 * _workloads.Count) % _cluster.Options.Groups) + 1));
+            var group = (uint)(((i - 1) / (2 * _workloads.Count) % _cluster.Options.Groups) + 1);
+            var client = new Client(_cluster, i, group, _cluster.Remote.MachineOf(i));
             _clients.Add(client);
             _clientsRunning++;
             var workload = _workloads[(i - 1) % _workloads.Count];
@@ -295,6 +300,12 @@ internal sealed class Simulation
         foreach (var workload in _workloads)
             await workload.FinishAsync(reader);
         await WriteAsync(reader);
+        foreach (var machine in _cluster.Remote.Machines.Where(m => m.Home.Number == reader.Home))
+        {
+            var remote = new Client(_cluster, reader.Number, reader.Group, machine) { Home = reader.Home };
+            await remote.InsistAsync("a .NET client's write", async () => await remote.AskAsync("DEL", "healed") is { IsError: false });
+        }
+
         onDone();
     }
 

@@ -30,6 +30,9 @@ internal sealed record SimulationOptions
     /// <summary>The same for <see cref="FollowsData"/>.</summary>
     private const ulong SizesStream = 100737;
 
+    /// <summary>The same for clients without data.</summary>
+    private const ulong RemoteStream = 254;
+
     /// <summary>Seed of all random choices.</summary>
     public required ulong Seed { get; init; }
 
@@ -291,6 +294,8 @@ internal sealed record SimulationOptions
         else if (Randomness.Fork(seed, "rollbacks", RollbackStream) is var rollbacks && rollbacks.Chance(50))
             options = WithRollbacks(options, rollbacks);
         options = DrawOrder(options, Randomness.Fork(seed, "ordered writes", OrderStream));
+        if (Randomness.Fork(seed, "remote", RemoteStream) is var remote && remote.Chance(100))
+            options = WithRemoteClients(options, remote);
         options = options with { UsesCustomCommands = Randomness.Fork(seed, "custom commands").Chance(300) };
         options = options with { EncryptedPerMille = Randomness.Fork(seed, "encryption").Pick([0, 0, 0, 500, 1000]) };
         options = options with { HasTlsRoundTrips = Randomness.Fork(seed, "TLS").Chance(200) };
@@ -373,6 +378,22 @@ internal sealed record SimulationOptions
                 UpgradedAt = 0,
                 Faults = WithFramesInOrder(options.Faults),
             };
+
+    /// <summary>Makes a run in which most clients use a <c>RaftKvClient</c>, while the partitions of their tenants move.</summary>
+    private static SimulationOptions WithRemoteClients(SimulationOptions options, SeededRandom random)
+    {
+        options = options with
+        {
+            Workloads = WorkloadKinds.Remote | random.Pick([
+                WorkloadKinds.All & ~WorkloadKinds.Expiry, WorkloadKinds.Registers, WorkloadKinds.Lists, WorkloadKinds.Bank | WorkloadKinds.Lists,
+                WorkloadKinds.Locks, WorkloadKinds.Order | WorkloadKinds.Lists]),
+            Groups = Math.Clamp(options.Groups, 2, 3),
+            Clients = Math.Max(options.Clients, 6),
+            MovesPartitions = true,
+            UpgradedAt = 0,
+        };
+        return options with { Faults = WithFramesInOrder(FaultPlan.Draw(options, random)) };
+    }
 
     /// <summary>Adds cuts through several groups, whose partitions move.</summary>
     private static SimulationOptions DrawCuts(SimulationOptions options, SeededRandom random) =>

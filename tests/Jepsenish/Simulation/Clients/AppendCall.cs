@@ -11,7 +11,7 @@ namespace RaftKv.Tests.Jepsenish.Simulation.Clients;
 /// <summary>A custom command that appends to a value, like APPEND, and its calls.</summary>
 internal static class AppendCall
 {
-    private const string Name = "append";
+    public const string Name = "append";
 
     /// <summary>The command, as the simulated nodes register it.</summary>
     public static CommandRegistry Registry { get; } = CreateRegistry();

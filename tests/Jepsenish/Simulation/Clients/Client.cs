@@ -4,6 +4,7 @@ using RaftKv.Engine;
 using RaftKv.Tests.Harness.Io;
 using RaftKv.Tests.Jepsenish.Histories;
 using RaftKv.Tests.Jepsenish.Simulation.Network;
+using RaftKv.Tests.Jepsenish.Simulation.Remote;
 using RaftKv.Tests.Jepsenish.Workloads;
 using static RaftKv.Tests.Jepsenish.Simulation.SimulatedTime;
 
@@ -11,7 +12,7 @@ namespace RaftKv.Tests.Jepsenish.Simulation.Clients;
 
 /// <summary>
 /// A Redis client with one connection, one request at a time and a time limit. It changes to another node after a lost connection. Its
-/// workload is an asynchronous method that awaits simulated events only.
+/// workload is an asynchronous method that awaits simulated events only. On a <see cref="ClientMachine"/> it makes .NET calls instead.
 /// </summary>
 internal sealed class Client
 {
@@ -24,18 +25,20 @@ internal sealed class Client
     private readonly Cluster _cluster;
     private readonly ReplyReader _replies = new();
     private readonly SeededRandom _large;
+    private readonly ApiCalls? _calls;
     private RespLink? _link;
     private int _expected;
     private bool _unsubscribes;
     private List<RespReply> _received = [];
     private TaskCompletionSource<IReadOnlyList<RespReply>?>? _waiting;
 
-    public Client(Cluster cluster, int number, uint group)
+    public Client(Cluster cluster, int number, uint group, ClientMachine? remote = null)
     {
         (_cluster, Number, Group) = (cluster, number, group);
         Random = Randomness.Fork(cluster.Options.Seed, "client", (ulong)number);
         Identity = number;
         _large = Randomness.Fork(cluster.Options.Seed, "large client", (ulong)number);
+        _calls = remote is null ? null : new ApiCalls(remote, Rebalancer.TenantOf(group), Random);
     }
 
     /// <summary>Decides whether the next write is a large one.</summary>
@@ -106,7 +109,7 @@ internal sealed class Client
     /// <summary>Connects if necessary. Returns false if no node answers.</summary>
     public async Task<bool> ConnectAsync()
     {
-        if (_link is { IsBroken: false })
+        if (_calls is not null || _link is { IsBroken: false })
             return true;
         _link = null;
         await Sleep(Random.Time(50 * Microsecond, 500 * Microsecond));
@@ -127,23 +130,28 @@ internal sealed class Client
     /// <summary>Sends several requests at once. Returns null unless all were answered.</summary>
     public async Task<IReadOnlyList<RespReply>?> AskAllAsync(IReadOnlyList<string[]> requests)
     {
-        if (_link is not { IsBroken: false } link)
+        if (_calls is null && _link is not { IsBroken: false })
             return null;
+        _cluster.Story.Tell(this, () => string.Join(" | ", requests.Select(r => string.Join(' ', r))));
+        var answer = _calls is null ? await SendAsync(_link!, requests) : await _calls.AskAllAsync(requests);
+        _cluster.Story.Tell(this, () => answer is null ? "no answer" : $"-> {string.Join(" | ", answer.Select(Show))}");
+        return answer;
+    }
+
+    private Task<IReadOnlyList<RespReply>?> SendAsync(RespLink link, IReadOnlyList<string[]> requests)
+    {
         var waiting = _waiting = new TaskCompletionSource<IReadOnlyList<RespReply>?>();
         WaitingSince = _cluster.Scheduler.Now;
         _expected = requests.Count;
         _unsubscribes = requests.Any(r => r[0].EndsWith("UNSUBSCRIBE", StringComparison.Ordinal));
         _received = [];
-        _cluster.Story.Tell(this, () => string.Join(" | ", requests.Select(r => string.Join(' ', r))));
         link.Send(Encode(requests));
         _cluster.Scheduler.After(Patience, () =>
         {
             if (_waiting == waiting)
                 GiveUp("no answer in time");
         });
-        var answer = await waiting.Task;
-        _cluster.Story.Tell(this, () => answer is null ? "no answer" : $"-> {string.Join(" | ", answer.Select(Show))}");
-        return answer;
+        return waiting.Task;
     }
 
     /// <summary>Like <see cref="AskAllAsync"/>, and returns the last reply.</summary>

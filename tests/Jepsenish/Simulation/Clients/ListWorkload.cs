@@ -16,12 +16,12 @@ internal sealed class ListWorkload(Cluster cluster) : IWorkload
     /// <summary>Number of transactions after which lists are replaced. Longer lists cost more and reveal little.</summary>
     private const int Lifetime = 200;
 
-    /// <summary>With several partitions, the lists spread over all of them in every second seed.</summary>
-    private readonly string _prefix = cluster.Options.MovesPartitions && cluster.Options.Seed % 2 == 0 ? "l" : "{l}";
+    /// <summary>With several partitions, the lists spread over all of them in every second seed, and for .NET clients.</summary>
+    private readonly string _prefix = cluster.Options.MovesPartitions && (cluster.Options.Seed % 2 == 0 || HasRemote(cluster)) ? "l" : "{l}";
 
     // Separate choices, so that other seeds keep their runs. Null for one database.
     private readonly SeededRandom? _databases = cluster.Options.Groups > 1 && Randomness.Fork(cluster.Options.Seed, "databases") is var random
-        && random.Chance(400) ? random : null;
+        && random.Chance(400) && !HasRemote(cluster) ? random : null;
 
     private int _values;
     private int _transactions;
@@ -60,6 +60,8 @@ internal sealed class ListWorkload(Cluster cluster) : IWorkload
         if (!verdict.IsValid)
             throw new SimulationViolationException($"transactions are not strictly serializable: {string.Join("\n", verdict.Anomalies)}");
     }
+
+    private static bool HasRemote(Cluster cluster) => cluster.Options.Workloads.HasFlag(WorkloadKinds.Remote);
 
     private string Key(int generation, int number) => string.Create(CultureInfo.InvariantCulture, $"{_prefix}{generation}.{number}");
 

@@ -54,6 +54,9 @@ internal enum WorkloadKinds
     /// <summary>Pipelines that mix reads, writes and transactions.</summary>
     Pipelines = 32768,
 
+    /// <summary>Most clients of the other workloads are .NET clients without data. Needs partitions that move.</summary>
+    Remote = 65536,
+
     /// <summary>The workloads that share most runs. The others are chosen separately.</summary>
     All = Registers | Bank | Lists | Expiry | Locks,
 }

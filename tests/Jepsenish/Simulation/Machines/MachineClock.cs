@@ -71,6 +71,8 @@ internal sealed class MachineClock(Scheduler scheduler, int driftPerMillion, lon
             if (period != Timeout.InfiniteTimeSpan)
                 throw new NotSupportedException("a simulated timer fires once");
             var change = ++_changes;
+            if (dueTime == Timeout.InfiniteTimeSpan)
+                return !_isDisposed;
             scheduler.After(dueTime.Ticks * 100, () =>
             {
                 if (!_isDisposed && change == _changes)

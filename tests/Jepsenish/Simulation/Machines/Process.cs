@@ -28,14 +28,14 @@ namespace RaftKv.Tests.Jepsenish.Simulation.Machines;
 /// One process of a node: the real code from the RESP parser to the log on a simulated machine. All of its events go through <see
 /// cref="After"/>.
 /// </summary>
-internal sealed class Process
+internal sealed class Process : IProcess
 {
     private readonly Cluster _cluster;
     private readonly ProcessDisk _disk;
     private readonly Dictionary<uint, RespServer> _servers = [];
     private readonly Dictionary<string, ObservedStore> _stores = [];
     private readonly Dictionary<string, IKeyRouter> _routers = [];
-    private readonly List<RespLink> _links = [];
+    private readonly List<Action> _onClosed = [];
     private readonly Queue<Action> _stalled = new();
     private readonly HashSet<uint> _hadTerm;
     private readonly long _startedAt;
@@ -130,6 +130,16 @@ internal sealed class Process
 
     public OpenNode Node { get; }
 
+    public string Name => Machine.Name;
+
+    public ulong Number => Machine.Number;
+
+    public MachineClock Clock => Machine.Clock;
+
+    public bool IsPaused => Machine.PausedUntil > Scheduler.Now;
+
+    public IOperationExecutor Executor => Node.Runtime;
+
     public TenantRouters Routers => field ??= new TenantRouters(Node.Runtime, new ProcessTimers(this));
 
     public WireTransport Transport { get; }
@@ -193,7 +203,7 @@ internal sealed class Process
     {
         if (!IsAlive)
             return;
-        if (Machine.PausedUntil > Scheduler.Now)
+        if (IsPaused)
         {
             if (_stalled.Count == 0)
                 Scheduler.After(Machine.PausedUntil - Scheduler.Now, Resume);
@@ -263,7 +273,7 @@ internal sealed class Process
     /// <summary>Ends or shortens a pause. Delayed events then happen in their original order.</summary>
     public void Resume()
     {
-        if (Machine.PausedUntil > Scheduler.Now)
+        if (IsPaused)
         {
             Scheduler.After(Machine.PausedUntil - Scheduler.Now, Resume);
             return;
@@ -349,8 +359,8 @@ internal sealed class Process
         }
     }
 
-    /// <summary>Registers a client connection, which breaks when the process ends.</summary>
-    public void Attach(RespLink link) => _links.Add(link);
+    /// <summary>Registers the action that breaks a client's connection when the process ends.</summary>
+    public void WhenClosed(Action close) => _onClosed.Add(close);
 
     /// <summary>Ends the threads of long commands, which would otherwise wait for a slice for ever.</summary>
     public void StopCommands()
@@ -368,8 +378,8 @@ internal sealed class Process
         Transport.End(silently);
         if (silently)
             return;
-        foreach (var link in _links)
-            link.OnServerGone();
+        foreach (var close in _onClosed)
+            close();
     }
 
     /// <summary>Runs the last steps of an orderly stop, with the same calls as the real node.</summary>

@@ -4,19 +4,19 @@ using RaftKv.Hosting.Requests;
 namespace RaftKv.Tests.Jepsenish.Simulation.Machines;
 
 /// <summary>The clocks of a process's machine. Timers and callers pause and end with the process.</summary>
-internal sealed class ProcessTimers(Process process) : ClientClock
+internal sealed class ProcessTimers(IProcess process) : ClientClock
 {
-    private readonly SeededRandom _random = Randomness.Fork(process.Cluster.Options.Seed, "jitter", process.Machine.Number);
+    private readonly SeededRandom _random = Randomness.Fork(process.Cluster.Options.Seed, "jitter", process.Number);
 
-    public override long TimestampFrequency => process.Machine.Clock.TimestampFrequency;
+    public override long TimestampFrequency => process.Clock.TimestampFrequency;
 
-    public override long GetTimestamp() => process.Machine.Clock.GetTimestamp();
+    public override long GetTimestamp() => process.Clock.GetTimestamp();
 
-    public override DateTimeOffset GetUtcNow() => process.Machine.Clock.GetUtcNow();
+    public override DateTimeOffset GetUtcNow() => process.Clock.GetUtcNow();
 
     /// <summary>Creates a timer that fires once.</summary>
     public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period) =>
-        process.Machine.Clock.CreateTimer(_ => process.Run(() => callback(state)), null, dueTime, period);
+        process.Clock.CreateTimer(_ => process.Run(() => callback(state)), null, dueTime, period);
 
     /// <summary>Waits. A cancelled delay of the runtime would continue on the thread pool.</summary>
     public override async Task DelayAsync(TimeSpan time, CancellationToken cancellationToken)
@@ -51,7 +51,7 @@ internal sealed class ProcessTimers(Process process) : ClientClock
         return Task.CompletedTask;
     }
 
-    private sealed class ProcessContext(Process process) : SynchronizationContext
+    private sealed class ProcessContext(IProcess process) : SynchronizationContext
     {
         public override void Post(SendOrPostCallback d, object? state) => process.After(SimulatedTime.Microsecond, () => d(state));
     }

@@ -40,7 +40,7 @@ internal sealed class RespLink
         var server = process.Server(group);
         var connected = server.Open(client.Name, process.Machine.Name);
         var connection = new RespConnection(server, new Duplex(_toServer.Reader, _toClient.Writer), server.PumpOf(connected), connected);
-        process.Attach(this);
+        process.WhenClosed(OnServerGone);
         connection.Start();
         AwaitReply();
     }

@@ -11,7 +11,7 @@ using RaftKv.Tests.Jepsenish.Simulation.Machines;
 namespace RaftKv.Tests.Jepsenish.Simulation.Order;
 
 /// <summary>One write of an <see cref="OrderCaller"/>: an INCR, or a batch that increments two keys.</summary>
-internal sealed class Increment(Process process, int number, IReadOnlyList<string> keys) : Operation
+internal sealed class Increment(IProcess process, int number, IReadOnlyList<string> keys) : Operation
 {
     private readonly List<long> _answers = [];
     private string? _end;
@@ -19,7 +19,7 @@ internal sealed class Increment(Process process, int number, IReadOnlyList<strin
 
     public IReadOnlyList<string> Keys => keys;
 
-    public long SubmittedAt { get; } = process.Scheduler.Now;
+    public long SubmittedAt { get; } = process.Cluster.Scheduler.Now;
 
     /// <summary>True if no fault and no restore excuses a failure.</summary>
     public required bool MustSucceed { get; init; }
@@ -39,13 +39,13 @@ internal sealed class Increment(Process process, int number, IReadOnlyList<strin
     public void Submit(long timeout)
     {
         Kind = OperationKind.Write;
-        Deadline = process.Machine.Clock.Now + timeout;
+        Deadline = process.Clock.Now + timeout;
         if (keys is [var only])
             IncrementCommand.Encode(Command, Encoding.UTF8.GetBytes(only), 1);
         else
             EncodeBatch();
         Tell();
-        process.Node.Runtime.Submit(this);
+        process.Executor.Submit(this);
     }
 
     public override string ToString() => FormattableString.Invariant(
@@ -59,7 +59,7 @@ internal sealed class Increment(Process process, int number, IReadOnlyList<strin
             return;
         if (_end is not null)
             process.Cluster.Problem ??= new SimulationViolationException($"order: a write ends twice: {this}");
-        _endedAt = process.Scheduler.Now;
+        _endedAt = process.Cluster.Scheduler.Now;
         if (Status == OperationStatus.Completed)
         {
             Read(new CommandResult(Result.Span));
@@ -112,6 +112,6 @@ internal sealed class Increment(Process process, int number, IReadOnlyList<strin
     private void Tell()
     {
         if (process.Cluster.Story.IsTold)
-            process.Cluster.Story.Tell(process.Machine, $"order: {this}");
+            process.Cluster.Story.Tell($"order at {process.Name}: {this}");
     }
 }

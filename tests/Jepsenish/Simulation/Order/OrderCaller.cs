@@ -4,6 +4,7 @@ using RaftKv.Engine;
 using RaftKv.Tests.Harness.Io;
 using RaftKv.Tests.Jepsenish.Histories;
 using RaftKv.Tests.Jepsenish.Simulation.Machines;
+using RaftKv.Tests.Jepsenish.Simulation.Remote;
 using static RaftKv.Tests.Jepsenish.Simulation.SimulatedTime;
 
 namespace RaftKv.Tests.Jepsenish.Simulation.Order;
@@ -16,9 +17,12 @@ internal sealed class OrderCaller(Cluster cluster, Machine machine, string tenan
     private readonly SeededRandom _random = Randomness.Fork(cluster.Options.Seed, "ordered caller", (ulong)number);
     private readonly List<Increment> _writes = [];
     private readonly bool _hasFaults = cluster.Options.Faults.Count + cluster.Options.BrokenForGood > 0;
-    private (Process Process, IKeyRouter Router)? _opened;
+    private (IProcess Process, IKeyRouter Router)? _opened;
 
     public Machine Machine => machine;
+
+    /// <summary>If set, the caller runs in a client without data, whose home is <see cref="Machine"/>.</summary>
+    public ClientMachine? Remote { get; init; }
 
     public string Tenant => tenant;
 
@@ -94,7 +98,7 @@ internal sealed class OrderCaller(Cluster cluster, Machine machine, string tenan
     /// <summary>Increments a key, together with a second one if the router has both in one partition.</summary>
     private void Submit(string key, string? second, long timeout)
     {
-        if (machine.Process is not { } process || machine.PausedUntil > cluster.Scheduler.Now)
+        if (((IProcess?)Remote?.Process ?? machine.Process) is not { IsPaused: false } process)
             return;
         process.Run(() =>
         {
@@ -126,7 +130,8 @@ internal sealed class OrderCaller(Cluster cluster, Machine machine, string tenan
         var problem = answers.SequenceEqual(answers.Order()) ? "the answers do not fit the number of writes" : "the answers do not ascend";
         var overtaking = writes.Skip(wrong + 3).Where(w => w.Outcome == EventType.Ok && AnswerOf(w) < AnswerOf(writes[wrong])).Take(3);
         var shown = writes.Take(Math.Max(0, wrong - 2)..(wrong + 3)).Concat(overtaking).Select(w => $"{(w == writes[wrong] ? '>' : ' ')} {w}");
-        throw new SimulationViolationException($"order: {problem}: {key} of tenant {tenant} at {machine.Name}\n{string.Join('\n', shown)}");
+        var where = _opened?.Process.Name;
+        throw new SimulationViolationException($"order: {problem}: {key} of tenant {tenant} at {where}\n{string.Join('\n', shown)}");
 
         long AnswerOf(Increment write) => write.Outcome == EventType.Ok ? write.AnswerFor(key) : 0;
     }

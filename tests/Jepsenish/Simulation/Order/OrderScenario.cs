@@ -2,6 +2,7 @@ using RaftKv.Consensus.Tenants;
 using RaftKv.Engine;
 using RaftKv.Tests.Harness.Io;
 using RaftKv.Tests.Jepsenish.Histories;
+using RaftKv.Tests.Jepsenish.Simulation.Clients;
 using RaftKv.Tests.Jepsenish.Simulation.Faults;
 using static RaftKv.Tests.Jepsenish.Simulation.SimulatedTime;
 
@@ -9,10 +10,13 @@ namespace RaftKv.Tests.Jepsenish.Simulation.Order;
 
 /// <summary>
 /// A short run for the order of writes. A tenant is created or restored, and then goes through a few moves, splits and rollbacks, while an
-/// <see cref="OrderCaller"/> on each node sends a steady stream of writes.
+/// <see cref="OrderCaller"/> on each node, or in each client without data, sends a steady stream of writes.
 /// </summary>
 internal sealed class OrderScenario
 {
+    /// <summary>Number of a stream that gives clients without data to none of the seeds that were kept for callers in nodes.</summary>
+    private const ulong RemoteStream = 8;
+
     // LossyNetwork is absent: it reorders frames within a connection, which ITransport excludes. Corrupted bytes break the connection.
     private static readonly FaultKind[] FaultKinds =
     [
@@ -32,7 +36,9 @@ internal sealed class OrderScenario
         _random = Randomness.Fork(cluster.Options.Seed, "order");
         _origin = _random.Pick([Transition.Creation, Transition.Creation, Transition.Creation, Transition.RestoreOfNew, Transition.RestoreOfDefault]);
         Tenant = _origin == Transition.RestoreOfDefault ? TenantRecord.Default : "counters";
-        Callers = [.. cluster.Machines.Select(m => new OrderCaller(cluster, m, Tenant, (int)m.Number))];
+        Callers = cluster.Remote.Machines is [_, ..] remote
+            ? [.. remote.Select(m => new OrderCaller(cluster, m.Home, Tenant, (int)m.Number) { Remote = m })]
+            : [.. cluster.Machines.Select(m => new OrderCaller(cluster, m, Tenant, (int)m.Number))];
     }
 
     public string Tenant { get; }
@@ -54,7 +60,7 @@ internal sealed class OrderScenario
         {
             Seed = seed,
             IsOrderScenario = true,
-            Workloads = Clients.WorkloadKinds.Order,
+            Workloads = WorkloadKinds.Order | (Randomness.Fork(seed, "remote", RemoteStream).Chance(300) ? WorkloadKinds.Remote : 0),
             MovesPartitions = true,
             UpgradedAt = 0,
             Nodes = nodes,

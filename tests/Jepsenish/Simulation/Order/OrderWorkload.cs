@@ -17,7 +17,9 @@ internal sealed class OrderWorkload(Cluster cluster) : IWorkload
     {
         if (!_callers.TryGetValue(client.Number, out var caller))
         {
-            caller = new OrderCaller(cluster, client.Random.Pick(cluster.Machines), Rebalancer.TenantOf(client.Group), client.Number);
+            var remote = cluster.Remote.MachineOf(client.Number);
+            var machine = remote?.Home ?? client.Random.Pick(cluster.Machines);
+            caller = new OrderCaller(cluster, machine, Rebalancer.TenantOf(client.Group), client.Number) { Remote = remote };
             _callers.Add(client.Number, caller);
         }
 
