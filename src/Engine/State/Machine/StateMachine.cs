@@ -341,7 +341,7 @@ public sealed partial class StateMachine : IDisposable
         _context.Request = shouldApply ? new VoteId(State.Group, CommandEnvelope.Session(command), CommandEnvelope.Sequence(command)) : default;
         _context.AcknowledgedBelow = shouldApply ? CommandLink.AcknowledgedBelow(command) : 0;
 
-        var isCancelled = shouldApply && session is { IsOfClient: true } && SessionTable.MustCancel(session, command);
+        var isCancelled = shouldApply && session is { IsOfClient: true } && _sessions.MustCancel(session, command);
         var concernsSessions = shouldApply && !isCancelled && IsSessionCommand(command);
         if (isCancelled)
             _context.Reply.Write(ResultStatus.Cancelled);
@@ -493,7 +493,9 @@ public sealed partial class StateMachine : IDisposable
         var kind = CommandEnvelope.Kind(command);
         var partition = CommandEnvelope.Partition(command);
         var isStopped = session is not null && session.HasStopped(partition) && kind.IsOrderedClientWork();
-        var mustBeShort = session is not null && _sessions.IsFull(session) && kind.IsClientWork() && maxResultBytes is 0 or > NoRoomResult.ShortBytes;
+        // The write of a client gets here only if its session has room, or if it acknowledges all results.
+        var mustBeShort = session is { IsOfClient: false } && _sessions.IsFull(session) && kind.IsClientWork()
+            && maxResultBytes is 0 or > NoRoomResult.ShortBytes;
         if (isStopped || (mustBeShort && !CanBeUndone(kind)))
         {
             NoRoomResult.Write(_context, partition);

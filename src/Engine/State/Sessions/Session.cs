@@ -69,8 +69,6 @@ internal sealed class Session(ulong number)
 
     private ulong Window => IsOfClient ? SessionLimits.ClientWindow : (ulong)SessionLimits.Window;
 
-    private int MaxRetainedBytes => IsOfClient ? SessionLimits.ClientResultBytes + CommandLimits.ResultCeiling : SessionLimits.MaxRetainedBytes;
-
     /// <summary>Records a request.</summary>
     public void Touch(ulong index, long time) => (LastIndex, LastTime) = (index, time);
 
@@ -114,7 +112,7 @@ internal sealed class Session(ulong number)
     /// Stores the result of a request. Does nothing if the request is below the window: cancelling a later request may have moved the
     /// window past it.
     /// </summary>
-    /// <param name="canDrop">True to drop results beyond <see cref="MaxRetainedBytes"/>.</param>
+    /// <param name="canDrop">True to drop results beyond <see cref="SessionLimits.MaxRetainedBytes"/>.</param>
     public void Record(ulong sequence, ulong revision, ReadOnlySpan<byte> result, bool canDrop)
     {
         Invariant.That(!TryFind(sequence, out _, out var forgotten), $"session {Number}: sequence {sequence} ended twice");
@@ -129,7 +127,7 @@ internal sealed class Session(ulong number)
             body = result;
         if (head.Revision == revision && body.Length == 8)
             (outcome.Body, outcome.Inline) = (OutcomeBody.Inline, BinaryPrimitives.ReadUInt64LittleEndian(body));
-        else if ((canDrop && body.Length > MaxRetainedBytes) || (body.Length > 0 && sequence < DroppedBelow))
+        else if ((canDrop && body.Length > SessionLimits.MaxRetainedBytes) || (body.Length > 0 && sequence < DroppedBelow))
             outcome.Body = OutcomeBody.Dropped;
         else if (body.Length > 0)
             outcome.Body = head.Revision == revision ? OutcomeBody.Retained : OutcomeBody.RetainedWhole;
@@ -137,7 +135,7 @@ internal sealed class Session(ulong number)
             Retain(outcome, body);
         _ring.Change(sequence) = outcome;
         _dirty.Set(Page(sequence), true);
-        if (canDrop && RetainedBytes > MaxRetainedBytes)
+        if (canDrop && RetainedBytes > SessionLimits.MaxRetainedBytes)
             DropOldest();
     }
 
@@ -337,7 +335,7 @@ internal sealed class Session(ulong number)
     private void DropOldest()
     {
         var sequence = Math.Max(DroppedBelow, Floor + 1);
-        for (; RetainedBytes > MaxRetainedBytes; sequence++)
+        for (; RetainedBytes > SessionLimits.MaxRetainedBytes; sequence++)
             Drop(sequence);
         DroppedBelow = sequence;
     }

@@ -30,9 +30,6 @@ public static class SessionLimits
     /// <summary>Maximum number of clients' sessions in a group. Another one evicts the longest idle session of the owner with the most.</summary>
     public const int MaxClientSessions = 1_024;
 
-    /// <summary>Bytes of unacknowledged results above which the session of a client cancels further writes.</summary>
-    public const int ClientResultBytes = 4 * 1024 * 1024;
-
     /// <summary>Number of outcomes in one saved record.</summary>
     internal const int PageSize = 256;
 }

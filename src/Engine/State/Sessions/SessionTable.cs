@@ -93,14 +93,13 @@ internal sealed class SessionTable(Func<int> level) : IDisposable
     /// True if a client's write must be cancelled: it is a probe, or the client has yet to collect long results, or the write before it was
     /// cancelled. The client sends cancelled writes again, and the last rule keeps their order.
     /// </summary>
-    public static bool MustCancel(Session session, ReadOnlySpan<byte> command)
+    public bool MustCancel(Session session, ReadOnlySpan<byte> command)
     {
         var sequence = CommandEnvelope.Sequence(command);
         if (CommandEnvelope.Kind(command) == CommandKind.ResolveOutcome)
             return true;
         return CommandLink.AcknowledgedBelow(command) < sequence
-            && (session.RetainedBytes > SessionLimits.ClientResultBytes
-                || (session.TryFind(sequence - 1, out var previous, out _) && previous.Status == ResultStatus.Cancelled));
+            && (IsFull(session) || (session.TryFind(sequence - 1, out var previous, out _) && previous.Status == ResultStatus.Cancelled));
     }
 
     private IEnumerable<Session> ListClients()
@@ -163,12 +162,13 @@ internal sealed class SessionTable(Func<int> level) : IDisposable
     public bool IsUnapplied(ulong number, ulong sequence) =>
         _sessions.TryGetValue(number, out var session) && !session.TryFind(sequence, out _, out var forgotten) && !forgotten;
 
-    /// <summary>
-    /// True if a session takes no further long result until its node has confirmed some. For clients, see <see cref="MustCancel"/>.
-    /// </summary>
-    public bool IsFull(Session session) =>
-        session.RetainedBytes >= (_retainedBytes > SessionLimits.MaxRetainedInAll ? ReducedBytes : SessionLimits.MaxRetainedBytes)
-        && level() >= NoRoomResult.Level && !session.IsOfClient;
+    /// <summary>True if a session takes no further long result until its node or client has confirmed some.</summary>
+    public bool IsFull(Session session)
+    {
+        // Clients are many, so they begin to save room earlier.
+        var isScarce = _retainedBytes > (session.IsOfClient ? SessionLimits.MaxRetainedBytes : SessionLimits.MaxRetainedInAll);
+        return session.RetainedBytes >= (isScarce ? ReducedBytes : SessionLimits.MaxRetainedBytes) && level() >= NoRoomResult.Level;
+    }
 
     /// <summary>True if a request has an outcome already, or its session has stopped its partition.</summary>
     public bool HasAnswer(ulong number, ulong sequence, uint partition) =>
@@ -200,15 +200,8 @@ internal sealed class SessionTable(Func<int> level) : IDisposable
     {
         var before = session.RetainedBytes;
         var canDrop = level() < NoRoomResult.Level;
-        session.Record(sequence, revision, result, canDrop || session.IsOfClient);
+        session.Record(sequence, revision, result, canDrop);
         _retainedBytes += session.RetainedBytes - before;
-        // Clients that never acknowledge must not displace the results of other tenants.
-        while (_retainedBytes > SessionLimits.MaxRetainedInAll && FindOldestOfLargestOwner(static s => s.RetainedBytes) is { } client)
-        {
-            Drop(client, client.Highest + 1);
-            MarkDirty(client);
-        }
-
         for (var oldest = _oldest; _retainedBytes > SessionLimits.MaxRetainedInAll && oldest is not null; oldest = oldest.Newer)
         {
             if (!canDrop && session.LastTime - oldest.LastTime < AbandonedAfter)
@@ -217,6 +210,15 @@ internal sealed class SessionTable(Func<int> level) : IDisposable
                 continue;
             Drop(oldest, oldest.Highest + 1);
             MarkDirty(oldest);
+        }
+
+        // An idle client confirms nothing, and one tenant can open many sessions. So the results of clients have a hard limit.
+        while (session.IsOfClient && _retainedBytes > SessionLimits.MaxRetainedInAll
+            && ListClients().Sum(static s => (long)s.RetainedBytes) > SessionLimits.MaxRetainedInAll)
+        {
+            var client = FindOldestOfLargestOwner(static s => s.RetainedBytes)!;
+            Drop(client, client.Highest + 1);
+            MarkDirty(client);
         }
     }
 
