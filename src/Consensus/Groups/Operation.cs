@@ -468,7 +468,7 @@ public abstract class Operation
     /// Completes an operation for a group that this node does not know. The group may have been removed, so an
     /// operation whose partition can move is rerouted.
     /// </summary>
-    internal void CompleteWithoutGroup()
+    internal virtual void CompleteWithoutGroup()
     {
         if (!HasRouter && !CanPartitionMove)
             Complete(OperationStatus.Unavailable, DescribeMissingGroup(Group));

@@ -96,6 +96,15 @@ public sealed class SimulationTests(ITestOutputHelper output)
 
     [Fact]
     [Trait(Tier.Name, Tier.Gate)]
+    public void Every_promise_holds_for_clients_without_data()
+    {
+        var tally = RunAll([.. SeedRun.With(WorkloadKinds.Remote, (ulong)Number("RAFTKV_SEED_FROM", 1), 12)]);
+        string[] outcomes = ["client call ok", "client outcome fail", "client late frames info", "client end info"];
+        Assert.All(outcomes, outcome => Assert.True(tally.HasOutcome(outcome), outcome));
+    }
+
+    [Fact]
+    [Trait(Tier.Name, Tier.Gate)]
     public void Every_promise_holds_in_seeds_that_failed_once() => RunAll([.. SeedList.Read(SeedList.File).Select(s => s.Seed)]);
 
     [Theory]
@@ -111,7 +120,7 @@ public sealed class SimulationTests(ITestOutputHelper output)
     [Trait(Tier.Name, Tier.Gate)]
     public async Task A_seed_tells_the_same_story_in_another_process()
     {
-        ulong[] seeds = [3, 5, 11, 14];
+        ulong[] seeds = [3, 5, 11, 14, .. SeedRun.With(WorkloadKinds.Remote, 1, 3)];
         string[] arguments = [Assembly.GetExecutingAssembly().Location, "sim", .. seeds.Select(seed => $"--seed={seed}")];
         var there = await ChildProcess.RunDotnetAsync(Repository.Root, arguments, TimeSpan.FromMinutes(20), CancellationToken.None);
         foreach (var here in seeds.Select(seed => Simulation.Run(SimulationOptions.Draw(seed))))
@@ -174,7 +183,7 @@ public sealed class SimulationTests(ITestOutputHelper output)
         Enumerable.Range(1, 40).Select(seed => Simulation.Run(options((ulong)seed)))
         .First(r => r.Failure?.StartsWith("lease", StringComparison.Ordinal) == true);
 
-    private void RunAll(IReadOnlyCollection<ulong> seeds)
+    private SimulationTally RunAll(IReadOnlyCollection<ulong> seeds)
     {
         var threads = Environment.ProcessorCount;
         var clock = System.Diagnostics.Stopwatch.StartNew();
@@ -183,6 +192,7 @@ public sealed class SimulationTests(ITestOutputHelper output)
         Assert.Equal(seeds.Count, tally.Runs);
         output.WriteLine(tally.ToText(clock.Elapsed, threads));
         Assert.Empty(tally.Failures.Select(f => $"seed {f.Options.Seed}: {f.Failure}"));
+        return tally;
     }
 
     private void Tell(SimulationResult result)

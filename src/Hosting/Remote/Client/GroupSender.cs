@@ -11,10 +11,14 @@ namespace RaftKv.Hosting.Remote;
 /// </summary>
 internal sealed class GroupSender : IAnswerReceiver
 {
+    /// <summary>Nanoseconds in which a healthy node learns of a new leader and reports it.</summary>
+    private const long ReportTime = 250_000_000;
+
     private readonly NodeConnections _nodes;
     private readonly IClock _clock;
     private readonly SessionWrites _writes;
     private readonly LinkedList<RemoteRequest> _requests = new();
+    private long _changedAt;
 
     public GroupSender(uint group, NodeConnections nodes, IClock clock)
     {
@@ -53,6 +57,7 @@ internal sealed class GroupSender : IAnswerReceiver
         if (best == Connection)
             return;
         Connection = best;
+        _changedAt = Now;
         _writes.OnConnectionChanged();
         OnTick();
     }
@@ -66,10 +71,10 @@ internal sealed class GroupSender : IAnswerReceiver
             var request = place.Value;
             place = place.Next;
             var call = request.Operation as NodeCall;
-            if (request.SentOn is { } former && former != Connection && (call is null || !former.IsReady))
+            if (request.SentOn is { } former && former != Connection && ShouldLeave(former, call, now))
                 request.Withdraw();
             if (call is not null && request is { SentOn: null, MayHaveEffect: true })
-                Abandon(request, "the connection to the node has ended");
+                Abandon(request, "its node was lost");
             // The node limits each step of an administrative call, and a move can take any time.
             else if (request.IsExpired(now) && (call?.Type != RequestType.Directory || request.SentOn is null))
                 Expire(request);
@@ -105,6 +110,10 @@ internal sealed class GroupSender : IAnswerReceiver
     public string DescribeSilence() => Connection is { } node
         ? $"the deadline of the request passed, and no leader of group {Group} had answered through the node at {node.Address}"
         : $"the deadline of the request passed, and the client is connected to no node ({_nodes.Describe()})";
+
+    /// <summary>A call stays with its node, which has its result. A transaction also leaves a node that has missed the group's new leader.</summary>
+    private bool ShouldLeave(NodeConnection former, NodeCall? call, long now) => call is null || !former.IsReady
+        || (call.Type == RequestType.Transaction && now - _changedAt >= ReportTime && former.RankFor(Group).Term < Connection?.RankFor(Group).Term);
 
     private void TrySend(RemoteRequest request, long now)
     {

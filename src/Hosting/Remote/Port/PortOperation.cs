@@ -105,6 +105,15 @@ internal sealed class PortOperation : Operation, IRemoteCaller
             confirmed(false);
     }
 
+    /// <summary>Moved would promise that no later write of the tenure takes effect, but this node may learn of the group at any moment.</summary>
+    internal override void CompleteWithoutGroup()
+    {
+        if (Type == RequestType.Write && CanPartitionMove)
+            Defer($"the node does not know group {Group}");
+        else
+            base.CompleteWithoutGroup();
+    }
+
     protected internal override bool HasRoom(int resultBytes) => Connection.HasRoomFor(resultBytes);
 
     protected internal override void OnCompleted()

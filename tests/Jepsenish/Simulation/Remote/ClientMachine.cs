@@ -15,7 +15,7 @@ internal sealed class ClientMachine : INodeDialler
 {
     private readonly SeededRandom _random;
     private readonly int _faultsPerMille;
-    private readonly bool _knowsOnlyHome;
+    private readonly Dictionary<string, SimulatedChannel> _channels = [];
     private readonly Dictionary<string, long> _unreachableUntil = [];
     private ClientProcess? _process;
 
@@ -25,7 +25,7 @@ internal sealed class ClientMachine : INodeDialler
         Number = number;
         _random = Randomness.Fork(cluster.Options.Seed, "client machine", number);
         _faultsPerMille = cluster.Options.Faults.Count == 0 ? 0 : _random.Pick([0, 5, 20, 60]);
-        _knowsOnlyHome = _random.Chance(250);
+        KnowsOnlyHome = _random.Chance(250);
         Home = _random.Pick(cluster.Machines);
         Clock = new MachineClock(cluster.Scheduler, _random.Between(-1, 1) * cluster.Options.DriftPerMillion, _random.Time(-3_600_000, 3_600_000));
     }
@@ -36,14 +36,17 @@ internal sealed class ClientMachine : INodeDialler
 
     public MachineClock Clock { get; }
 
-    /// <summary>A node whose address the client has. Some clients have no other, so that node forwards their requests.</summary>
+    /// <summary>A node whose address the client has.</summary>
     public Machine Home { get; }
+
+    /// <summary>True if the client has no other address, so that its home forwards the requests.</summary>
+    public bool KnowsOnlyHome { get; init; }
 
     /// <summary>Returns the running process, or starts one.</summary>
     public ClientProcess Process => _process ??= new ClientProcess(this);
 
     public Task<IReadOnlyList<string>> ResolveAsync(CancellationToken cancellationToken) =>
-        Task.FromResult<IReadOnlyList<string>>(_knowsOnlyHome ? [Home.Name] : [.. Cluster.Machines.Select(machine => machine.Name)]);
+        Task.FromResult<IReadOnlyList<string>>(KnowsOnlyHome ? [Home.Name] : [.. Cluster.Machines.Select(machine => machine.Name)]);
 
     public async Task<IFrameChannel> ConnectAsync(string address, CancellationToken cancellationToken)
     {
@@ -55,7 +58,7 @@ internal sealed class ClientMachine : INodeDialler
         if (Cluster.Machines.First(machine => machine.Name == address).Process is not { IsAlive: true } node || !node.Node.Own.Current.IsFinal
             || _unreachableUntil.GetValueOrDefault(address) > Cluster.Scheduler.Now)
             throw new IOException("connection refused");
-        var channel = new SimulatedChannel(this, client, node);
+        var channel = _channels[address] = new SimulatedChannel(this, client, node);
         node.WhenClosed(channel.Other.Reset);
         node.After(0, () => Cluster.Remote.PortOf(node).Accept(channel.Other, client.Name));
         return channel;
@@ -71,6 +74,13 @@ internal sealed class ClientMachine : INodeDialler
         var weight = type switch { ClientFrame.Request or ClientFrame.Answer => 1, ClientFrame.Votes or ClientFrame.Proceed => 4, _ => 0 };
         if (!Cluster.Remote.IsMended && _random.Chance(weight * _faultsPerMille))
             Cluster.Scheduler.After(_random.Pick([0, 1, 3]) * Trip(), () => Disturb(sender));
+    }
+
+    /// <summary>Breaks the connection to a node for good.</summary>
+    public void CutOff(Machine node)
+    {
+        _unreachableUntil[node.Name] = long.MaxValue;
+        _channels[node.Name].Reset();
     }
 
     public void EndProcess()
