@@ -59,6 +59,9 @@ internal sealed class AuditTrail(Catalogue catalogue, string node, CancellationT
     private int _count;
     private int _waiting;
 
+    // Requests to remove old records for which no removal has ended. One removal runs while there are any.
+    private int _trimRequests;
+
     /// <summary>Writes an action that begins now. Returns at once.</summary>
     /// <param name="who">Name of the caller's token, or a word for a caller without one.</param>
     /// <param name="address">Address of the caller.</param>
@@ -136,14 +139,22 @@ internal sealed class AuditTrail(Catalogue catalogue, string node, CancellationT
     {
         foreach (var (prefix, limit) in new[] { (Actions, MaxActions), (Refusals, MaxRefusals), (QueueActions, MaxQueueActions) })
         {
-            var keys = new Queue<ReadOnlyMemory<byte>>();
-            await foreach (var key in catalogue.ScanKeysAsync(Encoding.UTF8.GetBytes(prefix), cancellationToken).ConfigureAwait(false))
+            var surplus = catalogue.ScanKeysAsync(Encoding.UTF8.GetBytes(prefix), cancellationToken).SkipLast(limit);
+            // With an entry for each record, concurrent actions would add records faster than they are removed.
+            await foreach (var keys in surplus.Chunk(TrimInterval).ConfigureAwait(false))
             {
-                keys.Enqueue(key);
-                if (keys.Count > limit)
-                    await catalogue.DeleteAsync(keys.Dequeue(), cancellationToken).ConfigureAwait(false);
+                var update = new CatalogueUpdate();
+                foreach (var key in keys)
+                    update.Delete(key);
+                await catalogue.TryWriteAsync(update, cancellationToken).ConfigureAwait(false);
             }
         }
+    }
+
+    private async Task TrimWhileRequestedAsync()
+    {
+        for (var requests = 1; requests > 0; requests = Interlocked.Add(ref _trimRequests, -requests))
+            await TryAsync(() => TrimAsync(stopping)).ConfigureAwait(false);
     }
 
     private AuditAction Begin(string prefix, string who, string address, string action, string detail, string? outcome)
@@ -152,8 +163,8 @@ internal sealed class AuditTrail(Catalogue catalogue, string node, CancellationT
         var number = Interlocked.Increment(ref _count);
         var key = string.Create(CultureInfo.InvariantCulture, $"{prefix}{now:x12}-{_suffix}-{number:x8}");
         var record = new AuditRecord(now, who, address, node, action, Shorten(detail)) { Outcome = outcome is null ? null : Shorten(outcome) };
-        if (number % TrimInterval == 1)
-            _ = Task.Run(() => TryAsync(() => TrimAsync(stopping)));
+        if (number % TrimInterval == 1 && Interlocked.Increment(ref _trimRequests) == 1)
+            _ = Task.Run(TrimWhileRequestedAsync);
         return new AuditAction(this, Encoding.UTF8.GetBytes(key), record);
     }
 

@@ -43,6 +43,23 @@ public sealed class AuditTrailTests
         Assert.Equal((1, true), (latest.Entries.Count, latest.HasMore));
     }
 
+    [Fact]
+    public async Task One_log_entry_removes_a_hundred_old_records()
+    {
+        using var executor = new MemoryExecutor();
+        var catalogue = new RaftKv.Hosting.Catalogue(executor, TimeSpan.FromMinutes(1));
+        for (var i = 0; i < AuditTrail.MaxRefusals + 250; i++)
+            await catalogue.PutAsync(System.Text.Encoding.UTF8.GetBytes($"audit-refused/{i}"), [], default, default);
+        var writes = 0;
+        executor.Fault = operation =>
+        {
+            writes += operation.Kind == OperationKind.Write ? 1 : 0;
+            return null;
+        };
+        await new AuditTrail(catalogue, "n1").TrimAsync(default);
+        Assert.Equal((3, AuditTrail.MaxRefusals), (writes, await catalogue.ScanKeysAsync("audit"u8.ToArray(), default).CountAsync()));
+    }
+
     /// <summary>A node can stop at any moment after it has submitted the action.</summary>
     [Fact]
     public void The_record_is_submitted_before_the_action_and_does_not_delay_it()
