@@ -26,6 +26,9 @@ internal sealed class TenantLane<T>(
     // Time from a timestamp to the next read of the queue; null if only a change needs one.
     private (long From, TimeSpan Time)? _nextRead;
 
+    // Timestamp of the group's last answer, on the client's clock.
+    private long _answeredAt;
+
     public Task FirstRead => _firstRead.Task;
 
     public bool HasChange => Volatile.Read(ref _hasChange);
@@ -33,6 +36,8 @@ internal sealed class TenantLane<T>(
     private bool IsStopping => pool.IsStopping || stop.IsCancellationRequested;
 
     private TimeProvider Time => _stored.Node.Time;
+
+    private uint Group => _stored.Client.RouteOf(_stored.DueKey).Group;
 
     /// <summary>Notes that the queue may have changed. Thread-safe.</summary>
     public void Notify()
@@ -84,6 +89,7 @@ internal sealed class TenantLane<T>(
                 _wanted > 0 ? await TakeAsync(inWork).ConfigureAwait(false) : (await _stored.PeekAsync(stop).ConfigureAwait(false)).Wait);
             _wanted = wait == TimeSpan.Zero ? Math.Clamp(2 * _wanted, 1, pool.MaxPerTenant) : 0;
             _nextRead = wait < 2 * pool.SweepInterval ? (Time.GetTimestamp(), wait) : null;
+            _answeredAt = _stored.Client.Clock.GetTimestamp();
             _retries.Reset();
         }
 #pragma warning disable CA1031 // even a defect costs only a request of this tenant
@@ -112,6 +118,16 @@ internal sealed class TenantLane<T>(
         while (count > 1 && _backoff.WaitOf(inWork + count - 1) > TimeSpan.Zero)
             count /= 2;
         var slots = await pool.Slots.AcquireAsync(tenant, count).ConfigureAwait(false);
+        // Thousands of lanes can wait for a group that is down. Their takes would hold the slots one after the other, so they read first.
+        // They do that only once, so that a group which is merely slow still gets its takes.
+        if (pool.HasStalledSince(Group, _answeredAt))
+        {
+            pool.Slots.Release(tenant, slots);
+            if ((await _stored.PeekAsync(stop).ConfigureAwait(false)).Wait is > 0 and var later)
+                return later;
+            slots = await pool.Slots.AcquireAsync(tenant, count).ConfigureAwait(false);
+        }
+
         try
         {
             // The store may have refused a handler during the wait.
@@ -120,6 +136,7 @@ internal sealed class TenantLane<T>(
             var taking = _stored.TakeAsync(slots);
             if (!await pool.AwaitBrieflyAsync(taking).ConfigureAwait(false))
             {
+                pool.NoteStall(Group);
                 pool.Slots.Release(tenant, slots);
                 slots = 0;
             }

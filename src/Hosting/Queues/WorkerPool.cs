@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using RaftKv.Hosting.Watches;
 
 namespace RaftKv.Hosting.Collections;
@@ -17,6 +18,7 @@ internal sealed class WorkerPool<T>(
 {
     private readonly Lock _gate = new();
     private readonly Dictionary<string, (TenantLane<T> Lane, Task Run)> _lanes = [];
+    private readonly ConcurrentDictionary<uint, long> _stalledAt = [];
     private CancellationToken _caller;
     private bool _needsSweep;
 
@@ -60,6 +62,12 @@ internal sealed class WorkerPool<T>(
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         return requests.IsCompleted;
     }
+
+    /// <summary>Notes that a group is slow to answer a take.</summary>
+    public void NoteStall(uint group) => _stalledAt[group] = sample.Client.Clock.GetTimestamp();
+
+    /// <summary>True if a take has stalled in a group after a timestamp of the client's clock.</summary>
+    public bool HasStalledSince(uint group, long timestamp) => _stalledAt.TryGetValue(group, out var stalledAt) && stalledAt > timestamp;
 
     /// <summary>Removes the lane of an idle tenant, unless a change has arrived meanwhile.</summary>
     public bool TryRemove(string tenant)

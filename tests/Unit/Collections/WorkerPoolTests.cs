@@ -148,11 +148,7 @@ public sealed class WorkerPoolTests : IAsyncLifetime, IDisposable
     public async Task A_tenant_whose_group_is_down_holds_no_worker_and_is_served_when_it_returns()
     {
         await using var cluster = new ClusterOnDisk(3);
-        await cluster.StartAllAsync();
-        await cluster[0].Groups.SetReplicationFactorAsync(1);
-        await cluster.AwaitSingleReplicasAsync();
-        var holders = cluster[0].Runtime.Groups.Groups.Select(group => (int)group.Replicas[0] - 1).ToList();
-        _node = cluster[Enumerable.Range(0, 3).Except(holders).Single()];
+        var holders = await UseNodeWithoutReplicasAsync(cluster);
         await CreateAsync("a", "hold", "next");
         await Tenants.MoveAsync("a", 0, 2);
         Start(concurrency: 1);
@@ -169,6 +165,49 @@ public sealed class WorkerPoolTests : IAsyncLifetime, IDisposable
         await SendAndAwaitAsync("a", "last");
         await StopAsync();
         Assert.Equal(["a hold", "a last", "a next", "b waits", "default 1"], _begun.Order(StringComparer.Ordinal));
+    }
+
+    [Fact]
+    public async Task After_a_stalled_take_the_other_tenants_of_its_group_send_none()
+    {
+        await using var cluster = new ClusterOnDisk(3, o => o.RequestTimeout = TimeSpan.FromMinutes(1));
+        var holders = await UseNodeWithoutReplicasAsync(cluster);
+        await Queue("default").EnqueueAsync("hold");
+        Start(concurrency: 1);
+        await UntilAsync(() => _begun.Contains("default hold"));
+        string[] waiting = ["a", "b", "c", "d", "e"];
+        foreach (var tenant in waiting)
+        {
+            await CreateAsync(tenant, "waits");
+            await Tenants.MoveAsync(tenant, 0, 2);
+        }
+
+        await cluster.StopAsync(holders[1]);
+        _released.SetResult();
+        await Queue("default").EnqueueAsync("hang");
+        await UntilAsync(() => _begun.Contains("default hang"));
+        await cluster.StartAsync(holders[1]);
+        // The pool has no free worker, so other instances should get the messages.
+        var free = 0;
+        foreach (var tenant in waiting)
+            free += await Queue(tenant).TryDequeueAsync() is null ? 0 : 1;
+        await StopAsync();
+        Assert.InRange(free, waiting.Length - 1, waiting.Length);
+    }
+
+    [Fact]
+    public async Task The_pool_names_the_missing_feature_level_and_begins_after_the_upgrade()
+    {
+        await using var cluster = new ClusterOnDisk(1, o => o.ManualUpgrade = true);
+        await cluster.StartAllAsync();
+        _node = cluster[0];
+        await CreateAsync("a");
+        Start();
+        await UntilAsync(() => Tenants.Open("a").Client.Context.Problems.List().Any(p => p.Reason.Contains("level 4", StringComparison.Ordinal)));
+        await _node.Members.UpgradeAsync();
+        await UntilAsync(() => _node.Executor.FeatureLevel >= 4);
+        await SendAndAwaitAsync("a", "1");
+        await StopAsync();
     }
 
     [Fact]
@@ -202,6 +241,17 @@ public sealed class WorkerPoolTests : IAsyncLifetime, IDisposable
         await Assert.ThrowsAsync<UnavailableException>(() => pool);
     }
 
+    /// <summary>Returns the only node of each group.</summary>
+    private async Task<List<int>> UseNodeWithoutReplicasAsync(ClusterOnDisk cluster)
+    {
+        await cluster.StartAllAsync();
+        await cluster[0].Groups.SetReplicationFactorAsync(1);
+        await cluster.AwaitSingleReplicasAsync();
+        var holders = cluster[0].Runtime.Groups.Groups.Select(group => (int)group.Replicas[0] - 1).ToList();
+        _node = cluster[Enumerable.Range(0, 3).Except(holders).Single()];
+        return holders;
+    }
+
     private void Start(int concurrency = 4) => _pool = Tenants.ProcessAsync(
         "work", HandleAsync, new() { Concurrency = concurrency, Queue = new() { MaxAttempts = 1, LeaseTime = TimeSpan.FromHours(1) } }, _stop.Token);
 
@@ -212,6 +262,8 @@ public sealed class WorkerPoolTests : IAsyncLifetime, IDisposable
             throw new InvalidOperationException("injected by the test");
         if (message.Value == "hold")
             await _released.Task.WaitAsync(stop);
+        if (message.Value == "hang")
+            await new TaskCompletionSource().Task.WaitAsync(stop);
         for (var i = 0; message.Value == "read" && i < 100; i++)
             await current.Tenant.GetAsync("key", cancellationToken: stop);
     }
