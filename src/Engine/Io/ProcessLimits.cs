@@ -23,7 +23,7 @@ public static partial class ProcessLimits
     public static long? MaxAddressSpace => OperatingSystem.IsLinux() ? Read(AddressSpace) : null;
 
     /// <summary>Counts the free descriptors below a limit, up to about <paramref name="enough"/>. Linux only.</summary>
-    internal static int CountFree(long limit, int enough)
+    public static int CountFree(long limit, int enough)
     {
         Span<Polled> polled = stackalloc Polled[DescriptorsPerCall];
         var free = 0;

@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Diagnostics;
 using System.Diagnostics.Metrics;
 using RaftKv.Consensus.Groups;
@@ -23,7 +24,7 @@ internal sealed class RequestMetrics(Meter meter)
         "db.client.operation.duration", "s", "Duration of a call of an embedded tenant.", advice: NodeInstruments.Durations);
 
     private readonly Histogram<double> _requests = meter.CreateHistogram(
-        "raftkv.request.duration", "s", "Duration of a request of a Redis or HTTP client, at the server.", advice: NodeInstruments.Durations);
+        "raftkv.request.duration", "s", "Duration of a request of a client, at the server.", advice: NodeInstruments.Durations);
 
     private readonly Counter<long> _refused = meter.CreateCounter<long>(
         "raftkv.tenant.refused", "{request}", "Calls and requests that were refused because of a quota of their tenant.");
@@ -31,6 +32,8 @@ internal sealed class RequestMetrics(Meter meter)
     private readonly Counter<long> _fallbacks = meter.CreateCounter<long>(
         "raftkv.ratelimit.fallbacks", "{decision}", "Decisions that rate limiters made without an answer of the cluster.");
 
+    private readonly ConcurrentDictionary<string, Func<long>> _connections = new();
+    private bool _hasConnectionGauge;
     private long _webRequests;
 
     /// <inheritdoc cref="Tracing.HasListeners"/>
@@ -82,6 +85,18 @@ internal sealed class RequestMetrics(Meter meter)
             : null;
 
     public void CountWebRequest() => Interlocked.Increment(ref _webRequests);
+
+    /// <summary>Reports the open connections of a protocol. The instrument exists only in a node with a port for clients.</summary>
+    public void ObserveConnections(string protocol, Func<long> count)
+    {
+        _connections[protocol] = count;
+        if (Interlocked.Exchange(ref _hasConnectionGauge, true))
+            return;
+        _requests.Meter.CreateObservableGauge(
+            "raftkv.connections",
+            () => _connections.Select(p => new Measurement<long>(p.Value(), new KeyValuePair<string, object?>("network.protocol.name", p.Key))),
+            "{connection}", "Open connections of clients.");
+    }
 
     public void CountFallback(string? tenant)
     {

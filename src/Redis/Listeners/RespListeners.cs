@@ -1,4 +1,3 @@
-using System.Diagnostics.Metrics;
 using System.Net;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
@@ -65,9 +64,8 @@ internal static class RespListeners
     /// <summary>Adds the instruments for the connections of each protocol, and for the certificate.</summary>
     public static void Observe(NodeMetrics metrics, CertificateFiles? certificate, params (string Name, ConnectionSlots Slots)[] protocols)
     {
-        metrics.Observe(
-            "raftkv.connections", "{connection}", "Open connections of clients.",
-            () => protocols.Select(p => new Measurement<long>(p.Slots.Used, new KeyValuePair<string, object?>("network.protocol.name", p.Name))));
+        foreach (var (name, slots) in protocols)
+            metrics.Requests.ObserveConnections(name, () => slots.Used);
         if (certificate is not null)
             metrics.Certificates["clients"] = () => certificate.ExpiresAt.LocalDateTime;
     }

@@ -120,7 +120,8 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
                 HasDates = caller.HasDates,
             })];
         var isReadOnly = _parts.TrueForAll(p => p.IsReadOnly);
-        if (isReadOnly && _passes < MaxPasses)
+        // A client has run its passes itself, and only votes have a limit for their results.
+        if (isReadOnly && _passes < MaxPasses && caller is not IRemoteCaller)
         {
             ReadAllGroups(RetryTime());
             return;

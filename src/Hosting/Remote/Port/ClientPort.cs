@@ -1,7 +1,6 @@
 using System.Collections.Concurrent;
 using RaftKv.Consensus.Groups.Node;
 using RaftKv.Consensus.Groups.Status;
-using RaftKv.Consensus.Groups.Transactions;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Consensus.Transport;
 using RaftKv.Engine.Budgets;
@@ -32,7 +31,7 @@ internal sealed class ClientPort : IDisposable
     private readonly Lock _gate = new();
     private readonly List<PortConnection> _connections = [];
     private readonly FairAllowance<uint> _slots = new(ratio: 15);
-    private readonly ConcurrentDictionary<uint, NodeTransactions> _transactions = new();
+    private readonly ConcurrentDictionary<uint, PortOwner> _owners = new();
     private readonly ITimer _timer;
     private List<GroupReport> _reported = [];
     private long _ticks;
@@ -42,6 +41,8 @@ internal sealed class ClientPort : IDisposable
     {
         Runtime = runtime;
         Tenants = tenants;
+        Audit = audit;
+        Frames = new FrameMemory(Memory, runtime.Memory);
         Directory = new DirectoryCalls(new LocalTenantOperations(tenants), audit);
         _timer = Clock.CreateTimer(_ => Tick(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
     }
@@ -51,6 +52,12 @@ internal sealed class ClientPort : IDisposable
     public TenantParts Tenants { get; }
 
     public DirectoryCalls Directory { get; }
+
+    public AuditTrail? Audit { get; }
+
+    public FrameMemory Frames { get; }
+
+    public RequestMetrics? Metrics => Tenants.Clients.Context?.Metrics;
 
     /// <summary>Returns the identity of this node, which changes when the cluster is founded.</summary>
     public required Func<NodeIdentity> Identity { get; init; }
@@ -109,9 +116,7 @@ internal sealed class ClientPort : IDisposable
 
     public void ReleaseSlot(uint owner) => _slots.Add(owner, -1);
 
-    /// <summary>Returns the coordinator whose votes the clients of an owner may ask about.</summary>
-    public NodeTransactions TransactionsOf(uint owner) => _transactions.GetOrAdd(
-        owner, static (id, runtime) => new NodeTransactions(runtime) { Sessions = new(runtime, OwnedSession.ForVotes(id)) }, Runtime);
+    public PortOwner OwnerOf(uint id) => _owners.GetOrAdd(id, static (owner, runtime) => new PortOwner(owner, runtime), Runtime);
 
     /// <summary>Returns the payload of a <see cref="ClientFrame.Status"/>.</summary>
     public byte[] EncodeStatus()

@@ -18,6 +18,9 @@ internal struct CommandReview(PortOperation operation, TenantMap map, TokenGrant
 {
     public const string NotForClients = PortRefusal.Denied + "Clients cannot send this command.";
     public const string ReadOnlyToken = PortRefusal.Denied + "The token allows only to read.";
+    public const string Malformed = PortRefusal.Invalid + "The command is malformed.";
+
+    private OperandCheck _operands = new(port.Limits);
 
     /// <summary>The reason why the command must not run; null if there is none.</summary>
     public string? Refusal { get; private set; }
@@ -31,8 +34,12 @@ internal struct CommandReview(PortOperation operation, TenantMap map, TokenGrant
     /// <summary>Number of operations that the tenant's quota counts.</summary>
     public int Operations { get; private set; }
 
-    /// <summary>True if a used-up quota does not refuse the command, because it continues or ends work that the quota has admitted.</summary>
-    public readonly bool IsAdmitted => Operations == 0 || operation.CommandKind is CommandKind.RenewLock or CommandKind.ReleaseLock;
+    /// <summary>True if the refusal is for the number of keys and elements.</summary>
+    public readonly bool HasTooManyOperands => _operands.HasTooMany;
+
+    /// <summary>True if the command waits, or continues or ends work that the quota has admitted. The library decides how often it is sent.</summary>
+    public readonly bool IsFollowUp => operation.CommandKind is CommandKind.Watch or CommandKind.AwaitLock or CommandKind.ReadTenure
+        or CommandKind.RenewLock or CommandKind.ReleaseLock or CommandKind.QueueSettle or CommandKind.QueueDeadLetter;
 
     public static CommandReview Of(PortOperation operation, TenantMap map, TokenGrant grant, ClientPort port)
     {
@@ -97,13 +104,6 @@ internal struct CommandReview(PortOperation operation, TenantMap map, TokenGrant
         _ => kind,
     };
 
-    private static int LongestValue(CommandKind kind, ReadOnlySpan<byte> body) => kind switch
-    {
-        CommandKind.Put when PutCommand.TryRead(body, out var put) => put.Value.Length,
-        CommandKind.CompareAndSet when CompareAndSetCommand.TryRead(body, out var set) => set.Value.Length,
-        _ => 0,
-    };
-
     private void CheckAll()
     {
         var command = operation.Command.WritableSpan;
@@ -116,11 +116,17 @@ internal struct CommandReview(PortOperation operation, TenantMap map, TokenGrant
             || (!isTransaction && kind == (operation.Kind == OperationKind.Write ? CommandKind.GroupBatch : CommandKind.ReadTransaction));
         if (hasBatches && CommandBatches.TryRead(command, out var batches))
         {
-            while (batches.TryReadNext(out var partition, out var batch))
-                CheckBatch(command, batch, isTransaction ? -1 : FindPartition(partition));
+            for (var previous = -1L; Refusal is null && !IsMisrouted && batches.TryReadNext(out var partition, out var batch); previous = partition)
+            {
+                // No ceiling counts batches, so each partition may have only one.
+                if (Require(partition > previous))
+                    CheckBatch(command, batch, isTransaction ? -1 : FindPartition(partition));
+            }
+
             Operations = Math.Max(1, Operations);
         }
-        else if (isTransaction)
+        // In the log, a query would cost every replica, and an urgent one would pass the fair queue.
+        else if (isTransaction || (operation.Kind == OperationKind.Write && kind.IsReadOnly()))
         {
             Refusal = NotForClients;
         }
@@ -128,24 +134,26 @@ internal struct CommandReview(PortOperation operation, TenantMap map, TokenGrant
         {
             Check(ref command[0], command[CommandEnvelope.Size..], index);
         }
-
-        // A body without room for its date throws here, and not on the shard's thread.
-        if (operation.HasDates && Refusal is null)
-            CommandTable.ShiftDates(command, 0);
     }
 
     private void CheckBatch(Span<byte> command, BatchCommand batch, int index)
     {
         var parts = batch.Parts;
-        for (var i = 0u; i < batch.ConditionCount && BatchCommand.TryReadCondition(ref parts, out _, out var key); i++)
-            CheckKey(key, index);
+        for (var i = 0u; i < batch.ConditionCount && BatchCommand.TryReadCondition(ref parts, out _, out var key, out var value); i++)
+        {
+            if (!CheckKey(key, index) || !Require(_operands.CheckValue(value)))
+                return;
+        }
+
         while (Refusal is null && BatchCommand.TryReadCommand(ref parts, out var kind, out var body))
         {
             RequiredCommand.Unwrap(ref kind, ref body);
             // The byte of the kind stands before the body.
-            if (((ReadOnlySpan<byte>)command).Overlaps(body, out var start))
+            if (kind.CanBeLinked() && ((ReadOnlySpan<byte>)command).Overlaps(body, out var start))
                 Check(ref command[start - 1], body, index);
             else
+                Refusal = NotForClients;
+            if (Refusal is null && QueueOperands.FindAuditedAction(kind, body) is not null)
                 Refusal = NotForClients;
         }
     }
@@ -156,29 +164,34 @@ internal struct CommandReview(PortOperation operation, TenantMap map, TokenGrant
         if (!grant.IsAdministrator)
             encodedKind = (byte)kind;
         if (!IsForClients(kind))
-        {
             Refusal = NotForClients;
+        else if (!kind.IsReadOnly() && (grant.Role == TokenRole.ReadOnly || operation.Kind != OperationKind.Write))
+            Refusal = grant.Role == TokenRole.ReadOnly ? ReadOnlyToken : NotForClients;
+        if (Refusal is not null)
             return;
+        Operations++;
+        foreach (var key in CommandTable.ReadKeys(kind, body))
+        {
+            if (!CheckKey(key, index))
+                return;
         }
 
-        if (!kind.IsReadOnly() && (grant.Role == TokenRole.ReadOnly || operation.Kind != OperationKind.Write))
-            Refusal = grant.Role == TokenRole.ReadOnly ? ReadOnlyToken : NotForClients;
-        foreach (var key in CommandTable.ReadKeys(kind, body))
-            CheckKey(key, index);
-        if (body.Length > port.Limits.MaxValueBytes && port.Limits.CheckValue(LongestValue(kind, body)) is { } tooLong)
-            Refusal ??= PortRefusal.TooLong + tooLong;
-        if (Refusal is null && kind == CommandKind.Custom && CustomCommand.TryRead(body, out var custom))
+        if (Require(_operands.CheckBody(kind, body)) && kind == CommandKind.Custom && CustomCommand.TryRead(body, out var custom))
             CheckCustom(Encoding.UTF8.GetString(custom.Name));
-        if (kind is not (CommandKind.Watch or CommandKind.AwaitLock or CommandKind.ReadTenure or CommandKind.QueueSettle
-            or CommandKind.QueueDeadLetter))
-            Operations++;
     }
 
-    private void CheckKey(ReadOnlySpan<byte> key, int index)
+    private bool CheckKey(ReadOnlySpan<byte> key, int index)
     {
-        if (port.Limits.CheckKey(key.Length) is { } tooLong)
-            Refusal ??= PortRefusal.TooLong + tooLong;
         IsMisrouted |= index >= 0 && map.Record.Partitions.Count > 1 && map.IndexOf(KeyPartitioner.HashOf(key)) != index;
+        return Require(_operands.CheckKey(key));
+    }
+
+    /// <summary>Refuses the command unless a check has passed, and returns the result of the check.</summary>
+    private bool Require(bool isValid)
+    {
+        if (!isValid)
+            Refusal = _operands.TooLong is { } tooLong ? PortRefusal.TooLong + tooLong : Malformed;
+        return isValid;
     }
 
     private void CheckCustom(string name)

@@ -45,7 +45,10 @@ internal sealed class PortConnection(ClientPort port, IFrameChannel channel, str
 
     /// <summary>True if an answer of this length may wait for the client.</summary>
     public bool HasRoomFor(int bytes) => Volatile.Read(ref _unsent) is var unsent
-        && (unsent + bytes <= FewBytes || (unsent < MaxUnsentBytes && port.Memory.HasRoom(_outputAccount, bytes)));
+        && (unsent + bytes <= FewBytes || (unsent < MaxUnsentBytes && port.Frames.HasRoom(_outputAccount, bytes)));
+
+    /// <summary>Counts memory for an answer that is still to come. A negative number gives it back.</summary>
+    public void ReserveForAnswer(int bytes) => port.Frames.Add(_outputAccount, bytes);
 
     public void Close()
     {
@@ -57,7 +60,7 @@ internal sealed class PortConnection(ClientPort port, IFrameChannel channel, str
     {
         if (length > (_requests is null ? ClientHello.MaxBytes : RequestFrame.MaxBytes))
             throw new InvalidDataException(_hasGreeted ? "its frame is too long" : "it is no RaftKv client, or expects TLS");
-        if (!HasRoomFor(0) || (length > FewBytes && !port.Memory.HasRoom(_inputAccount, length)))
+        if (!HasRoomFor(0) || (length > FewBytes && !port.Frames.HasRoom(_inputAccount, length)))
             return false;
         SetAdmitted(length > FewBytes ? length : 0);
         return true;
@@ -96,7 +99,7 @@ internal sealed class PortConnection(ClientPort port, IFrameChannel channel, str
             var counted = Math.Max(_unsent + bytes, FewBytes) - Math.Max(_unsent, FewBytes);
             _unsent += bytes;
             if (counted != 0)
-                port.Memory.Add(_outputAccount, counted);
+                port.Frames.Add(_outputAccount, counted);
         }
     }
 
@@ -182,7 +185,7 @@ internal sealed class PortConnection(ClientPort port, IFrameChannel channel, str
             if (record is not null)
                 limiter!.ApplyLimits(record);
             var refusal = limiter?.TryAddConnection();
-            if (refusal is null && !port.TryTakeSlot(requests.Owner))
+            if (refusal is null && !port.TryTakeSlot(requests.Owner.Id))
             {
                 limiter?.RemoveConnection();
                 refusal = $"the node has no room for another such client: {nameof(RaftKvOptions.ClientConnections)} is {port.MaxConnections}";
@@ -215,7 +218,7 @@ internal sealed class PortConnection(ClientPort port, IFrameChannel channel, str
                 return;
             _requests = null;
             _limiter?.RemoveConnection();
-            port.ReleaseSlot(requests.Owner);
+            port.ReleaseSlot(requests.Owner.Id);
             requests.Dispose();
         }
     }
@@ -238,7 +241,7 @@ internal sealed class PortConnection(ClientPort port, IFrameChannel channel, str
     private void SetAdmitted(int bytes)
     {
         if (bytes != _admitted)
-            port.Memory.Add(_inputAccount, bytes - _admitted);
+            port.Frames.Add(_inputAccount, bytes - _admitted);
         _admitted = bytes;
     }
 }

@@ -2,6 +2,7 @@ using System.Net;
 using System.Net.Security;
 using System.Net.Sockets;
 using System.Security.Authentication;
+using RaftKv.Engine.Io;
 using RaftKv.Engine.Sockets;
 
 namespace RaftKv.Hosting.Remote;
@@ -9,6 +10,9 @@ namespace RaftKv.Hosting.Remote;
 /// <summary>The socket of the port for clients. It performs the TLS handshakes, and reads the certificate and the token file again.</summary>
 internal sealed class PortListener : IDisposable
 {
+    /// <summary>Free file descriptors that clients must leave to the log, the store, the peers and the runtime.</summary>
+    private const int SpareDescriptors = 128;
+
     private static readonly TimeSpan HandshakeTime = TimeSpan.FromSeconds(10), RefreshInterval = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan AcceptPause = TimeSpan.FromMilliseconds(100);
 
@@ -42,10 +46,14 @@ internal sealed class PortListener : IDisposable
         }
 
         EndPoint = (IPEndPoint)_socket.LocalEndPoint!;
+        port.Metrics?.ObserveConnections("raftkv", () => port.Clients);
         _timer = port.Clock.CreateTimer(_ => RefreshFiles(), null, RefreshInterval, RefreshInterval);
     }
 
     public IPEndPoint EndPoint { get; }
+
+    /// <summary>The process's limit of file descriptors; null where the free ones cannot be counted.</summary>
+    public long? MaxOpenFiles { get; set; } = OperatingSystem.IsLinux() ? ProcessLimits.MaxOpenFiles : null;
 
     public DateTimeOffset? CertificateExpires => _certificate?.ExpiresAt;
 
@@ -95,6 +103,13 @@ internal sealed class PortListener : IDisposable
         try
         {
             address = socket.RemoteEndPoint!.ToString()!;
+            if (MaxOpenFiles is { } limit && ProcessLimits.CountFree(limit, SpareDescriptors) < SpareDescriptors)
+            {
+                socket.Dispose();
+                _port.Log.OnRefused(address, "the process has few free file descriptors; raise the limit (ulimit -n)");
+                return;
+            }
+
             socket.NoDelay = true;
             stream = new NetworkStream(socket, ownsSocket: true);
             if (_certificate is not null)

@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using System.Diagnostics;
 using System.Text;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Node;
@@ -11,6 +12,8 @@ using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Sessions;
 using RaftKv.Engine.Store;
+using RaftKv.Hosting.Audit;
+using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting.Remote;
 
@@ -23,19 +26,30 @@ internal sealed class PortOperation : Operation, IRemoteCaller
     /// <summary>Approximate memory of an operation without its command.</summary>
     private const int OwnBytes = 512;
 
+    /// <summary>Limit for the results of a transaction's first attempt. Longer ones need room among the answers, and another attempt.</summary>
+    private const int FirstResultBytes = 32 << 10;
+
     private static readonly ObjectPool<PortOperation> Pool = new(1_024);
 
     private PortRequests _requests = null!;
     private string _account = "";
-    private int _counted;
+    private int _counted, _reservedForResult;
+    private long _startedAt;
+    private TenantLimiter? _limiter;
     private bool _hasMoreTime;
 
     public ulong Id { get; private set; }
 
     public RequestType Type { get; private set; }
 
-    /// <summary>Counts the bytes of the result; null if no quota applies.</summary>
-    public TenantLimiter? Limiter { get; set; }
+    /// <summary>Counts the bytes of the result in the place of the quota; null for none.</summary>
+    public Pace? Pace { get; set; }
+
+    /// <summary>The record of the audit log that awaits the outcome; null for none.</summary>
+    public AuditAction? Audited { get; set; }
+
+    /// <summary>True if the request appears in the metrics, under its tenant.</summary>
+    public bool IsMeasured { get; set; }
 
     public CommandKind CommandKind => CommandEnvelope.Kind(Command.Span);
 
@@ -44,7 +58,7 @@ internal sealed class PortOperation : Operation, IRemoteCaller
     // To a question for an outcome, Moved would mean that the write had no effect.
     internal override bool CanPartitionMove => CommandKind != CommandKind.ResolveOutcome;
 
-    protected internal override int MaxTransactionResultBytes => AnswerFrame.MaxBytes / 2;
+    protected internal override int MaxTransactionResultBytes => 2 * CommandLimits.ResultCeiling;
 
     private PortConnection Connection => _requests.Connection;
 
@@ -53,17 +67,22 @@ internal sealed class PortOperation : Operation, IRemoteCaller
     {
         var port = requests.Connection.Port;
         var bytes = request.Command.Length + OwnBytes;
+        // The coordinator copies the batch into its parts, and these into the votes.
+        if (request.Type == RequestType.Transaction)
+            bytes = (3 * bytes) + FirstResultBytes;
         if (!port.Memory.HasRoom(account, bytes))
             return null;
         if (!Pool.TryTake(out var operation))
             operation = new PortOperation();
         operation.Command.Write(request.Command);
         port.Memory.Add(account, bytes);
+        requests.Owner.AddOpenRequests(1);
         var timeout = request.TimeoutMilliseconds * 1_000_000L;
         operation._requests = requests;
         operation._account = account;
         operation._counted = bytes;
         operation._hasMoreTime = timeout > LongestStay;
+        operation._startedAt = port.Metrics is { MeasuresRequests: true } ? Stopwatch.GetTimestamp() : 0;
         operation.Id = request.Id;
         operation.Type = request.Type;
         operation.Kind = request.Type == RequestType.Transaction ? OperationKind.Write : (OperationKind)request.Type;
@@ -86,6 +105,21 @@ internal sealed class PortOperation : Operation, IRemoteCaller
             Complete(OperationStatus.Completed, null);
         else
             runtime.Submit(this);
+    }
+
+    public void RunTransaction(IKeyRouter keys, uint maxResultBytes = FirstResultBytes)
+    {
+        AddressTransaction(keys);
+        Place = ChainPlace.Alone(maxResultBytes);
+        _requests.Owner.Transactions.Run(this);
+    }
+
+    /// <summary>Counts the request in a quota, and later its result.</summary>
+    public void CountIn(TenantLimiter limiter, int operations)
+    {
+        limiter.CountOperations(operations);
+        limiter.CountBytes(Command.Length);
+        _limiter = limiter;
     }
 
     public void Announce(IReadOnlyList<Participant> participants, Action<bool> confirmed)
@@ -121,6 +155,9 @@ internal sealed class PortOperation : Operation, IRemoteCaller
         var port = Connection.Port;
         try
         {
+            if (TryRepeatWithMoreRoom())
+                return;
+            Record(port);
             SendAnswer(port.Runtime);
             if (Defect is not null)
                 port.Log.OnDefect(Defect);
@@ -133,13 +170,60 @@ internal sealed class PortOperation : Operation, IRemoteCaller
         }
 
         port.Memory.Add(_account, -_counted);
+        _requests.Owner.AddOpenRequests(-1);
+        ReserveForResult(0);
         Command.Dispose();
         Result.Dispose();
-        Limiter = null;
+        _limiter = null;
+        Pace = null;
+        Audited = null;
+        IsMeasured = false;
         _requests = null!;
         // A coordinator refers to its operation beyond the end.
         if (Type != RequestType.Transaction)
             Pool.Return(this);
+    }
+
+    /// <summary>Repeats a transaction that had no effect, because its results have exceeded their limit.</summary>
+    private bool TryRepeatWithMoreRoom()
+    {
+        if (Status != OperationStatus.Deferred || NeededBytes == 0)
+            return false;
+        var limit = CommandLink.LimitFor(NeededBytes);
+        ReserveForResult(0);
+        if (!HasRoom((int)limit))
+            return false;
+        ReserveForResult((int)limit);
+        RunTransaction(Router!, limit);
+        return true;
+    }
+
+    private void ReserveForResult(int bytes)
+    {
+        if (bytes != _reservedForResult)
+            Connection.ReserveForAnswer(bytes - _reservedForResult);
+        _reservedForResult = bytes;
+    }
+
+    /// <summary>Records the end of the request in the quota, the audit log and the metrics.</summary>
+    private void Record(ClientPort port)
+    {
+        _limiter?.CountBytes(Result.Length);
+        Pace?.Take(Pace.TokensFor(Result.Length), port.Runtime.Now);
+        ResultStatus? result = Status == OperationStatus.Completed ? (ResultStatus)Result.Span[0] : null;
+        Audited?.End(result == ResultStatus.Ok ? "done" : Reason ?? $"it ended as {result}");
+        // The client repeats these requests, and its caller sees only the last attempt.
+        if (!IsMeasured || _startedAt == 0 || Status == OperationStatus.Deferred
+            || result is ResultStatus.Moved or ResultStatus.Cancelled or ResultStatus.UnknownSession)
+            return;
+        var error = result switch
+        {
+            ResultStatus.Ok or ResultStatus.NotFound or ResultStatus.ConditionFailed => null,
+            null when Reason?.StartsWith(PortRefusal.Quota, StringComparison.Ordinal) is true => nameof(ResultStatus.QuotaExceeded),
+            null => Reason is ['[', ..] ? nameof(ResultStatus.Refused) : Status.ToString(),
+            _ => result.ToString(),
+        };
+        port.Metrics!.PostRequest(_account, CommandKind.ToString(), _startedAt, error, error == nameof(ResultStatus.QuotaExceeded), null);
     }
 
     private bool TryReadLocal(NodeRuntime runtime)
@@ -160,7 +244,7 @@ internal sealed class PortOperation : Operation, IRemoteCaller
             OperationStatus.Unavailable when _hasMoreTime && runtime.Now >= Deadline => (OperationStatus.Deferred, Reason),
             OperationStatus.Completed when Attempts > 1 && Result.Span[0] == (byte)ResultStatus.UnknownSession && CanPartitionMove =>
                 (OperationStatus.OutcomeUnknown, "its session has ended"),
-            // The session retains the result of a write, and the client asks for it again. Votes are released at once.
+            // The session retains the result of a write, and the client asks for it again. A transaction has reserved its room.
             OperationStatus.Completed when Result.Length > OwnBytes && Type != RequestType.Transaction && !HasRoom(Result.Length) =>
                 (Kind == OperationKind.Write ? OperationStatus.OutcomeUnknown : OperationStatus.Deferred, "the node had no room for the result"),
             _ => (Status, Reason),
@@ -168,12 +252,11 @@ internal sealed class PortOperation : Operation, IRemoteCaller
         // The client learns the number of its session in the place of the revision.
         if (CommandKind == CommandKind.OpenSession && Result.Span is [(byte)ResultStatus.Ok, ..])
         {
-            var session = OwnedSession.NumberOf(OwnedSession.ForWrites(_requests.Owner), new CommandResult(Result.Span).Revision);
+            var session = OwnedSession.NumberOf(OwnedSession.ForWrites(_requests.Owner.Id), new CommandResult(Result.Span).Revision);
             BinaryPrimitives.WriteUInt64LittleEndian(Result.WritableSpan[1..], session);
         }
 
         var body = status == OperationStatus.Completed ? Result.Span : Encoding.UTF8.GetBytes(reason ?? "the node has deferred it");
-        Limiter?.CountBytes(body.Length);
         var time = IsTransaction ? default : runtime.TimeOf(Group);
         new AnswerFrame { Id = Id, Status = status, Time = time, Groups = GroupsOfResults, Body = body }.SendTo(Connection.Channel);
     }

@@ -33,7 +33,7 @@ internal sealed class PortRequests(PortConnection connection, TokenGrant grant) 
     public TokenGrant Grant => grant;
 
     /// <summary>The owner of the client's sessions.</summary>
-    public uint Owner { get; } = grant.IsAdministrator ? OwnedSession.Administrator : grant.TenantId;
+    public PortOwner Owner { get; } = connection.Port.OwnerOf(grant.IsAdministrator ? OwnedSession.Administrator : grant.TenantId);
 
     private ClientPort Port => connection.Port;
 
@@ -70,21 +70,25 @@ internal sealed class PortRequests(PortConnection connection, TokenGrant grant) 
             return;
         }
 
-        var tenant = hasTenant ? Open(name) : null;
-        if (PortOperation.TryRent(this, request, tenant?.Limiter.Name ?? grant.Tenant ?? "") is not { } operation)
+        var tenant = hasTenant ? Open(name) : isQuestion && !grant.IsAdministrator ? Open(grant.Tenant) : null;
+        if (request.Type != RequestType.Write && !Owner.HasRoomForRead)
+            Answer(request.Id, OperationStatus.Deferred, PortOwner.TooFast);
+        else if (PortOperation.TryRent(this, request, tenant?.Limiter.Name ?? grant.Tenant ?? "") is not { } operation)
             Answer(request.Id, OperationStatus.Unavailable, Operation.NoMemory);
         else if (operation.Type == RequestType.Write && grant.Role == TokenRole.ReadOnly)
             operation.Refuse(CommandReview.ReadOnlyToken);
         else if (isQuestion)
-            OnQuestion(operation);
+            OnQuestion(operation, tenant);
         else if (!TryRewriteEnvelope(operation))
             RefuseSession(operation);
         else if (tenant is not null)
             tenant.Submit(operation);
-        else if (CommandReview.MayRunWithoutTenant(operation, grant))
+        else if (!CommandReview.MayRunWithoutTenant(operation, grant))
+            operation.Refuse(grant.IsAdministrator ? CommandReview.NotForClients : DescribeOtherTenant());
+        else if (Owner.TryAdmitSharedWork(1))
             operation.Run();
         else
-            operation.Refuse(grant.IsAdministrator ? CommandReview.NotForClients : DescribeOtherTenant());
+            operation.Defer(PortOwner.TooFast);
     }
 
     /// <summary>Keeps the callback until the client confirms the votes of a transaction. False if the connection has ended.</summary>
@@ -132,25 +136,27 @@ internal sealed class PortRequests(PortConnection connection, TokenGrant grant) 
         if (operation.CommandKind == CommandKind.OpenSession)
         {
             operation.Command.Clear();
-            OpenSessionCommand.EncodeOwned(operation.Command, OwnedSession.ForWrites(Owner));
+            OpenSessionCommand.EncodeOwned(operation.Command, OwnedSession.ForWrites(Owner.Id));
             return true;
         }
 
         command[1] = OwnedSession.Level;
         var session = CommandEnvelope.Session(command);
         var sequence = CommandEnvelope.Sequence(command);
-        return OwnedSession.IsOfClient(session) && OwnedSession.OwnerOf(session) == Owner && sequence is > 0 and < MaxSequence
+        return OwnedSession.IsOfClient(session) && OwnedSession.OwnerOf(session) == Owner.Id && sequence is > 0 and < MaxSequence
             && CommandEnvelope.AcknowledgedBelow(command) <= sequence;
     }
 
     /// <summary>Handles a probe, or a question for an outcome. Both can cancel a write.</summary>
-    private void OnQuestion(PortOperation operation)
+    private void OnQuestion(PortOperation operation, PortTenant? tenant)
     {
         var command = operation.Command.Span;
         var isProbe = !ResolveOutcomeCommand.TryRead(command[CommandEnvelope.Size..], out var session, out var sequence);
         if (isProbe)
             (session, sequence) = (CommandEnvelope.Session(command), CommandEnvelope.Sequence(command));
-        var isAllowed = OwnedSession.OwnerOf(session) == Owner || (grant.IsAdministrator && !isProbe);
+        var isAllowed = grant.IsAdministrator
+            ? !isProbe || OwnedSession.OwnerOf(session) == Owner.Id
+            : OwnedSession.OwnerOf(session) == Owner.Id && operation.Group != NodeConfiguration.MetaGroup;
         if (!isAllowed || operation.Type != RequestType.Write || (OwnedSession.IsOwned(session) && sequence >= MaxSequence))
         {
             operation.Refuse(PortRefusal.Denied + "The id does not belong to a write of a client with a token of this tenant.");
@@ -162,8 +168,12 @@ internal sealed class PortRequests(PortConnection connection, TokenGrant grant) 
             ResolveOutcomeCommand.EncodeProbe(operation.Command, session, sequence);
         else
             ResolveOutcomeCommand.Encode(operation.Command, session, sequence);
-        operation.Route = new PartitionRoute(operation.Group, 0);
-        operation.Run();
+        // The partition only tells the fair queue which tenant pays. The group need not hold it.
+        operation.Route = new PartitionRoute(operation.Group, tenant is null ? 0 : grant.TenantId);
+        if (tenant is null || Owner.TryAdmitFollowUp(operation, tenant.Limiter))
+            operation.Run();
+        else
+            operation.Defer(PortOwner.TooFast);
     }
 
     private void OnCall(in RequestFrame request)
@@ -179,10 +189,12 @@ internal sealed class PortRequests(PortConnection connection, TokenGrant grant) 
             call = null;
         }
 
-        if (call is not { Action: not null, Tenant: not null })
+        if (call is not { Action: not null, Tenant: not null } or { Action: DirectoryCall.Change, Settings: null })
             throw new InvalidDataException("it has sent a malformed call");
         if (Volatile.Read(ref _calls) >= MaxCalls)
             Answer(request.Id, OperationStatus.Deferred, $"{MaxCalls} other administrative calls of this client were under way");
+        else if (!Owner.TryAdmitSharedWork(PortOwner.CostlyTokens))
+            Answer(request.Id, OperationStatus.Deferred, PortOwner.TooFast);
         else
             _ = connection.GuardAsync(CallAsync(request.Id, call));
     }

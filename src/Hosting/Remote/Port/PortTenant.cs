@@ -1,5 +1,8 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Tenants;
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Machine;
 using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting.Remote;
@@ -80,14 +83,21 @@ internal sealed class PortTenant(PortRequests requests, string name) : IThreadPo
             if (_router.Table.Map is not { } map || (!requests.Grant.IsAdministrator && map.Record.Id != requests.Grant.TenantId))
                 return false;
             var review = CommandReview.Of(operation, map, requests.Grant, Port);
-            if (review.Refusal is { } refusal)
-                operation.Complete(review.IsTemporary ? OperationStatus.Deferred : OperationStatus.Unavailable, refusal);
-            else if (review.IsMisrouted)
+            if (review is { Refusal: null, IsMisrouted: true })
                 return false;
-            else if (!review.IsAdmitted && Limiter.OperationRefusal is { } exceeded)
+            // The duration of a wait says nothing about the node.
+            if (review.Operations > 0 && (!review.IsFollowUp || operation.Kind == OperationKind.Write))
+                operation.IsMeasured = true;
+            if (review.Refusal is not null)
+                Refuse(operation, review);
+            else if (review is { IsFollowUp: false, Operations: > 0 } && Limiter.OperationRefusal is { } exceeded)
                 operation.Complete(OperationStatus.Unavailable, PortRefusal.Quota + exceeded);
+            else if (!TryAdmit(operation, review))
+                operation.Defer(PortOwner.TooFast);
+            else if (operation.Type == RequestType.Transaction)
+                operation.RunTransaction(new AdmittedRouter(_router, map.Record.Id));
             else
-                Run(operation, map, review.Operations);
+                operation.Run();
         }
 #pragma warning disable CA1031 // a defect costs the request
         catch (Exception defect)
@@ -102,22 +112,33 @@ internal sealed class PortTenant(PortRequests requests, string name) : IThreadPo
         return true;
     }
 
-    private void Run(PortOperation operation, TenantMap map, int operations)
+    private bool TryAdmit(PortOperation operation, in CommandReview review)
     {
-        if (operations > 0)
+        var owner = requests.Owner;
+        if (operation.CommandKind == CommandKind.OpenSession)
+            return owner.TryAdmitSharedWork(PortOwner.CostlyTokens);
+        if (review.IsFollowUp)
+            return owner.TryAdmitFollowUp(operation, Limiter);
+        if (QueueOperands.FindAuditedAction(operation.CommandKind, operation.Command.Span[CommandEnvelope.Size..]) is var (action, detail))
         {
-            Limiter.CountOperations(operations);
-            Limiter.CountBytes(operation.Command.Length);
-            operation.Limiter = Limiter;
+            if (!owner.TryAdmitSharedWork(PortOwner.CostlyTokens))
+                return false;
+            operation.Audited = Port.Audit?.Begin(requests.Grant.Name, requests.Connection.Address, action, $"{detail} of tenant {Limiter.Name}");
         }
 
-        if (operation.Type != RequestType.Transaction)
+        operation.CountIn(Limiter, review.Operations);
+        return true;
+    }
+
+    private static void Refuse(PortOperation operation, in CommandReview review)
+    {
+        if (!review.HasTooManyOperands)
         {
-            operation.Run();
+            operation.Complete(review.IsTemporary ? OperationStatus.Deferred : OperationStatus.Unavailable, review.Refusal);
             return;
         }
 
-        operation.AddressTransaction(new AdmittedRouter(_router, map.Record.Id));
-        Port.TransactionsOf(requests.Owner).Run(operation);
+        CommandCheck.WriteRefusal(operation.Result, CeilingKind.Accesses);
+        operation.Complete(OperationStatus.Completed, null);
     }
 }

@@ -30,6 +30,9 @@ internal sealed class PortTokens(TenantTokens stored)
             return new TokenGrant("admin-token", TokenRole.Administrator) { Hash = hash };
         var grant = await stored.FindTokenAsync(hello.Token, hello.Tenant, isLocal: true, default).ConfigureAwait(false)
             ?? await stored.FindTokenAsync(hello.Token, hello.Tenant, isLocal: false, default).ConfigureAwait(false);
+        // Only the record of its own tenant shows that a token is not that of an earlier tenant with the same name.
+        if (grant?.Tenant is { } own && own != hello.Tenant)
+            return await FindAsync(hello with { Tenant = own }).ConfigureAwait(false);
         return grant is { Role: not TokenRole.Metrics, TenantId: < OwnedSession.Administrator } ? grant : null;
     }
 

@@ -19,7 +19,7 @@ public static class SetGuardCommand
 {
     internal static CommandDefinition Definition { get; } = new(CommandKind.SetGuard, CommandTraits.NeedsNoMemory, TryApply);
 
-    private const byte GuardedFlag = 1, TaggedFlag = 2;
+    public const byte GuardedFlag = 1, TaggedFlag = 2;
 
     /// <summary>
     /// Appends the command to <paramref name="into"/>. <paramref name="isTagged"/>: keys and lock have the same hash tag.

@@ -22,9 +22,9 @@ public readonly ref struct QueueAddCommand : ICommand<QueueAddCommand>
 
     private long Delay { get; init; }
 
-    private ReadOnlySpan<byte> Id { get; init; }
+    public ReadOnlySpan<byte> Id { get; private init; }
 
-    private ReadOnlySpan<byte> Value { get; init; }
+    public ReadOnlySpan<byte> Value { get; private init; }
 
     public static void Encode(PooledBuffer into, ReadOnlySpan<byte> keys, ReadOnlySpan<byte> value, long delay = 0, ReadOnlySpan<byte> id = default)
     {

@@ -19,9 +19,9 @@ public static class QueueKeys
 
     private const int CountWithTarget = 2 * Target;
 
-    internal static ReadOnlySpan<byte> DueSuffix => ":due"u8;
+    public static ReadOnlySpan<byte> DueSuffix => ":due"u8;
 
-    internal static ReadOnlySpan<byte> DeadSuffix => ":dead"u8;
+    public static ReadOnlySpan<byte> DeadSuffix => ":dead"u8;
 
     /// <summary>Returns the prefix of a queue's dead letters.</summary>
     public static byte[] DeadOf(ReadOnlySpan<byte> prefix) => [.. prefix, .. DeadSuffix];

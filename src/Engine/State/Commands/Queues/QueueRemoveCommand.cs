@@ -29,7 +29,7 @@ public readonly ref struct QueueRemoveCommand : ICommand<QueueRemoveCommand>
 
     private long Origin { get; init; }
 
-    private ReadOnlySpan<byte> Number { get; init; }
+    public ReadOnlySpan<byte> Number { get; private init; }
 
     /// <param name="target">Prefix of the queue to which the message moves, or empty.</param>
     public static void Encode(PooledBuffer into, ReadOnlySpan<byte> prefix, ReadOnlySpan<byte> target, ReadOnlySpan<byte> number, long origin)

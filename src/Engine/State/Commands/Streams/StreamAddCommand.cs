@@ -48,7 +48,7 @@ public readonly ref struct StreamAddCommand : IRecordCommand<StreamAddCommand>
 
     private StreamTrim Trim { get; init; }
 
-    private ReadOnlySpan<byte> Fields { get; init; }
+    public ReadOnlySpan<byte> Fields { get; private init; }
 
     /// <summary>Appends a command without fields to <paramref name="into"/>. <see cref="AddField"/> must add at least one.</summary>
     public static void Encode(

@@ -1,0 +1,55 @@
+using RaftKv.Consensus.Groups.Node;
+using RaftKv.Consensus.Groups.Transactions;
+using RaftKv.Consensus.Tenants;
+using RaftKv.Engine.State.Sessions;
+
+namespace RaftKv.Hosting.Remote;
+
+/// <summary>The state that all connections of one tenant, or of the administrators, share at this node. Thread-safe.</summary>
+/// <remarks>Invariant: each request of a tenant's token that reaches a group counts in its quota or in a pace (<c>ClientPortTests</c>).</remarks>
+internal sealed class PortOwner(uint id, NodeRuntime runtime)
+{
+    public const string TooFast = "the clients of its tenant have sent too many such requests";
+
+    /// <summary>Tokens for a new session, a record of the audit log, or the description of a tenant.</summary>
+    public const int CostlyTokens = 10;
+
+    /// <summary>Number of open requests from which reads are deferred. A shard looks at each waiting read in every turn.</summary>
+    public const int MaxOpenRequests = 65_536;
+
+    private int _openRequests;
+
+    /// <summary>See <see cref="OwnedSession.OwnerOf"/>.</summary>
+    public uint Id => id;
+
+    /// <summary>The coordinator whose votes the owner's clients may ask about.</summary>
+    public NodeTransactions Transactions { get; } = new(runtime) { Sessions = new(runtime, OwnedSession.ForVotes(id)) };
+
+    /// <summary>Limits work that no fair queue charges to the tenant: new sessions, and requests to the catalogue.</summary>
+    public Pace SharedWork { get; } = new();
+
+    /// <summary>Limits the follow-ups that the quota does not count: see <see cref="CommandReview.IsFollowUp"/>. Probes are follow-ups too.</summary>
+    public Pace FollowUps { get; } = new();
+
+    public bool HasRoomForRead => IsAdministrator || Volatile.Read(ref _openRequests) < MaxOpenRequests;
+
+    private bool IsAdministrator => id == OwnedSession.Administrator;
+
+    public void AddOpenRequests(int change) => Interlocked.Add(ref _openRequests, change);
+
+    public bool TryAdmitSharedWork(int tokens) => IsAdministrator || SharedWork.TryTake(tokens, runtime.Now);
+
+    /// <summary>Counts a follow-up in its pace, or else in the quota. False if both are used up.</summary>
+    public bool TryAdmitFollowUp(PortOperation operation, TenantLimiter limiter)
+    {
+        if (IsAdministrator)
+            return true;
+        if (FollowUps.TryTake(1 + Pace.TokensFor(operation.Command.Length), runtime.Now))
+            operation.Pace = FollowUps;
+        else if (limiter.OperationRefusal is null)
+            operation.CountIn(limiter, 1);
+        else
+            return false;
+        return true;
+    }
+}
