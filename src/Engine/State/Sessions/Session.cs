@@ -15,7 +15,7 @@ namespace RaftKv.Engine.State.Sessions;
 /// </summary>
 internal sealed class Session(ulong number)
 {
-    private readonly OutcomeRing _ring = new();
+    private OutcomeRing _ring = new();
     private Dictionary<ulong, Retained>? _retained;
 
     // Number of retained NoRoomResults of each partition.
@@ -170,6 +170,8 @@ internal sealed class Session(ulong number)
     /// <summary>Returns pooled memory. The session must not be used afterwards.</summary>
     public void Release()
     {
+        // An evicted session stays in memory until the next checkpoint.
+        _ring = new OutcomeRing();
         if (_retained is null)
             return;
         foreach (var retained in _retained.Values)

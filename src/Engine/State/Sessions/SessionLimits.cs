@@ -6,7 +6,7 @@ public static class SessionLimits
     /// <summary>Number of latest requests whose outcomes a session remembers.</summary>
     public const int Window = 65_536;
 
-    /// <summary>Maximum number of sessions of a group. Opening another one evicts the session that has been idle longest.</summary>
+    /// <summary>Maximum number of sessions of a group. Opening another one evicts the longest idle session of the owner with the most.</summary>
     public const int MaxSessions = 10_000;
 
     /// <summary>Milliseconds of log time without a request after which a session is evicted.</summary>

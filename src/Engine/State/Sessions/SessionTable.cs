@@ -63,7 +63,7 @@ internal sealed class SessionTable(Func<int> level) : IDisposable
         }
     }
 
-    /// <summary>Opens a session. Evicts the longest idle one if there are too many.</summary>
+    /// <summary>Opens a session. If there are too many, evicts the longest idle one of the owner with the most. The nodes are one owner.</summary>
     public void Open(ulong index, long time, uint prefix = 0)
     {
         var number = OwnedSession.NumberOf(prefix, index);
@@ -74,7 +74,7 @@ internal sealed class SessionTable(Func<int> level) : IDisposable
             && ListClients().Count() >= SessionLimits.MaxClientSessions)
             Evict(FindOldestOfLargestOwner(static _ => 1)!);
         if (_sessions.Count == SessionLimits.MaxSessions)
-            Evict(_oldest!);
+            Evict(ListAll().GroupBy(static s => OwnedSession.OwnerOf(s.Number)).MaxBy(static owned => owned.Count())!.First());
         var session = new Session(number);
         session.Touch(index, time);
         Invariant.That(_sessions.TryAdd(number, session), $"session {number} opened twice");
@@ -102,14 +102,13 @@ internal sealed class SessionTable(Func<int> level) : IDisposable
             && (IsFull(session) || (session.TryFind(sequence - 1, out var previous, out _) && previous.Status == ResultStatus.Cancelled));
     }
 
-    private IEnumerable<Session> ListClients()
+    private IEnumerable<Session> ListAll()
     {
         for (var session = _oldest; session is not null; session = session.Newer)
-        {
-            if (session.IsOfClient)
-                yield return session;
-        }
+            yield return session;
     }
+
+    private IEnumerable<Session> ListClients() => ListAll().Where(static s => s.IsOfClient);
 
     private Session? FindOldestOfLargestOwner(Func<Session, long> sizeOf) =>
         ListClients().Where(s => sizeOf(s) > 0).GroupBy(static s => OwnedSession.OwnerOf(s.Number)).MaxBy(owned => owned.Sum(sizeOf))?.First();
@@ -233,6 +232,10 @@ internal sealed class SessionTable(Func<int> level) : IDisposable
             return ResultStatus.UnknownSession;
         // Cancelling a request moves the window up to it. A request far ahead would push out outcomes that clients still need.
         if (!session.IsOfClient && sequence > session.Highest && sequence - session.Highest > SessionLimits.Window / 2)
+            return ResultStatus.Malformed;
+        // A client could get that far in several steps, and push out a vote that its coordinator has not released.
+        if (OwnedSession.IsOwned(number) && !session.IsOfClient && sequence > session.Highest
+            && sequence >= session.DroppedBelow + SessionLimits.Window)
             return ResultStatus.Malformed;
         if (!session.TryFind(sequence, out var found, out var forgotten))
         {
