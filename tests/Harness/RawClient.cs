@@ -160,6 +160,8 @@ public sealed class RawClient : IFrameChannel, IDisposable
 
     private Task<RawAnswer> SendAsync(RequestType type, byte[] command, uint milliseconds = 60_000)
     {
+        if (Goodbye is not null)
+            throw new IOException(Goodbye);
         var answer = _awaited[++_lastId] = new(TaskCreationOptions.RunContinuationsAsynchronously);
         CommandEnvelope.SetPartition(command, Route.Partition);
         new RequestFrame

@@ -19,6 +19,7 @@ using Xunit;
 namespace RaftKv.Tests.Properties.Fuzz;
 
 /// <summary>Changed frames and commands, from those of a real client. They cost at most a connection, and other tenants notice nothing.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class ClientPortFuzzTests : IAsyncLifetime
 {
     private const string Secret = "the value of another tenant";

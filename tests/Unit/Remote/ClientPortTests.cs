@@ -27,9 +27,11 @@ using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.State;
 using Xunit;
 using static RaftKv.Tests.Harness.RawClient;
+using static RaftKv.Tests.Unit.Hosting.NodeWaits;
 
 namespace RaftKv.Tests.Unit.Remote;
 
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class ClientPortTests : IAsyncLifetime
 {
     private const int MaxKey = 100, MaxValue = 1 << 20;
@@ -338,15 +340,9 @@ public sealed class ClientPortTests : IAsyncLifetime
         return allowed;
     }
 
-    private static async Task UntilAsync(Func<bool> condition)
-    {
-        using var patience = new CancellationTokenSource(Patience);
-        while (!condition())
-            await Task.Delay(1, patience.Token);
-    }
-
     private async Task<RawClient> CreateTenantAsync(string name, TenantSettings? settings = null)
     {
+        await UntilAsync(() => Node.Runtime.FeatureLevel == FeatureLevel.Current);
         await Node.Tenants.CreateAsync(name, settings);
         _token = await Node.Tenants.CreateTokenAsync(name);
         return await ConnectAsync(Node, name, _token);
