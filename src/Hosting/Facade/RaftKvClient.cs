@@ -47,6 +47,7 @@ public sealed class RaftKvClient : IDisposable
         var context = new ClientContext(clock)
         {
             InstanceName = options.Name,
+            IsRemote = true,
             Metrics = new RequestMetrics(_meter),
             Stopping = _stopping.Token,
             Logger = new QueuedLoggerFactory(loggers ?? NullLoggerFactory.Instance).CreateLogger<RaftKvClient>(),
@@ -57,8 +58,8 @@ public sealed class RaftKvClient : IDisposable
         };
         Renewer = context.Share(() => new LockRenewer(Executor) { Logger = context.Logger });
         var catalogue = new Catalogue(Executor, options.RequestTimeout);
-        // The nodes apply limits and quotas. These limiters have none, and only give the tenants their names.
-        var clients = new TenantClients(catalogue, CommandLimits.Default, new TenantLimiters(monotonic))
+        // The nodes apply limits and quotas.
+        var clients = new TenantClients(catalogue, CommandLimits.Default, limiters: null)
         {
             Context = context,
             Routers = new TenantRouters(Executor, clock) { OnRecord = Executor.OnRecord },

@@ -185,7 +185,7 @@ public sealed class HeldLock : IAsyncDisposable
         catch (Exception e) when (e is RaftKvException or ObjectDisposedException)
         {
             // If the outcome is unknown, or the node is disposed, the lock ends after its time to live.
-            return e is not UnavailableException;
+            return e is not (UnavailableException or ClientAccessException);
         }
     }
 

@@ -111,7 +111,7 @@ internal sealed class QueueDelivery
             catch (Exception e) when (e.IsObstacle() || e is ObjectDisposedException)
             {
                 // The result of work on a dropped tenant must not end the message of a restored one.
-                if (e.IsOutage() && giveUp is { IsCancellationRequested: false } token)
+                if ((e.IsOutage() || e is ClientAccessException) && giveUp is { IsCancellationRequested: false } token)
                 {
                     await Queue.Client.Clock.DelayAsync(RetryPause, token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
                 }

@@ -8,7 +8,7 @@ internal enum ClientFrame : byte
     /// <summary>The client's first frame: <see cref="ClientHello"/>.</summary>
     Hello = 1,
 
-    /// <summary>The node accepts the client: version of the protocol (4), id of the cluster (8), then the first status.</summary>
+    /// <summary>The node accepts the client: version of the protocol (4), cluster id (8), longest key (4) and value (4), first status.</summary>
     Welcome = 2,
 
     /// <summary>The node serves no more requests of the connection: the reason, in UTF-8.</summary>

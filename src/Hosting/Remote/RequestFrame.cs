@@ -20,7 +20,7 @@ internal enum RequestType : byte
     Directory = 4,
 }
 
-/// <summary>Id (8), type (1), whether the command has dates (1), timeout in ms (4), group (4), tenant (length, ASCII), encoded command.</summary>
+/// <summary>Id (8), type (1), flags (1), timeout in ms (4), group (4), tenant (length, ASCII), encoded command.</summary>
 internal readonly ref struct RequestFrame
 {
     public const int MaxTenantBytes = 64;
@@ -28,13 +28,16 @@ internal readonly ref struct RequestFrame
     /// <summary>Maximum length of the payload.</summary>
     public const int MaxBytes = FixedBytes + MaxTenantBytes + CommandLimits.CommandCeiling;
 
-    private const int FixedBytes = 19;
+    private const int FixedBytes = 19, DatesFlag = 1, FollowUpFlag = 2;
 
     public ulong Id { get; init; }
 
     public RequestType Type { get; init; }
 
     public bool HasDates { get; init; }
+
+    /// <inheritdoc cref="Requests.IQuotaUse.IsFollowUp"/>
+    public bool IsFollowUp { get; init; }
 
     public uint TimeoutMilliseconds { get; init; }
 
@@ -49,7 +52,7 @@ internal readonly ref struct RequestFrame
     {
         var reader = new ByteReader(payload);
         if (!reader.TryReadUInt64(out var id) || !reader.TryReadByte(out var type) || type > (byte)RequestType.Directory
-            || !reader.TryReadByte(out var hasDates) || !reader.TryReadUInt32(out var timeout) || !reader.TryReadUInt32(out var group)
+            || !reader.TryReadByte(out var flags) || !reader.TryReadUInt32(out var timeout) || !reader.TryReadUInt32(out var group)
             || !reader.TryReadByte(out var length) || length > MaxTenantBytes || !reader.TryReadExactly(length, out var tenant)
             || (type != (byte)RequestType.Directory && reader.Rest.Length < CommandEnvelope.Size))
             throw new InvalidDataException("it has sent a malformed request");
@@ -57,7 +60,8 @@ internal readonly ref struct RequestFrame
         {
             Id = id,
             Type = (RequestType)type,
-            HasDates = hasDates != 0,
+            HasDates = (flags & DatesFlag) != 0,
+            IsFollowUp = (flags & FollowUpFlag) != 0,
             TimeoutMilliseconds = timeout,
             Group = group,
             Tenant = tenant,
@@ -70,7 +74,7 @@ internal readonly ref struct RequestFrame
         Span<byte> head = stackalloc byte[FixedBytes + MaxTenantBytes];
         BinaryPrimitives.WriteUInt64LittleEndian(head, Id);
         head[8] = (byte)Type;
-        head[9] = HasDates ? (byte)1 : (byte)0;
+        head[9] = (byte)((HasDates ? DatesFlag : 0) | (IsFollowUp ? FollowUpFlag : 0));
         BinaryPrimitives.WriteUInt32LittleEndian(head[10..], TimeoutMilliseconds);
         BinaryPrimitives.WriteUInt32LittleEndian(head[14..], Group);
         head[18] = (byte)Tenant.Length;

@@ -1,5 +1,6 @@
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
+using RaftKv.Engine.State;
 
 namespace RaftKv.Hosting.Requests;
 
@@ -12,6 +13,12 @@ internal sealed class ClientContext(ClientClock clock)
 
     /// <summary>Name of the node or the client.</summary>
     public string InstanceName { get; init; } = Environment.MachineName;
+
+    /// <summary>True in a client without data.</summary>
+    public bool IsRemote { get; init; }
+
+    /// <summary>The limits of the node to which a client without data has connected last; otherwise null.</summary>
+    public CommandLimits? ReportedLimits { get; set; }
 
     /// <summary>Null if callers do not wait for a feature level.</summary>
     public LevelGate? Level { get; init; }

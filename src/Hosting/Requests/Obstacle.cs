@@ -18,6 +18,9 @@ internal enum Obstacle
 
     NoTenant,
 
+    /// <summary>The token of a client is revoked, or does not allow the request.</summary>
+    Denied,
+
     /// <summary>The quota of operations is used up.</summary>
     Throttled,
 
@@ -39,6 +42,7 @@ internal static class Obstacles
     {
         UnknownTenantException => Obstacle.NoTenant,
         UnavailableException or TransactionConflictException => Obstacle.Unavailable,
+        ClientAccessException => Obstacle.Denied,
         OutcomeUnknownException => Obstacle.Unanswered,
         QuotaExceededException { Quota: TenantQuota.Operations } => Obstacle.Throttled,
         QuotaExceededException { Quota: TenantQuota.Keys or TenantQuota.Bytes or TenantQuota.Elements } => Obstacle.Full,
@@ -59,6 +63,6 @@ internal static class Obstacles
     /// Returns the exception, or an inner one, by which the store has refused a sound request without effect. Null if there is none.
     /// </summary>
     public static Exception? FindRefusal(Exception? error) =>
-        error is null || Of(error) is Obstacle.Unavailable or Obstacle.NoTenant or Obstacle.Throttled or Obstacle.Full
+        error is null || Of(error) is Obstacle.Unavailable or Obstacle.NoTenant or Obstacle.Denied or Obstacle.Throttled or Obstacle.Full
             ? error : FindRefusal(error.InnerException);
 }

@@ -20,7 +20,7 @@ namespace RaftKv.Hosting.Requests;
 /// changes nothing: <c>TenantMisuseTests</c>. The pooled async methods of the runtime would reuse the memory twice, and
 /// mix up the operations of other callers.
 /// </remarks>
-internal sealed class PendingOperation<T> : Operation, IValueTaskSource<T>, IThreadPoolWorkItem
+internal sealed class PendingOperation<T> : Operation, IValueTaskSource<T>, IThreadPoolWorkItem, IQuotaUse
 {
     private const int MaxPooled = 4_096;
     private const int MaxKeptBytes = 64 * 1024;
@@ -76,6 +76,8 @@ internal sealed class PendingOperation<T> : Operation, IValueTaskSource<T>, IThr
 
     /// <summary>Counts the bytes of the command and its result for the tenant's quota; null for none.</summary>
     public TenantLimiter? Limiter { get; set; }
+
+    public bool IsFollowUp { get; set; }
 
     /// <summary>Kind of a single write that was wrapped into a batch, to add conditions; null if there is none.</summary>
     public CommandKind? Wrapped { get; set; }
@@ -143,8 +145,9 @@ internal sealed class PendingOperation<T> : Operation, IValueTaskSource<T>, IThr
 
         if (executor.IsDisposed)
         {
+            var disposed = Client?.Context.IsRemote == true ? TenantChecks.ClientDisposed() : TenantChecks.NodeDisposed();
             Return();
-            return ValueTask.FromException<T>(TenantChecks.NodeDisposed());
+            return ValueTask.FromException<T>(disposed);
         }
 
         StartSpan();
@@ -323,6 +326,7 @@ internal sealed class PendingOperation<T> : Operation, IValueTaskSource<T>, IThr
         About = default;
         Refusal = null;
         Limiter = null;
+        IsFollowUp = false;
         Wrapped = null;
         (_metrics, _tenant, _span, Trace) = (null, null, null, default);
         // They refer to their tenant and node. In the pool, they would keep a stopped node in memory.

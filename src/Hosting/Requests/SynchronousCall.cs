@@ -5,7 +5,7 @@ namespace RaftKv.Hosting;
 /// <summary>
 /// Blocks until asynchronous calls have ended, for interfaces that have no asynchronous members. The calls continue on the blocked thread,
 /// so they end even if all threads of the pool are blocked likewise. With <c>GetAwaiter().GetResult()</c>, each call would need a second
-/// thread.
+/// thread. The connections of a client without data still need the pool.
 /// </summary>
 /// <remarks>The delegate must await the calls that it begins. If it blocks on one, that call never continues.</remarks>
 /// <example><code>var entry = SynchronousCall.Run(() => tenant.GetAsync("greeting").AsTask());</code></example>

@@ -145,6 +145,9 @@ internal static class TenantChecks
     /// <summary>Returns the exception for a call of a disposed node.</summary>
     public static ObjectDisposedException NodeDisposed() => new("RaftKvNode", "The node is disposed. The request had no effect.");
 
+    /// <summary>Returns the exception for a call of a disposed client without data.</summary>
+    public static ObjectDisposedException ClientDisposed() => new("RaftKvClient", "The client is disposed. The request had no effect.");
+
     private static string DescribeDeadlock(CommandResult result, GroupTime time) =>
         LockCycle.Describe(LockCycle.Read(result), since => $"{DateTimeOffset.FromUnixTimeMilliseconds(time.ToWall(since)):O}");
 

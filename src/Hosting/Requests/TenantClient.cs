@@ -26,7 +26,7 @@ internal sealed class TenantClient(
 
     public IKeyRouter Keys => keys;
 
-    public CommandLimits Limits => limits;
+    public CommandLimits Limits => Context.ReportedLimits ?? limits;
 
     /// <summary>Timeout of a request that has none of its own.</summary>
     public TimeSpan Timeout => timeout;
@@ -85,7 +85,7 @@ internal sealed class TenantClient(
     /// <summary>Returns the partition and the group of a key, as the router knows them.</summary>
     public PartitionRoute RouteOf(ReadOnlySpan<byte> key) => keys.RouteOf(keys.HashOf(key));
 
-    public void CheckKey(ReadOnlyMemory<byte> key) => TenantChecks.Key(limits, key.Length);
+    public void CheckKey(ReadOnlyMemory<byte> key) => TenantChecks.Key(Limits, key.Length);
 
     /// <summary>Returns an operation that is addressed to a key.</summary>
     public PendingOperation<T> Rent<T>(ReadOnlySpan<byte> key, OperationKind kind, TimeSpan? ownTimeout, bool continues = false)
@@ -101,6 +101,7 @@ internal sealed class TenantClient(
         var operation = RentWithoutQuota<T>(kind, ownTimeout);
         if (limiter is null)
             return operation;
+        operation.IsFollowUp = continues;
         operation.Refusal = continues ? null : limiter.OperationRefusal;
         if (Context.Metrics is { MeasuresCalls: true } metrics)
             operation.BeginMeasurement(metrics, limiter.Name);
@@ -117,6 +118,7 @@ internal sealed class TenantClient(
     {
         var operation = PendingOperation<T>.Rent();
         operation.Client = this;
+        operation.IsFollowUp = true;
         operation.Kind = kind;
         operation.Deadline = _executor.Now + TenantChecks.Nanoseconds(ownTimeout, timeout);
         return operation;

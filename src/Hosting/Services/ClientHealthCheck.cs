@@ -9,9 +9,9 @@ internal sealed class ClientHealthCheck(RaftKvClient client, IEnumerable<Setting
     {
         var (isConnected, nodes) = client.Executor.Describe();
         var unread = settings.FirstOrDefault(source => !source.IsLoaded && !source.WasAbsent);
-        return Task.FromResult(
+        return Task.FromResult(new ServicesHealthCheck(client.Tenants).AppendTo(
             !isConnected ? HealthCheckResult.Degraded($"the client is connected to no node ({nodes})")
             : unread is not null ? HealthCheckResult.Degraded($"the client is connected, but the settings {unread} are not loaded")
-            : HealthCheckResult.Healthy($"the client is connected ({nodes})"));
+            : HealthCheckResult.Healthy($"the client is connected ({nodes})")));
     }
 }

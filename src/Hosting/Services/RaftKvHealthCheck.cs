@@ -11,12 +11,8 @@ namespace RaftKv.Hosting;
 /// </remarks>
 internal sealed class RaftKvHealthCheck(RaftKvNode node, IEnumerable<SettingsSource> settings) : IHealthCheck
 {
-    public Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default)
-    {
-        var (result, services) = (Check(), new ServicesHealthCheck(node.Tenants).Check());
-        return Task.FromResult(services.Status == HealthStatus.Healthy
-            ? result : new HealthCheckResult(result.Status, $"{result.Description}; {services.Description}", data: services.Data));
-    }
+    public Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default) =>
+        Task.FromResult(new ServicesHealthCheck(node.Tenants).AppendTo(Check()));
 
     private HealthCheckResult Check()
     {

@@ -56,6 +56,10 @@ public static class RaftKvHealthChecksBuilderExtensions
     {
         ArgumentNullException.ThrowIfNull(builder);
         return builder.Add(new HealthCheckRegistration(
-            "raftkv-replicas", provider => new ReplicasHealthCheck(provider.GetRequiredService<RaftKvNode>()), failureStatus: null, tags));
+            "raftkv-replicas",
+            provider => provider.GetService<RaftKvNode>() is null && provider.GetService<RaftKvClient>() is { } client
+                ? new ClientHealthCheck(client, []) : new ReplicasHealthCheck(provider.GetRequiredService<RaftKvNode>()),
+            failureStatus: null,
+            tags));
     }
 }

@@ -114,7 +114,7 @@ public static class RaftKvJobServiceCollectionExtensions
         services.AddSingleton<IHostedService>(provider =>
         {
             if (provider.GetService<Tenants.TenantDirectory>() is null)
-                throw new InvalidOperationException($"'{key.Name}' needs a node: call AddRaftKv.");
+                throw new InvalidOperationException($"'{key.Name}' needs a node or a client: call AddRaftKv or AddRaftKvClient.");
             var tenant = key.Tenant is null ? provider.GetRequiredService<Tenant>() : provider.GetKeyedService<Tenant>(key.Tenant)
                 ?? throw new InvalidOperationException($"'{key.Name}' needs its tenant: call AddTenant(\"{key.Tenant}\").");
             var singleton = new Singleton(

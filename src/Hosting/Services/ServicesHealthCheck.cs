@@ -11,7 +11,12 @@ internal sealed class ServicesHealthCheck(Tenants.TenantDirectory tenants) : IHe
     public Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default) =>
         Task.FromResult(Check());
 
-    public HealthCheckResult Check()
+    /// <summary>Adds the waiting services to another result, and keeps its status.</summary>
+    public HealthCheckResult AppendTo(HealthCheckResult result) => Check() is { Status: not HealthStatus.Healthy } services
+        ? new(result.Status, $"{result.Description}; {services.Description}", data: services.Data)
+        : result;
+
+    private HealthCheckResult Check()
     {
         var problems = tenants.Parts.Clients.Context!.Problems.List();
         if (problems.Count == 0)

@@ -103,9 +103,9 @@ internal sealed class TenantAdministration(
                     await CreateUnrecordedAsync(name, settings, default).ConfigureAwait(false);
                 return null;
             }
-            catch (Exception e) when (e is UnavailableException or OutcomeUnknownException or ObjectDisposedException)
+            catch (Exception e) when (e is UnavailableException or OutcomeUnknownException or ObjectDisposedException or ClientAccessException)
             {
-                // The groups have no leader yet, or this node has stopped.
+                // The groups have no leader yet, this node has stopped, or the nodes do not know this client's token yet.
                 await catalogue.Clock.DelayAsync(RetryInterval, clients.Stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
             catch (TenantExistsException)

@@ -1,4 +1,5 @@
 using RaftKv.Consensus.Groups;
+using RaftKv.Consensus.Groups.Clock;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Engine.State;
 using RaftKv.Hosting.Requests;
@@ -26,7 +27,8 @@ internal sealed class TenantClients(Catalogue catalogue, CommandLimits limits, T
     public TenantClient Open(string name, Task<string?>? creation = null)
     {
         var keys = RoutesOf(name);
-        TenantLimiter? limiter = null;
+        // The limiter of a client without data has no limits, and only carries the name.
+        var limiter = Remote is null ? null : new TenantLimiter(name, MonotonicClock.Instance);
         // Callers can open any number of names, so an unused limiter must be collected.
         var user = limiters?.AcquireUntilCollected(name, out limiter);
         return new(catalogue.Executor, keys, limits, catalogue.Timeout, limiter, Context) { LimiterUser = user, Creation = creation };

@@ -46,6 +46,7 @@ internal sealed class NodeConnection(NodeConnections all, IFrameChannel channel,
             Id = request.Id,
             Type = (operation as NodeCall)?.Type ?? (RequestType)operation.Kind,
             HasDates = operation.HasDates && !request.IsProbed,
+            IsFollowUp = operation is Requests.IQuotaUse { IsFollowUp: true },
             TimeoutMilliseconds = uint.CreateSaturating(((operation.Deadline - now) / 1_000_000) + 1),
             Group = operation.Group,
             Tenant = request.Tenant,
@@ -97,8 +98,9 @@ internal sealed class NodeConnection(NodeConnections all, IFrameChannel channel,
             case ClientFrame.Answer:
                 OnAnswer(AnswerFrame.Read(payload));
                 break;
-            case ClientFrame.Welcome when reader.TryReadUInt32(out var version) && version == ClientHello.Version && reader.TryReadUInt64(out var id):
-                IsReady = all.TryWelcome(this, id);
+            case ClientFrame.Welcome when reader.TryReadUInt32(out var version) && version == ClientHello.Version && reader.TryReadUInt64(out var id)
+                && reader.TryReadUInt32(out var key) && reader.TryReadUInt32(out var value):
+                IsReady = all.TryWelcome(this, id, new() { MaxKeyBytes = (int)key, MaxValueBytes = (int)value });
                 OnStatus(reader);
                 break;
             case ClientFrame.Status:

@@ -1,5 +1,6 @@
 using Microsoft.Extensions.Logging;
 using RaftKv.Consensus.Transport;
+using RaftKv.Engine.State;
 using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting.Remote;
@@ -67,7 +68,7 @@ internal sealed partial class NodeConnections(INodeDialler dialler, Func<ClientH
     public void CloseAll(string reason) => _targets.ForEach(t => t.Connection?.End(reason));
 
     /// <summary>Accepts a node of the cluster that answered first. Routes and sessions mean nothing in another cluster.</summary>
-    public bool TryWelcome(NodeConnection connection, ulong cluster)
+    public bool TryWelcome(NodeConnection connection, ulong cluster, CommandLimits limits)
     {
         if ((_cluster ??= cluster) != cluster)
         {
@@ -78,6 +79,7 @@ internal sealed partial class NodeConnections(INodeDialler dialler, Func<ClientH
         var target = _targets.Find(t => t.Connection == connection)!;
         target.Problem = null;
         target.PauseTicks = 1;
+        context.ReportedLimits = limits;
         LogConnected(context.Logger, target.Address);
         return true;
     }

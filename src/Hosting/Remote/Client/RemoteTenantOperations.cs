@@ -67,7 +67,7 @@ internal sealed class RemoteTenantOperations(RemoteExecutor executor, Catalogue 
         TenantRules.CheckName(call.Tenant);
         cancellationToken.ThrowIfCancellationRequested();
         if (executor.IsDisposed)
-            throw TenantChecks.NodeDisposed();
+            throw TenantChecks.ClientDisposed();
         var request = new NodeCall(RequestType.Directory, catalogue.Clock)
         {
             Kind = call.IsReadOnly ? OperationKind.Read : OperationKind.Write,

@@ -49,6 +49,9 @@ internal sealed class ClientPort : IDisposable
 
     public NodeRuntime Runtime { get; }
 
+    /// <summary>The feature level that reads may use. A node knows it after a restart without a leader.</summary>
+    public int QueryLevel => Math.Max(Runtime.FeatureLevel, Runtime.Versions.ClusterLevel);
+
     public TenantParts Tenants { get; }
 
     public DirectoryCalls Directory { get; }

@@ -149,7 +149,7 @@ internal sealed class PortConnection(ClientPort port, IFrameChannel channel, str
 
     private async Task GreetAsync(ClientHello hello)
     {
-        if (port.Runtime.FeatureLevel < OwnedSession.Level)
+        if (port.QueryLevel < OwnedSession.Level)
         {
             Dismiss($"clients need feature level {OwnedSession.Level}, and the cluster is starting or has nodes of an earlier version");
             return;
@@ -205,6 +205,8 @@ internal sealed class PortConnection(ClientPort port, IFrameChannel channel, str
             using var welcome = new PooledBuffer();
             welcome.WriteUInt32(ClientHello.Version);
             welcome.WriteUInt64(port.Identity().Cluster);
+            welcome.WriteUInt32((uint)port.Limits.MaxKeyBytes);
+            welcome.WriteUInt32((uint)port.Limits.MaxValueBytes);
             channel.Send(ClientFrame.Welcome, welcome.Span, port.EncodeStatus());
             return null;
         }

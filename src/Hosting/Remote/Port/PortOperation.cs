@@ -51,6 +51,9 @@ internal sealed class PortOperation : Operation, IRemoteCaller
     /// <summary>True if the request appears in the metrics, under its tenant.</summary>
     public bool IsMeasured { get; set; }
 
+    /// <summary>See <see cref="RequestFrame.IsFollowUp"/>. The node cannot check this.</summary>
+    public bool IsClaimedFollowUp { get; private set; }
+
     public CommandKind CommandKind => CommandEnvelope.Kind(Command.Span);
 
     internal override bool HasOwnIdentity => true;
@@ -87,6 +90,7 @@ internal sealed class PortOperation : Operation, IRemoteCaller
         operation.Type = request.Type;
         operation.Kind = request.Type == RequestType.Transaction ? OperationKind.Write : (OperationKind)request.Type;
         operation.HasDates = request.HasDates;
+        operation.IsClaimedFollowUp = request.IsFollowUp;
         operation.Deadline = port.Runtime.Now + Math.Min(timeout, LongestStay);
         operation.Route = new PartitionRoute(request.Group, CommandEnvelope.Partition(request.Command));
         operation.Attempts = 0;

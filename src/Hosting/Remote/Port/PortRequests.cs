@@ -73,6 +73,8 @@ internal sealed class PortRequests(PortConnection connection, TokenGrant grant) 
         var tenant = hasTenant ? Open(name) : isQuestion && !grant.IsAdministrator ? Open(grant.Tenant) : null;
         if (request.Type != RequestType.Write && !Owner.HasRoomForRead)
             Answer(request.Id, OperationStatus.Deferred, PortOwner.TooFast);
+        else if (request.Type is RequestType.Write or RequestType.Transaction && Port.Runtime.FeatureLevel < OwnedSession.Level)
+            Answer(request.Id, OperationStatus.Deferred, $"the node does not know yet that all members have feature level {OwnedSession.Level}");
         else if (PortOperation.TryRent(this, request, tenant?.Limiter.Name ?? grant.Tenant ?? "") is not { } operation)
             Answer(request.Id, OperationStatus.Unavailable, Operation.NoMemory);
         else if (operation.Type == RequestType.Write && grant.Role == TokenRole.ReadOnly)
@@ -127,7 +129,7 @@ internal sealed class PortRequests(PortConnection connection, TokenGrant grant) 
         var command = operation.Command.WritableSpan;
         if (operation.Type != RequestType.Write)
         {
-            command[1] = Math.Min(command[1], (byte)Port.Runtime.FeatureLevel);
+            command[1] = Math.Min(command[1], (byte)(operation.Kind == OperationKind.Write ? Port.Runtime.FeatureLevel : Port.QueryLevel));
             CommandEnvelope.SetTenure(command, 0);
             CommandEnvelope.SetIdentity(command, 0, 0, 0);
             return true;

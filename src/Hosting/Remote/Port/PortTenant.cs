@@ -90,8 +90,8 @@ internal sealed class PortTenant(PortRequests requests, string name) : IThreadPo
                 operation.IsMeasured = true;
             if (review.Refusal is not null)
                 Refuse(operation, review);
-            else if (review is { IsFollowUp: false, Operations: > 0 } && Limiter.OperationRefusal is { } exceeded)
-                operation.Complete(OperationStatus.Unavailable, PortRefusal.Quota + exceeded);
+            else if (review is { IsFollowUp: false, Operations: > 0 } && !IsExempt(operation) && Limiter.OperationRefusal is { } usedUp)
+                operation.Complete(operation.IsClaimedFollowUp ? OperationStatus.Deferred : OperationStatus.Unavailable, PortRefusal.Quota + usedUp);
             else if (!TryAdmit(operation, review))
                 operation.Defer(PortOwner.TooFast);
             else if (operation.Type == RequestType.Transaction)
@@ -112,6 +112,9 @@ internal sealed class PortTenant(PortRequests requests, string name) : IThreadPo
         return true;
     }
 
+    /// <summary>The node believes only an administrator, who could also lift the quota. The follow-ups of others wait for the quota.</summary>
+    private bool IsExempt(PortOperation operation) => operation.IsClaimedFollowUp && requests.Grant.IsAdministrator;
+
     private bool TryAdmit(PortOperation operation, in CommandReview review)
     {
         var owner = requests.Owner;
@@ -126,7 +129,7 @@ internal sealed class PortTenant(PortRequests requests, string name) : IThreadPo
             operation.Audited = Port.Audit?.Begin(requests.Grant.Name, requests.Connection.Address, action, $"{detail} of tenant {Limiter.Name}");
         }
 
-        operation.CountIn(Limiter, review.Operations);
+        operation.CountIn(Limiter, IsExempt(operation) ? 0 : review.Operations);
         return true;
     }
 

@@ -38,7 +38,9 @@ internal static class QueueOperands
         var messages = kind is CommandKind.QueueMove or CommandKind.QueueRemove && QueueRemoveCommand.TryRead(body, out var removal)
             ? PrintableText.OfKey(removal.Number)
             : "all";
-        return (target.IsEmpty ? AuditTrail.DiscardDeadLetter : AuditTrail.RetryDeadLetters, $"{messages} of queue {PrintableText.OfKey(source)}");
+        // A retry has the name of its target, which a prefix puts in braces.
+        var name = target.IsEmpty ? source : target is [(byte)'{', .. var inner, (byte)'}'] && !inner.Contains((byte)'}') ? inner : target;
+        return (target.IsEmpty ? AuditTrail.DiscardDeadLetter : AuditTrail.RetryDeadLetters, $"{messages} of queue {PrintableText.OfKey(name)}");
     }
 
     private static bool AreDeadLettersOf(ReadOnlySpan<byte> queue, ReadOnlySpan<byte> dead) =>
