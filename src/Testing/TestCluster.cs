@@ -40,7 +40,7 @@ public sealed class TestCluster : IAsyncDisposable
         Clock = new TestClock(AdvanceAsync);
         var network = new MemoryNetwork();
         var members = Enumerable.Range(1, nodes).Select(i => new RaftKvMember($"n{i}", $"n{i}:7001")).ToList();
-        Nodes = [.. members.Select((member, i) => new TestNode((ulong)i + 1, OptionsOf(member.Name), Clock, network))];
+        Nodes = [.. members.Select((member, i) => new TestNode((ulong)i + 1, OptionsOf(member.Name), Clock, network) { Cluster = this })];
 
         RaftKvOptions OptionsOf(string name)
         {

@@ -57,6 +57,8 @@ public sealed class TestNode
     /// <summary>Number of the node in the cluster.</summary>
     internal ulong Number => _number;
 
+    internal TestCluster Cluster { get; init; } = null!;
+
     /// <summary>True while the node is paused.</summary>
     internal bool IsPaused => Volatile.Read(ref _pause) is not null;
 

@@ -23,7 +23,7 @@ public sealed class DataProtectionKeysTests : IAsyncLifetime
 
     public async Task DisposeAsync() => await _cluster.DisposeAsync();
 
-    [Fact]
+    [ApiFact]
     public void Instances_that_start_at_once_use_the_same_key()
     {
         var (one, other) = (Open(), Open());
@@ -40,7 +40,7 @@ public sealed class DataProtectionKeysTests : IAsyncLifetime
         Assert.Equal(["a", "c", "d"], Read(one));
     }
 
-    [Fact]
+    [ApiFact]
     public void An_empty_key_ring_takes_revocations_and_several_keys()
     {
         var keys = Open();
@@ -50,10 +50,10 @@ public sealed class DataProtectionKeysTests : IAsyncLifetime
         Assert.Equal(["a", "b", "r"], Read(keys));
     }
 
-    [Fact]
+    [ApiFact]
     public void The_key_manager_deletes_keys()
     {
-        var services = new ServiceCollection().AddRaftKv(_cluster.Nodes[0]);
+        var services = new ServiceCollection().AddApi(_cluster.Nodes[0]);
         services.AddDataProtection().PersistKeysToRaftKv();
         using var provider = services.BuildServiceProvider();
         var manager = (XmlKeyManager)provider.GetRequiredService<IKeyManager>();
@@ -83,7 +83,7 @@ public sealed class DataProtectionKeysTests : IAsyncLifetime
     }
 
     private DataProtectionKeys Open(Catalogue? catalogue = null) =>
-        new(new(_cluster.Tenant, catalogue ?? KeyRingStore.OpenCatalogue(_cluster.Tenant)));
+        new(new(_cluster.Api().Tenant, catalogue ?? KeyRingStore.OpenCatalogue(_cluster.Api().Tenant)));
 
     private static IEnumerable<string> Read(DataProtectionKeys keys) => keys.GetAllElements().Select(e => e.Value).Order(StringComparer.Ordinal);
 }

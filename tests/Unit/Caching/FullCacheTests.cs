@@ -28,7 +28,7 @@ public sealed class FullCacheTests : IAsyncLifetime
 
     public async Task DisposeAsync() => await _cluster.DisposeAsync();
 
-    [Theory]
+    [ApiTheory]
     [InlineData(1, MaxKeys, 0)]
     [InlineData(4, MaxKeys, 0)]
     [InlineData(1, 0, MaxKeys * 100)]
@@ -46,7 +46,7 @@ public sealed class FullCacheTests : IAsyncLifetime
         Assert.NotNull(await tenant.GetAsync("other"));
     }
 
-    [Fact]
+    [ApiFact]
     public async Task Entries_that_expire_next_make_room()
     {
         var (cache, tenant) = await CreateAsync(new TenantSettings { MaxKeys = 20 });
@@ -59,7 +59,7 @@ public sealed class FullCacheTests : IAsyncLifetime
             await KeysAsync(tenant));
     }
 
-    [Theory]
+    [ApiTheory]
     [InlineData("a")]
     [InlineData("z")]
     public async Task New_entries_with_another_prefix_do_not_evict_each_other(string prefix)
@@ -73,7 +73,7 @@ public sealed class FullCacheTests : IAsyncLifetime
         Assert.Equal(200, await tenant.ScanAsync($"cache:{prefix}").CountAsync());
     }
 
-    [Fact]
+    [ApiFact]
     public async Task Instances_that_write_at_once_remove_entries_one_after_the_other()
     {
         var (cache, tenant) = await CreateAsync(new TenantSettings { MaxKeys = MaxKeys });
@@ -82,7 +82,7 @@ public sealed class FullCacheTests : IAsyncLifetime
         Assert.InRange((await KeysAsync(tenant)).Count, MaxKeys - 40, MaxKeys);
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_value_for_which_no_room_can_be_made_is_refused()
     {
         var (cache, tenant) = await CreateAsync(new TenantSettings { MaxBytes = 1000 });
@@ -91,7 +91,7 @@ public sealed class FullCacheTests : IAsyncLifetime
         Assert.Empty(await KeysAsync(tenant));
     }
 
-    [Theory]
+    [ApiTheory]
     [InlineData(1000, 0, TenantQuota.Bytes)]
     [InlineData(0, 1000, TenantQuota.ValueBytes)]
     public async Task A_value_that_can_never_fit_costs_no_other_entry(int maxBytes, int maxValueBytes, TenantQuota quota)
@@ -104,7 +104,7 @@ public sealed class FullCacheTests : IAsyncLifetime
         Assert.Equal(["cache:other"], await KeysAsync(tenant));
     }
 
-    [Fact]
+    [ApiFact]
     public async Task Only_the_full_partition_loses_entries()
     {
         var (cache, tenant) = await CreateAsync(new TenantSettings { Partitions = 4, MaxKeys = 40 });
@@ -117,7 +117,7 @@ public sealed class FullCacheTests : IAsyncLifetime
     }
 
     /// <summary>The keys of tags lie between those with Z and those with a.</summary>
-    [Theory]
+    [ApiTheory]
     [InlineData("Z")]
     [InlineData("a")]
     public async Task A_value_stays_invalid_when_a_full_cache_has_made_room(string neighbour)
@@ -138,7 +138,7 @@ public sealed class FullCacheTests : IAsyncLifetime
         Assert.Equal("new", await second.GetRequiredService<HybridCache>().GetOrCreateAsync("k", _ => ValueTask.FromResult("new"), tags: ["t0"]));
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_tenant_that_is_full_of_tags_asks_for_a_larger_quota()
     {
         var (cache, _) = await CreateAsync(new TenantSettings { MaxKeys = 1 });
@@ -219,7 +219,7 @@ public sealed class FullCacheTests : IAsyncLifetime
             await Assert.ThrowsAsync<UnavailableException>(() => write.WaitAsync(TimeSpan.FromSeconds(30)));
     }
 
-    [Fact]
+    [ApiFact]
     public async Task The_scans_of_all_partitions_list_each_key_of_a_range_once()
     {
         var (_, tenant) = await CreateAsync(new TenantSettings { Partitions = 4 });
@@ -237,7 +237,7 @@ public sealed class FullCacheTests : IAsyncLifetime
 
     private async Task<(IDistributedCache Cache, Tenant Tenant)> CreateAsync(TenantSettings settings)
     {
-        _services.AddRaftKv(_cluster.Nodes[0]).AddTenant("pages", settings).AddRaftKvCache(o => o.Tenant = "pages");
+        _services.AddApi(_cluster.Nodes[0]).AddTenant("pages", settings).AddRaftKvCache(o => o.Tenant = "pages");
         var provider = _services.BuildServiceProvider();
         var tenant = provider.GetRequiredKeyedService<Tenant>("pages");
         await tenant.DeleteAsync("k");

@@ -34,7 +34,7 @@ public sealed class LocalCopyTests : IAsyncLifetime
         await _cluster.DisposeAsync();
     }
 
-    [Theory]
+    [ApiTheory]
     [InlineData("set", "new")]
     [InlineData("remove", "made")]
     [InlineData("tag", "made")]
@@ -51,7 +51,7 @@ public sealed class LocalCopyTests : IAsyncLifetime
         Assert.Equal(expected, await b.GetAsync("k"));
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_copy_that_is_stored_after_the_change_has_arrived_does_not_stay()
     {
         var serializer = new HeldSerializer();
@@ -68,7 +68,7 @@ public sealed class LocalCopyTests : IAsyncLifetime
         Assert.Equal("new", await b.GetAsync("k"));
     }
 
-    [Theory]
+    [ApiTheory]
     [InlineData("set", "new", false)]
     [InlineData("remove", "made", false)]
     [InlineData("tag", "made", false)]
@@ -86,11 +86,11 @@ public sealed class LocalCopyTests : IAsyncLifetime
         await b.SyncAsync();
         gate.Open.SetResult();
         Assert.Equal("old", await making);
-        await NodeWaits.UntilAsync(async () => expected == "old" ? await _cluster.Tenant.GetAsync("cache:k") is not null : !b.HasCopy("k"));
+        await NodeWaits.UntilAsync(async () => expected == "old" ? await _cluster.Api().Tenant.GetAsync("cache:k") is not null : !b.HasCopy("k"));
         Assert.Equal(expected, await b.GetAsync("k"));
     }
 
-    [Theory]
+    [ApiTheory]
     [InlineData("set", "new", false)]
     [InlineData("remove", "made", false)]
     [InlineData("set", "new", true)]
@@ -111,7 +111,7 @@ public sealed class LocalCopyTests : IAsyncLifetime
         held.Open.SetResult();
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_removed_entry_is_made_and_shared_again_and_its_mark_expires()
     {
         var a = await StartAsync();
@@ -122,10 +122,10 @@ public sealed class LocalCopyTests : IAsyncLifetime
         Assert.Equal("made", await a.GetAsync("k"));
         await NodeWaits.UntilAsync(async () => await a.Distributed.GetAsync("k") is not null);
         await _cluster.Clock.AdvanceAsync(TimeSpan.FromMinutes(1));
-        Assert.Null(await _cluster.Tenant.GetAsync("cache:other"));
+        Assert.Null(await _cluster.Api().Tenant.GetAsync("cache:other"));
     }
 
-    [Fact]
+    [ApiFact]
     public async Task Many_later_invalidations_do_not_hide_that_of_a_running_factory()
     {
         var (b, gate) = (await StartAsync(), new Gate());
@@ -138,7 +138,7 @@ public sealed class LocalCopyTests : IAsyncLifetime
         Assert.Equal("made", await b.GetAsync("k"));
     }
 
-    [Theory]
+    [ApiTheory]
     [InlineData("tag")]
     [InlineData("*")]
     public async Task An_invalidation_reaches_an_instance_whose_clock_is_behind(string tag)
@@ -150,7 +150,7 @@ public sealed class LocalCopyTests : IAsyncLifetime
         Assert.Equal("made", await b.GetAsync("k"));
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_HybridCache_with_another_backend_is_not_invalidated()
     {
         var backend = new OtherBackend();
@@ -163,14 +163,14 @@ public sealed class LocalCopyTests : IAsyncLifetime
         Assert.Null(await backend.GetAsync("__MSFT_HCT__tag"));
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_HybridCache_that_fails_stops_neither_an_invalidation_nor_the_watch()
     {
         var failing = new Gate();
         failing.Open.SetException(new IOException("it is down"));
         var (a, b) = (Start(), await StartAsync(services => HeldCache.Add(services, failing)));
         await b.Cache.RemoveByTagAsync("own");
-        Assert.NotNull(await _cluster.Tenant.GetAsync("cache:__MSFT_HCT__own"));
+        Assert.NotNull(await _cluster.Api().Tenant.GetAsync("cache:__MSFT_HCT__own"));
         await b.Cache.SetAsync("kept", "v");
         await b.Cache.SetAsync("k", "old", tags: ["tag"]);
         await a.Cache.RemoveByTagAsync("tag");
@@ -179,7 +179,7 @@ public sealed class LocalCopyTests : IAsyncLifetime
         Assert.Equal("made", await b.GetAsync("k"));
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_full_cache_reports_the_removal_of_a_missing_entry_and_a_removal_needs_no_room()
     {
         var (a, b) = (Start(Register), await StartAsync(Register));
@@ -196,13 +196,13 @@ public sealed class LocalCopyTests : IAsyncLifetime
             services.AddTenant("pages", new() { Partitions = 1, MaxKeys = 1 }).AddRaftKvCache(o => o.Tenant = "pages");
     }
 
-    [Fact]
+    [ApiFact]
     public async Task Own_writes_keep_their_copy_and_no_instance_repeats_an_invalidation()
     {
         var (a, b) = (await StartAsync(), Start());
         await b.Cache.SetAsync("other", "v", tags: ["tag"]);
         await a.Cache.RemoveByTagAsync("tag");
-        var invalidation = await _cluster.Tenant.GetAsync("cache:__MSFT_HCT__tag");
+        var invalidation = await _cluster.Api().Tenant.GetAsync("cache:__MSFT_HCT__tag");
         for (var i = 0; i < 10; i++)
         {
             await a.Cache.RemoveAsync("k");
@@ -214,15 +214,15 @@ public sealed class LocalCopyTests : IAsyncLifetime
         await b.SyncAsync();
         Assert.True(a.HasCopy("k"));
         Assert.Equal("second", await a.GetAsync("k"));
-        Assert.Equal(invalidation!.Value.Revision, (await _cluster.Tenant.GetAsync("cache:__MSFT_HCT__tag"))!.Value.Revision);
+        Assert.Equal(invalidation!.Value.Revision, (await _cluster.Api().Tenant.GetAsync("cache:__MSFT_HCT__tag"))!.Value.Revision);
 
         // No echo is expected any more that could hide this change, which is that of a released version.
-        await new RaftKvCache(_cluster.Tenant, "cache:", _cluster.Clock).RemoveAsync("k");
+        await new RaftKvCache(_cluster.Api().Tenant, "cache:", _cluster.Clock).RemoveAsync("k");
         await a.SyncAsync();
         Assert.False(a.HasCopy("k"));
     }
 
-    [Fact]
+    [ApiFact]
     public async Task Writers_that_race_leave_no_copy_that_differs_from_the_cluster()
     {
         Instance[] instances = [await StartAsync(), await StartAsync()];
@@ -234,7 +234,7 @@ public sealed class LocalCopyTests : IAsyncLifetime
         }
     }
 
-    [Fact]
+    [ApiFact]
     public async Task Sessions_and_entries_of_the_application_stay_out_of_it()
     {
         var (a, b) = (Start(), Start());
@@ -248,7 +248,7 @@ public sealed class LocalCopyTests : IAsyncLifetime
         Assert.True(b.HasCopy("k"));
     }
 
-    [Fact]
+    [ApiFact]
     public async Task Without_HybridCache_or_with_the_option_off_nothing_is_watched()
     {
         var sessions = Build(new ServiceCollection().AddRaftKvCache()).GetRequiredService<IDistributedCache>();
@@ -259,7 +259,7 @@ public sealed class LocalCopyTests : IAsyncLifetime
         Assert.IsType<RaftKvCache>(Start(services => services.AddRaftKvCache(o => o.InvalidateLocalCopies = false)).Distributed);
     }
 
-    [Fact]
+    [ApiFact]
     public async Task Keyed_caches_in_an_own_tenant_agree()
     {
         var (a, b) = (Start(Register), Start(Register));
@@ -275,7 +275,7 @@ public sealed class LocalCopyTests : IAsyncLifetime
             services.AddTenant("pages").AddRaftKvCache(o => (o.Tenant, o.KeyPrefix) = ("pages", "")).AddKeyedHybridCache("keyed");
     }
 
-    [Fact]
+    [ApiFact]
     public async Task An_instance_that_has_never_seen_a_tag_ignores_its_invalidated_entries()
     {
         var a = Start();
@@ -287,7 +287,7 @@ public sealed class LocalCopyTests : IAsyncLifetime
         }
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_watch_that_has_lost_its_place_drops_all_copies_and_keeps_the_entries_that_are_valid()
     {
         var held = new Gate();
@@ -302,7 +302,7 @@ public sealed class LocalCopyTests : IAsyncLifetime
         await a.Cache.SetAsync("k", "new");
         await a.Cache.RemoveByTagAsync("tag");
         for (var i = 0; i < 24; i++)
-            await _cluster.Tenant.PutAsync("filler"u8.ToArray(), new byte[HistoryBytes / 8]);
+            await _cluster.Api().Tenant.PutAsync("filler"u8.ToArray(), new byte[HistoryBytes / 8]);
         held.Open.SetResult();
 
         await NodeWaits.UntilAsync(() => !b.HasCopy("valid"));
@@ -312,7 +312,7 @@ public sealed class LocalCopyTests : IAsyncLifetime
         Assert.Equal("of the application", b.Memory.Get("own"));
     }
 
-    [Fact]
+    [ApiFact]
     public async Task Keys_and_tags_that_an_instance_does_not_use_take_no_memory()
     {
         var (a, b) = (Start(), Start());
@@ -332,7 +332,7 @@ public sealed class LocalCopyTests : IAsyncLifetime
         Assert.InRange(copies.Count, 1, 5000);
     }
 
-    [Fact]
+    [ApiFact]
     public async Task The_cache_works_after_the_stop_of_the_watch()
     {
         var (a, b) = (Start(), await StartAsync());
@@ -366,12 +366,12 @@ public sealed class LocalCopyTests : IAsyncLifetime
         register?.Invoke(services);
         services.AddRaftKvCache().AddHybridCache();
         var provider = Build(services, clock);
-        return new Instance(provider, provider.GetKeyedService<Tenant>("pages") ?? _cluster.Tenant);
+        return new Instance(provider, provider.GetKeyedService<Tenant>("pages") ?? _cluster.Api().Tenant);
     }
 
     private ServiceProvider Build(IServiceCollection services, TimeProvider? clock = null)
     {
-        _providers.Add(services.AddRaftKv(_cluster.Nodes[0]).AddSingleton(clock ?? _cluster.Clock).BuildServiceProvider());
+        _providers.Add(services.AddApi(_cluster.Nodes[0]).AddSingleton(clock ?? _cluster.Clock).BuildServiceProvider());
         return _providers[^1];
     }
 

@@ -27,7 +27,8 @@ public sealed class RaftKvCacheTests : IDisposable
     public RaftKvCacheTests()
     {
         _clock = new GroupClock(_executor);
-        _tenant = new Tenant(_executor, new FixedRoute(new PartitionRoute(1, 0)), new CommandLimits(), TimeSpan.FromSeconds(5));
+        _tenant = ClientRun.Current?.StartNode().Tenant
+            ?? new Tenant(_executor, new FixedRoute(new PartitionRoute(1, 0)), new CommandLimits(), TimeSpan.FromSeconds(5));
         _cache = new RaftKvCache(_tenant, "cache:", _clock);
     }
 
@@ -57,7 +58,7 @@ public sealed class RaftKvCacheTests : IDisposable
         Assert.Equal([true, true, true, true, true, true], continueOnCaller);
     }
 
-    [Theory]
+    [ApiTheory]
     [InlineData(0, false)]
     [InlineData(1, true)]
     [InlineData(300, false)]
@@ -201,7 +202,7 @@ public sealed class RaftKvCacheTests : IDisposable
         Assert.Equal(before, await RecordAsync("k"));
     }
 
-    [Fact]
+    [ApiFact]
     public async Task Bad_input_is_refused_with_an_ArgumentException()
     {
         await Assert.ThrowsAsync<ArgumentNullException>(() => _cache.GetAsync(null!));
@@ -219,7 +220,7 @@ public sealed class RaftKvCacheTests : IDisposable
         Assert.Null(await _cache.GetAsync("k"));
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_cancelled_call_has_no_effect()
     {
         var cancelled = new CancellationToken(canceled: true);
@@ -230,7 +231,7 @@ public sealed class RaftKvCacheTests : IDisposable
         Assert.Equal("value of k", await _cache.GetStringAsync("k"));
     }
 
-    [Theory]
+    [ApiTheory]
     [InlineData("")]
     [InlineData("short")]
     [InlineData("a text that is longer than the header of an entry")]

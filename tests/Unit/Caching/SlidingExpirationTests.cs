@@ -13,13 +13,13 @@ public sealed class SlidingExpirationTests
 {
     private static readonly TimeSpan Window = TimeSpan.FromHours(20), Margin = TimeSpan.FromMinutes(3);
 
-    [Theory]
+    [ApiTheory]
     [InlineData(false)]
     [InlineData(true)]
     public async Task An_entry_lives_a_whole_window_after_its_last_use_but_not_beyond_its_absolute_expiration(bool refresh)
     {
         await using var cluster = await TestCluster.StartAsync(1, o => o.RequestTimeout = TimeSpan.FromMinutes(1));
-        await using var services = new ServiceCollection().AddRaftKvCache().AddRaftKv(cluster.Nodes[0])
+        await using var services = new ServiceCollection().AddRaftKvCache().AddApi(cluster.Nodes[0])
             .AddSingleton<TimeProvider>(cluster.Clock).BuildServiceProvider();
         var cache = services.GetRequiredService<IDistributedCache>();
         await cache.SetAsync("session", [1], new() { SlidingExpiration = Window });
@@ -45,6 +45,6 @@ public sealed class SlidingExpirationTests
             Assert.Equal((session, limited), (await ExistsAsync("session"), await ExistsAsync("limited")));
         }
 
-        async Task<bool> ExistsAsync(string key) => await cluster.Tenant.GetAsync($"cache:{key}") is not null;
+        async Task<bool> ExistsAsync(string key) => await cluster.Api().Tenant.GetAsync($"cache:{key}") is not null;
     }
 }

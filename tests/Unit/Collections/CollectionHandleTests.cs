@@ -21,13 +21,13 @@ public sealed partial class CollectionHandleTests : IAsyncLifetime
 {
     private TestCluster _cluster = null!;
 
-    private Tenant Tenant => _cluster.Tenant;
+    private Tenant Tenant => _cluster.Api().Tenant;
 
     public async Task InitializeAsync() => _cluster = await TestCluster.StartAsync(1, o => o.RequestTimeout = TimeSpan.FromMinutes(1));
 
     public Task DisposeAsync() => _cluster.DisposeAsync().AsTask();
 
-    [Fact]
+    [ApiFact]
     public async Task Pages_skip_and_repeat_nothing_when_earlier_elements_go()
     {
         var (list, scores, stream) = (Tenant.List("l"), Tenant.SortedSet("z", descending: true), Tenant.Stream("x"));
@@ -101,7 +101,7 @@ public sealed partial class CollectionHandleTests : IAsyncLifetime
             Assert.Matches(pattern, (await Assert.ThrowsAsync<WrongValueException>(async () => await scan.FirstAsync())).Message);
     }
 
-    [Fact]
+    [ApiFact]
     public async Task Bad_arguments_and_a_cancelled_token_change_nothing()
     {
         var (list, scores, stream, cancelled) = (Tenant.List("l"), Tenant.SortedSet("z"), Tenant.Stream("x"), new CancellationToken(true));
@@ -121,7 +121,7 @@ public sealed partial class CollectionHandleTests : IAsyncLifetime
             () => Tenant.TransactAsync(async tx => await scores.In(tx).IncrementAsync("a", double.NegativeInfinity)));
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_leaderboard_keeps_the_best_scores_and_shares_ranks()
     {
         var scores = Tenant.SortedSet("scores", descending: true);
@@ -132,7 +132,7 @@ public sealed partial class CollectionHandleTests : IAsyncLifetime
         Assert.Equal(["2. cy 7", "2. ada 7", "4. di 2"], await near.ToListAsync());
     }
 
-    [Fact]
+    [ApiFact]
     public async Task Each_ordered_cart_is_counted_once_by_counters_that_take_over()
     {
         var sales = Tenant.Stream("sales", SaleJson.Default.Sale);

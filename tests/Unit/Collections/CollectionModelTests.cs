@@ -23,13 +23,13 @@ public sealed class CollectionModelTests
     private Tenant _tenant = null!;
     private string _trace = "";
 
-    [Theory]
+    [ApiTheory]
     [InlineData(1, false)]
     [InlineData(2, true)]
     public async Task Random_calls_have_the_results_of_the_models(int seed, bool inTransactions)
     {
         await using var cluster = await TestCluster.StartAsync();
-        _tenant = await cluster.Nodes[0].Node.Tenants.CreateAsync("wide", new TenantSettings { Partitions = 4 });
+        _tenant = await cluster.Api().Tenants.CreateAsync("wide", new TenantSettings { Partitions = 4 });
         _random = new Random(seed);
         for (var round = 0; round < (inTransactions ? 200 : 80); round++)
         {

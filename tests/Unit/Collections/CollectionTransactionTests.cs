@@ -19,12 +19,12 @@ public sealed class CollectionTransactionTests : IAsyncLifetime
     public async Task InitializeAsync()
     {
         _cluster = await TestCluster.StartAsync(1, o => o.RequestTimeout = TimeSpan.FromMinutes(1));
-        _tenant = await _cluster.Nodes[0].Node.Tenants.CreateAsync("wide", new TenantSettings { Partitions = 4 });
+        _tenant = await _cluster.Api().Tenants.CreateAsync("wide", new TenantSettings { Partitions = 4 });
     }
 
     public Task DisposeAsync() => _cluster.DisposeAsync().AsTask();
 
-    [Fact]
+    [ApiFact]
     public async Task Two_transactions_on_different_members_pass_at_the_first_attempt()
     {
         var (runs, bothHaveRead) = (0, new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously));
@@ -47,7 +47,7 @@ public sealed class CollectionTransactionTests : IAsyncLifetime
         });
     }
 
-    [Fact]
+    [ApiFact]
     public async Task The_delegate_runs_again_only_if_its_reads_have_changed()
     {
         var (scores, set, list, stream) = (_tenant.SortedSet("z"), _tenant.Set("s"), _tenant.List("l"), _tenant.Stream("x"));
@@ -84,7 +84,7 @@ public sealed class CollectionTransactionTests : IAsyncLifetime
         }
     }
 
-    [Theory]
+    [ApiTheory]
     [InlineData(false)]
     [InlineData(true)]
     public async Task A_missing_list_is_not_seen_together_with_what_came_after_a_key_of_another_kind(bool isLock)
@@ -105,7 +105,7 @@ public sealed class CollectionTransactionTests : IAsyncLifetime
         async Task TakeAsync() => held = await _tenant.LockAsync("k");
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_kind_that_the_transaction_already_knows_fails_it_even_if_the_delegate_catches_the_exception()
     {
         await _tenant.PutAsync("plain", "");
@@ -127,7 +127,7 @@ public sealed class CollectionTransactionTests : IAsyncLifetime
         }
     }
 
-    [Fact]
+    [ApiFact]
     public async Task An_entry_keeps_the_id_that_its_transaction_has_seen()
     {
         var seen = await _tenant.TransactAsync(async tx =>
@@ -142,7 +142,7 @@ public sealed class CollectionTransactionTests : IAsyncLifetime
         Assert.Equal(seen, (await _tenant.Stream("x").ScanAsync().SingleAsync()).Id);
     }
 
-    [Fact]
+    [ApiFact]
     public async Task Concurrent_transactions_move_each_element_once()
     {
         var (waiting, done) = (_tenant.List("waiting"), _tenant.List("done"));
@@ -163,7 +163,7 @@ public sealed class CollectionTransactionTests : IAsyncLifetime
         Assert.Equal(expected, await done.ScanAsync().ToListAsync());
     }
 
-    [Fact]
+    [ApiFact]
     public async Task Guards_and_locks_concern_the_commit_and_not_the_reads_of_own_writes()
     {
         await _tenant.GuardAsync("{g}list", "{g}");
@@ -198,10 +198,10 @@ public sealed class CollectionTransactionTests : IAsyncLifetime
         }
     }
 
-    [Fact]
+    [ApiFact]
     public async Task The_quota_concerns_the_commit_and_not_the_reads_of_own_writes()
     {
-        var full = await _cluster.Nodes[0].Node.Tenants.CreateAsync("full", new TenantSettings { Partitions = 1, MaxKeys = 1 });
+        var full = await _cluster.Api().Tenants.CreateAsync("full", new TenantSettings { Partitions = 1, MaxKeys = 1 });
         await full.List("old").AddLastAsync("a");
         Assert.Equal(1, await full.TransactAsync(async tx =>
         {
@@ -211,7 +211,7 @@ public sealed class CollectionTransactionTests : IAsyncLifetime
         }));
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_key_has_one_kind_in_a_transaction_unless_it_is_a_deleted_value()
     {
         await _tenant.PutAsync("k", "plain");

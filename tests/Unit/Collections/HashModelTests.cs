@@ -21,13 +21,13 @@ public sealed class HashModelTests
 
     private enum Call { Get, Put, PutIfAbsent, PutIfPresent, Update, Increment, Remove, Count, Scan, Expire, Persist, Clear, GetKey, PutKey, Delete }
 
-    [Theory]
+    [ApiTheory]
     [InlineData(1, false)]
     [InlineData(2, true)]
     public async Task Random_calls_have_the_results_of_the_model(int seed, bool inTransactions)
     {
         await using var cluster = await TestCluster.StartAsync();
-        var tenant = await cluster.Nodes[0].Node.Tenants.CreateAsync("wide", new TenantSettings { Partitions = 4 });
+        var tenant = await cluster.Api().Tenants.CreateAsync("wide", new TenantSettings { Partitions = 4 });
         var random = new Random(seed);
         var model = Keys.ToDictionary(key => key, _ => new ModelKey());
         for (var round = 0; round < (inTransactions ? 200 : 60); round++)

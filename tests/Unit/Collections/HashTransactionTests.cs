@@ -23,14 +23,14 @@ public sealed class HashTransactionTests : IAsyncLifetime
     public async Task InitializeAsync()
     {
         _cluster = await TestCluster.StartAsync(1, o => o.RequestTimeout = TimeSpan.FromMinutes(1));
-        _tenant = await _cluster.Nodes[0].Node.Tenants.CreateAsync("wide", new TenantSettings { Partitions = 4 });
+        _tenant = await _cluster.Api().Tenants.CreateAsync("wide", new TenantSettings { Partitions = 4 });
         _hash = _tenant.Hash("h");
         await _hash.PutAsync("a", "1");
     }
 
     public Task DisposeAsync() => _cluster.DisposeAsync().AsTask();
 
-    [Fact]
+    [ApiFact]
     public async Task Two_transactions_on_different_fields_pass_at_the_first_attempt()
     {
         var (runs, bothHaveRead) = (0, new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously));
@@ -47,7 +47,7 @@ public sealed class HashTransactionTests : IAsyncLifetime
         });
     }
 
-    [Fact]
+    [ApiFact]
     public async Task The_delegate_runs_again_only_if_its_reads_have_changed()
     {
         foreach (var writes in new[] { true, false })
@@ -79,7 +79,7 @@ public sealed class HashTransactionTests : IAsyncLifetime
         }
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_wrong_value_that_comes_from_outdated_reads_repeats_the_delegate()
     {
         var target = _tenant.Hash("1");
@@ -105,7 +105,7 @@ public sealed class HashTransactionTests : IAsyncLifetime
         }
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_key_that_changes_its_kind_after_a_read_repeats_the_delegate()
     {
         var runs = 0;
@@ -121,7 +121,7 @@ public sealed class HashTransactionTests : IAsyncLifetime
         Assert.Equal((2, null), (runs, await _tenant.GetAsync("other")));
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_key_of_another_kind_fails_the_whole_transaction()
     {
         await _tenant.PutAsync("h", "plain");
@@ -143,7 +143,7 @@ public sealed class HashTransactionTests : IAsyncLifetime
         Assert.Equal([("h", "plain", null)], await _tenant.ScanAsync("").Select(e => (e.Name, e.Entry.Text, e.Entry.ExpiresAt)).ToListAsync());
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_plain_read_that_finds_a_hash_is_a_condition()
     {
         // Without the condition, both transactions would write 1.
@@ -176,7 +176,7 @@ public sealed class HashTransactionTests : IAsyncLifetime
         }
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_plain_read_of_a_busy_hash_ends_and_one_of_a_lock_is_no_condition()
     {
         await using var held = await _tenant.LockAsync("job");
@@ -196,7 +196,7 @@ public sealed class HashTransactionTests : IAsyncLifetime
         }
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_scan_of_several_pages_repeats_until_the_hash_is_unchanged_during_it()
     {
         await _tenant.TransactAsync(async tx =>
@@ -223,7 +223,7 @@ public sealed class HashTransactionTests : IAsyncLifetime
         Assert.Equal((2, 1_504), (runs, listed));
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_lasting_conflict_names_the_hash()
     {
         var thrown = await Assert.ThrowsAsync<TransactionConflictException>(async () =>
@@ -251,7 +251,7 @@ public sealed class HashTransactionTests : IAsyncLifetime
         }
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_scan_merges_writes_into_each_page_and_allows_changes_meanwhile()
     {
         var expected = new SortedSet<string>(StringComparer.Ordinal) { "a" };
@@ -286,13 +286,13 @@ public sealed class HashTransactionTests : IAsyncLifetime
         }
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_handle_belongs_to_the_tenant_and_the_attempt_of_its_transaction()
     {
         var (ended, late) = await _tenant.TransactAsync(async tx =>
         {
-            Assert.Throws<ArgumentException>(() => _cluster.Tenant.Hash("h").In(tx));
-            await _cluster.Nodes[0].Node.Tenants.Open("wide").Hash("h").In(tx).PutAsync("a", "2");
+            Assert.Throws<ArgumentException>(() => _cluster.Api().Tenant.Hash("h").In(tx));
+            await _cluster.Api().Tenants.Open("wide").Hash("h").In(tx).PutAsync("a", "2");
             Assert.Equal(("2", "1"), ((await _hash.In(tx).GetAsync("a"))?.Value, (await _hash.GetAsync("a"))?.Value));
             await Assert.ThrowsAnyAsync<OperationCanceledException>(() => _hash.In(tx).PutAsync("a", "3", default, new(canceled: true)).AsTask());
             await Assert.ThrowsAnyAsync<OperationCanceledException>(() => _hash.In(tx).ClearAsync(default, new(canceled: true)).AsTask());
@@ -305,7 +305,7 @@ public sealed class HashTransactionTests : IAsyncLifetime
         Assert.Equal("2", (await _hash.GetAsync("a"))?.Value);
     }
 
-    [Fact]
+    [ApiFact]
     public async Task Concurrent_transfers_between_fields_keep_the_sum()
     {
         // Two hashes in different groups.

@@ -11,11 +11,11 @@ public sealed class QueuePeekTests
 {
     private static readonly TimeSpan Hour = TimeSpan.FromHours(1);
 
-    [Fact]
+    [ApiFact]
     public async Task Messages_are_seen_as_workers_see_them_and_a_dead_letter_is_retried_or_removed_by_its_id()
     {
         await using var cluster = await TestCluster.StartAsync(1, o => o.RequestTimeout = TimeSpan.FromMinutes(1));
-        var mail = cluster.Tenant.Queue("mail", new QueueOptions { MaxAttempts = 1, LeaseTime = 12 * Hour });
+        var mail = cluster.Api().Tenant.Queue("mail", new QueueOptions { MaxAttempts = 1, LeaseTime = 12 * Hour });
         var dead = new List<string>();
         foreach (var value in new[] { "retried", "removed" })
         {
@@ -31,7 +31,7 @@ public sealed class QueuePeekTests
         await mail.EnqueueAsync("ready", new EnqueueOptions { Delay = Hour });
         await cluster.Clock.AdvanceAsync(3 * Hour);
 
-        var listed = await cluster.Tenant.ListQueuesAsync().SingleAsync();
+        var listed = await cluster.Api().Tenant.ListQueuesAsync().SingleAsync();
         Assert.Equal(("mail", 1, 2, 2), (listed.Name, listed.Ready, listed.NotDue, listed.Dead));
         Assert.InRange(listed.OldestWait, 1.9 * Hour, 2.5 * Hour);
         var messages = await mail.PeekAsync().ToListAsync();
@@ -54,6 +54,6 @@ public sealed class QueuePeekTests
         Assert.False(await taken.CompleteAsync());
         Assert.True(await mail.RemoveAsync(messages[1].Id));
         Assert.True(await again.CompleteAsync());
-        Assert.Empty(await cluster.Tenant.ScanAsync("", new() { KeysOnly = true }).ToListAsync());
+        Assert.Empty(await cluster.Api().Tenant.ScanAsync("", new() { KeysOnly = true }).ToListAsync());
     }
 }

@@ -38,15 +38,16 @@ public sealed class QueueWorkerTests : IAsyncLifetime, IDisposable
     private TenantQueue<string> Queue => _worker.Queue("q", Options);
 
     /// <summary>The same queue for another worker.</summary>
-    private TenantQueue<string> Direct => _cluster.Tenant.Queue("q", Options);
+    private TenantQueue<string> Direct => _cluster.Api().Tenant.Queue("q", Options);
 
     private CancellationToken Patience => _patience.Token;
 
     public async Task InitializeAsync()
     {
         _cluster = await TestCluster.StartAsync(1, o => o.RequestTimeout = TimeSpan.FromMinutes(1));
-        _executor = new HoldingExecutor(_cluster.Nodes[0].Node.Executor);
-        var context = new ClientContext(new ClientClock(_clock)) { Level = _cluster.Tenant.Client.Level, Stopping = _nodeStop.Token, Logger = _log };
+        var client = _cluster.Api().Tenant.Client;
+        _executor = new HoldingExecutor(client.Executor);
+        var context = new ClientContext(new ClientClock(_clock)) { Level = client.Level, Stopping = _nodeStop.Token, Logger = _log };
         _worker = new Tenant(_executor, new FixedRoute(PartitionRoute.Default), CommandLimits.Default, TimeSpan.FromMinutes(1), context: context);
         await Direct.EnqueueAsync("secret");
     }
@@ -64,7 +65,7 @@ public sealed class QueueWorkerTests : IAsyncLifetime, IDisposable
         _nodeStop.Dispose();
     }
 
-    [Theory]
+    [ApiTheory]
     [InlineData(false, 1)]
     [InlineData(true, null)]
     public async Task A_handler_that_returns_at_a_stop_does_not_complete_its_message_unless_it_says_so(bool completes, int? nextAttempt)
@@ -81,7 +82,7 @@ public sealed class QueueWorkerTests : IAsyncLifetime, IDisposable
         Assert.Equal(nextAttempt, (await Direct.TryDequeueAsync())?.Attempt);
     }
 
-    [Theory]
+    [ApiTheory]
     [InlineData(ConfigureAwaitOptions.None)]
     [InlineData(ConfigureAwaitOptions.SuppressThrowing)]
     public async Task A_message_that_is_lost_in_an_outage_comes_again_as_the_next_attempt(ConfigureAwaitOptions cancellation)
@@ -98,13 +99,13 @@ public sealed class QueueWorkerTests : IAsyncLifetime, IDisposable
         Assert.DoesNotContain(_log.Drain(), e => e.Number == 40);
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_message_that_is_lost_in_its_second_attempt_keeps_the_spread_of_its_lease()
     {
         await (await Direct.DequeueAsync(Patience)).DisposeAsync();
         var processing = _worker.Queue("q", new QueueOptions { LeaseTime = Lease }).ProcessAsync(BeginAsync, 1, _stop.Token);
         Assert.Equal(2, await _attempts.Reader.ReadAsync(Patience));
-        var number = (await _cluster.Tenant.SortedSet("{q}:due").ScanAsync().SingleAsync(Patience)).Member;
+        var number = (await _cluster.Api().Tenant.SortedSet("{q}:due").ScanAsync().SingleAsync(Patience)).Member;
         var spread = QueueLease.SpreadOf((long)Lease.TotalMilliseconds, Encoding.UTF8.GetBytes(number), 2);
         _executor.Holds = Is(CommandKind.QueueSettle);
         await _clock.AdvanceAsync(Lease);
@@ -117,7 +118,7 @@ public sealed class QueueWorkerTests : IAsyncLifetime, IDisposable
         await StopAsync(processing);
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_timer_renews_a_message_and_a_failed_renewal_is_logged()
     {
         var message = await Queue.DequeueAsync(Patience);
@@ -165,10 +166,10 @@ public sealed class QueueWorkerTests : IAsyncLifetime, IDisposable
         await Assert.ThrowsAsync<UnavailableException>(() => processing.WaitAsync(Patience));
     }
 
-    [Fact]
+    [ApiFact]
     public async Task An_id_belongs_to_one_message_for_all_its_attempts()
     {
-        var (tenant, same) = (_cluster.Tenant, new EnqueueOptions { Id = "7" });
+        var (tenant, same) = (_cluster.Api().Tenant, new EnqueueOptions { Id = "7" });
         var (a, b) = (tenant.Queue("a", Options), tenant.Queue("b", Options));
         await tenant.TransactAsync(async tx =>
         {
@@ -191,10 +192,10 @@ public sealed class QueueWorkerTests : IAsyncLifetime, IDisposable
         Assert.Equal(first.Id, (await a.DequeueAsync(Patience)).Id);
     }
 
-    [Fact]
+    [ApiFact]
     public async Task Workers_wait_for_a_tenant_that_is_being_created()
     {
-        var tenants = _cluster.Nodes[0].Node.Tenants;
+        var tenants = _cluster.Api().Tenants;
         var queue = tenants.OpenOrCreate("shop", null).Queue("q", Options);
         var processing = queue.ProcessAsync(BeginAsync, 2, _stop.Token);
         await queue.EnqueueAsync("a");
@@ -202,7 +203,7 @@ public sealed class QueueWorkerTests : IAsyncLifetime, IDisposable
         await StopAsync(processing);
     }
 
-    [Fact]
+    [ApiFact]
     public async Task Refusals_by_the_store_cost_no_attempt_and_are_logged_once()
     {
         var failures = new Queue<Exception>(
@@ -221,7 +222,7 @@ public sealed class QueueWorkerTests : IAsyncLifetime, IDisposable
         Assert.Equal([300, 40], _log.Drain().Select(e => e.Number));
     }
 
-    [Fact]
+    [ApiFact]
     public async Task Workers_that_get_no_answer_log_it_once_a_minute()
     {
         _executor.Holds = Is(CommandKind.QueuePeek);
@@ -238,7 +239,7 @@ public sealed class QueueWorkerTests : IAsyncLifetime, IDisposable
         await StopAsync(processing);
     }
 
-    [Fact]
+    [ApiFact]
     public async Task Failed_handlers_and_dead_letters_are_logged_without_the_value()
     {
         var thrown = new IOException("secret");
@@ -258,7 +259,7 @@ public sealed class QueueWorkerTests : IAsyncLifetime, IDisposable
         await NextEventAsync(41);
     }
 
-    [Theory]
+    [ApiTheory]
     [InlineData(true, "no leader")]
     [InlineData(false, "Another worker")]
     public async Task A_completion_that_is_given_up_or_late_is_logged(bool isStopped, string reason)
@@ -282,7 +283,7 @@ public sealed class QueueWorkerTests : IAsyncLifetime, IDisposable
         await StopAsync(processing);
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_transaction_that_is_repeated_completes_its_message_with_the_last_run()
     {
         var (message, runs) = (await Queue.DequeueAsync(Patience), 0);
@@ -299,7 +300,7 @@ public sealed class QueueWorkerTests : IAsyncLifetime, IDisposable
         Assert.True(await message.CompleteAsync());
     }
 
-    [Theory]
+    [ApiTheory]
     [InlineData(true, new[] { 1 })]
     [InlineData(false, new[] { 1, 2 })]
     public async Task A_commit_with_an_unknown_outcome_takes_effect_once(bool isApplied, int[] attempts)

@@ -20,13 +20,13 @@ public sealed class StreamWatchTests : IDisposable
 
     public void Dispose() => _patience.Dispose();
 
-    [Fact]
+    [ApiFact]
     public async Task A_reader_gets_each_entry_once_across_a_change_of_the_leader()
     {
         await using var cluster = await TestCluster.StartAsync(3, o => o.RequestTimeout = TimeSpan.FromMinutes(1));
-        await cluster.Tenant.Stream("x").AppendAsync("0");
+        await cluster.Api().Tenant.Stream("x").AppendAsync("0");
         var leader = cluster.Leader;
-        var stream = cluster.Nodes.First(node => node != leader).Tenant.Stream("x");
+        var stream = cluster.Nodes.First(node => node != leader).Api().Tenant.Stream("x");
         var reading = stream.WatchAsync(null, _patience.Token).Select(entry => entry.Value).Take(20).ToListAsync();
         for (var i = 1; i < 20; i++)
         {
@@ -38,11 +38,11 @@ public sealed class StreamWatchTests : IDisposable
         Assert.Equal(Enumerable.Range(0, 20).Select(i => $"{i}"), await reading);
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_reader_whose_next_entry_was_trimmed_learns_where_to_go_on()
     {
         await using var cluster = await TestCluster.StartAsync();
-        var stream = cluster.Tenant.Stream("x");
+        var stream = cluster.Api().Tenant.Stream("x");
         await stream.AppendAsync("a");
         await using var reader = Follow(stream);
         Assert.Equal("a", await NextAsync(reader));
@@ -55,11 +55,11 @@ public sealed class StreamWatchTests : IDisposable
             Assert.Equal("d", (await stream.WatchAsync(after, _patience.Token).FirstAsync()).Value);
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_reader_of_new_entries_waits_until_one_comes_or_it_is_cancelled()
     {
         await using var cluster = await TestCluster.StartAsync();
-        var stream = cluster.Tenant.Stream("x");
+        var stream = cluster.Api().Tenant.Stream("x");
         await stream.AppendAsync("old");
         await using var reader = Follow(stream, "$");
         var next = NextAsync(reader);
@@ -73,35 +73,35 @@ public sealed class StreamWatchTests : IDisposable
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => next);
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_slow_reader_outlasts_the_change_history_and_a_new_stream_with_smaller_ids()
     {
         await using var cluster = await TestCluster.StartAsync(1, o => o.ChangeHistoryBytes = 1 << 20);
-        var stream = cluster.Tenant.Stream("x");
+        var stream = cluster.Api().Tenant.Stream("x");
         await WriteAsync(cluster, Add("x", long.MaxValue, "a"));
         await using var reader = Follow(stream);
         Assert.Equal("a", await NextAsync(reader));
         await stream.AppendAsync("b");
         Assert.Equal("b", await NextAsync(reader));
         for (var i = 0; i < 30; i++)
-            await cluster.Tenant.PutAsync("{x} more", new string('v', 100_000));
+            await cluster.Api().Tenant.PutAsync("{x} more", new string('v', 100_000));
         await stream.ClearAsync();
         await stream.AppendAsync("c");
         Assert.Equal("c", await NextAsync(reader));
     }
 
-    [Theory]
+    [ApiTheory]
     [InlineData(false)]
     [InlineData(true)]
     public async Task A_reader_lists_all_of_a_new_stream_with_the_same_ids(bool isRenamed)
     {
         await using var cluster = await TestCluster.StartAsync();
-        using var batch = cluster.Tenant.CreateBatch();
+        using var batch = cluster.Api().Tenant.CreateBatch();
         // Both streams are created at one revision.
         batch.AddForCollection([.. "x"u8], Add("x", 1, "a"), isWrite: true);
         batch.AddForCollection([.. "{x}2"u8], Add("{x}2", 1, "b"), isWrite: true);
-        await cluster.Tenant.BatchAsync(batch);
-        await using var reader = Follow(cluster.Tenant.Stream("x"));
+        await cluster.Api().Tenant.BatchAsync(batch);
+        await using var reader = Follow(cluster.Api().Tenant.Stream("x"));
         Assert.Equal("a", await NextAsync(reader));
         await (isRenamed
             ? WriteAsync(cluster, into => RenameCommand.Encode(into, "{x}2"u8, "x"u8))
@@ -111,21 +111,21 @@ public sealed class StreamWatchTests : IDisposable
         Assert.Equal("c", await NextAsync(reader));
     }
 
-    [Theory]
+    [ApiTheory]
     [InlineData(false)]
     [InlineData(true)]
     public async Task A_reader_repeats_nothing_when_the_last_id_and_the_count_are_lowered(bool isTrimmed)
     {
         await using var cluster = await TestCluster.StartAsync();
         await WriteAsync(cluster, Add("x", 1, "a"), Add("x", 2, "b"), Add("x", 9, "c"));
-        await using var reader = Follow(cluster.Tenant.Stream("x"), "2-0");
+        await using var reader = Follow(cluster.Api().Tenant.Stream("x"), "2-0");
         Assert.Equal("c", await NextAsync(reader));
         await WriteAsync(
             cluster,
             into => StreamTrimCommand.Encode(into, "x"u8, new StreamTrim { MaxLength = isTrimmed ? 2 : 3 }),
             into => StreamRemoveCommand.EncodeDelete(into, "x"u8, new StreamId(9, 0)),
             into => StreamSetIdCommand.Encode(into, "x"u8, new StreamId(2, 0), entriesAdded: 2));
-        await using var late = Follow(cluster.Tenant.Stream("x"), "9-0");
+        await using var late = Follow(cluster.Api().Tenant.Stream("x"), "9-0");
         var sequence = 0UL;
         foreach (var each in new[] { reader, late })
         {
@@ -137,12 +137,12 @@ public sealed class StreamWatchTests : IDisposable
         }
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_reader_repeats_nothing_of_a_stream_that_comes_back()
     {
         await using var cluster = await TestCluster.StartAsync();
         await WriteAsync(cluster, Add("x", 1, "a"));
-        await using var reader = Follow(cluster.Tenant.Stream("x"));
+        await using var reader = Follow(cluster.Api().Tenant.Stream("x"));
         Assert.Equal("a", await NextAsync(reader));
         await WriteAsync(cluster, into => RenameCommand.Encode(into, "x"u8, "{x}2"u8));
         var next = NextAsync(reader);

@@ -14,12 +14,12 @@ namespace RaftKv.Tests.Unit.Collections;
 [Trait(Tier.Name, Tier.Gate)]
 public sealed partial class TenantHashTests
 {
-    [Fact]
+    [ApiFact]
     public async Task A_typed_hash_survives_its_leader_and_expires_as_a_whole()
     {
         await using var cluster = await TestCluster.StartAsync(3);
         var leader = cluster.Leader;
-        var tenant = cluster.Nodes.First(n => n != leader).Tenant;
+        var tenant = cluster.Nodes.First(n => n != leader).Api().Tenant;
         var points = tenant.Hash("points", PointJson.Default.Point);
         await points.PutAsync("a", new Point(1, 2));
         await points.ExpireAsync(TimeSpan.FromHours(1));
@@ -35,27 +35,27 @@ public sealed partial class TenantHashTests
         Assert.Equal(0, await points.CountAsync());
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_stale_read_needs_no_leader_even_after_a_restart()
     {
         await using var cluster = await TestCluster.StartAsync(3);
-        await cluster.Tenant.Hash("h").PutAsync("a", "1");
+        await cluster.Api().Tenant.Hash("h").PutAsync("a", "1");
         var stale = new ReadOptions { Consistency = ReadConsistency.Stale };
         using var patience = new CancellationTokenSource(TimeSpan.FromMinutes(1));
-        while (await cluster.Tenant.Hash("h").CountAsync(stale, patience.Token) == 0)
+        while (await cluster.Api().Tenant.Hash("h").CountAsync(stale, patience.Token) == 0)
             await Task.Yield();
         await Task.WhenAll(cluster.Nodes.Skip(1).Select(n => n.KillAsync()));
-        Assert.Equal("1", (await cluster.Tenant.Hash("h").GetAsync("a", stale))?.Value);
+        Assert.Equal("1", (await cluster.Api().Tenant.Hash("h").GetAsync("a", stale))?.Value);
         await cluster.Nodes[0].KillAsync();
         await cluster.Nodes[0].RestartAsync();
-        Assert.InRange(await cluster.Tenant.Hash("h").CountAsync(stale), 0, 1);
+        Assert.InRange(await cluster.Api().Tenant.Hash("h").CountAsync(stale), 0, 1);
     }
 
-    [Fact]
+    [ApiFact]
     public async Task Watches_show_the_kind_and_scans_with_values_skip_hashes_by_default()
     {
         await using var cluster = await TestCluster.StartAsync();
-        var tenant = cluster.Tenant;
+        var tenant = cluster.Api().Tenant;
         await using var watch = tenant.WatchAsync("p:").GetAsyncEnumerator();
         await watch.MoveNextAsync();
         await tenant.Hash("p:1").PutAsync("a", "1");
@@ -74,11 +74,11 @@ public sealed partial class TenantHashTests
         Assert.Equal("2", (await view.ScanAsync().SingleAsync()).Key);
     }
 
-    [Fact]
+    [ApiFact]
     public async Task Each_change_of_a_guarded_hash_needs_the_current_token()
     {
         await using var cluster = await TestCluster.StartAsync();
-        var tenant = cluster.Tenant;
+        var tenant = cluster.Api().Tenant;
         var hash = tenant.Hash("guarded");
         await tenant.GuardAsync("guarded", "job");
         var lost = await tenant.LockAsync("job");
@@ -111,11 +111,11 @@ public sealed partial class TenantHashTests
             (await tenant.ScanAsync("guarded", new ScanOptions { KeysOnly = true }).FirstOrDefaultAsync()).Entry.Revision;
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_lost_lock_takes_precedence_over_a_refusal_in_any_partition()
     {
         await using var cluster = await TestCluster.StartAsync();
-        var tenant = await cluster.Nodes[0].Node.Tenants.CreateAsync("wide", new TenantSettings { Partitions = 4, MaxValueBytes = 1_000 });
+        var tenant = await cluster.Api().Tenants.CreateAsync("wide", new TenantSettings { Partitions = 4, MaxValueBytes = 1_000 });
         // The first request loads the routes.
         await tenant.GetAsync("any");
         var keys = Enumerable.Range(0, 100).Select(i => $"{{{i}}}").DistinctBy(key => tenant.Client.RouteOf(Encoding.UTF8.GetBytes(key))).ToList();
@@ -139,11 +139,11 @@ public sealed partial class TenantHashTests
         }
     }
 
-    [Fact]
+    [ApiFact]
     public async Task Bad_arguments_a_cancelled_token_and_a_quota_change_nothing()
     {
         await using var cluster = await TestCluster.StartAsync(1, o => (o.MaxKeyBytes, o.MaxValueBytes) = (4_096, 65_536));
-        var tenant = await cluster.Nodes[0].Node.Tenants.CreateAsync("small", new TenantSettings { MaxValueBytes = 10 });
+        var tenant = await cluster.Api().Tenants.CreateAsync("small", new TenantSettings { MaxValueBytes = 10 });
         var hash = tenant.Hash("h");
         Assert.Throws<TooLongException>(() => tenant.Hash(new string('k', 4_097)));
         await Assert.ThrowsAsync<TooLongException>(async () => await hash.GetAsync(new string('f', 4_097)));

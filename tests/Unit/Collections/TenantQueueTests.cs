@@ -20,7 +20,7 @@ public sealed class TenantQueueTests : IAsyncLifetime, IDisposable
     private readonly CancellationTokenSource _patience = new(TimeSpan.FromMinutes(2));
     private TestCluster _cluster = null!;
 
-    private Tenant Tenant => _cluster.Tenant;
+    private Tenant Tenant => _cluster.Api().Tenant;
 
     private TenantQueue<string> Mail => Tenant.Queue("mail", Options);
 
@@ -32,7 +32,7 @@ public sealed class TenantQueueTests : IAsyncLifetime, IDisposable
 
     public void Dispose() => _patience.Dispose();
 
-    [Fact]
+    [ApiFact]
     public async Task Messages_come_when_they_are_due_and_an_id_counts_until_the_first_attempt()
     {
         var waiting = Mail.DequeueAsync(Patience);
@@ -51,7 +51,7 @@ public sealed class TenantQueueTests : IAsyncLifetime, IDisposable
         Assert.Equal(2, await Mail.CountAsync());
     }
 
-    [Fact]
+    [ApiFact]
     public async Task Many_waiters_of_a_node_cause_one_entry_for_a_message()
     {
         var waiters = Enumerable.Range(0, 50).Select(_ => Mail.DequeueAsync(Patience)).ToList();
@@ -68,7 +68,7 @@ public sealed class TenantQueueTests : IAsyncLifetime, IDisposable
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => waiters[^1]);
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_failing_handler_is_repeated_with_growing_pauses_until_the_message_is_a_dead_letter()
     {
         var attempts = Channel.CreateUnbounded<int>();
@@ -94,7 +94,7 @@ public sealed class TenantQueueTests : IAsyncLifetime, IDisposable
         Assert.Equal(1, (await Mail.TryDequeueAsync())!.Attempt);
     }
 
-    [Fact]
+    [ApiFact]
     public async Task The_node_renews_a_message_for_many_leases_and_its_transaction_still_commits()
     {
         await Mail.EnqueueAsync("long");
@@ -116,7 +116,7 @@ public sealed class TenantQueueTests : IAsyncLifetime, IDisposable
         await Assert.ThrowsAsync<MessageLostException>(() => Tenant.TransactAsync(tx => Task.Run(() => message.Complete(tx))));
     }
 
-    [Fact]
+    [ApiFact]
     public async Task An_orderly_stop_returns_messages_without_an_attempt_and_a_disposal_with_one()
     {
         var begun = new TaskCompletionSource();
@@ -152,7 +152,7 @@ public sealed class TenantQueueTests : IAsyncLifetime, IDisposable
         await held.DisposeAsync();
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_message_that_cannot_be_read_has_all_its_attempts_and_is_named_in_the_dead_letters()
     {
         var orders = Tenant.Queue("mail", Order.Json, Options);
@@ -174,7 +174,7 @@ public sealed class TenantQueueTests : IAsyncLifetime, IDisposable
         Assert.Equal("no JSON", (await Mail.DeadLetters.TryDequeueAsync())!.Value);
     }
 
-    [Fact]
+    [ApiFact]
     public async Task The_name_of_the_dead_letters_opens_them_and_their_retry_and_discard_are_audited()
     {
         var once = new QueueOptions { MaxAttempts = 1, LeaseTime = Hour };
@@ -197,7 +197,7 @@ public sealed class TenantQueueTests : IAsyncLifetime, IDisposable
             (await audit.ListAsync(null, null, 9, Patience)).Entries.Select(e => $"{e.Action} {e.Detail}").Order(StringComparer.Ordinal));
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_transaction_adds_its_messages_in_order_or_none_and_repeats_only_for_its_ids()
     {
         await Assert.ThrowsAsync<InvalidOperationException>(() => Tenant.TransactAsync(async tx =>
@@ -218,10 +218,10 @@ public sealed class TenantQueueTests : IAsyncLifetime, IDisposable
             Assert.Equal(value, (await Mail.TryDequeueAsync())?.Value);
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_worker_completes_with_a_write_at_a_full_quota()
     {
-        var shop = await _cluster.Nodes[0].Node.Tenants.CreateAsync("shop", new TenantSettings { MaxBytes = 4_000 });
+        var shop = await _cluster.Api().Tenants.CreateAsync("shop", new TenantSettings { MaxBytes = 4_000 });
         var (queue, value) = (shop.Queue("mail", Options), new string('v', 1_500));
         await queue.EnqueueAsync(value);
         await queue.EnqueueAsync(value);
@@ -236,7 +236,7 @@ public sealed class TenantQueueTests : IAsyncLifetime, IDisposable
         await Assert.ThrowsAsync<ArgumentException>(() => Tenant.TransactAsync(tx => Task.Run(() => message.Complete(tx))));
     }
 
-    [Theory]
+    [ApiTheory]
     [InlineData("mail", "{mail}:due")]
     [InlineData("{shop}mail", "{shop}mail:due")]
     [InlineData("a{}b", "{a{}b}:due")]
@@ -255,7 +255,7 @@ public sealed class TenantQueueTests : IAsyncLifetime, IDisposable
     }
 
     /// <summary>The program of the manual.</summary>
-    [Fact]
+    [ApiFact]
     public async Task An_order_leaves_its_cart_and_is_shipped()
     {
         var (shop, shipped) = (Tenant, new TaskCompletionSource<string>());

@@ -22,7 +22,7 @@ public sealed class WorkerPoolTests : IAsyncLifetime, IDisposable
     private RaftKvNode _node = null!;
     private Task _pool = Task.CompletedTask;
 
-    private TenantDirectory Tenants => _node.Tenants;
+    private TenantDirectory Tenants => ClientRun.Current is null ? _node.Tenants : _cluster.Api().Tenants;
 
     public async Task InitializeAsync()
     {
@@ -38,7 +38,7 @@ public sealed class WorkerPoolTests : IAsyncLifetime, IDisposable
 
     public void Dispose() => _stop.Dispose();
 
-    [Fact]
+    [ApiFact]
     public async Task Present_future_and_returning_tenants_get_each_message_handled_once()
     {
         await CreateAsync("a", "1");
@@ -54,7 +54,7 @@ public sealed class WorkerPoolTests : IAsyncLifetime, IDisposable
         Assert.Equal(["a 1", "a 4", "a 6", "b 3", "b 5", "default 2"], _begun.Order(StringComparer.Ordinal));
     }
 
-    [Theory]
+    [ApiTheory]
     [InlineData("a", false)]
     [InlineData("a", true)]
     [InlineData("default", true)]
@@ -75,7 +75,7 @@ public sealed class WorkerPoolTests : IAsyncLifetime, IDisposable
         Assert.Equal([$"{tenant} 1", $"{tenant} 1", $"{tenant} 2"], _begun);
     }
 
-    [Fact]
+    [ApiFact]
     public async Task The_pool_follows_a_tenant_into_a_new_group_and_through_a_split()
     {
         await CreateAsync("a");
@@ -91,7 +91,7 @@ public sealed class WorkerPoolTests : IAsyncLifetime, IDisposable
         await SendAndAwaitAsync("a", "4");
     }
 
-    [Fact]
+    [ApiFact]
     public async Task Hanging_handlers_of_one_tenant_leave_workers_and_a_stop_returns_their_messages()
     {
         await CreateAsync("a", "hold", "hold", "hold");
@@ -108,7 +108,7 @@ public sealed class WorkerPoolTests : IAsyncLifetime, IDisposable
             Assert.Equal(1, (await Queue("a").TryDequeueAsync())?.Attempt);
     }
 
-    [Theory]
+    [ApiTheory]
     [InlineData(10)]
     [InlineData(60 * 24 * 40)]
     public async Task A_delayed_message_comes_at_its_time(int minutes)
@@ -123,7 +123,7 @@ public sealed class WorkerPoolTests : IAsyncLifetime, IDisposable
         await UntilAsync(() => _begun.Contains("a late"));
     }
 
-    [Fact]
+    [ApiFact]
     public async Task Throttled_and_broken_tenants_wait_alone_and_lose_no_message()
     {
         await CreateAsync("slow", "read");

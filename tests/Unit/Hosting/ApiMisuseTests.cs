@@ -13,15 +13,15 @@ namespace RaftKv.Tests.Unit.Hosting;
 [Trait(Tier.Name, Tier.Gate)]
 public sealed class ApiMisuseTests
 {
-    [Fact]
+    [ApiFact]
     public async Task A_batch_of_one_tenant_is_refused_by_another_tenant()
     {
         await using var cluster = new TestCluster(1);
         var node = await cluster.StartAsync(0);
-        var other = await node.Tenants.CreateAsync("other");
+        var other = await node.Api().Tenants.CreateAsync("other");
         using var batch = other.CreateBatch().Put("k", "v");
-        await Assert.ThrowsAsync<ArgumentException>(async () => await node.DefaultTenant.BatchAsync(batch));
-        await Assert.ThrowsAsync<ArgumentException>(() => node.DefaultTenant.TransactAsync(batch));
+        await Assert.ThrowsAsync<ArgumentException>(async () => await node.Api().Tenant.BatchAsync(batch));
+        await Assert.ThrowsAsync<ArgumentException>(() => node.Api().Tenant.TransactAsync(batch));
         Assert.Null(await other.GetAsync("k"));
         Assert.True((await other.BatchAsync(batch)).Succeeded);
     }
@@ -29,11 +29,11 @@ public sealed class ApiMisuseTests
     /// <summary>
     /// Simulates a process that pauses for longer than the time to live, while another process of the same owner acquires the lock.
     /// </summary>
-    [Fact]
+    [ApiFact]
     public async Task A_late_release_does_not_release_a_later_lock_of_the_same_owner()
     {
         await using var cluster = new TestCluster(1);
-        var tenant = (await cluster.StartAsync(0)).DefaultTenant;
+        var tenant = (await cluster.StartAsync(0)).Api().Tenant;
         var options = new LockOptions { Owner = "service" };
         var first = await tenant.LockAsync("orders", options);
         await tenant.DeleteAsync("orders");
@@ -48,11 +48,11 @@ public sealed class ApiMisuseTests
         Assert.NotNull(await tenant.TryLockAsync("orders"));
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_transaction_whose_delegate_never_ends_stops_at_its_timeout_or_when_it_is_cancelled()
     {
         await using var cluster = new TestCluster(1);
-        var tenant = (await cluster.StartAsync(0)).DefaultTenant;
+        var tenant = (await cluster.StartAsync(0)).Api().Tenant;
         Task Forever(TenantTransaction transaction)
         {
             transaction.Put("k", "v");
@@ -104,11 +104,11 @@ public sealed class ApiMisuseTests
     }
 
     /// <summary>A compiler-generated enumerator would end the process on such a call.</summary>
-    [Fact]
+    [ApiFact]
     public async Task A_watch_refuses_a_second_MoveNextAsync_during_the_first()
     {
         await using var cluster = new TestCluster(1);
-        var tenant = (await cluster.StartAsync(0)).DefaultTenant;
+        var tenant = (await cluster.StartAsync(0)).Api().Tenant;
         using var cancellation = new CancellationTokenSource();
         var watch = tenant.WatchAsync("k", cancellationToken: cancellation.Token).GetAsyncEnumerator(CancellationToken.None);
         Assert.True(await watch.MoveNextAsync());

@@ -27,14 +27,14 @@ public sealed class AppSettingsTests
 
     private readonly ConcurrentQueue<string> _log = new();
 
-    [Theory]
+    [ApiTheory]
     [InlineData("web")]
     [InlineData("application")]
     [InlineData("chained")]
     public async Task Constructors_of_hosted_services_and_validators_see_the_settings_but_code_before_the_start_does_not(string kind)
     {
         await using var cluster = await StartClusterAsync();
-        await cluster.Tenant.PutAsync("settings:Shop:Limit", "7");
+        await cluster.Api().Tenant.PutAsync("settings:Shop:Limit", "7");
         using var host = Build();
         Assert.Null(ConfigurationOf(host)["Shop:Limit"]);
         await host.StartAsync();
@@ -63,7 +63,7 @@ public sealed class AppSettingsTests
         void Register(IServiceCollection services)
         {
             services.AddHostedService<Worker>().AddOptions<Shop>().BindConfiguration("Shop").Validate(s => s.Limit > 0).ValidateOnStart();
-            services.AddRaftKv().AddRaftKv(cluster.Nodes[0]).AddSingleton(Patient);
+            (ClientRun.Current is null ? services.AddRaftKv() : services.AddRaftKvClient(_ => { })).AddApi(cluster.Nodes[0]).AddSingleton(Patient);
         }
     }
 
@@ -98,39 +98,39 @@ public sealed class AppSettingsTests
         }
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_quota_that_is_smaller_than_one_read_of_all_partitions_does_not_refuse_the_settings()
     {
         await using var cluster = await StartClusterAsync();
-        var config = await cluster.Nodes[0].Node.Tenants.CreateAsync("config", new TenantSettings { Partitions = 8, MaxOperationsPerSecond = 2 });
+        var config = await cluster.Api().Tenants.CreateAsync("config", new TenantSettings { Partitions = 8, MaxOperationsPerSecond = 2 });
         await config.PutAsync("Color", "blue");
         await UntilAsync(async () => await Record.ExceptionAsync(() => config.ScanAsync("").ToListAsync().AsTask()) is QuotaExceededException);
         using var host = await StartHostAsync(cluster.Nodes[0], c => c.AddRaftKv("", "config"));
         Assert.Equal("blue", ConfigurationOf(host)["Color"]);
     }
 
-    [Fact]
+    [ApiFact]
     public async Task New_changed_removed_and_expired_keys_arrive_also_after_the_providers_were_built_again()
     {
         await using var cluster = await StartClusterAsync();
-        await cluster.Tenant.PutAsync("settings:Shop:Limit", "1");
-        await cluster.Tenant.PutAsync("settings:Removed", "x");
-        await cluster.Tenant.PutAsync("settings:Expired", "x", new WriteOptions { ExpiresAfter = TimeSpan.FromHours(1) });
+        await cluster.Api().Tenant.PutAsync("settings:Shop:Limit", "1");
+        await cluster.Api().Tenant.PutAsync("settings:Removed", "x");
+        await cluster.Api().Tenant.PutAsync("settings:Expired", "x", new WriteOptions { ExpiresAfter = TimeSpan.FromHours(1) });
         using var host = await StartHostAsync(cluster.Nodes[0], c => c.AddRaftKv("settings:").AddRaftKv("local/"));
         var (configuration, shop) = (ConfigurationOf(host), host.Services.GetRequiredService<IOptionsMonitor<Shop>>());
         ((ConfigurationManager)configuration).Sources.RemoveAt(0);
         configuration.Reload();
         Assert.Equal((1, "x", "x"), (shop.CurrentValue.Limit, configuration["Removed"], configuration["Expired"]));
 
-        await cluster.Tenant.PutAsync("settings:Shop:Limit", "2");
-        await cluster.Tenant.DeleteAsync("settings:Removed");
+        await cluster.Api().Tenant.PutAsync("settings:Shop:Limit", "2");
+        await cluster.Api().Tenant.DeleteAsync("settings:Removed");
         await UntilAsync(() => shop.CurrentValue.Limit == 2 && configuration["Removed"] is null);
         await cluster.Clock.AdvanceAsync(TimeSpan.FromHours(2));
-        await cluster.Tenant.PutAsync("local/Shop:Limit", "3");
+        await cluster.Api().Tenant.PutAsync("local/Shop:Limit", "3");
         await UntilAsync(() => shop.CurrentValue.Limit == 3 && configuration["Expired"] is null);
     }
 
-    [Fact]
+    [ApiFact]
     public async Task Changes_during_a_reload_give_one_more_reload_with_the_latest_values_even_if_the_history_has_lost_them()
     {
         await using var cluster = await StartClusterAsync(configure: o => o.ChangeHistoryBytes = 1 << 20);
@@ -142,12 +142,12 @@ public sealed class AppSettingsTests
             seen.Enqueue(configuration["N"]);
             written.Task.Wait(TimeSpan.FromMinutes(2));
         });
-        await cluster.Tenant.PutAsync("settings:N", "0");
+        await cluster.Api().Tenant.PutAsync("settings:N", "0");
         await UntilAsync(() => !seen.IsEmpty);
         for (var i = 1; i <= 30; i++)
         {
-            await cluster.Tenant.PutAsync("settings:N", $"{i}");
-            await cluster.Tenant.PutAsync("other", new string('x', 100_000));
+            await cluster.Api().Tenant.PutAsync("settings:N", $"{i}");
+            await cluster.Api().Tenant.PutAsync("other", new string('x', 100_000));
         }
 
         written.SetResult();
@@ -155,26 +155,26 @@ public sealed class AppSettingsTests
         Assert.Equal(["0", "30"], seen);
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_value_that_the_application_refuses_is_not_logged_and_the_next_one_arrives()
     {
         await using var cluster = await StartClusterAsync();
         using var host = await StartHostAsync(cluster.Nodes[0], c => c.AddRaftKv("settings:"));
         var shop = host.Services.GetRequiredService<IOptionsMonitor<Shop>>();
-        await cluster.Tenant.PutAsync("settings:Shop:Limit", "hunter2");
+        await cluster.Api().Tenant.PutAsync("settings:Shop:Limit", "hunter2");
         Assert.DoesNotContain("hunter2", await AwaitEventAsync(36), StringComparison.Ordinal);
         Assert.Contains("(Shop:Limit)", await AwaitEventAsync(36), StringComparison.Ordinal);
         var limit = 0;
         using var callback = shop.OnChange(s => Volatile.Write(ref limit, s.Limit));
-        await cluster.Tenant.PutAsync("settings:Shop:Limit", "5");
+        await cluster.Api().Tenant.PutAsync("settings:Shop:Limit", "5");
         await UntilAsync(() => Volatile.Read(ref limit) == 5);
     }
 
-    [Fact]
+    [ApiFact]
     public async Task Keys_that_are_no_settings_are_left_out_and_too_many_bytes_keep_the_last_values()
     {
         await using var cluster = await StartClusterAsync();
-        var kv = cluster.Tenant;
+        var kv = cluster.Api().Tenant;
         await kv.PutAsync("s:limit", "lower");
         await kv.PutAsync("s:Limit", "upper");
         await kv.PutAsync("s:", "no name");
@@ -195,26 +195,26 @@ public sealed class AppSettingsTests
         await UntilAsync(() => configuration["Limit"] == "lower");
     }
 
-    [Fact]
+    [ApiFact]
     public async Task An_instance_is_not_ready_until_it_has_its_settings_or_knows_that_there_are_none()
     {
         await using var cluster = await StartClusterAsync();
-        await cluster.Tenant.PutAsync("s:huge", new string('x', SettingsScan.MaxBytes));
+        await cluster.Api().Tenant.PutAsync("s:huge", new string('x', SettingsScan.MaxBytes));
         using var host = await StartHostAsync(cluster.Nodes[0], c => c.AddRaftKv("s:").AddRaftKv("", "absent"));
         var health = host.Services.GetRequiredService<HealthCheckService>();
         await UntilAsync(async () => (await HealthCheckTests.CheckAsync(cluster.Nodes[0].Node)).Status == HealthStatus.Healthy);
         var entry = (await health.CheckHealthAsync()).Entries["raftkv"];
         Assert.Equal(HealthStatus.Degraded, entry.Status);
         Assert.Contains("'s:' of tenant default are not loaded", entry.Description, StringComparison.Ordinal);
-        await cluster.Tenant.DeleteAsync("s:huge");
+        await cluster.Api().Tenant.DeleteAsync("s:huge");
         await UntilAsync(async () => (await health.CheckHealthAsync()).Status == HealthStatus.Healthy);
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_tenant_can_be_created_after_the_start_and_again_after_a_drop()
     {
         await using var cluster = await StartClusterAsync();
-        var tenants = cluster.Nodes[0].Node.Tenants;
+        var tenants = cluster.Api().Tenants;
         using var host = await StartHostAsync(cluster.Nodes[0], c => c.AddRaftKv("", "config"));
         await AwaitEventAsync(33);
         await (await tenants.CreateAsync("config", new TenantSettings { Partitions = 3 })).PutAsync("Color", "blue");
@@ -331,7 +331,7 @@ public sealed class AppSettingsTests
         configure(builder.Configuration);
         builder.Services.AddSingleton<ILoggerProvider>(_ => new EventLog(_log));
         builder.Services.AddHealthChecks().AddRaftKv();
-        builder.Services.AddSingleton(times ?? Patient).AddRaftKv(node).AddOptions<Shop>().BindConfiguration("Shop");
+        builder.Services.AddSingleton(times ?? Patient).AddApi(node).AddOptions<Shop>().BindConfiguration("Shop");
         var host = builder.Build();
         await host.StartAsync();
         return host;

@@ -16,11 +16,11 @@ public sealed class GuardTests
 {
     private static readonly HashRing Ring = new([new(1), new(2), new(3)], virtualNodes: 16);
 
-    [Fact]
+    [ApiFact]
     public async Task Only_the_lock_holder_can_change_guarded_keys()
     {
         await using var cluster = new TestCluster(1);
-        var tenant = (await cluster.StartAsync(0)).DefaultTenant;
+        var tenant = (await cluster.StartAsync(0)).Api().Tenant;
         await tenant.GuardAsync("orders/", "orders");
         var unfenced = await Assert.ThrowsAsync<StaleFencingTokenException>(() => tenant.PutAsync("orders/1", "x").AsTask());
         Assert.Equal(("orders", 0UL, 0UL), (unfenced.LockName, unfenced.FencingToken, unfenced.CurrentToken));
@@ -47,12 +47,12 @@ public sealed class GuardTests
         await tenant.PutAsync("orders/1", "unguarded");
     }
 
-    [Fact]
+    [ApiFact]
     public async Task Guarded_keys_and_their_lock_must_share_a_partition()
     {
         await using var cluster = new TestCluster(1, o => o.Groups = 2);
         var node = await cluster.StartAsync(0);
-        var tenant = await node.Tenants.CreateAsync("orders", new TenantSettings { Partitions = 4 });
+        var tenant = await node.Api().Tenants.CreateAsync("orders", new TenantSettings { Partitions = 4 });
         Assert.Contains(
             "the same {tag}", (await Assert.ThrowsAsync<ArgumentException>(() => tenant.GuardAsync("a/", "lock"))).Message, StringComparison.Ordinal);
         await Assert.ThrowsAsync<ArgumentException>(() => tenant.GuardAsync("{a}/", "{b}lock"));
@@ -76,21 +76,21 @@ public sealed class GuardTests
             Assert.True((await tenant.PutAsync(key, "fenced", new WriteOptions { Lock = held })).Written);
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_tenant_with_an_untagged_guard_cannot_get_more_partitions()
     {
         await using var cluster = new TestCluster(1, o => o.Groups = 2);
         var node = await cluster.StartAsync(0);
-        var tenant = await node.Tenants.CreateAsync("orders");
+        var tenant = await node.Api().Tenants.CreateAsync("orders");
         await tenant.GuardAsync("a/", "lock");
         await tenant.GuardAsync("{b}/", "{b}lock");
         Assert.Contains(
             "'a/...' of tenant",
-            (await Assert.ThrowsAsync<ArgumentException>(() => node.Tenants.AlterAsync("orders", s => s with { Partitions = 3 }))).Message,
+            (await Assert.ThrowsAsync<ArgumentException>(() => node.Api().Tenants.AlterAsync("orders", s => s with { Partitions = 3 }))).Message,
             StringComparison.Ordinal);
         await tenant.UnguardAsync("a/");
-        await node.Tenants.AlterAsync("orders", s => s with { Partitions = 3 });
-        while ((await node.Tenants.DescribeAsync("orders")).Groups.Count < 3)
+        await node.Api().Tenants.AlterAsync("orders", s => s with { Partitions = 3 });
+        while ((await node.Api().Tenants.DescribeAsync("orders")).Groups.Count < 3)
             await Task.Yield();
         Assert.Equal([new GuardDescription("{b}/", "{b}lock")], await tenant.ListGuardsAsync());
         await Assert.ThrowsAsync<StaleFencingTokenException>(() => tenant.PutAsync("{b}/1", "x").AsTask());

@@ -55,10 +55,15 @@ public sealed class HealthCheckTests
             ReplicasHealthCheck.Check(lacking, cluster[0].Runtime.Groups).Description);
     }
 
-    internal static async Task<(HealthStatus Status, string? Reason)> CheckAsync(RaftKvNode node)
+    internal static Task<(HealthStatus Status, string? Reason)> CheckAsync(RaftKvNode node) =>
+        CheckAsync(new ServiceCollection().AddSingleton(_ => node));
+
+    internal static Task<(HealthStatus Status, string? Reason)> CheckAsync(RaftKv.Testing.TestNode node) =>
+        CheckAsync(new ServiceCollection().AddApi(node));
+
+    private static async Task<(HealthStatus Status, string? Reason)> CheckAsync(IServiceCollection services)
     {
-        var services = new ServiceCollection().AddLogging().AddSingleton(_ => node);
-        services.AddHealthChecks().AddRaftKv("live", "ready");
+        services.AddLogging().AddHealthChecks().AddRaftKv("live", "ready");
         var provider = services.BuildServiceProvider();
         var report = await provider.GetRequiredService<HealthCheckService>().CheckHealthAsync(check => check.Tags.Contains("live"));
         var entry = Assert.Single(report.Entries, e => e.Key == "raftkv").Value;

@@ -10,11 +10,11 @@ namespace RaftKv.Tests.Unit.Hosting;
 [Trait(Tier.Name, Tier.Gate)]
 public sealed class LeaseTests
 {
-    [Fact]
+    [ApiFact]
     public async Task Keys_live_as_long_as_their_lease()
     {
         await using var cluster = new TestCluster(1);
-        var tenant = (await cluster.StartAsync(0)).DefaultTenant;
+        var tenant = (await cluster.StartAsync(0)).Api().Tenant;
         var lease = await tenant.CreateLeaseAsync(TimeSpan.FromSeconds(5));
         var options = new WriteOptions { Lease = lease };
         await tenant.PutAsync("services/a", "10.0.0.1", options);
@@ -38,12 +38,12 @@ public sealed class LeaseTests
             (await Assert.ThrowsAsync<StaleFencingTokenException>(() => tenant.PutAsync("services/a", "late", options).AsTask())).FencingToken);
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_lease_is_in_the_partition_of_its_keys()
     {
         await using var cluster = new TestCluster(1, o => o.Groups = 2);
         var node = await cluster.StartAsync(0);
-        var tenant = await node.Tenants.CreateAsync("orders", new TenantSettings { Partitions = 8 });
+        var tenant = await node.Api().Tenants.CreateAsync("orders", new TenantSettings { Partitions = 8 });
         await using var lease = await tenant.CreateLeaseAsync(TimeSpan.FromSeconds(10), near: "{cart:7}/items");
         await tenant.PutAsync("{cart:7}/owner", "me", new WriteOptions { Lease = lease });
         var refused = 0;
@@ -65,11 +65,11 @@ public sealed class LeaseTests
         Assert.Null(await tenant.GetAsync("{cart:7}/owner"));
     }
 
-    [Fact]
+    [ApiFact]
     public async Task An_election_has_one_leader_at_a_time_and_drops_its_value_with_it()
     {
         await using var cluster = new TestCluster(1);
-        var tenant = (await cluster.StartAsync(0)).DefaultTenant;
+        var tenant = (await cluster.StartAsync(0)).Api().Tenant;
         var election = new Election(tenant, "reports");
         Assert.Null(await election.GetLeaderAsync());
         var first = await election.CampaignAsync("a");
@@ -91,11 +91,11 @@ public sealed class LeaseTests
     }
 
     /// <summary>Two owners acquire two locks in opposite order.</summary>
-    [Fact]
+    [ApiFact]
     public async Task A_deadlock_is_refused()
     {
         await using var cluster = new TestCluster(1);
-        var tenant = (await cluster.StartAsync(0)).DefaultTenant;
+        var tenant = (await cluster.StartAsync(0)).Api().Tenant;
         await using var a = await tenant.LockAsync("a", new LockOptions { Owner = "x" });
         var b = await tenant.LockAsync("b", new LockOptions { Owner = "y" });
         var waits = tenant.LockAsync("a", new LockOptions { Owner = "y" });

@@ -11,11 +11,11 @@ namespace RaftKv.Tests.Unit.Hosting;
 [Trait(Tier.Name, Tier.Gate)]
 public sealed class LockTests
 {
-    [Fact]
+    [ApiFact]
     public async Task A_lock_has_one_holder_at_a_time_and_its_fencing_tokens_grow()
     {
         await using var cluster = new TestCluster(1);
-        var tenant = (await cluster.StartAsync(0)).DefaultTenant;
+        var tenant = (await cluster.StartAsync(0)).Api().Tenant;
         var (inside, last, most) = (0, 0UL, 0);
         await Task.WhenAll(Enumerable.Range(0, 16).Select(_ => Task.Run(async () =>
         {
@@ -33,11 +33,11 @@ public sealed class LockTests
         Assert.NotNull(await tenant.TryLockAsync("orders"));
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_timeout_names_the_current_holder()
     {
         await using var cluster = new TestCluster(1);
-        var tenant = (await cluster.StartAsync(0)).DefaultTenant;
+        var tenant = (await cluster.StartAsync(0)).Api().Tenant;
         await using var held = await tenant.LockAsync("orders", new LockOptions { Owner = "first" });
         Assert.Null(await tenant.TryLockAsync("orders"));
         Assert.Contains(
@@ -53,11 +53,11 @@ public sealed class LockTests
         Assert.False(await tenant.ReleaseLockAsync("orders", "stranger"));
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_writer_excludes_readers_and_a_semaphore_limits_its_holders()
     {
         await using var cluster = new TestCluster(1);
-        var tenant = (await cluster.StartAsync(0)).DefaultTenant;
+        var tenant = (await cluster.StartAsync(0)).Api().Tenant;
         var shared = new LockOptions { IsShared = true };
         await using (await tenant.LockAsync("rw", shared))
         await using (await tenant.LockAsync("rw", shared))
@@ -72,11 +72,11 @@ public sealed class LockTests
     }
 
     /// <summary>The first holder does not renew its lock, like a process that is suspended.</summary>
-    [Fact]
+    [ApiFact]
     public async Task A_late_write_of_an_earlier_holder_is_refused()
     {
         await using var cluster = new TestCluster(1);
-        var tenant = (await cluster.StartAsync(0)).DefaultTenant;
+        var tenant = (await cluster.StartAsync(0)).Api().Tenant;
         var first = await tenant.AcquireLockAsync("orders", "first", new LockOptions { TimeToLive = TimeSpan.FromMilliseconds(100) });
         await using var second = await tenant.LockAsync("orders");
         Assert.True(second.FencingToken > first.FencingToken);
@@ -88,11 +88,11 @@ public sealed class LockTests
         Assert.Equal("timely", (await tenant.GetAsync("k"))?.Text);
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_lock_that_another_caller_releases_is_lost()
     {
         await using var cluster = new TestCluster(1);
-        var tenant = (await cluster.StartAsync(0)).DefaultTenant;
+        var tenant = (await cluster.StartAsync(0)).Api().Tenant;
         await using var held = await tenant.LockAsync("orders", new LockOptions { Owner = "me", TimeToLive = TimeSpan.FromSeconds(3) });
         var lost = new TaskCompletionSource();
         await using var registration = held.Lost.Register(lost.SetResult);
@@ -193,11 +193,11 @@ public sealed class LockTests
         Assert.InRange(held.EndsAt, before + Minute - 1_000_000, askedAt + (60 * Minute));
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_key_is_a_lock_or_a_value_and_no_scan_lists_locks()
     {
         await using var cluster = new TestCluster(1);
-        var tenant = (await cluster.StartAsync(0)).DefaultTenant;
+        var tenant = (await cluster.StartAsync(0)).Api().Tenant;
         await tenant.PutAsync("value", "1");
         await Assert.ThrowsAsync<LockMismatchException>(() => tenant.LockAsync("value"));
         await using var held = await tenant.LockAsync("lock");

@@ -9,11 +9,11 @@ namespace RaftKv.Tests.Unit.Hosting;
 [Trait(Tier.Name, Tier.Gate)]
 public sealed class SynchronizationProviderTests
 {
-    [Fact]
+    [ApiFact]
     public async Task Locks_readers_writers_and_semaphores_exclude_each_other()
     {
         await using var cluster = new TestCluster(1);
-        var provider = new RaftKvSynchronizationProvider((await cluster.StartAsync(0)).DefaultTenant);
+        var provider = new RaftKvSynchronizationProvider((await cluster.StartAsync(0)).Api().Tenant);
         var orders = provider.CreateLock("orders");
         await using (await orders.AcquireAsync())
         {

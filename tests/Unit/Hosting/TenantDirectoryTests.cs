@@ -22,7 +22,8 @@ public sealed class TenantDirectoryTests : IDisposable
     private readonly MemoryExecutor _executor = new();
     private readonly TenantDirectory _tenants;
 
-    public TenantDirectoryTests() => _tenants = new TenantDirectory(_executor, () => Ring, new CommandLimits(), TimeSpan.FromMinutes(2));
+    public TenantDirectoryTests() =>
+        _tenants = ClientRun.Current?.StartNode().Tenants ?? new TenantDirectory(_executor, () => Ring, new CommandLimits(), TimeSpan.FromMinutes(2));
 
     public void Dispose() => _executor.Dispose();
 
@@ -78,7 +79,7 @@ public sealed class TenantDirectoryTests : IDisposable
         await Assert.ThrowsAsync<UnknownTenantException>(() => tenant.PutAsync("x", "2").AsTask());
     }
 
-    [Fact]
+    [ApiFact]
     public async Task Tenants_do_not_see_each_other_s_keys()
     {
         var orders = await _tenants.CreateAsync("orders");
@@ -92,7 +93,7 @@ public sealed class TenantDirectoryTests : IDisposable
         Assert.NotNull(await users.GetAsync("k"));
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_scan_lists_the_keys_of_all_partitions_in_order()
     {
         var tenant = await _tenants.CreateAsync("wide", new TenantSettings { Partitions = 7 });
@@ -107,7 +108,7 @@ public sealed class TenantDirectoryTests : IDisposable
     }
 
     /// <summary>A tenant that was just opened does not know how many partitions it has.</summary>
-    [Fact]
+    [ApiFact]
     public async Task A_batch_can_be_the_first_request_to_an_opened_tenant()
     {
         await _tenants.CreateAsync("wide", new TenantSettings { Partitions = 64 });
@@ -147,7 +148,7 @@ public sealed class TenantDirectoryTests : IDisposable
         Assert.Equal([(id, 50), (id, 50)], new[] { id, id + 1 }.Select(p => (weights.Of(p).Tenant, weights.Of(p).Weight)));
     }
 
-    [Fact]
+    [ApiFact]
     public async Task The_default_tenant_can_have_limits_and_tokens_but_no_quota()
     {
         await _tenants.AlterAsync("default", s => s with { MaxOperationsPerSecond = 7 });
@@ -159,14 +160,14 @@ public sealed class TenantDirectoryTests : IDisposable
         await Assert.ThrowsAsync<ArgumentException>(() => _tenants.AlterAsync("default", s => s with { Partitions = 2 }));
     }
 
-    [Fact]
+    [ApiFact]
     public async Task The_default_tenant_can_be_opened_by_its_name()
     {
         await _tenants.Open("default").PutAsync("k", "v");
         Assert.Equal(1, (await _tenants.DescribeAsync("default")).Keys);
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_batch_can_have_keys_in_several_partitions()
     {
         var tenant = await _tenants.CreateAsync("wide", new TenantSettings { Partitions = 64 });
@@ -193,7 +194,7 @@ public sealed class TenantDirectoryTests : IDisposable
         Assert.Equal(new RequestId(1, 7, 9), unknown.Request);
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_batch_can_be_sent_through_any_instance_of_its_tenant()
     {
         await _tenants.CreateAsync("orders");
@@ -203,7 +204,7 @@ public sealed class TenantDirectoryTests : IDisposable
         await Assert.ThrowsAsync<ArgumentException>(() => _tenants.Open("users").BatchAsync(batch).AsTask());
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_new_tenant_does_not_see_the_keys_of_a_dropped_one_with_the_same_name()
     {
         var first = await _tenants.CreateAsync("orders");
@@ -218,7 +219,7 @@ public sealed class TenantDirectoryTests : IDisposable
         Assert.Null(await first.GetAsync("k"));
     }
 
-    [Fact]
+    [ApiFact]
     public async Task Tenant_names_are_validated_and_unique()
     {
         foreach (var name in new[] { "", "a b", "ä", "a/b", new string('a', 65), "\0" })

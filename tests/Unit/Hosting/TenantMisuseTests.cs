@@ -22,7 +22,7 @@ public sealed class TenantMisuseTests : IDisposable
     private readonly Tenant _tenant;
 
     public TenantMisuseTests() =>
-        _tenant = new Tenant(
+        _tenant = ClientRun.Current?.StartNode(o => o.MaxKeyBytes = 100).Tenant ?? new Tenant(
             _executor,
             new FixedRoute(new PartitionRoute(1, 0)),
             new CommandLimits { MaxKeyBytes = 100, MaxValueBytes = 1_000 },
@@ -63,7 +63,7 @@ public sealed class TenantMisuseTests : IDisposable
         Assert.Equal(0, _executor.Submitted);
     }
 
-    [Fact]
+    [ApiFact]
     public async Task Concurrent_use_of_a_batch_is_refused()
     {
         using var batch = _tenant.CreateBatch();
@@ -248,7 +248,7 @@ public sealed class TenantMisuseTests : IDisposable
         Assert.Equal(1, found);
     }
 
-    [Fact]
+    [ApiFact]
     public async Task An_exception_of_a_callers_buffer_goes_to_that_caller()
     {
         await _tenant.PutAsync("k", "v");
@@ -260,7 +260,7 @@ public sealed class TenantMisuseTests : IDisposable
         }
     }
 
-    [Fact]
+    [ApiFact]
     public void Text_that_is_not_valid_UTF_16_is_refused()
     {
         var before = _executor.Submitted;
@@ -302,7 +302,7 @@ public sealed class TenantMisuseTests : IDisposable
         Assert.Null(await _tenant.GetAsync("n"));
     }
 
-    [Fact]
+    [ApiFact]
     public void Invalid_options_are_refused()
     {
         var ifAbsent = new WriteOptions { Condition = WriteCondition.IfAbsent };
@@ -325,14 +325,14 @@ public sealed class TenantMisuseTests : IDisposable
     }
 
     /// <summary>For a lock, zero means the default time to live.</summary>
-    [Fact]
+    [ApiFact]
     public async Task A_lease_with_a_time_to_live_of_zero_is_refused()
     {
         await Assert.ThrowsAsync<ArgumentOutOfRangeException>(() => _tenant.CreateLeaseAsync(TimeSpan.Zero));
         Assert.Equal(0, _executor.Submitted);
     }
 
-    [Theory]
+    [ApiTheory]
     [InlineData(true)]
     [InlineData(false)]
     public async Task A_cancelled_token_prevents_the_operation_with_and_without_a_leader_lease(bool lease)

@@ -14,15 +14,15 @@ public sealed class TenantTests : IDisposable
     private readonly Tenant _tenant;
 
     public TenantTests() =>
-        _tenant = new Tenant(
+        _tenant = ClientRun.Current?.StartNode(o => (o.MaxKeyBytes, o.MaxValueBytes) = (100, 65_536)).Tenant ?? new Tenant(
             _executor,
             new FixedRoute(new PartitionRoute(1, 0)),
-            new CommandLimits { MaxKeyBytes = 100, MaxValueBytes = 1_000 },
+            new CommandLimits { MaxKeyBytes = 100, MaxValueBytes = 65_536 },
             TimeSpan.FromSeconds(5));
 
     public void Dispose() => _executor.Dispose();
 
-    [Theory]
+    [ApiTheory]
     [InlineData(false)]
     [InlineData(true)]
     public async Task A_key_is_read_with_its_revision_until_it_is_deleted(bool lease)
@@ -51,7 +51,7 @@ public sealed class TenantTests : IDisposable
         Assert.Equal(before + 1, _executor.Submitted);
     }
 
-    [Theory]
+    [ApiTheory]
     [InlineData(false)]
     [InlineData(true)]
     public async Task A_value_is_read_into_the_callers_buffer(bool lease)
@@ -64,7 +64,7 @@ public sealed class TenantTests : IDisposable
         Assert.Equal("value", Encoding.UTF8.GetString(into.WrittenSpan));
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_failed_condition_is_a_result_and_not_an_exception()
     {
         Assert.False((await _tenant.PutAsync("k", "1", new WriteOptions { Condition = WriteCondition.IfPresent })).Written);
@@ -91,7 +91,7 @@ public sealed class TenantTests : IDisposable
         Assert.Null(await _tenant.GetAsync("k"));
     }
 
-    [Fact]
+    [ApiFact]
     public async Task Increments_add_up_and_refuse_text()
     {
         Assert.Equal(1, await _tenant.IncrementAsync("n"));
@@ -100,7 +100,7 @@ public sealed class TenantTests : IDisposable
         await Assert.ThrowsAsync<WrongValueException>(() => _tenant.IncrementAsync("n").AsTask());
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_batch_is_atomic()
     {
         var a = await _tenant.PutAsync("a", "1");
@@ -119,7 +119,7 @@ public sealed class TenantTests : IDisposable
         Assert.Equal("2", (await _tenant.GetAsync("b"))?.Text);
     }
 
-    [Theory]
+    [ApiTheory]
     [InlineData(1)]
     [InlineData(3)]
     [InlineData(0)]
@@ -136,7 +136,7 @@ public sealed class TenantTests : IDisposable
             Assert.Equal("value of c", pair.Entry.Text);
     }
 
-    [Fact]
+    [ApiFact]
     public async Task Invalid_arguments_are_refused_before_submission()
     {
         var before = _executor.Submitted;
@@ -145,8 +145,8 @@ public sealed class TenantTests : IDisposable
             (await Assert.ThrowsAnyAsync<ArgumentException>(() => _tenant.GetAsync(new string('k', 101)).AsTask())).Message,
             StringComparison.Ordinal);
         Assert.Contains(
-            "1001 bytes",
-            (await Assert.ThrowsAnyAsync<ArgumentException>(() => _tenant.PutAsync("k", new string('v', 1_001)).AsTask())).Message,
+            "65537 bytes",
+            (await Assert.ThrowsAnyAsync<ArgumentException>(() => _tenant.PutAsync("k", new string('v', 65_537)).AsTask())).Message,
             StringComparison.Ordinal);
         await Assert.ThrowsAsync<ArgumentOutOfRangeException>(() =>
             _tenant.PutAsync("k", "v", new WriteOptions { ExpiresAfter = TimeSpan.Zero }).AsTask());

@@ -20,11 +20,12 @@ public sealed class TenantTransactionTests : IDisposable
     private readonly MemoryExecutor _executor = new();
     private readonly TenantDirectory _tenants;
 
-    public TenantTransactionTests() => _tenants = new TenantDirectory(_executor, () => Ring, new(), TimeSpan.FromMinutes(1));
+    public TenantTransactionTests() =>
+        _tenants = ClientRun.Current?.StartNode().Tenants ?? new TenantDirectory(_executor, () => Ring, new(), TimeSpan.FromMinutes(1));
 
     public void Dispose() => _executor.Dispose();
 
-    [Fact]
+    [ApiFact]
     public async Task The_writes_take_effect_together_and_the_result_of_the_delegate_is_returned()
     {
         var tenant = await CreateAsync();
@@ -46,7 +47,7 @@ public sealed class TenantTransactionTests : IDisposable
         Assert.Equal(("6", "7", null), ((await tenant.GetAsync("b"))?.Text, (await tenant.GetAsync("c"))?.Text, await tenant.GetAsync("gone")));
     }
 
-    [Theory]
+    [ApiTheory]
     [InlineData("there")]
     [InlineData("absent")]
     public async Task The_delegate_runs_again_when_a_key_that_it_read_has_changed(string key)
@@ -65,7 +66,7 @@ public sealed class TenantTransactionTests : IDisposable
     }
 
     /// <summary>Each transaction reads the key that the other one writes.</summary>
-    [Fact]
+    [ApiFact]
     public async Task Write_skew_is_prevented()
     {
         var tenant = await CreateAsync();
@@ -90,7 +91,7 @@ public sealed class TenantTransactionTests : IDisposable
         });
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_read_only_transaction_sees_one_consistent_state()
     {
         var tenant = await CreateAsync();
@@ -112,7 +113,7 @@ public sealed class TenantTransactionTests : IDisposable
         }
     }
 
-    [Fact]
+    [ApiFact]
     public async Task An_exception_of_the_delegate_reaches_the_caller_and_cancels_the_transaction()
     {
         var tenant = await CreateAsync();
@@ -144,7 +145,7 @@ public sealed class TenantTransactionTests : IDisposable
         Assert.Null(await tenant.GetAsync("never"));
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_transaction_cannot_be_nested_or_used_after_its_end()
     {
         var tenant = await CreateAsync();
@@ -195,7 +196,7 @@ public sealed class TenantTransactionTests : IDisposable
     }
 
     /// <summary>Each writer makes 10 updates, or 1,000 with RAFTKV_LONG.</summary>
-    [Fact]
+    [ApiFact]
     public async Task No_update_of_a_hundred_concurrent_writers_is_lost()
     {
         var tenant = await CreateAsync();
@@ -208,7 +209,7 @@ public sealed class TenantTransactionTests : IDisposable
         Assert.Equal($"{100 * updates}", (await tenant.GetAsync("n"))?.Text);
     }
 
-    [Fact]
+    [ApiFact]
     public async Task An_update_keeps_the_expiry_and_null_removes_the_key()
     {
         var tenant = await CreateAsync();
@@ -219,7 +220,7 @@ public sealed class TenantTransactionTests : IDisposable
         Assert.Null(await tenant.GetAsync("a"));
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_batch_returns_the_result_of_each_operation()
     {
         var tenant = await CreateAsync();
@@ -233,7 +234,7 @@ public sealed class TenantTransactionTests : IDisposable
         Assert.Equal((await tenant.GetAsync("b"))?.Revision, result.Items[0].Revision);
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_batch_can_set_an_expiry_and_keep_the_value()
     {
         var tenant = await CreateAsync();
@@ -245,7 +246,7 @@ public sealed class TenantTransactionTests : IDisposable
         Assert.Throws<ArgumentOutOfRangeException>(() => tenant.CreateBatch().Expire("a", TimeSpan.Zero));
     }
 
-    [Theory]
+    [ApiTheory]
     [InlineData(0, "x")]
     [InlineData(1, "a")]
     [InlineData(2, "a")]
@@ -292,7 +293,7 @@ public sealed class TenantTransactionTests : IDisposable
         Assert.Equal((true, "yes"), (result.Succeeded, (await tenant.GetAsync("{stock}sold"))?.Text));
     }
 
-    [Fact]
+    [ApiFact]
     public async Task The_alternative_batch_runs_when_a_required_lock_was_lost()
     {
         var tenant = await CreateAsync();
@@ -305,7 +306,7 @@ public sealed class TenantTransactionTests : IDisposable
     }
 
     /// <summary>The timeout is longer than the longest timer of .NET.</summary>
-    [Fact]
+    [ApiFact]
     public async Task A_transaction_can_write_keys_that_live_as_long_as_a_lease()
     {
         var tenant = await CreateAsync();

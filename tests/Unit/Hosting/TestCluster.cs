@@ -41,6 +41,7 @@ internal sealed class TestCluster : IAsyncDisposable
         {
             NodeName = _members[i].Name, DataDirectory = DirectoryOf(i), Members = _members, Groups = 2,
             StoreMemoryBytes = 128 << 20, LogSegmentBytes = 4 << 20, RequestTimeout = TimeSpan.FromSeconds(30),
+            ClientAddress = ClientRun.Current is null ? null : "127.0.0.1:0",
             // A node that stops closes its sockets. Silence only means a busy machine, and must end no connection.
             AdjustTransport = static transport =>
                 transport with { KeepAliveInterval = TimeSpan.FromSeconds(10), PeerTimeout = TimeSpan.FromMinutes(1) },

@@ -13,15 +13,15 @@ public sealed class TransactionTests
     private const int Accounts = 6, Transfers = 40;
 
     /// <summary>All nodes transfer money between accounts at the same time.</summary>
-    [Fact]
+    [ApiFact]
     public async Task Transfers_between_partitions_keep_the_total()
     {
         await using var cluster = new TestCluster(3, o => o.Groups = 3);
         var nodes = await Task.WhenAll(Enumerable.Range(0, 3).Select(cluster.StartAsync));
-        await nodes[0].Tenants.CreateAsync("bank", new TenantSettings { Partitions = 6 });
+        await nodes[0].Api().Tenants.CreateAsync("bank", new TenantSettings { Partitions = 6 });
         await Task.WhenAll(Enumerable.Range(0, 6).Select(async worker =>
         {
-            var tenant = nodes[worker % 3].Tenants.Open("bank");
+            var tenant = nodes[worker % 3].Api().Tenants.Open("bank");
             for (var i = 0; i < Transfers; i++)
             {
                 var (from, to) = ((worker + i) % Accounts, (worker + (3 * i) + 1) % Accounts);
@@ -29,7 +29,7 @@ public sealed class TransactionTests
                 Assert.True((await tenant.BatchAsync(batch)).Succeeded);
             }
         }));
-        var bank = nodes[1].Tenants.Open("bank");
+        var bank = nodes[1].Api().Tenants.Open("bank");
         Assert.Equal($"{6 * Transfers}", (await bank.GetAsync("transfers"))?.Text);
         var total = 0L;
         for (var i = 0; i < Accounts; i++)
@@ -37,12 +37,12 @@ public sealed class TransactionTests
         Assert.Equal(0, total);
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_failed_condition_in_one_partition_cancels_the_whole_batch()
     {
         await using var cluster = new TestCluster(1, o => o.Groups = 3);
         var node = await cluster.StartAsync(0);
-        var tenant = await node.Tenants.CreateAsync("orders", new TenantSettings { Partitions = 8 });
+        var tenant = await node.Api().Tenants.CreateAsync("orders", new TenantSettings { Partitions = 8 });
         var revision = (await tenant.PutAsync("state 3", "open")).Revision;
         using var batch = tenant.CreateBatch().Require("state 0", 0).Require("state 3", revision)
             .Put("state 3", "paid").Put("state 5", "x").Delete("state 7");
@@ -62,13 +62,13 @@ public sealed class TransactionTests
     }
 
     /// <summary>A tenant that was just opened does not know its partitions yet.</summary>
-    [Fact]
+    [ApiFact]
     public async Task The_first_request_to_a_tenant_can_be_a_batch_over_several_partitions()
     {
         await using var cluster = new TestCluster(1, o => o.Groups = 2);
         var node = await cluster.StartAsync(0);
-        await node.Tenants.CreateAsync("orders", new TenantSettings { Partitions = 4 });
-        var tenant = node.Tenants.Open("orders");
+        await node.Api().Tenants.CreateAsync("orders", new TenantSettings { Partitions = 4 });
+        var tenant = node.Api().Tenants.Open("orders");
         using var batch = tenant.CreateBatch();
         for (var i = 0; i < 20; i++)
             batch.Put($"{i}", $"{i}");

@@ -14,11 +14,11 @@ namespace RaftKv.Tests.Unit.Hosting;
 [Trait(Tier.Name, Tier.Gate)]
 public sealed partial class TypedValueTests
 {
-    [Fact]
+    [ApiFact]
     public async Task Values_are_stored_as_JSON()
     {
         await using var cluster = new TestCluster(1);
-        var kv = (await cluster.StartAsync(0)).DefaultTenant;
+        var kv = (await cluster.StartAsync(0)).Api().Tenant;
         var written = await kv.PutAsync("user:7", new User("Ada", 36), Json.Default.User, new WriteOptions { ExpiresAfter = TimeSpan.FromHours(1) });
         var read = await kv.GetAsync("user:7", Json.Default.User);
         Assert.Equal((new User("Ada", 36), written.Revision, true), (read!.Value, read.Revision, read.ExpiresAt is not null));
@@ -28,11 +28,11 @@ public sealed partial class TypedValueTests
         await Assert.ThrowsAsync<JsonException>(() => kv.GetAsync("user:8", Json.Default.User).AsTask());
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_view_has_the_keys_with_its_prefix()
     {
         await using var cluster = new TestCluster(1);
-        var kv = (await cluster.StartAsync(0)).DefaultTenant;
+        var kv = (await cluster.StartAsync(0)).Api().Tenant;
         var users = kv.View("user:", Json.Default.User);
         await kv.PutAsync("users", "another key");
         var ada = await users.PutAsync("ada", new User("Ada", 36));
@@ -50,11 +50,11 @@ public sealed partial class TypedValueTests
     }
 
     /// <summary>A view passes the options on, whatever it does to key and value.</summary>
-    [Fact]
+    [ApiFact]
     public async Task Writes_through_a_view_respect_expiry_condition_and_lock()
     {
         await using var cluster = new TestCluster(1);
-        var kv = (await cluster.StartAsync(0)).DefaultTenant;
+        var kv = (await cluster.StartAsync(0)).Api().Tenant;
         var users = kv.View("user:", Json.Default.User);
         var (ada, hour) = (new User("Ada", 36), new WriteOptions { ExpiresAfter = TimeSpan.FromHours(1) });
         Assert.NotNull(await ExpiryAsync(users.PutAsync("ada", ada, hour)));
@@ -85,21 +85,21 @@ public sealed partial class TypedValueTests
         }
     }
 
-    [Fact]
+    [ApiFact]
     public async Task An_application_can_bring_its_serializer()
     {
         await using var cluster = new TestCluster(1);
-        var kv = (await cluster.StartAsync(0)).DefaultTenant;
+        var kv = (await cluster.StartAsync(0)).Api().Tenant;
         await kv.PutAsync("n", 258, new BigEndian());
         Assert.Equal(new byte[] { 0, 0, 1, 2 }, (await kv.GetAsync("n"))!.Value.Value.ToArray());
         Assert.Equal(258, (await kv.GetAsync("n", new BigEndian()))?.Value);
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_value_that_is_no_JSON_is_named_and_a_scan_can_skip_it()
     {
         await using var cluster = new TestCluster(1);
-        var kv = (await cluster.StartAsync(0)).DefaultTenant;
+        var kv = (await cluster.StartAsync(0)).Api().Tenant;
         var users = kv.View("user:", Json.Default.User);
         await users.PutAsync("ada", new User("Ada", 36));
         await kv.PutAsync("user:bob", """{"Age":"old"}""");
@@ -119,11 +119,11 @@ public sealed partial class TypedValueTests
         Assert.Equal([("bob", typeof(JsonException)), ("short", typeof(ArgumentOutOfRangeException))], skipped);
     }
 
-    [Fact]
+    [ApiFact]
     public async Task Every_typed_write_of_a_key_stores_null()
     {
         await using var cluster = new TestCluster(1);
-        var kv = (await cluster.StartAsync(0)).DefaultTenant;
+        var kv = (await cluster.StartAsync(0)).Api().Tenant;
         var users = kv.View("user:", Json.Default.User);
         await kv.PutAsync("user:1", null!, Json.Default.User);
         await users.PutAsync("2", null!);
@@ -137,13 +137,13 @@ public sealed partial class TypedValueTests
         Assert.Null((await kv.GetAsync("age", Json.Default.NullableInt32))!.Value);
     }
 
-    [Theory]
+    [ApiTheory]
     [InlineData(false)]
     [InlineData(true)]
     public async Task Typed_collections_and_queues_store_null(bool isInTransaction)
     {
         await using var cluster = new TestCluster(1);
-        var kv = (await cluster.StartAsync(0)).DefaultTenant;
+        var kv = (await cluster.StartAsync(0)).Api().Tenant;
         var hash = kv.Hash("hash", Json.Default.User);
         var list = kv.List("list", Json.Default.User);
         var stream = kv.Stream("stream", Json.Default.User);
@@ -170,12 +170,12 @@ public sealed partial class TypedValueTests
         }
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_transaction_reads_and_writes_typed_values_and_repeats_after_a_conflict()
     {
         await using var cluster = new TestCluster(1);
         var node = await cluster.StartAsync(0);
-        var kv = node.DefaultTenant;
+        var kv = node.Api().Tenant;
         var users = kv.View("user:", Json.Default.User);
         await users.PutAsync("ada", new User("Ada", 36));
         await kv.TransactAsync(async tx =>
@@ -189,7 +189,7 @@ public sealed partial class TypedValueTests
             tx.Put("copy", (await tx.GetAsync("user:moved", Json.Default.User))!.Value, Json.Default.User);
             tx.Put("text", "no JSON", default);
             await Assert.ThrowsAsync<JsonException>(async () => await tx.GetAsync("text", Json.Default.User));
-            Assert.Throws<ArgumentException>(() => node.Tenants.Open("other").View("", new BigEndian()).In(tx));
+            Assert.Throws<ArgumentException>(() => node.Api().Tenants.Open("other").View("", new BigEndian()).In(tx));
         });
         var (key, entry) = Assert.Single(await users.ScanAsync().ToListAsync());
         Assert.Equal(("moved", 37, true), (key, entry.Value.Age, entry.ExpiresAt is not null));

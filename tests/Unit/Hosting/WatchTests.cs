@@ -13,11 +13,11 @@ namespace RaftKv.Tests.Unit.Hosting;
 [Trait(Tier.Name, Tier.Gate)]
 public sealed class WatchTests
 {
-    [Fact]
+    [ApiFact]
     public async Task Each_change_is_reported_once_in_order_and_a_batch_as_a_whole()
     {
         await using var cluster = new TestCluster(1);
-        var tenant = (await cluster.StartAsync(0)).DefaultTenant;
+        var tenant = (await cluster.StartAsync(0)).Api().Tenant;
         await using var watch = tenant.WatchAsync("k").GetAsyncEnumerator();
         Assert.True(await watch.MoveNextAsync());
         Assert.Empty(watch.Current.Changes);
@@ -29,37 +29,37 @@ public sealed class WatchTests
         Assert.Equal(["Put k2=b, Put k1=c", "Deleted k2=", "Put k3=d", "Expired k3="], await ReadChangesAsync(watch, 4));
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_watch_can_resume_at_another_node()
     {
         await using var cluster = new TestCluster(3);
         await cluster.StartAllAsync();
-        var position = await PositionAsync(cluster[0].DefaultTenant);
+        var position = await PositionAsync(cluster[0].Api().Tenant);
         for (var i = 0; i < 50; i++)
-            await cluster[i % 3].DefaultTenant.PutAsync("k", i.ToString(CultureInfo.InvariantCulture));
-        await using (var watch = cluster[0].DefaultTenant.WatchAsync("k", new WatchOptions { From = position }).GetAsyncEnumerator())
+            await cluster[i % 3].Api().Tenant.PutAsync("k", i.ToString(CultureInfo.InvariantCulture));
+        await using (var watch = cluster[0].Api().Tenant.WatchAsync("k", new WatchOptions { From = position }).GetAsyncEnumerator())
         {
             Assert.Equal(Enumerable.Range(0, 20).Select(i => $"Put k={i}"), await ReadChangesAsync(watch, 20));
             position = watch.Current.Position;
         }
 
         await cluster.StopAsync(0);
-        await cluster[1].DefaultTenant.PutAsync("k", "50");
-        await using var next = cluster[2].DefaultTenant.WatchAsync("k", new WatchOptions { From = position }).GetAsyncEnumerator();
+        await cluster[1].Api().Tenant.PutAsync("k", "50");
+        await using var next = cluster[2].Api().Tenant.WatchAsync("k", new WatchOptions { From = position }).GetAsyncEnumerator();
         Assert.Equal(Enumerable.Range(20, 31).Select(i => $"Put k={i}"), await ReadChangesAsync(next, 31));
         // The restarted node has no change history of its own and asks the leader.
         var back = await cluster.StartAsync(0);
-        await using var again = back.DefaultTenant.WatchAsync("k", new WatchOptions { From = position }).GetAsyncEnumerator();
+        await using var again = back.Api().Tenant.WatchAsync("k", new WatchOptions { From = position }).GetAsyncEnumerator();
         Assert.Equal(Enumerable.Range(20, 31).Select(i => $"Put k={i}"), await ReadChangesAsync(again, 31));
     }
 
-    [Fact]
+    [ApiFact]
     public async Task Divisions_and_moves_of_partitions_leave_no_gap_in_a_watch()
     {
         const int keys = 100;
         await using var cluster = new TestCluster(1, o => o.Groups = 3);
         var node = await cluster.StartAsync(0);
-        var tenant = await node.Tenants.CreateAsync("orders");
+        var tenant = await node.Api().Tenants.CreateAsync("orders");
         using var stop = new CancellationTokenSource();
         var written = new long[keys];
         var last = new long[keys];
@@ -72,8 +72,8 @@ public sealed class WatchTests
         })).ToList();
         var divided = Task.Run(async () =>
         {
-            await node.Tenants.AlterAsync("orders", s => s with { Partitions = 4 });
-            while ((await node.Tenants.DescribeAsync("orders")).Groups.Count < 4)
+            await node.Api().Tenants.AlterAsync("orders", s => s with { Partitions = 4 });
+            while ((await node.Api().Tenants.DescribeAsync("orders")).Groups.Count < 4)
                 await Task.Yield();
             await stop.CancelAsync();
             await Task.WhenAll(writers);
@@ -104,11 +104,11 @@ public sealed class WatchTests
         }
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_watch_that_is_too_slow_can_resume_where_the_history_begins()
     {
         await using var cluster = new TestCluster(1, o => o.ChangeHistoryBytes = 1 << 20);
-        var tenant = (await cluster.StartAsync(0)).DefaultTenant;
+        var tenant = (await cluster.StartAsync(0)).Api().Tenant;
         var position = await PositionAsync(tenant);
         await using var slow = tenant.WatchAsync("k").GetAsyncEnumerator();
         Assert.True(await slow.MoveNextAsync());
@@ -132,19 +132,19 @@ public sealed class WatchTests
         }
     }
 
-    [Fact]
+    [ApiFact]
     public async Task An_invalid_position_or_one_of_another_tenant_is_refused()
     {
         await using var cluster = new TestCluster(1);
         var node = await cluster.StartAsync(0);
-        var other = await node.Tenants.CreateAsync("other", new TenantSettings { Partitions = 2 });
+        var other = await node.Api().Tenants.CreateAsync("other", new TenantSettings { Partitions = 2 });
         foreach (var text in new[] { "", "x", "AQ", "!!", new string('A', 100_000) })
             Assert.Contains(
                 "no position of this tenant",
-                Assert.Throws<ArgumentException>(() => node.DefaultTenant.WatchAsync("", new WatchOptions { From = text })).Message,
+                Assert.Throws<ArgumentException>(() => node.Api().Tenant.WatchAsync("", new WatchOptions { From = text })).Message,
                 StringComparison.Ordinal);
         var position = await PositionAsync(other);
-        await Assert.ThrowsAsync<ArgumentException>(() => PositionAsync(node.DefaultTenant, position));
+        await Assert.ThrowsAsync<ArgumentException>(() => PositionAsync(node.Api().Tenant, position));
         Assert.Equal(position, await PositionAsync(other, position));
     }
 

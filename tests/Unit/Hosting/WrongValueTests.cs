@@ -10,13 +10,13 @@ namespace RaftKv.Tests.Unit.Hosting;
 [Trait(Tier.Name, Tier.Gate)]
 public sealed class WrongValueTests
 {
-    [Theory]
+    [ApiTheory]
     [InlineData(1)]
     [InlineData(8)]
     public async Task The_exception_names_the_key(int partitions)
     {
         await using var cluster = new TestCluster(1, o => o.Groups = 3);
-        var tenant = await (await cluster.StartAsync(0)).Tenants.CreateAsync("orders", new TenantSettings { Partitions = partitions });
+        var tenant = await (await cluster.StartAsync(0)).Api().Tenants.CreateAsync("orders", new TenantSettings { Partitions = partitions });
         await tenant.PutAsync("text", "x");
         await tenant.IncrementAsync("most", long.MaxValue);
         await using var held = await tenant.LockAsync("lock");
@@ -32,11 +32,11 @@ public sealed class WrongValueTests
         await AssertNamesAsync("text", tenant.TransactAsync(batch));
     }
 
-    [Fact]
+    [ApiFact]
     public async Task The_message_has_the_printable_beginning_of_a_long_key()
     {
         await using var cluster = new TestCluster(1);
-        var tenant = (await cluster.StartAsync(0)).DefaultTenant;
+        var tenant = (await cluster.StartAsync(0)).Api().Tenant;
         var key = "a\n" + new string('k', 1_000);
         await tenant.PutAsync(key, "x");
         var error = await Assert.ThrowsAsync<WrongValueException>(() => tenant.IncrementAsync(key).AsTask());
@@ -44,11 +44,11 @@ public sealed class WrongValueTests
         Assert.Equal(key, Encoding.UTF8.GetString(error.Key.Span));
     }
 
-    [Fact]
+    [ApiFact]
     public async Task Applications_can_catch_the_exception_for_a_long_key()
     {
         await using var cluster = new TestCluster(1);
-        var tenant = (await cluster.StartAsync(0)).DefaultTenant;
+        var tenant = (await cluster.StartAsync(0)).Api().Tenant;
         var error = await Assert.ThrowsAnyAsync<ArgumentException>(() => tenant.GetAsync(new byte[1 << 20]).AsTask());
         Assert.True(error.GetType().IsPublic);
     }

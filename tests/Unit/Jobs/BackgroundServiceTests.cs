@@ -47,7 +47,7 @@ public sealed class BackgroundServiceTests : IAsyncLifetime
         Assert.False(hasStopped);
     }
 
-    [Theory]
+    [ApiTheory]
     [InlineData("shop", "restore")]
     [InlineData("shop", "create")]
     [InlineData("shop", "replace")]
@@ -68,7 +68,7 @@ public sealed class BackgroundServiceTests : IAsyncLifetime
 
         if (step != "replace")
         {
-            await Node.Tenants.DropAsync(tenant);
+            await _cluster.Api().Tenants.DropAsync(tenant);
             await _cluster.Clock.AdvanceAsync(TimeSpan.FromMinutes(1));
             Assert.True((await limiter.AcquireAsync()).IsAcquired);
             await AwaitProblemsAsync("queue {orders}", "singleton schedule:purge", "settings 'settings:'", "cache watch", "rate limiters");
@@ -77,7 +77,7 @@ public sealed class BackgroundServiceTests : IAsyncLifetime
         backup.Position = 0;
         if (step == "create")
         {
-            await Node.Tenants.CreateAsync(tenant, new TenantSettings { Partitions = 2 });
+            await _cluster.Api().Tenants.CreateAsync(tenant, new TenantSettings { Partitions = 2 });
             await FillAsync();
         }
         else
@@ -92,29 +92,29 @@ public sealed class BackgroundServiceTests : IAsyncLifetime
         Assert.Equal((false, 1), (await held.CompleteAsync(), await _shop.Queue("held").CountAsync()));
     }
 
-    [Fact]
+    [ApiFact]
     public async Task In_a_full_tenant_a_schedule_is_elected_and_runs_and_a_message_keeps_its_attempt()
     {
         await BuildAsync("shop");
         await FillAsync();
-        await Node.Tenants.AlterAsync("shop", s => s with { MaxKeys = 1, MaxBytes = 1 });
+        await _cluster.Api().Tenants.AlterAsync("shop", s => s with { MaxKeys = 1, MaxBytes = 1 });
         await _host.StartAsync();
         await AwaitProblemsAsync("handlers of queue {orders}");
         await AwaitRunAsync();
         await AwaitRunAsync();
         await Assert.ThrowsAsync<QuotaExceededException>(async () => await _shop.Queue("schedule:other").EnqueueAsync(""));
-        await Node.Tenants.AlterAsync("shop", _ => new TenantSettings());
+        await _cluster.Api().Tenants.AlterAsync("shop", _ => new TenantSettings());
         await AdvanceUntilAsync(async () => await _shop.Hash("labels").CountAsync() == 1);
         Assert.Equal([1], _attempts.Distinct());
     }
 
-    [Fact]
+    [ApiFact]
     public async Task The_dead_letters_of_a_schedule_do_not_grow_for_ever_in_a_full_tenant()
     {
         await BuildAsync("shop");
         var dead = _shop.Queue("schedule:purge").DeadLetters;
         await Task.WhenAll(Enumerable.Range(0, 1_000).Select(async _ => await dead.EnqueueAsync("")));
-        await Node.Tenants.AlterAsync("shop", s => s with { MaxBytes = 1 });
+        await _cluster.Api().Tenants.AlterAsync("shop", s => s with { MaxBytes = 1 });
         await _host.StartAsync();
         await AdvanceUntilAsync(() => Task.FromResult(
             Volatile.Read(ref _runs) > 0 || _shop.Client.Context.Problems.List().Exists(p => p.Reason.Contains("quota", StringComparison.Ordinal))));
@@ -123,7 +123,7 @@ public sealed class BackgroundServiceTests : IAsyncLifetime
         await AwaitRunAsync();
     }
 
-    [Fact]
+    [ApiFact]
     public async Task Workers_wait_while_a_key_of_their_queue_has_another_kind()
     {
         await BuildAsync("default");
@@ -136,7 +136,7 @@ public sealed class BackgroundServiceTests : IAsyncLifetime
         await FillAsync();
         await UntilAsync(async () => await _shop.Hash("labels").CountAsync() == 1);
         await _cluster.Clock.AdvanceAsync(TimeSpan.FromMinutes(2));
-        Assert.DoesNotContain("{orders}", (await HealthCheckTests.CheckAsync(Node)).Reason, StringComparison.Ordinal);
+        Assert.DoesNotContain("{orders}", (await HealthCheckTests.CheckAsync(_cluster.Nodes[0])).Reason, StringComparison.Ordinal);
         await AdvanceUntilAsync(async () => (await health.CheckHealthAsync()).Status == HealthStatus.Healthy);
     }
 
@@ -144,7 +144,7 @@ public sealed class BackgroundServiceTests : IAsyncLifetime
     {
         var (builder, named) = (Host.CreateEmptyApplicationBuilder(null), tenant == "default" ? null : tenant);
         builder.Configuration.AddRaftKv("settings:", named);
-        builder.Services.AddRaftKv(_cluster.Nodes[0]).AddRaftKvCache(o => o.Tenant = named).AddHostedService(_ => new Shipping(this))
+        builder.Services.AddApi(_cluster.Nodes[0]).AddRaftKvCache(o => o.Tenant = named).AddHostedService(_ => new Shipping(this))
             .AddRaftKvSchedule(
                 "purge", "* * * * *", "UTC", (_, _, _) => Task.FromResult(Interlocked.Increment(ref _runs)), new SingletonOptions { Tenant = named })
             .AddHybridCache(o => o.DefaultEntryOptions = new() { Expiration = TimeSpan.FromDays(9), LocalCacheExpiration = TimeSpan.FromDays(9) });
@@ -164,7 +164,7 @@ public sealed class BackgroundServiceTests : IAsyncLifetime
     }
 
     private Task AwaitProblemsAsync(params string[] services) => UntilAsync(async () =>
-        await HealthCheckTests.CheckAsync(Node) is (HealthStatus.Healthy, { } reason)
+        await HealthCheckTests.CheckAsync(_cluster.Nodes[0]) is (HealthStatus.Healthy, { } reason)
         && services.All(service => reason.Contains($"; {service} of tenant ", StringComparison.Ordinal)
             || (reason.EndsWith("wait in all", StringComparison.Ordinal)
                 && _shop.Client.Context.Problems.List().Exists(p => p.Service.StartsWith(service, StringComparison.Ordinal)))));

@@ -29,7 +29,7 @@ internal sealed class JobHosts(TestCluster cluster) : IAsyncDisposable, ILoggerP
             {
                 configure(services.AddSingleton<ILoggerProvider>(this));
                 if (node is { } index)
-                    services.AddRaftKv(cluster.Nodes[index]);
+                    services.AddApi(cluster.Nodes[index]);
             }).Build();
         _hosts.Add(host);
         await host.StartAsync(Patience);

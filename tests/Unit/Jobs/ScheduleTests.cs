@@ -23,7 +23,7 @@ public sealed class ScheduleTests
 
     private readonly Channel<string> _runs = Channel.CreateUnbounded<string>();
 
-    [Fact]
+    [ApiFact]
     public async Task Each_occurrence_runs_once_and_missed_ones_are_made_up_by_one_run()
     {
         await using var hosts = await CreateAsync();
@@ -43,20 +43,20 @@ public sealed class ScheduleTests
         await AssertPlannedAsync(hosts, "09T02:30");
     }
 
-    [Fact]
+    [ApiFact]
     public async Task An_advance_right_after_the_start_brings_the_run_in_its_zone()
     {
         await using var hosts = await CreateAsync();
         var planned = new TaskCompletionSource<DateTimeOffset>(TaskCreationOptions.RunContinuationsAsynchronously);
         // Keeps the instance from planning before the advance.
-        await hosts.Cluster.Tenant.AcquireLockAsync("schedule:job", "other", TimeSpan.FromHours(1));
+        await hosts.Cluster.Api().Tenant.AcquireLockAsync("schedule:job", "other", TimeSpan.FromHours(1));
         await hosts.StartAsync(s => s.AddRaftKvSchedule(
             "job", Nightly, "Europe/Berlin", (run, _, _) => Task.FromResult(planned.TrySetResult(run.PlannedAt))));
         await AdvanceToAsync(hosts, "02T12:00");
         Assert.Equal("2100-03-02T02:30:00.0000000+01:00", $"{await planned.Task.WaitAsync(hosts.Patience):O}");
     }
 
-    [Fact]
+    [ApiFact]
     public async Task One_run_waits_behind_a_long_one()
     {
         await using var hosts = await CreateAsync();
@@ -71,7 +71,7 @@ public sealed class ScheduleTests
             await AwaitPlannedAsync(hosts, time);
         }
 
-        Assert.Equal((0, 2), (begun.Reader.Count, await hosts.Cluster.Tenant.Queue("schedule:job").CountAsync()));
+        Assert.Equal((0, 2), (begun.Reader.Count, await hosts.Cluster.Api().Tenant.Queue("schedule:job").CountAsync()));
         await hosts.WarningAsync(50);
         end.SetResult();
         await AssertRunAsync(hosts, "01T13:00");
@@ -79,11 +79,11 @@ public sealed class ScheduleTests
         await AssertPlannedAsync(hosts, "01T16:00");
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_run_that_fails_becomes_an_ordinary_dead_letter_and_the_schedule_goes_on()
     {
         await using var hosts = await CreateAsync();
-        var (queue, attempts) = (hosts.Cluster.Tenant.Queue("schedule:job"), new List<int>());
+        var (queue, attempts) = (hosts.Cluster.Api().Tenant.Queue("schedule:job"), new List<int>());
         await StartAsync(hosts, before: run =>
         {
             attempts.Add(run.Attempt);
@@ -98,7 +98,7 @@ public sealed class ScheduleTests
         Assert.Equal([1, 2, 1, 1], attempts);
     }
 
-    [Fact]
+    [ApiFact]
     public async Task The_leader_of_two_versions_counts_and_a_changed_expression_does_not_run_for_the_past()
     {
         await using var hosts = await CreateAsync();
@@ -122,7 +122,7 @@ public sealed class ScheduleTests
         await AssertPlannedAsync(hosts, "03T12:");
     }
 
-    [Theory]
+    [ApiTheory]
     [InlineData("2099-01-01T02:30:00+00:00\n30 2 * * *\nUTC", true)]
     [InlineData("2100-02-28T02:30:00+00:00\n30 2 * * MON-SUN\nUTC", true)]
     [InlineData("2100-02-28T02:30:00+00:00\n@later\nUTC", false)]
@@ -130,18 +130,18 @@ public sealed class ScheduleTests
     public async Task A_stored_plan_decides_whether_a_run_was_missed(string stored, bool isMissed)
     {
         await using var hosts = await CreateAsync();
-        await hosts.Cluster.Tenant.PutAsync(Key, stored);
+        await hosts.Cluster.Api().Tenant.PutAsync(Key, stored);
         await StartAsync(hosts);
         if (isMissed)
             await AssertRunAsync(hosts, "01T02:30");
         await AssertPlannedAsync(hosts, isMissed ? "01T02:30" : "01T12:");
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_plan_of_clocks_that_were_a_year_ahead_does_not_silence_the_schedule()
     {
         await using var hosts = await CreateAsync();
-        await hosts.Cluster.Tenant.PutAsync(Key, $"2101-03-01T02:30:00Z\n{Nightly}\nUTC");
+        await hosts.Cluster.Api().Tenant.PutAsync(Key, $"2101-03-01T02:30:00Z\n{Nightly}\nUTC");
         await StartAsync(hosts);
         await AwaitPlannedAsync(hosts, "01T02:30:00+", year: 2101);
         await AdvanceToAsync(hosts, "01T12:30");
@@ -169,15 +169,15 @@ public sealed class ScheduleTests
         await AssertRunAsync(hosts, "02T02:30");
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_plan_that_cannot_be_stored_is_logged_and_tried_again()
     {
         await using var hosts = await CreateAsync();
-        await hosts.Cluster.Tenant.Hash(Key).PutAsync("in", "the way");
+        await hosts.Cluster.Api().Tenant.Hash(Key).PutAsync("in", "the way");
         await StartAsync(hosts);
         await hosts.WarningAsync(46);
         await AdvanceToAsync(hosts, "02T03:00");
-        await hosts.Cluster.Tenant.DeleteAsync(Key);
+        await hosts.Cluster.Api().Tenant.DeleteAsync(Key);
         await AssertRunAsync(hosts, "02T02:30");
     }
 
@@ -192,13 +192,13 @@ public sealed class ScheduleTests
         DateTimeOffset.Parse($"2100-03-{time}Z", CultureInfo.InvariantCulture) - hosts.Cluster.Clock.GetUtcNow());
 
     private static Task AwaitPlannedAsync(JobHosts hosts, string time, int year = 2100) => hosts.UntilAsync(
-        async () => (await hosts.Cluster.Tenant.GetAsync(Key))?.Text.StartsWith($"{year}-03-{time}", StringComparison.Ordinal) == true);
+        async () => (await hosts.Cluster.Api().Tenant.GetAsync(Key))?.Text.StartsWith($"{year}-03-{time}", StringComparison.Ordinal) == true);
 
     /// <summary>Waits until the plan has reached a time, and checks that it has brought no further run.</summary>
     private async Task AssertPlannedAsync(JobHosts hosts, string time)
     {
         await AwaitPlannedAsync(hosts, time);
-        Assert.Equal((0, 0), (await hosts.Cluster.Tenant.Queue("schedule:job").CountAsync(), _runs.Reader.Count));
+        Assert.Equal((0, 0), (await hosts.Cluster.Api().Tenant.Queue("schedule:job").CountAsync(), _runs.Reader.Count));
     }
 
     private async Task AssertRunAsync(JobHosts hosts, string time) => Assert.Equal(time, await _runs.Reader.ReadAsync(hosts.Patience));

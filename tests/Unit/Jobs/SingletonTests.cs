@@ -16,7 +16,7 @@ public sealed class SingletonTests
 
     private readonly Channel<Probe> _started = Channel.CreateUnbounded<Probe>();
 
-    [Fact]
+    [ApiFact]
     public async Task A_stop_hands_over_after_the_service_has_ended()
     {
         await using var hosts = await JobHosts.CreateAsync();
@@ -36,7 +36,7 @@ public sealed class SingletonTests
         Assert.False(hosts.HasWarnings);
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_service_that_outlasts_the_shutdown_keeps_the_lock()
     {
         await using var hosts = await JobHosts.CreateAsync();
@@ -53,7 +53,7 @@ public sealed class SingletonTests
         await NextAsync(hosts, "b");
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_lost_lock_stops_the_service_and_the_next_leadership_waits_for_its_end()
     {
         await using var hosts = await JobHosts.CreateAsync();
@@ -72,7 +72,7 @@ public sealed class SingletonTests
         Assert.True(first.IsDisposed);
     }
 
-    [Fact]
+    [ApiFact]
     public async Task The_service_stops_without_a_majority_and_returns_with_it()
     {
         await using var hosts = await JobHosts.CreateAsync(nodes: 3);
@@ -89,7 +89,7 @@ public sealed class SingletonTests
         await NextAsync(hosts, "a");
     }
 
-    [Theory]
+    [ApiTheory]
     [InlineData("throws")]
     [InlineData("times out")]
     [InlineData("resigns")]
@@ -116,7 +116,7 @@ public sealed class SingletonTests
             again.End.SetException(new IOException());
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_start_that_throws_is_repeated_after_growing_pauses()
     {
         await using var hosts = await JobHosts.CreateAsync();
@@ -137,7 +137,7 @@ public sealed class SingletonTests
         Assert.True(clock.GetElapsedTime(times[0], times[2]) >= TimeSpan.FromSeconds(3));
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_start_that_hangs_is_logged_and_delays_neither_start_nor_stop_of_the_host()
     {
         await using var hosts = await JobHosts.CreateAsync();
@@ -152,10 +152,10 @@ public sealed class SingletonTests
         await AdvanceUntilAsync(hosts, hosts.WarningAsync(47));
         await host.StopAsync(hosts.Patience);
         Assert.True(cancelled.Task.IsCanceled);
-        Assert.Null(await new Election(hosts.Cluster.Tenant, "probe").GetLeaderAsync());
+        Assert.Null(await new Election(hosts.Cluster.Api().Tenant, "probe").GetLeaderAsync());
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_service_that_returns_keeps_the_lock()
     {
         await using var hosts = await JobHosts.CreateAsync();
@@ -168,7 +168,7 @@ public sealed class SingletonTests
         Assert.False(first.Stopped.Task.IsCompleted);
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_second_registration_counts_once_and_the_tenant_has_the_election()
     {
         await using var hosts = await JobHosts.CreateAsync();
@@ -181,7 +181,7 @@ public sealed class SingletonTests
         Assert.Equal("n1", (await election.GetLeaderAsync())?.Value);
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_wrong_registration_says_what_to_do()
     {
         await using var hosts = await JobHosts.CreateAsync();

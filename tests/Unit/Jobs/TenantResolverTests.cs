@@ -24,7 +24,7 @@ public sealed class TenantResolverTests : IAsyncLifetime
     {
         _cluster = await TestCluster.StartAsync();
         var builder = Host.CreateEmptyApplicationBuilder(null);
-        builder.Services.AddTenantResolver(_ => _customer).AddRaftKv(_cluster.Nodes[0]).AddRaftKvWorkers(
+        builder.Services.AddTenantResolver(_ => _customer).AddApi(_cluster.Nodes[0]).AddRaftKvWorkers(
             "users", Json.Default.User, async (message, services, stop) =>
                 await services.GetRequiredService<CurrentTenant>().Tenant.PutAsync("name", message.Value.Name, cancellationToken: stop));
         _host = builder.Build();
@@ -38,7 +38,7 @@ public sealed class TenantResolverTests : IAsyncLifetime
         await _cluster.DisposeAsync();
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_request_gets_the_tenant_of_the_resolver_and_a_worker_that_of_its_message()
     {
         var (a, b) = (await Tenants.CreateAsync("a"), await Tenants.CreateAsync("b"));
@@ -46,19 +46,19 @@ public sealed class TenantResolverTests : IAsyncLifetime
         foreach (var current in new[] { Resolve("a"), Resolve("b") })
             await current.Tenant.Queue("users", Json.Default.User).EnqueueAsync(new User(current.Name, 1));
         await UntilAsync(async () => (await a.GetAsync("name"))?.Text == "a" && (await b.GetAsync("name"))?.Text == "b");
-        Assert.Same(_cluster.Tenant, _host.Services.GetRequiredService<Tenant>());
+        Assert.Same(_cluster.Api().Tenant, _host.Services.GetRequiredService<Tenant>());
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_missing_customer_reaches_no_tenant()
     {
         foreach (var name in new[] { null, "", "default", "a/b", new string('a', 65) })
             Assert.Throws<UnknownTenantException>(() => Resolve(name));
         await Assert.ThrowsAsync<UnknownTenantException>(async () => await Resolve("Default").Tenant.PutAsync("key", ""));
-        Assert.Null(await _cluster.Tenant.GetAsync("key"));
+        Assert.Null(await _cluster.Api().Tenant.GetAsync("key"));
     }
 
-    [Fact]
+    [ApiFact]
     public void A_singleton_cannot_keep_the_tenant_of_a_customer()
     {
         _customer = "a";

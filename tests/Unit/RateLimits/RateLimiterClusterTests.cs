@@ -16,29 +16,29 @@ public sealed class RateLimiterClusterTests
     private static readonly TimeSpan Day = TimeSpan.FromDays(1);
     private static readonly TokenBucketRateLimiterOptions Options = new() { TokenLimit = 10, TokensPerPeriod = 1, ReplenishmentPeriod = Day };
 
-    [Fact]
+    [ApiFact]
     public async Task Three_nodes_grant_the_limit_and_the_refill_also_with_a_new_leader()
     {
         await using var cluster = await TestCluster.StartAsync(3, o => o.RequestTimeout = TimeSpan.FromMinutes(1));
-        await ExpectGrantsAsync(10, cluster.Nodes.Select(n => n.Tenant));
+        await ExpectGrantsAsync(10, cluster.Nodes.Select(n => n.Api().Tenant));
         await cluster.Clock.AdvanceAsync(4.5 * Day);
         var leader = cluster.Leader;
-        var draining = ExpectGrantsAsync(4, cluster.Nodes.Where(n => n != leader).Select(n => n.Tenant));
+        var draining = ExpectGrantsAsync(4, cluster.Nodes.Where(n => n != leader).Select(n => n.Api().Tenant));
         await leader.KillAsync();
         await draining;
         await leader.RestartAsync();
-        await ExpectGrantsAsync(0, cluster.Nodes.Select(n => n.Tenant));
+        await ExpectGrantsAsync(0, cluster.Nodes.Select(n => n.Api().Tenant));
         await cluster.Clock.AdvanceAsync(0.5 * Day);
-        await ExpectGrantsAsync(1, cluster.Nodes.Select(n => n.Tenant));
+        await ExpectGrantsAsync(1, cluster.Nodes.Select(n => n.Api().Tenant));
         await cluster.Clock.AdvanceAsync(100 * Day);
-        await ExpectGrantsAsync(10, cluster.Nodes.Select(n => n.Tenant));
+        await ExpectGrantsAsync(10, cluster.Nodes.Select(n => n.Api().Tenant));
     }
 
-    [Fact]
+    [ApiFact]
     public async Task An_advance_of_the_clock_ends_a_refusal()
     {
         await using var cluster = await TestCluster.StartAsync(1, o => o.RequestTimeout = TimeSpan.FromMinutes(1));
-        foreach (var tenant in new[] { cluster.Tenant, await cluster.Nodes[0].Node.Tenants.CreateAsync("shop") })
+        foreach (var tenant in new[] { cluster.Api().Tenant, await cluster.Api().Tenants.CreateAsync("shop") })
         {
             using var limiter = tenant.RateLimiter("k", Options);
             var isAnswered = !(await limiter.AcquireAsync(10)).MetadataNames.Any();
@@ -50,26 +50,26 @@ public sealed class RateLimiterClusterTests
         }
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_restored_bucket_is_as_empty_as_at_the_backup()
     {
         await using var cluster = await TestCluster.StartAsync(1, o => o.RequestTimeout = TimeSpan.FromMinutes(1));
         var node = cluster.Nodes[0].Node;
-        await ExpectGrantsAsync(10, [await node.Tenants.CreateAsync("shop")]);
+        await ExpectGrantsAsync(10, [await cluster.Api().Tenants.CreateAsync("shop")]);
         await cluster.Clock.AdvanceAsync(3.5 * Day);
         using var backup = new MemoryStream();
         await node.BackupAsync(backup, new BackupOptions { Tenants = ["shop"] });
         await cluster.Clock.AdvanceAsync(50 * Day);
         backup.Position = 0;
         await node.RestoreAsync(backup, new RestoreOptions { Tenants = ["shop"], As = "copy" });
-        await ExpectGrantsAsync(3, [node.Tenants.Open("copy")]);
+        await ExpectGrantsAsync(3, [cluster.Api().Tenants.Open("copy")]);
     }
 
-    [Fact]
+    [ApiFact]
     public async Task The_quota_of_operations_refuses_leases()
     {
         await using var cluster = await TestCluster.StartAsync(1, o => o.RequestTimeout = TimeSpan.FromMinutes(1));
-        var tenant = await cluster.Nodes[0].Node.Tenants.CreateAsync("shop", new TenantSettings { MaxOperationsPerSecond = 1 });
+        var tenant = await cluster.Api().Tenants.CreateAsync("shop", new TenantSettings { MaxOperationsPerSecond = 1 });
         using var limiter = tenant.RateLimiter("k", new() { TokenLimit = int.MaxValue, TokensPerPeriod = 1, ReplenishmentPeriod = Day });
         var watch = Stopwatch.StartNew();
         while (true)
@@ -84,11 +84,11 @@ public sealed class RateLimiterClusterTests
         }
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_tenant_that_does_not_exist_is_an_error_for_a_strict_limiter()
     {
         await using var cluster = await TestCluster.StartAsync(1, o => o.RequestTimeout = TimeSpan.FromMinutes(1));
-        using var limiter = cluster.Nodes[0].Node.Tenants.Open("mistyped").RateLimiter("k", Options, allowWhenUnavailable: false);
+        using var limiter = cluster.Api().Tenants.Open("mistyped").RateLimiter("k", Options, allowWhenUnavailable: false);
         var watch = Stopwatch.StartNew();
         await Assert.ThrowsAsync<UnknownTenantException>(async () =>
         {

@@ -17,29 +17,29 @@ public sealed class CustomCommandClusterTests
 {
     private const string Reserve = "reserve-stock";
 
-    [Fact]
+    [ApiFact]
     public async Task Callers_of_all_nodes_reserve_what_there_is_and_no_more()
     {
         await using var cluster = await TestCluster.StartAsync(3, Register);
-        await cluster.Tenant.PutAsync("stock", "20");
+        await cluster.Api().Tenant.PutAsync("stock", "20");
         var outcomes = await Task.WhenAll(Enumerable.Range(0, 30)
-            .Select(i => cluster.Nodes[i % 3].Tenant.ExecuteAsync(Reserve, ["stock", $"order:{i}"], "1").AsTask()));
+            .Select(i => cluster.Nodes[i % 3].Api().Tenant.ExecuteAsync(Reserve, ["stock", $"order:{i}"], "1").AsTask()));
         Assert.Equal(Enumerable.Range(0, 20), outcomes.Where(o => o.Succeeded).Select(o => int.Parse(o.Text, CultureInfo.InvariantCulture)).Order());
         Assert.All(outcomes.Where(o => !o.Succeeded), o => Assert.Equal("sold out", o.Refusal));
-        Assert.Equal(20, await cluster.Tenant.ScanAsync("order:").CountAsync());
+        Assert.Equal(20, await cluster.Api().Tenant.ScanAsync("order:").CountAsync());
 
         foreach (var node in cluster.Nodes)
             await node.KillAsync();
         await Task.WhenAll(cluster.Nodes.Select(n => n.RestartAsync()));
-        Assert.Equal("0", (await cluster.Tenant.GetAsync("stock"))?.Text);
-        Assert.Equal("sold out", (await cluster.Tenant.ExecuteAsync(Reserve, ["stock", "order"], "1")).Refusal);
+        Assert.Equal("0", (await cluster.Api().Tenant.GetAsync("stock"))?.Text);
+        Assert.Equal("sold out", (await cluster.Api().Tenant.ExecuteAsync(Reserve, ["stock", "order"], "1")).Refusal);
     }
 
-    [Fact]
+    [ApiFact]
     public async Task The_caller_learns_what_is_wrong_and_nothing_changes()
     {
         await using var cluster = await TestCluster.StartAsync(1, Register);
-        var tenant = cluster.Tenant;
+        var tenant = cluster.Api().Tenant;
         await tenant.PutAsync("stock", "5");
         var failed = await Assert.ThrowsAsync<CommandFailedException>(() => tenant.ExecuteAsync(Reserve, ["stock", "order"], "two").AsTask());
         Assert.Equal(nameof(FormatException), failed.ExceptionType);
@@ -52,11 +52,11 @@ public sealed class CustomCommandClusterTests
         Assert.Null(await tenant.GetAsync("order"));
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_batch_with_a_command_takes_effect_as_a_whole_or_not_at_all()
     {
         await using var cluster = await TestCluster.StartAsync(1, Register);
-        var tenant = cluster.Tenant;
+        var tenant = cluster.Api().Tenant;
         await tenant.PutAsync("stock", "1");
         using var batch = tenant.CreateBatch().Increment("orders").Execute(Reserve, ["stock", "order"], "1");
         var result = await tenant.TransactAsync(batch);
@@ -74,18 +74,18 @@ public sealed class CustomCommandClusterTests
         Assert.Equal("5", (await tenant.GetAsync("stock"))?.Text);
     }
 
-    [Fact]
+    [ApiFact]
     public async Task A_transaction_over_several_groups_contains_commands_and_one_command_has_its_keys_in_one_partition()
     {
         await using var cluster = await TestCluster.StartAsync(3, Register);
-        var tenant = await cluster.Nodes[0].Node.Tenants.CreateAsync("shop", new TenantSettings { Partitions = 8 });
+        var tenant = await cluster.Api().Tenants.CreateAsync("shop", new TenantSettings { Partitions = 8 });
         using var batch = tenant.CreateBatch();
         for (var i = 0; i < 8; i++)
             batch.Execute(Reserve, [$"{{{i}}}stock", $"{{{i}}}order"], "-3");
         Assert.True((await tenant.BatchAsync(batch)).Succeeded);
         batch.Execute(Reserve, ["{0}stock", "{0}order"], "100");
         await Assert.ThrowsAsync<CommandRefusedException>(() => tenant.BatchAsync(batch).AsTask());
-        var shop = cluster.Nodes[1].Node.Tenants.Open("shop");
+        var shop = cluster.Nodes[1].Api().Tenants.Open("shop");
         for (var i = 0; i < 8; i++)
             Assert.Equal("3", (await shop.GetAsync($"{{{i}}}stock"))?.Text);
 
@@ -94,7 +94,7 @@ public sealed class CustomCommandClusterTests
         Assert.Contains("give them the same {tag}", problem.Message, StringComparison.Ordinal);
     }
 
-    [Fact]
+    [ApiFact]
     public async Task Keys_expire_by_the_time_that_the_command_sees()
     {
         await using var cluster = await TestCluster.StartAsync(1, o => o.Commands.Add("touch", static context =>
@@ -103,11 +103,11 @@ public sealed class CustomCommandClusterTests
             context.Key(0).Put("x", new WriteOptions { ExpiresAfter = TimeSpan.FromMinutes(1) });
             context.Reply(before is null ? -1 : (long)(before.Value.ExpiresAt!.Value - context.Time).TotalSeconds);
         }));
-        Assert.Equal("-1", (await cluster.Tenant.ExecuteAsync("touch", ["k"])).Text);
+        Assert.Equal("-1", (await cluster.Api().Tenant.ExecuteAsync("touch", ["k"])).Text);
         await cluster.Clock.AdvanceAsync(TimeSpan.FromSeconds(40));
-        Assert.InRange(long.Parse((await cluster.Tenant.ExecuteAsync("touch", ["k"])).Text, CultureInfo.InvariantCulture), 10, 20);
+        Assert.InRange(long.Parse((await cluster.Api().Tenant.ExecuteAsync("touch", ["k"])).Text, CultureInfo.InvariantCulture), 10, 20);
         await cluster.Clock.AdvanceAsync(TimeSpan.FromMinutes(1));
-        Assert.Equal("-1", (await cluster.Tenant.ExecuteAsync("touch", ["k"])).Text);
+        Assert.Equal("-1", (await cluster.Api().Tenant.ExecuteAsync("touch", ["k"])).Text);
     }
 
     /// <summary>In some languages, a negative number begins with another character.</summary>
