@@ -98,8 +98,13 @@ internal sealed class StreamChannel(Stream stream) : IFrameChannel, IThreadPoolW
         catch (Exception)
 #pragma warning restore CA1031
         {
-            _receiver.OnUnsentChanged(-rest.Length);
             Close();
+            // The stream is still open, and the other end would take later frames for the rest of this one.
+            lock (_gate)
+            {
+                _receiver.OnUnsentChanged(-rest.Length - _queued.Length);
+                _queued.Dispose();
+            }
         }
 
         _writing.Dispose();

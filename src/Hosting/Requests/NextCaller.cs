@@ -15,7 +15,8 @@ internal static class NextCaller
     private static IThreadPoolWorkItem? s_caller;
 
     /// <summary>Keeps the first caller that this thread continues before <see cref="End"/>.</summary>
-    public static void Begin() => s_isWanted = true;
+    /// <remarks>With inline completions of sockets, this thread polls the sockets, and a caller that blocks would get no further answer.</remarks>
+    public static void Begin() => s_isWanted = Thread.CurrentThread.IsThreadPoolThread;
 
     public static void Continue(IThreadPoolWorkItem caller)
     {
