@@ -14,9 +14,6 @@ public sealed class CallbackQueue<T>(string name, int capacity, int pause, Actio
     /// <summary>Milliseconds without an item after which the thread ends.</summary>
     private const int IdleTime = 1_000;
 
-    /// <summary>Milliseconds for which <see cref="Flush"/> waits at most.</summary>
-    private const int FlushTime = 5_000;
-
     private readonly object _gate = new();
     private List<T> _waiting = [];
     private long _posted;
@@ -26,23 +23,24 @@ public sealed class CallbackQueue<T>(string name, int capacity, int pause, Actio
     private bool _hasThread;
     private bool _isIdle;
 
+    // True if a flush has timed out during the current batch.
+    private bool _isStuck;
+
+    /// <summary>Milliseconds for which <see cref="Flush"/> waits at most.</summary>
+    public int FlushTime { get; set; } = 5_000;
+
     /// <summary>Number of items that have found the queue full.</summary>
     public long Dropped => Volatile.Read(ref _dropped);
 
-    public void Post(in T item)
+    /// <summary>Queues an item, or drops it. Important items may exceed the capacity by an eighth.</summary>
+    public void Post(in T item, bool isImportant = false)
     {
         lock (_gate)
         {
-            if (_posted - _delivered >= capacity)
-            {
-                _dropped++;
-            }
-            else
-            {
-                _waiting.Add(item);
+            if (_posted - _delivered < capacity + (isImportant ? capacity / 8 : 0) && TryAdd(item))
                 _posted++;
-            }
-
+            else
+                _dropped++;
             _hasThread = _hasThread || TryStartThread();
             if (_isIdle)
                 Monitor.PulseAll(_gate);
@@ -50,7 +48,7 @@ public sealed class CallbackQueue<T>(string name, int capacity, int pause, Actio
         }
     }
 
-    /// <summary>Waits until the items that were posted before are delivered, for five seconds at most.</summary>
+    /// <summary>Waits until the items that were posted before are delivered. A callback that hangs delays only the first flush.</summary>
     public void Flush()
     {
         var end = Environment.TickCount64 + FlushTime;
@@ -59,8 +57,22 @@ public sealed class CallbackQueue<T>(string name, int capacity, int pause, Actio
             var posted = _flushUntil = _posted;
             if (_delivered < posted)
                 Monitor.PulseAll(_gate);
-            while (_delivered < posted && end - Environment.TickCount64 is > 0 and var left)
+            while (_delivered < posted && !_isStuck && end - Environment.TickCount64 is > 0 and var left)
                 Monitor.Wait(_gate, (int)left);
+            _isStuck |= _delivered < posted;
+        }
+    }
+
+    private bool TryAdd(in T item)
+    {
+        try
+        {
+            _waiting.Add(item);
+            return true;
+        }
+        catch (OutOfMemoryException)
+        {
+            return false;
         }
     }
 
@@ -95,6 +107,7 @@ public sealed class CallbackQueue<T>(string name, int capacity, int pause, Actio
         lock (_gate)
         {
             _delivered += count;
+            _isStuck = false;
             Monitor.PulseAll(_gate);
             if (count > 0 && _delivered >= _flushUntil)
                 Monitor.Wait(_gate, pause);

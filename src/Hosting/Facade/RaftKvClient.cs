@@ -29,6 +29,7 @@ public sealed class RaftKvClient : IDisposable
     private readonly CancellationTokenSource _stopping = new();
 #pragma warning restore CA2213
     private readonly Meter _meter;
+    private readonly QueuedLoggerFactory _loggers;
 
     /// <summary>Creates a client, and begins to connect. In a host, use <c>AddRaftKvClient</c> instead.</summary>
     /// <param name="options">The addresses of the nodes, and the token.</param>
@@ -44,13 +45,14 @@ public sealed class RaftKvClient : IDisposable
     {
         dialler ??= new SocketDialler(options);
         _meter = new Meter(new MeterOptions("RaftKv") { Version = PeerVersions.Program, Tags = [new("raftkv.node", options.Name)] });
+        _loggers = new QueuedLoggerFactory(loggers ?? NullLoggerFactory.Instance);
         var context = new ClientContext(clock)
         {
             InstanceName = options.Name,
             IsRemote = true,
             Metrics = new RequestMetrics(_meter),
             Stopping = _stopping.Token,
-            Logger = new QueuedLoggerFactory(loggers ?? NullLoggerFactory.Instance).CreateLogger<RaftKvClient>(),
+            Logger = _loggers.CreateLogger<RaftKvClient>(),
         };
         Executor = new RemoteExecutor(dialler, () => new(options.Name, options.Tenant, options.ReadToken()), monotonic, context)
         {
@@ -93,5 +95,6 @@ public sealed class RaftKvClient : IDisposable
         Renewer.Dispose();
         Executor.Dispose();
         _meter.Dispose();
+        _loggers.Dispose();
     }
 }

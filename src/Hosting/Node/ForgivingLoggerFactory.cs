@@ -29,7 +29,7 @@ internal sealed class ForgivingLoggerFactory(ILoggerFactory inner) : ILoggerFact
     {
     }
 
-    private sealed class ForgivingLogger(ILogger inner) : ILogger
+    internal sealed class ForgivingLogger(ILogger inner) : ILogger
     {
         public IDisposable? BeginScope<TState>(TState state)
             where TState : notnull

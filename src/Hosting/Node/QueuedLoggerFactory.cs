@@ -22,7 +22,9 @@ internal sealed partial class QueuedLoggerFactory : ILoggerFactory
         _queue = new CallbackQueue<Action>("raftkv-loggers", Capacity, pause: 0, Deliver);
     }
 
-    public ILogger CreateLogger(string categoryName) => new QueuedLogger(_inner.CreateLogger(categoryName), _queue);
+    /// <summary>Returns a logger that never throws. Queueing allocates, and a node also logs that the heap is full.</summary>
+    public ILogger CreateLogger(string categoryName) =>
+        new ForgivingLoggerFactory.ForgivingLogger(new QueuedLogger(_inner.CreateLogger(categoryName), _queue));
 
     public void AddProvider(ILoggerProvider provider) => _inner.AddProvider(provider);
 
@@ -65,7 +67,7 @@ internal sealed partial class QueuedLoggerFactory : ILoggerFactory
         public void Log<TState>(LogLevel logLevel, EventId eventId, TState state, Exception? exception, Func<TState, Exception?, string> formatter)
         {
             var context = ExecutionContext.Capture();
-            queue.Post(context is null ? () => Write(null) : () => ExecutionContext.Run(context, Write, null));
+            queue.Post(context is null ? () => Write(null) : () => ExecutionContext.Run(context, Write, null), logLevel >= LogLevel.Error);
 
             void Write(object? _)
             {

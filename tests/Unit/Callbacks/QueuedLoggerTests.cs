@@ -48,7 +48,22 @@ public sealed class QueuedLoggerTests : IDisposable
         Assert.Equal(Enumerable.Range(0, QueuedLoggerFactory.Capacity).Select(i => $"scope {i}"), _log.Lines.Where(line => line != warning));
     }
 
-    private static void Write(ILogger logger, string text) => logger.Log(LogLevel.Warning, default, text, null, static (state, _) => state);
+    [Fact]
+    public void A_flood_of_lesser_messages_leaves_room_for_an_error()
+    {
+        using var queued = new QueuedLoggerFactory(_log);
+        var logger = queued.CreateLogger("test");
+        _log.Open.Reset();
+        for (var i = 0; i < 2 * QueuedLoggerFactory.Capacity; i++)
+            Write(logger, "a client is gone", LogLevel.Debug);
+        Write(logger, "the disk has failed", LogLevel.Error);
+        _log.Open.Set();
+        queued.Flush();
+        Assert.Equal("the disk has failed", _log.Lines.Last());
+    }
+
+    private static void Write(ILogger logger, string text, LogLevel level = LogLevel.Warning) =>
+        logger.Log(level, default, text, null, static (state, _) => state);
 
     private sealed class BlockingLog : ILoggerFactory, ILogger
     {
