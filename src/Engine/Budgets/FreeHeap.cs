@@ -1,22 +1,30 @@
 namespace RaftKv.Engine.Budgets;
 
 /// <summary>The heap that is left for the waiting commands of all nodes of a process, beside the application's objects. Thread-safe.</summary>
-/// <remarks>Invariant: garbage causes no refusal, and a refused burst does not keep the collector running (FreeHeapTests).</remarks>
+/// <remarks>Invariant: a long collection stalls no caller, and a refused burst does not keep the collector running (FreeHeapTests).</remarks>
 /// <param name="limit">Returns the bytes up to which commands may fill the heap.</param>
-/// <param name="measure">Returns the bytes in the heap; with true, after a full collection.</param>
+/// <param name="measure">Returns the bytes in the heap; with true, after a collection, for which it is called on a separate thread.</param>
 /// <param name="milliseconds">A monotonic clock.</param>
 public sealed class FreeHeap(Func<long> limit, Func<bool, long> measure, Func<long> milliseconds)
 {
-    /// <summary>The result of a collection that leaves the heap nearly full is valid for this many times its duration.</summary>
+    /// <summary>A heap that stays nearly full is collected again after this many times the duration of the last collection.</summary>
     private const int PauseFactor = 20;
 
-    private readonly Lock _gate = new();
+    /// <summary>Milliseconds after the start of a collection until which callers wait for it. A caller can be a shard's thread.</summary>
+    private const int LongestWait = 50;
+
+    /// <summary>Milliseconds for which a measurement is valid at most, because the application allocates too.</summary>
+    private const int LongestValidity = 1_000;
+
+    private readonly object _gate = new();
     private long _waiting;
 
-    // The last measurement: free bytes plus those of the commands that waited then.
-    private long _room;
-    private long _validUntil = long.MinValue;
-    private bool _isWithoutGarbage;
+    // The last measurement, and the one after the last collection: free bytes plus those of the commands that waited then.
+    private long _room, _collectedRoom;
+    private long _validUntil = long.MinValue, _pausesUntil = long.MinValue;
+    private long? _collectsSince;
+
+    private long Waiting => Volatile.Read(ref _waiting);
 
     /// <summary>Counts commands that begin to wait. Negative bytes have ended.</summary>
     public void Add(long bytes) => Interlocked.Add(ref _waiting, bytes);
@@ -26,26 +34,51 @@ public sealed class FreeHeap(Func<long> limit, Func<bool, long> measure, Func<lo
     {
         lock (_gate)
         {
-            var began = milliseconds();
-            if (began > _validUntil)
-                Measure(collects: false);
-            if (bytes > Free && !_isWithoutGarbage)
-            {
-                Measure(collects: true);
-                if (bytes + (limit() / 32) > Free)
-                    _validUntil += PauseFactor * Math.Max(1, _validUntil - began);
-            }
-
-            return bytes <= Free;
+            var now = milliseconds();
+            if (now > _validUntil)
+                (_room, _validUntil) = (limit() - measure(false) + Waiting, now);
+            if (bytes <= _room - Waiting)
+                return true;
+            if (_collectsSince is null && (now > _pausesUntil || !IsNearlyFull(bytes)))
+                StartCollection(bytes, now);
+            var since = _collectsSince;
+            while (_collectsSince == since && since + LongestWait - milliseconds() is > 0 and long left)
+                Monitor.Wait(_gate, (int)left);
+            return bytes <= _room - Waiting;
         }
     }
 
-    private long Free => _room - Volatile.Read(ref _waiting);
+    /// <summary>True if another collection would gain little, unless the application has released objects since the last one.</summary>
+    private bool IsNearlyFull(long bytes) => bytes + (limit() / 32) > _collectedRoom - Waiting;
 
-    private void Measure(bool collects)
+    private void StartCollection(long bytes, long now)
     {
-        _room = limit() - measure(collects) + Volatile.Read(ref _waiting);
-        _isWithoutGarbage = collects;
-        _validUntil = milliseconds();
+        try
+        {
+            new Thread(() => Collect(bytes, now)) { Name = "raftkv-collect", IsBackground = true }.UnsafeStart();
+            _collectsSince = now;
+        }
+        catch (OutOfMemoryException)
+        {
+            // The process is out of threads or memory. The next request tries again.
+            return;
+        }
+    }
+
+    private void Collect(long bytes, long began)
+    {
+        var waited = Waiting;
+        var free = limit() - measure(true);
+        lock (_gate)
+        {
+            var now = milliseconds();
+            _room = free + Waiting;
+            // Commands that have ended meanwhile can survive this collection, but not the next one.
+            _collectedRoom = Math.Max(_room, free + waited);
+            _pausesUntil = now + (PauseFactor * Math.Max(1, now - began));
+            _validUntil = IsNearlyFull(bytes) ? Math.Min(_pausesUntil, now + LongestValidity) : now;
+            _collectsSince = null;
+            Monitor.PulseAll(_gate);
+        }
     }
 }

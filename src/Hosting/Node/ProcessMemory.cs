@@ -5,7 +5,7 @@ namespace RaftKv.Hosting.Node;
 
 /// <summary>Gives the nodes of a process their memory budgets. Nodes without a budget in their options share the default. Thread-safe.</summary>
 /// <param name="available">Bytes that the process may use.</param>
-/// <param name="measureHeap">Returns the bytes in the heap; with true, after a full collection.</param>
+/// <param name="measureHeap">Returns the bytes in the heap; with true, after a collection.</param>
 internal sealed class ProcessMemory(long available, Func<bool, long> measureHeap)
 {
     /// <summary>Heap that a node needs to work off a burst.</summary>
@@ -18,7 +18,10 @@ internal sealed class ProcessMemory(long available, Func<bool, long> measureHeap
     private int _nodes;
     private int _sharingNodes;
 
-    public static ProcessMemory Current { get; } = new(MemoryDefaults.Available, MeasureHeap);
+    public static ProcessMemory Current { get; } = new(MemoryDefaults.Available, ManagedHeap.Measure);
+
+    /// <summary>A monotonic clock.</summary>
+    public Func<long> Milliseconds { get; init; } = static () => Environment.TickCount64;
 
     /// <summary>Returns the budget that a node has while it is the only one of its process.</summary>
     public long BudgetOf(RaftKvOptions options, int shards = 1)
@@ -53,18 +56,10 @@ internal sealed class ProcessMemory(long available, Func<bool, long> measureHeap
 
     public void OnNodeStopped(RaftKvOptions options) => CountNodes(options, -1);
 
-    private static long MeasureHeap(bool collects)
-    {
-        // GetTotalMemory would collect repeatedly, and wait for the application's finalizers.
-        if (collects)
-            GC.Collect();
-        return GC.GetTotalMemory(forceFullCollection: false);
-    }
-
     private FreeHeap CreateHeap() => new(
         () => available - Math.Min(available / 3, SpareBytes * Math.Max(1, Volatile.Read(ref _nodes))),
         measureHeap,
-        static () => Environment.TickCount64);
+        Milliseconds);
 
     private void CountNodes(RaftKvOptions options, int change)
     {

@@ -15,7 +15,10 @@ public sealed class FreeHeapTests
     public void The_nodes_of_a_process_share_the_heap_that_the_application_leaves(long application, long garbage, long first, long second)
     {
         var nodes = new List<RequestMemory>();
-        var process = new ProcessMemory(1024 * Mebibyte, collects => ((application + (collects ? 0 : garbage)) * Mebibyte) + nodes.Sum(n => n.Used));
+        var process = new ProcessMemory(1024 * Mebibyte, collects => ((application + (collects ? 0 : garbage)) * Mebibyte) + nodes.Sum(n => n.Used))
+        {
+            Milliseconds = static () => 0,
+        };
         foreach (var expected in new[] { first, second })
         {
             var node = new RequestMemory(process.CreateBudget(new(), shards: 1));
@@ -23,6 +26,29 @@ public sealed class FreeHeapTests
             while (node.HasRoom("a", Mebibyte))
                 node.Add("a", Mebibyte);
             Assert.Equal(expected, node.Used / Mebibyte);
+        }
+    }
+
+    [Fact]
+    public void Callers_do_not_wait_for_a_long_collection_and_its_result_does_not_hide_later_objects()
+    {
+        using var ended = new ManualResetEventSlim();
+        long now = 0, collections = 0, used = 1_000;
+        var heap = new FreeHeap(static () => 1_000, Measure, () => Volatile.Read(ref now));
+        Assert.Equal((false, false), (heap.HasRoom(10), heap.HasRoom(10)));
+        ended.Set();
+        Assert.True(SpinWait.SpinUntil(() => heap.HasRoom(10), TimeSpan.FromSeconds(30)));
+        (now, used) = (7_000, 995);
+        Assert.Equal((false, 1), (heap.HasRoom(10), collections));
+
+        long Measure(bool collects)
+        {
+            if (!collects)
+                return used;
+            collections++;
+            Volatile.Write(ref now, 5_000);
+            ended.Wait(TimeSpan.FromSeconds(30));
+            return 990;
         }
     }
 
