@@ -161,7 +161,7 @@ internal sealed class LoadExchange(string node, RequestMetrics metrics, TimeProv
         // A node that was restarted has forgotten the seconds before.
         if (_nodes.TryGetValue(load.Node, out var last) && last.Load.RequestsPerSecond.Count > load.RequestsPerSecond.Count)
         {
-            var missed = new long[(int)Math.Min(Seconds, clock.GetElapsedTime(last.At).TotalSeconds)];
+            var missed = new long[(int)Math.Min(Seconds, Math.Round(clock.GetElapsedTime(last.At).TotalSeconds))];
             var earlier = last.Load.RequestsPerSecond.Concat(missed).SkipLast(load.RequestsPerSecond.Count);
             load = load with { RequestsPerSecond = [.. earlier.Concat(load.RequestsPerSecond).TakeLast(Seconds)] };
         }

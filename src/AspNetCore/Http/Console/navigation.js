@@ -76,3 +76,5 @@ function startBrowser() {
 }
 
 addEventListener('hashchange', () => $('browse').hidden || showAddress())
+// A link to the open address reads its content again, such as a page of dead letters.
+addEventListener('click', ({ target }) => target.closest('a')?.href === location.href && showAddress())

@@ -69,6 +69,9 @@ public sealed class ConsoleNavigationTests(Browser browser) : IClassFixture<Brow
         await page.ReloadAsync();
         await Expect(page.Locator("#letters-title")).ToHaveTextAsync($"Dead letters of {Odd}");
         await Expect(page.Locator("#letters .mono")).ToHaveTextAsync("lost");
+        await node.Tenants.Open("shop34").Queue(Odd).DeadLetters.EnqueueAsync("later");
+        await FollowAsync(page, "2 dead letters");
+        await Expect(page.Locator("#letters .mono")).ToHaveCountAsync(2);
         Assert.Empty(browser.Errors);
     }
 
