@@ -12,13 +12,13 @@ namespace RaftKv.Bench.Clients;
 /// <summary>Command <c>client</c>: measures <see cref="RaftKvClient"/> beside StackExchange.Redis at the leader of the same three nodes.</summary>
 public static class ClientCommand
 {
-    private const int Keys = 10_000, WarmUpRounds = 7;
+    private const int Keys = 10_000, WarmUpRounds = 7, Loads = 4;
 
     /// <summary>Creates the command.</summary>
     public static Command Create()
     {
         var server = new Option<FileInfo>("--server") { Description = "the host raftkv", Required = true };
-        var rounds = new Option<uint>("--rounds") { Description = "how often each load is measured", DefaultValueFactory = _ => 11 };
+        var rounds = new Option<uint>("--rounds") { Description = "how often each load is measured", DefaultValueFactory = _ => 20 };
         var command = new Command("client", "measure the .NET client beside StackExchange.Redis, in turns") { server, rounds };
         command.SetAction(async (parsed, cancellation) =>
         {
@@ -90,10 +90,15 @@ public static class ClientCommand
 
         byte[] Key() => keys[Random.Shared.Next(Keys)];
 
-        async Task AddAsync(string name, LoadOptions load, Func<int, ValueTask> own, Func<int, ValueTask> other) => results.Add((
-            load.Clients == 1 ? $"p50 of one caller's {name} in microseconds" : $"{name} a second with {load.Clients} callers",
-            FigureOf(load, await CallLoop.RunAsync(load, own, cancellation)),
-            FigureOf(load, await CallLoop.RunAsync(load, other, cancellation))));
+        async Task AddAsync(string name, LoadOptions load, Func<int, ValueTask> own, Func<int, ValueTask> other)
+        {
+            // The side that runs first follows another kind of load, so the sides change places in each round.
+            var isOwnFirst = results.Count / Loads % 2 == 0;
+            var first = FigureOf(load, await CallLoop.RunAsync(load, isOwnFirst ? own : other, cancellation));
+            var second = FigureOf(load, await CallLoop.RunAsync(load, isOwnFirst ? other : own, cancellation));
+            var title = load.Clients == 1 ? $"p50 of one caller's {name} in microseconds" : $"{name} a second with {load.Clients} callers";
+            results.Add(isOwnFirst ? (title, first, second) : (title, second, first));
+        }
     }
 
     private static double FigureOf(LoadOptions load, LatencyHistogram calls) =>
