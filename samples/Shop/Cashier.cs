@@ -3,9 +3,8 @@ using RaftKv.Hosting.Collections;
 
 namespace RaftKv.Samples.Shop;
 
-/// <summary>Books orders, on every instance. If this one dies or stands still, the others get the orders that it has begun.</summary>
-internal sealed class Cashier([FromKeyedServices("shop")] Tenant shop, RaftKvNode node, Books books, Prices prices, ShopSettings settings)
-    : BackgroundService
+/// <summary>Books orders, on every instance and worker. If this one dies or stands still, the others get the orders that it has begun.</summary>
+internal sealed class Cashier([FromKeyedServices("shop")] Tenant shop, Books books, Prices prices, ShopSettings settings) : BackgroundService
 {
     protected override Task ExecuteAsync(CancellationToken stoppingToken) => books.Orders.ProcessAsync(BookAsync, concurrency: 8, stoppingToken);
 
@@ -20,7 +19,7 @@ internal sealed class Cashier([FromKeyedServices("shop")] Tenant shop, RaftKvNod
         // This part cannot: the booking and the end of the message take effect together, and only for its present worker.
         await shop.TransactAsync(async tx =>
         {
-            await books.Ledger.In(tx).AppendAsync(new Booking(order.Id, order.Product, cents, node.Name, message.Attempt));
+            await books.Ledger.In(tx).AppendAsync(new Booking(order.Id, order.Product, cents, settings.ProcessName, message.Attempt));
             message.Complete(tx);
         }, cancellationToken: stop);
     }

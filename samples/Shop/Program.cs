@@ -8,13 +8,22 @@ using RaftKv.Redis;
 using RaftKv.Samples.Counter;
 using RaftKv.Samples.Shop;
 
-// A shop with three instances and no other software. run.sh gives each its name and addresses; README.md is the tour.
+// A shop with three instances, any number of workers, and no other software. run.sh gives each its name and addresses; README.md is the tour.
 var builder = WebApplication.CreateBuilder(args);
 builder.Logging.AddSimpleConsole(o => o.SingleLine = true).AddFilter("Microsoft.AspNetCore", LogLevel.Warning);
 
-// The node, which finds the others by the setting Join, and its port for Redis clients.
-builder.Services.AddRaftKv(builder.Configuration.GetSection("RaftKv"));
-builder.Services.AddRaftKvRedisPort(builder.Configuration["Redis"] ?? "127.0.0.1:6379");
+var isWorker = builder.Configuration.GetSection("RaftKvClient").Exists();
+if (isWorker)
+{
+    // A worker has no data and no vote, so any number of them can come and go. It runs the same services as an instance.
+    builder.Services.AddRaftKvClient(builder.Configuration.GetSection("RaftKvClient"));
+}
+else
+{
+    // The node, which finds the others by the setting Join, and its port for Redis clients.
+    builder.Services.AddRaftKv(builder.Configuration.GetSection("RaftKv"));
+    builder.Services.AddRaftKvRedisPort(builder.Configuration["Redis"] ?? "127.0.0.1:6379");
+}
 
 // The default tenant needs no token at the Redis port. A tenant of its own can have quotas and partitions.
 var tenant = builder.Configuration.GetValue<bool>("OwnTenant") ? "shop" : null;
@@ -63,7 +72,7 @@ app.UseRateLimiter();
 app.MapHealthChecks("/health");
 
 // The console, and the routes for the command raftkv. A service with a login adds RequireAuthorization for its operators.
-if (app.Configuration["OperatorKey"] is { Length: > 0 } operatorKey)
+if (!isWorker && app.Configuration["OperatorKey"] is { Length: > 0 } operatorKey)
     app.MapRaftKv("/raftkv").AllowTokens(operatorKey);
 
 app.MapGet("/", (ShopSettings settings) => settings.Greeting);

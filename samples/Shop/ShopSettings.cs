@@ -5,6 +5,9 @@ namespace RaftKv.Samples.Shop;
 /// <summary>The section <c>Shop</c> of the configuration. A mistyped value reaches all instances at once, so it throws nothing.</summary>
 internal sealed class ShopSettings(IConfiguration configuration)
 {
+    /// <summary>Name of this worker or instance in the ledger.</summary>
+    public string ProcessName { get; } = configuration["RaftKvClient:Name"] ?? configuration["RaftKv:NodeName"] ?? Environment.MachineName;
+
     /// <summary>Any value but <c>true</c> closes the shop.</summary>
     public bool IsOpen => configuration["Shop:IsOpen"] is not { } value || (bool.TryParse(value, out var isOpen) && isOpen);
 

@@ -5,7 +5,7 @@ using RaftKv.Tests.Jepsenish.Nemesis;
 
 namespace RaftKv.Tests.Jepsenish.Scenarios;
 
-/// <summary>An instance of <c>samples/Shop</c> as a real process, and a client of it.</summary>
+/// <summary>An instance or a worker of <c>samples/Shop</c> as a real process, and a client of it.</summary>
 internal sealed class ShopInstance(string name, string directory) : IDisposable
 {
     private const string OperatorKey = "the-key-of-the-test";
@@ -20,6 +20,8 @@ internal sealed class ShopInstance(string name, string directory) : IDisposable
     public string DataDirectory => Path.Combine(directory, name);
 
     public string PeerAddress { get; } = $"127.0.0.1:{FreePorts.Take()}";
+
+    public string ClientAddress { get; } = $"127.0.0.1:{FreePorts.Take()}";
 
     public int RedisPort { get; } = FreePorts.Take();
 
@@ -43,20 +45,15 @@ internal sealed class ShopInstance(string name, string directory) : IDisposable
     /// <summary>The setting that switches on the endpoints for <see cref="OperateAsync"/>.</summary>
     public static string OperatorSetting => $"--OperatorKey={OperatorKey}";
 
-    public void Start(IEnumerable<ShopInstance> join, IEnumerable<string>? settings = null, MachineShim? machine = null)
-    {
-        _process?.Dispose();
-        _process = ServerProcess.Start(
-            Path.Combine(directory, "shop"),
-            ["--contentRoot", directory, "--urls", $"{_http.BaseAddress}", "--Redis", $"127.0.0.1:{RedisPort}",
-                "--Logging:Console:LogToStandardErrorThreshold", "Trace",
-                "--RaftKv:NodeName", name, "--RaftKv:DataDirectory", DataDirectory, $"--RaftKv:Members:{name}", PeerAddress,
-                "--RaftKv:Join", string.Join(',', join.Select(instance => instance.PeerAddress)), "--RaftKv:StoreMemoryBytes", "128MiB",
-                .. settings ?? []],
-            Path.Combine(directory, $"{name}.log"),
-            // The machine may have few watches of files left.
-            new Dictionary<string, string>(machine?.Environment.ToArray() ?? []) { ["DOTNET_hostBuilder__reloadConfigOnChange"] = "false" });
-    }
+    public void Start(IEnumerable<ShopInstance> join, IEnumerable<string>? settings = null, MachineShim? machine = null) => StartProcess(
+        ["--Redis", $"127.0.0.1:{RedisPort}",
+            "--RaftKv:NodeName", name, "--RaftKv:DataDirectory", DataDirectory, $"--RaftKv:Members:{name}", PeerAddress,
+            "--RaftKv:Join", string.Join(',', join.Select(instance => instance.PeerAddress)), "--RaftKv:StoreMemoryBytes", "128MiB",
+            .. settings ?? []],
+        machine);
+
+    public void StartAsWorker(IEnumerable<ShopInstance> instances, IEnumerable<string> settings, MachineShim machine) => StartProcess(
+        ["--RaftKvClient:Name", name, "--RaftKvClient:Addresses", string.Join(',', instances.Select(i => i.ClientAddress)), .. settings], machine);
 
     public Task KillAsync() => Process.IsAlive ? Process.KillAsync() : throw new InvalidOperationException($"it has ended by itself: {LastLines}");
 
@@ -87,6 +84,17 @@ internal sealed class ShopInstance(string name, string directory) : IDisposable
     {
         _process?.Dispose();
         _http.Dispose();
+    }
+
+    private void StartProcess(string[] settings, MachineShim? machine)
+    {
+        _process?.Dispose();
+        _process = ServerProcess.Start(
+            Path.Combine(directory, "shop"),
+            ["--contentRoot", directory, "--urls", $"{_http.BaseAddress}", "--Logging:Console:LogToStandardErrorThreshold", "Trace", .. settings],
+            Path.Combine(directory, $"{name}.log"),
+            // The machine may have few watches of files left.
+            new Dictionary<string, string>(machine?.Environment.ToArray() ?? []) { ["DOTNET_hostBuilder__reloadConfigOnChange"] = "false" });
     }
 
     private async Task<T?> AskAsync<T>(HttpMethod method, string path, Func<HttpResponseMessage, Task<T>> read)

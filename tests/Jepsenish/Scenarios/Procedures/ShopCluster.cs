@@ -17,6 +17,7 @@ internal sealed class ShopCluster : IDisposable
     private readonly List<ShopInstance> _created = [];
     private readonly MachineShim _clock;
     private volatile ShopInstance[] _all = [];
+    private volatile ShopInstance[] _workers = [];
     private TimeSpan _clockOffset;
     private bool _shouldKeepLogs;
 
@@ -31,6 +32,7 @@ internal sealed class ShopCluster : IDisposable
         (Tenant, _clock) = (tenant, new MachineShim(library, Path.Combine(_directory, "clock")));
         Archive = Directory.CreateDirectory(Path.Combine(_directory, "archive")).FullName;
         ShopInstance.Install(_directory);
+        File.WriteAllText(TokenFile, CreateKey());
     }
 
     /// <summary>Name of the tenant with the shop's data.</summary>
@@ -52,6 +54,11 @@ internal sealed class ShopCluster : IDisposable
 
     /// <summary>The wall clock of all instances.</summary>
     public DateTimeOffset Now => TimeProvider.System.GetUtcNow() + _clockOffset;
+
+    private string TokenFile => Path.Combine(_directory, "client-token");
+
+    private string[] CommonSettings =>
+        [$"--OwnTenant={Tenant != "default"}", "--Shop:PaymentTime=00:00:00.2", "--Logging:Console:FormatterOptions:TimestampFormat=HH:mm:ss.fff "];
 
     public static string CreateKey() => RandomNumberGenerator.GetHexString(64);
 
@@ -84,6 +91,19 @@ internal sealed class ShopCluster : IDisposable
         _all = all;
         foreach (var instance in added)
             await UntilAsync($"{instance.Name} is ready", instance.IsReadyAsync);
+    }
+
+    /// <summary>Starts workers without data, and waits until they are ready.</summary>
+    public async Task<ShopInstance[]> AddWorkersAsync(int count)
+    {
+        ShopInstance[] added = [.. Enumerable.Range(_workers.Length + 1, count).Select(number => new ShopInstance($"w{number}", _directory))];
+        _created.AddRange(added);
+        foreach (var worker in added)
+            worker.StartAsWorker(_all, [.. CommonSettings, $"--RaftKvClient:TokenFile={TokenFile}", .. Settings], _clock);
+        _workers = [.. _workers, .. added];
+        foreach (var worker in added)
+            await UntilAsync($"{worker.Name} is ready", worker.IsReadyAsync);
+        return added;
     }
 
     /// <summary>Gives up the machine of a stopped instance, with its disk.</summary>
@@ -171,8 +191,8 @@ internal sealed class ShopCluster : IDisposable
         string[] archive = instance.Name == "n1" ? [$"--RaftKv:ArchiveDirectory={Archive}", "--RaftKv:ArchiveInterval=1s"] : [];
         instance.Start(
             join,
-            [ShopInstance.OperatorSetting, $"--OwnTenant={Tenant != "default"}",
-                "--Shop:PaymentTime=00:00:00.2", "--Logging:Console:FormatterOptions:TimestampFormat=HH:mm:ss.fff ",
+            [ShopInstance.OperatorSetting, .. CommonSettings,
+                $"--RaftKv:ClientAddress={instance.ClientAddress}", $"--RaftKv:ClientTokenFile={TokenFile}",
                 $"--RaftKv:ClusterSecretFile={instance.DataDirectory}.secret", $"--RaftKv:KeyFile={instance.DataDirectory}.key",
                 "--RaftKv:Groups=4", "--RaftKv:LogSegmentBytes=4MiB", .. archive, .. Settings],
             _clock);
@@ -180,7 +200,7 @@ internal sealed class ShopCluster : IDisposable
 
     private void AssertNoneHasEnded()
     {
-        if (Array.Find(_all, instance => instance.Process is { IsExpectedToEnd: false, IsAlive: false }) is { } ended)
+        if (_all.Concat(_workers).FirstOrDefault(instance => instance.Process is { IsExpectedToEnd: false, IsAlive: false }) is { } ended)
             Assert.Fail($"{ended.Name} has ended by itself, with exit code {ended.Process.ExitCode}");
     }
 }
