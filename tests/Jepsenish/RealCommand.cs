@@ -25,8 +25,9 @@ internal static class RealCommand
         {
             Description = "TLS between the nodes, encrypted data, three shards, an archive, databases, moving partitions and restores, all at once.",
         };
+        var dotNet = new Option<bool>("--dotnet-clients") { Description = "Clients without data cause the load, instead of Redis clients." };
         var command = new Command("real", "Runs three real processes under faults, with clients on all of them, and checks what they saw.") { minutes,
-            server, seed, keep, faults, everything };
+            server, seed, keep, faults, everything, dotNet };
         command.SetAction(async (parsed, _) =>
         {
             if (!TryParseFaults(parsed.GetValue(faults), out var repertoire))
@@ -39,6 +40,7 @@ internal static class RealCommand
                 Keep = parsed.GetValue(keep),
                 Faults = repertoire,
                 Everything = parsed.GetValue(everything),
+                HasDotNetClients = parsed.GetValue(dotNet),
             };
             return await RunAsync(options);
         });

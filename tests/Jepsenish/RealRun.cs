@@ -34,6 +34,9 @@ internal sealed record RealRunOptions
     /// </summary>
     public bool Everything { get; init; }
 
+    /// <summary>True if clients without data cause the load, on moving partitions. The final reads still use the Redis port of each node.</summary>
+    public bool HasDotNetClients { get; init; }
+
     /// <summary>Server program; null for the one built with the tests.</summary>
     public string? Server { get; init; }
 
@@ -74,6 +77,7 @@ internal sealed class RealRun
     private string _directory = "";
     private long _looks;
     private Login? _login;
+    private DotNetClients? _dotNet;
 
     // Null if the cluster has no collections.
     private QueueWorkload? _queue;
@@ -94,6 +98,12 @@ internal sealed class RealRun
 
     /// <summary>True if the clients have also used all five kinds of collections.</summary>
     public bool HasUsedCollections => _queue is not null;
+
+    /// <summary>Number of writes of .NET clients whose outcome was unknown, and was then found out.</summary>
+    public int Resolved => _dotNet?.Calls.Resolved ?? 0;
+
+    /// <summary>Number of operations by kind and outcome, such as "transfer ok".</summary>
+    public IReadOnlyDictionary<string, int> Outcomes => _recorder.Outcomes;
 
     /// <summary>Longest time without an acknowledged write.</summary>
     public TimeSpan LongestUnavailability => _recorder.LongestUnavailability;
@@ -138,6 +148,7 @@ internal sealed class RealRun
         if (_options.Everything)
             text.AppendLine(CultureInfo.InvariantCulture, $"copies restored beside the faults: {_restored}");
         text.AppendLine(CultureInfo.InvariantCulture, $"operations: {List(_recorder.Outcomes)}");
+        text.Append(_dotNet?.Calls);
         if (_recorder.Refusals.Count > 0)
             text.AppendLine(CultureInfo.InvariantCulture, $"error replies: {List(_recorder.Refusals)}");
         text.AppendLine(CultureInfo.InvariantCulture, $"longest time without an acknowledged write: {LongestUnavailability.TotalMilliseconds:F0} ms");
@@ -182,21 +193,26 @@ internal sealed class RealRun
 
     private async Task DriveAsync(RealCluster cluster, Action<string> say)
     {
+        _dotNet = _options.HasDotNetClients ? new DotNetClients(cluster, _options.Seed) : null;
         await cluster.StartAsync();
         await cluster.AwaitLeaderAsync();
         // In half of the seeds, clients use a tenant whose partitions move. The default tenant never moves.
-        using var shuffle = _options.Everything || _options.Seed / 2 % 2 == 0 ? new PartitionShuffle(cluster, new Random(_options.Seed)) : null;
+        using var shuffle = _options.Everything || _options.HasDotNetClients || _options.Seed / 2 % 2 == 0
+            ? new PartitionShuffle(cluster, new Random(_options.Seed)) : null;
         _login = shuffle is null ? null : await shuffle.CreateAsync();
         var registers = new RegisterWorkload(_recorder, _options.Seed);
         var ledger = new LedgerWorkload(_recorder, _options.Seed);
-        var bank = new BankWorkload(_recorder, _options.Seed);
+        var bank = new BankWorkload(_recorder, _options.Seed) { IsExact = _options.HasDotNetClients };
         var locks = new LockWorkload(_recorder, _options.Seed);
-        _queue = await QueueWorkload.IsPossibleAsync(cluster, RecoveryTime) ? new QueueWorkload(_recorder, _options.Seed, RecoveryTime) : null;
+        _queue = _dotNet is null && await QueueWorkload.IsPossibleAsync(cluster, RecoveryTime)
+            ? new QueueWorkload(_recorder, _options.Seed, RecoveryTime) : null;
         using var injector = new FaultInjector(cluster, new Random(_options.Seed), _options.Faults);
         _injected = injector.Injected;
         _healings = injector.Healings;
         using var end = new CancellationTokenSource();
-        var clients = StartClients(cluster, registers, ledger, bank, locks, end.Token);
+        var clients = _dotNet is null
+            ? StartClients(cluster, registers, ledger, bank, locks, end.Token)
+            : [_dotNet.RunAsync(_login!, [("registers", registers.CallAsync), ("ledger", ledger.CallAsync), ("bank", bank.CallAsync)], end.Token)];
         if (shuffle is not null)
             clients.Add(Task.Run(() => shuffle.RunAsync(end.Token)));
         var restores = _options.Everything ? new ArchiveRestores(cluster, _directory, _login!.Tenant, new Random(_options.Seed)) : null;
@@ -224,6 +240,7 @@ internal sealed class RealRun
             await end.CancelAsync();
             await Task.WhenAll(clients);
         }
+        _problems.AddRange(_dotNet?.Problems ?? []);
         _acknowledged = ledger.Acknowledged;
         (_moves, _groups) = (shuffle?.Begun ?? 0, shuffle?.Groups ?? default);
         if (shuffle is not null && !await shuffle.HaveArrivedAsync(RecoveryTime))
@@ -288,7 +305,9 @@ internal sealed class RealRun
                 // On a slow disk it takes longer until there is data to lose.
                 await RealTime.Until(() => Task.FromResult(ledger.Acknowledged > FewestWrites), RecoveryTime);
                 say(fault.ToString());
+                var begin = RealTime.Now;
                 await injector.InjectAsync(fault, hold);
+                _dotNet?.Calls.AddFault(fault, begin);
                 await cluster.HealAsync();
             }
         }

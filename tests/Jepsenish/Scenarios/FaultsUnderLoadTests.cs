@@ -35,6 +35,23 @@ public class FaultsUnderLoadTests(ITestOutputHelper output)
     public Task A_node_restarts_in_a_loop_and_another_is_stopped_for_maintenance() =>
     RunAsync((Fault.RestartLoop, TimeSpan.Zero), (Fault.Terminate, TimeSpan.FromSeconds(1)));
 
+    [SkippableFact]
+    public async Task Clients_without_data_learn_each_outcome_while_nodes_are_killed_and_frozen()
+    {
+        var hold = TimeSpan.FromSeconds(2);
+        var run = await RealRun.RunAsync(new RealRunOptions
+        {
+            Seed = Seed,
+            Duration = TimeSpan.Zero,
+            HasDotNetClients = true,
+            Script = [(Fault.PauseLeader, hold), (Fault.KillLeader, hold), (Fault.PauseAny, hold), (Fault.KillAll, TimeSpan.Zero)],
+        });
+        output.WriteLine(run.ToString());
+        Assert.True(run.Passed, run.ToString());
+        Assert.True(run.Resolved > 0, "no outcome was unknown: the run proves little");
+        Assert.All(["read ok", "write ok", "compareandset ok", "increment ok", "transfer ok"], kind => Assert.Contains(kind, run.Outcomes));
+    }
+
     private async Task RunAsync(params (Fault Fault, TimeSpan Hold)[] script)
     {
         var run = await RealRun.RunAsync(

@@ -28,6 +28,17 @@ internal sealed class LedgerWorkload(Recorder recorder, int seed, int counters =
         return (_, client) => random.Next(2) == 0 ? IncrementAsync(client, random.Next(counters)) : InsertAsync(client);
     }
 
+    /// <summary>Increments a counter through the .NET API.</summary>
+    public async Task CallAsync(Caller caller)
+    {
+        var counter = caller.Random.Next(counters);
+        string? returned = null;
+        var outcome = await caller.WriteAsync(async tenant => returned = $"{await tenant.IncrementAsync(Counter(counter))}");
+        recorder.Count("increment", outcome);
+        if (outcome == EventType.Ok)
+            AddIncrement(counter, returned);
+    }
+
     /// <summary>Compares the final state of one node with the acknowledged writes. Returns one sentence per problem.</summary>
     /// <exception cref="IOException">The connection failed.</exception>
     /// <exception cref="OperationCanceledException">The reply did not arrive in time.</exception>
@@ -71,13 +82,16 @@ internal sealed class LedgerWorkload(Recorder recorder, int seed, int counters =
     {
         var reply = await Worker.TryAsync(client, "INCR", Counter(counter));
         if (reply is { IsError: false })
-        {
-            Interlocked.Increment(ref _done[counter]);
-            // If two increments return the same number, one of them was lost.
-            if (!_returned.TryAdd((counter, reply.Text!), true))
-                _problems.Enqueue($"{Counter(counter)}: two increments returned {reply.Text}");
-        }
+            AddIncrement(counter, reply.Text);
         Count("increment", reply, ref _unknown[counter]);
+    }
+
+    private void AddIncrement(int counter, string? returned)
+    {
+        Interlocked.Increment(ref _done[counter]);
+        // If two increments return the same number, one of them was lost.
+        if (returned is not null && !_returned.TryAdd((counter, returned), true))
+            _problems.Enqueue($"{Counter(counter)}: two increments returned {returned}");
     }
 
     private void Count(string kind, RespReply? reply, ref long unknown)

@@ -31,7 +31,7 @@ internal sealed class RegisterWorkload(Recorder recorder, int seed, int register
         var random = new Random((seed * 1009) + worker);
         return (self, client) =>
         {
-            var key = Key(Interlocked.Increment(ref _operations) / (registers * operationsPerRegister), random.Next(registers));
+            var key = NextKey(random);
             return random.Next(10) switch
             {
                 < 5 => ReadAsync(self, client, key),
@@ -39,6 +39,24 @@ internal sealed class RegisterWorkload(Recorder recorder, int seed, int register
                 _ => CompareAndSetAsync(self, client, key, NewValue()),
             };
         };
+    }
+
+    /// <summary>Reads a register through the .NET API, and then writes it or compares and sets it.</summary>
+    public async Task CallAsync(Caller caller)
+    {
+        var (key, value) = (NextKey(caller.Random), NewValue());
+        string? found = null;
+        recorder.Add(EventType.Invoke, caller.Process, Function.Read, key, null);
+        var isRead = await caller.TryReadAsync(async tenant => found = (await tenant.GetAsync(key))?.Text);
+        recorder.Add(isRead ? EventType.Ok : EventType.Fail, caller.Process, Function.Read, key, found);
+
+        var expected = caller.Random.Next(2) == 0 ? found : null;
+        var function = expected is null ? Function.Write : Function.CompareAndSet;
+        recorder.Add(EventType.Invoke, caller.Process, function, key, value, expected);
+        var outcome = expected is null
+            ? await caller.WriteAsync(tenant => tenant.PutAsync(key, value).AsTask())
+            : await caller.WriteIfAsync(async tenant => (await tenant.CompareAndSetAsync(key, expected, value)).Succeeded);
+        recorder.Add(outcome, caller.Process, function, key, value, expected);
     }
 
     /// <summary>Reads a register and records the result. Also used for the final reads.</summary>
@@ -104,6 +122,9 @@ internal sealed class RegisterWorkload(Recorder recorder, int seed, int register
         if (lost)
             throw new ConnectionLostException();
     }
+
+    private string NextKey(Random random) =>
+        Key(Interlocked.Increment(ref _operations) / (registers * operationsPerRegister), random.Next(registers));
 
     private string NewValue() => $"v{Interlocked.Increment(ref _values)}";
 
