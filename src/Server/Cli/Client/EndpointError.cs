@@ -54,7 +54,7 @@ internal static class EndpointError
                 throw new CommandLineException(ExitCode.Unreachable, $"{endpoint} did not answer like a RaftKv node; check the prefix of MapRaftKv");
         }
 
-        if (status is >= 300 and < 400)
+        if (status is >= 300 and < 400 || (status < 300 && type == "text/html"))
             throw NotANode(endpoint);
     }
 
