@@ -16,7 +16,8 @@ public sealed class RaftKvEndpointConventionBuilder : IEndpointConventionBuilder
     /// </summary>
     /// <remarks>
     /// Beside <c>RequireAuthorization</c>, a request needs either a user who meets the policy, or a token. Without a policy, the console asks for a
-    /// token, and the empty console, the probes and the OpenAPI document are open to all. The application's fallback policy does not apply.
+    /// token, and the empty console, the probes and the OpenAPI document are open to all. Neither the application's fallback policy nor
+    /// a policy of a surrounding route group applies to tokens.
     /// </remarks>
     /// <param name="administratorToken">
     /// A random secret of at least 16 characters that is valid as an administrator's token, even while the cluster has no leader. With it,

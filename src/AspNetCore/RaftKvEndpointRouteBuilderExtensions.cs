@@ -15,10 +15,10 @@ public static class RaftKvEndpointRouteBuilderExtensions
     /// <remarks>
     /// Every request gets status 403 until you choose an access rule on the result:
     /// <list type="bullet">
-    /// <item><c>RequireAuthorization(policy)</c>, also on a route group around this call. Each user who meets the policy is an administrator of
-    /// the cluster and of all tenants. The application's fallback policy is no such choice.</item>
+    /// <item><c>RequireAuthorization(policy)</c> makes each user who meets the policy an administrator of the cluster and of all tenants. A
+    /// fallback policy or a policy of a surrounding route group is no such choice.</item>
     /// <item><see cref="RaftKvEndpointConventionBuilder.AllowTokens"/> admits RaftKv's own tokens, alone or beside a policy.</item>
-    /// <item><c>AllowAnonymous()</c> makes every client an administrator. Use it for development only.</item>
+    /// <item><c>AllowAnonymous()</c> makes every client an administrator, if there is no other rule. Use it for development only.</item>
     /// </list>
     /// Requests from web pages of other origins are refused, whatever the application's CORS policy allows.
     /// </remarks>

@@ -8,8 +8,8 @@ namespace RaftKv.AspNetCore.Mapping;
 
 /// <summary>The access that an application has chosen for <c>MapRaftKv</c>, read from the metadata of its endpoint. Immutable.</summary>
 /// <remarks>
-/// Invariant: neither a fallback policy nor <c>AllowAnonymous</c> of a surrounding group admits a request. Both are written for the
-/// application's customers (MappedAccessTests).
+/// Invariant: neither a fallback policy nor a convention of a surrounding group admits a request. Both are written for the application's
+/// customers (MappedAccessTests).
 /// </remarks>
 internal sealed class AccessRule
 {
@@ -19,13 +19,15 @@ internal sealed class AccessRule
     private const int MaxNameLength = 100;
 
     private readonly Endpoint _endpoint;
+    private readonly EndpointMetadataCollection _own;
 
     public AccessRule(Endpoint endpoint)
     {
         _endpoint = endpoint;
-        IsOpen = endpoint.Metadata.SkipWhile(item => item != OwnMetadataStart).Any(item => item is IAllowAnonymous and not TokenMetadata);
-        HasPolicy = !IsOpen && endpoint.Metadata.Any(item => item is IAuthorizeData or AuthorizationPolicy);
-        Administrators = IsOpen ? null : endpoint.Metadata.GetMetadata<TokenMetadata>()?.Administrators;
+        _own = new(endpoint.Metadata.SkipWhile(item => item != OwnMetadataStart));
+        HasPolicy = _own.Any(item => item is IAuthorizeData or AuthorizationPolicy);
+        Administrators = _own.GetMetadata<TokenMetadata>()?.Administrators;
+        IsOpen = !HasPolicy && Administrators is null && _own.GetMetadata<IAllowAnonymous>() is not null;
     }
 
     /// <summary>True if every client is an administrator.</summary>
@@ -40,12 +42,12 @@ internal sealed class AccessRule
     /// <summary>Passes a request on if it is admitted, or if <see cref="AccessGuard"/> has to check its token.</summary>
     public Task RunAsync(HttpContext context, RequestDelegate next)
     {
-        // The application's middleware has checked the policy, unless the endpoint allows anonymous requests.
+        // The application's middleware skips an anonymous endpoint, and has checked another one if the path was rewritten behind it.
         if (HasPolicy)
-            return _endpoint.Metadata.GetMetadata<IAllowAnonymous>() is null ? AdmitUserAsync(context, next) : CheckPolicyAsync(context, next);
+            return CheckPolicyAsync(context, next);
         return IsOpen || Administrators is not null ? next(context) : new Problem(ProblemCode.RoleNotSufficient,
             "MapRaftKv has no access rule, so it refuses all requests; add RequireAuthorization(POLICY), AllowTokens(TOKEN) or both to the call, "
-                + "or AllowAnonymous() for development").WriteAsync(context);
+                + "or AllowAnonymous() for development. A rule of a route group is not enough").WriteAsync(context);
     }
 
     /// <summary>Does the work of <see cref="AuthorizationMiddleware"/>, except that a token gets its turn before a refusal.</summary>
@@ -56,12 +58,11 @@ internal sealed class AccessRule
         var metadata = new EndpointMetadataCollection(_endpoint.Metadata.Where(item => item is not IAllowAnonymous));
         var route = (RouteEndpoint)_endpoint;
         context.SetEndpoint(new RouteEndpoint(route.RequestDelegate!, route.RoutePattern, route.Order, metadata, route.DisplayName));
-        var combined = await AuthorizationPolicy.CombineAsync(services.GetRequiredService<IAuthorizationPolicyProvider>(),
-            metadata.GetOrderedMetadata<IAuthorizeData>(), metadata.GetOrderedMetadata<AuthorizationPolicy>());
-        var policy = new AuthorizationPolicyBuilder(combined!)
-            .AddRequirements([.. metadata.GetOrderedMetadata<IAuthorizationRequirementData>().SelectMany(data => data.GetRequirements())]).Build();
-        var evaluator = services.GetRequiredService<IPolicyEvaluator>();
-        var result = await evaluator.AuthorizeAsync(policy, await evaluator.AuthenticateAsync(policy, context), context, resource: context);
+        var policy = await CombineAsync(services, metadata);
+        var result = await EvaluateAsync(context, policy);
+        // A combined policy accepts the schemes of all its parts, so a group's login for customers could replace the one for operators.
+        if (result.Succeeded && await CombineAsync(services, _own) is { AuthenticationSchemes.Count: > 0 } own)
+            (policy, result) = (own, await EvaluateAsync(context, own));
         if (!result.Succeeded && Administrators is not null && TenantCookie.TokenOf(context) is not null)
         {
             await next(context);
@@ -72,11 +73,26 @@ internal sealed class AccessRule
             .HandleAsync(admitted => AdmitUserAsync(admitted, next), context, policy, result);
     }
 
+    private static async Task<AuthorizationPolicy> CombineAsync(IServiceProvider services, EndpointMetadataCollection metadata)
+    {
+        var combined = await AuthorizationPolicy.CombineAsync(services.GetRequiredService<IAuthorizationPolicyProvider>(),
+            metadata.GetOrderedMetadata<IAuthorizeData>(), metadata.GetOrderedMetadata<AuthorizationPolicy>());
+        return new AuthorizationPolicyBuilder(combined!)
+            .AddRequirements([.. metadata.GetOrderedMetadata<IAuthorizationRequirementData>().SelectMany(data => data.GetRequirements())]).Build();
+    }
+
+    private static async Task<PolicyAuthorizationResult> EvaluateAsync(HttpContext context, AuthorizationPolicy policy)
+    {
+        var evaluator = context.RequestServices.GetRequiredService<IPolicyEvaluator>();
+        return await evaluator.AuthorizeAsync(policy, await evaluator.AuthenticateAsync(policy, context), context, resource: context);
+    }
+
     private static Task AdmitUserAsync(HttpContext context, RequestDelegate next)
     {
         var user = context.User;
         var name = user.Identity?.Name ?? user.FindFirstValue(ClaimTypes.NameIdentifier) ?? user.FindFirstValue("sub") ?? "user";
         AccessGuard.AdmitUser(context, PrintableText.Of(string.Concat(name.EnumerateRunes().Take(MaxNameLength))));
+        context.Features.Set(new StreamLimit(context.RequestServices.GetService<TimeProvider>() ?? TimeProvider.System));
         return next(context);
     }
 

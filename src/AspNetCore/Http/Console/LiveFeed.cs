@@ -37,6 +37,7 @@ internal sealed class LiveFeed(NodeView node, TimeProvider clock)
     {
         var stopping = context.RequestServices.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping;
         using var ending = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted, stopping);
+        await using var limit = context.Features.Get<StreamLimit>()?.Start(ending);
         var text = EventStream.Begin(context);
         try
         {
@@ -50,7 +51,7 @@ internal sealed class LiveFeed(NodeView node, TimeProvider clock)
         }
         catch (Exception e) when (e is OperationCanceledException or IOException)
         {
-            // The viewer is gone, or the host stops.
+            // The viewer is gone, the host stops, or the stream's time is over.
         }
     }).WithMetadata(new RouteDescription("getLive", "Streams what the console shows. Later versions can change it.")
     {

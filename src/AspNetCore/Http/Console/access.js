@@ -6,6 +6,9 @@ let rights = null
 const isAdministrator = () => rights?.role === 'administrator'
 const canWrite = () => isAdministrator() || rights?.role === 'read-write'
 
+/* A user with a name and no token had the login of an application. After its end, loading the page leads to the next login. */
+const hasLoginEnded = error => [401, 403].includes(error.status) && typeof rights?.name === 'string' && !token
+
 async function readRights(signal) {
   rights = await (await send('v1/access', { signal })).json()
   show($('role'), ...(rights.name === null ? [] : [quote(rights.name), ` · ${rights.role}`]))
@@ -43,8 +46,7 @@ async function followAccess() {
       showTokens(tokens)
       showAudit(audit.entries)
     } catch (error) {
-      // A user with a name and no token had the login of an application, which has ended. Loading the page leads to the next login.
-      if ([401, 403].includes(error.status) && rights.name !== null && !token)
+      if (hasLoginEnded(error))
         location.reload()
       // The first sentence of the page shows other reasons.
     }

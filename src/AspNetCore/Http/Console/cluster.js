@@ -183,12 +183,17 @@ async function follow() {
         await followTenant()
         continue
       }
+      let count = 0
       for await (const { data } of events('v1/live', { silence: patience })) {
         showLive(JSON.parse(data))
         if (isNew)
           startBrowser()
         isNew = false
+        count++
       }
+      // An application ends each stream after a while, to check the login again. A stopping node sends one event at most.
+      if (count > 1)
+        continue
       showLoss()
     } catch (error) {
       if (error === released) {
@@ -196,6 +201,8 @@ async function follow() {
           await pauseWhileHidden(hiddenInterval)
         continue
       }
+      if (!isNew && hasLoginEnded(error))
+        return location.reload()
       if (error.status === 401) {
         await askForToken(reason)
         reason = 'The node does not accept this token.'

@@ -62,7 +62,8 @@ async function send(path, options = {}) {
   let answer
   unanswered++
   try {
-    answer = await fetch(path, { ...options, headers, cache: 'no-store', signal: AbortSignal.any([late.signal, options.signal ?? late.signal]) })
+    const signal = AbortSignal.any([late.signal, options.signal ?? late.signal])
+    answer = await fetch(path, { ...options, headers, signal, cache: 'no-store', redirect: 'manual' })
   } catch (error) {
     throw options.signal?.aborted ? error
       : new Error(`The node does not answer.${options.method ? ' It may or may not have made the change.' : ''}`)
@@ -71,6 +72,9 @@ async function send(path, options = {}) {
     clearTimeout(timer)
     clearInterval(counting)
   }
+  // Nodes never redirect, and the login page of an application must not count as success.
+  if (answer.type === 'opaqueredirect')
+    throw Object.assign(new Error('The request was redirected, probably to a login. Load the page again.'), { status: 403 })
   // The header has whole seconds, and can be a second old. Administrators get the exact time with each event.
   const ahead = new Date(answer.headers.get('Date') ?? NaN) - Date.now() + 1000
   if (Math.abs(ahead - clockAhead) > 2000)

@@ -35,7 +35,7 @@ internal static class WatchApi
     public static void Map(IEndpointRouteBuilder routes, TenantDirectory tenants) =>
         routes.MapGet("/v1/tenants/{name}/watch", async (HttpContext context, string name) =>
         {
-            // A watch ends only when the host stops. Without this token the host would wait for it until its timeout.
+            // Without this token, a stopping host would wait for the watch until its timeout.
             var stopping = context.RequestServices.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping;
             using var ending = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted, stopping);
             using var memory = Memory.Begin(name);
@@ -56,6 +56,7 @@ internal static class WatchApi
                     return (StatusCodes.Status200OK, []);
                 },
                 begins: true);
+            await using var limit = context.Features.Get<StreamLimit>()?.Start(ending);
             if (begun is var (feed, isLost))
                 await SendAsync(context, tenants.Open(name), memory, feed, isLost, ending.Token);
         }).WithMetadata(new RouteDescription("watch", "Streams changes of keys as server-sent events.")
@@ -187,8 +188,7 @@ internal static class WatchApi
         }
         catch (OperationCanceledException) when (ending.IsCancellationRequested && !context.RequestAborted.IsCancellationRequested)
         {
-            // The host stops. The stream ends after a whole event, and the client continues at another node with the
-            // last id.
+            // The host stops, or the stream's time is over. It ends after a whole event, and the client continues with the last id.
         }
         catch (Exception e) when (e is RaftKvException or OperationCanceledException or IOException)
         {

@@ -13,6 +13,7 @@ internal sealed class LiveReader(string endpoint, TimeSpan? maxSilence = null) :
     private CancellationTokenSource? _silence;
     private HttpResponseMessage? _answer;
     private IAsyncEnumerator<SseItem<string>>? _events;
+    private long _eventsOfStream;
 
     /// <summary>Returns the next event.</summary>
     /// <exception cref="CommandLineException">The node does not answer, or refuses the request.</exception>
@@ -20,13 +21,16 @@ internal sealed class LiveReader(string endpoint, TimeSpan? maxSilence = null) :
     {
         try
         {
-            if (_events is null)
-                await ConnectAsync(cancellation);
-            _silence!.CancelAfter(_maxSilence);
-            // The stream keeps the token with which it was opened, and each call may bring another one.
-            await using var cancelling = cancellation.Register(_silence.Cancel);
-            return await _events!.MoveNextAsync() ? NodeClient.Read<LiveStatus>(endpoint, _events.Current.Data)
-                : throw new IOException("it closed the connection");
+            while (!await MoveNextAsync(cancellation))
+            {
+                // An application ends each stream after a while, to check the login again. A stopping node sends one event at most.
+                if (_eventsOfStream <= 1)
+                    throw new IOException("it closed the connection");
+                await DisconnectAsync();
+            }
+
+            _eventsOfStream++;
+            return NodeClient.Read<LiveStatus>(endpoint, _events!.Current.Data);
         }
         catch (Exception e) when (e is HttpRequestException or IOException or OperationCanceledException)
         {
@@ -41,6 +45,16 @@ internal sealed class LiveReader(string endpoint, TimeSpan? maxSilence = null) :
     {
         await DisconnectAsync();
         _client.Dispose();
+    }
+
+    private async Task<bool> MoveNextAsync(CancellationToken cancellation)
+    {
+        if (_events is null)
+            await ConnectAsync(cancellation);
+        _silence!.CancelAfter(_maxSilence);
+        // The stream keeps the token with which it was opened, and each call may bring another one.
+        await using var cancelling = cancellation.Register(_silence.Cancel);
+        return await _events!.MoveNextAsync();
     }
 
     private async Task ConnectAsync(CancellationToken cancellation)
@@ -63,6 +77,6 @@ internal sealed class LiveReader(string endpoint, TimeSpan? maxSilence = null) :
             await _events.DisposeAsync();
         _answer?.Dispose();
         _silence?.Dispose();
-        (_events, _answer, _silence) = (null, null, null);
+        (_events, _answer, _silence, _eventsOfStream) = (null, null, null, 0);
     }
 }

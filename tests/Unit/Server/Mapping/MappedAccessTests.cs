@@ -1,9 +1,13 @@
 using System.Text.Json.Nodes;
 using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Rewrite;
 using Microsoft.Extensions.DependencyInjection;
 using RaftKv.AspNetCore;
+using RaftKv.Server.Cli;
 using RaftKv.Testing;
 using RaftKv.Tests.Harness;
+using RaftKv.Tests.Unit.Server.Http;
 using Xunit;
 using static RaftKv.Tests.Unit.Server.Mapping.MappedApplication;
 
@@ -43,7 +47,7 @@ public sealed class MappedAccessTests : IAsyncLifetime
 
     [Theory]
     [InlineData("alone")]
-    [InlineData("of a group")]
+    [InlineData("before AllowAnonymous")]
     [InlineData("in an anonymous group")]
     [InlineData("beside tokens")]
     [InlineData("beside tokens and a weaker policy")]
@@ -52,7 +56,7 @@ public sealed class MappedAccessTests : IAsyncLifetime
         await using var web = await StartAsync(Node, app => _ = policy switch
         {
             "alone" => app.MapRaftKv("/raftkv").RequireAuthorization(Operators),
-            "of a group" => app.MapGroup("/raftkv").RequireAuthorization(Operators).MapRaftKv(""),
+            "before AllowAnonymous" => app.MapRaftKv("/raftkv").RequireAuthorization(Operators).AllowAnonymous(),
             "in an anonymous group" => app.MapGroup("").AllowAnonymous().MapRaftKv("/raftkv").RequireAuthorization(Operators),
             "beside tokens" => app.MapRaftKv("/raftkv").RequireAuthorization(Operators).AllowTokens(Token),
             _ => app.MapGroup("").RequireAuthorization(p => p.RequireUserName("ada")).MapRaftKv("/raftkv").AllowTokens(Token).RequireAuthorization(),
@@ -72,6 +76,99 @@ public sealed class MappedAccessTests : IAsyncLifetime
         Assert.DoesNotContain("<h1>This node requires a token.", await web.TextAsync("GET /raftkv/"), StringComparison.Ordinal);
         Assert.Equal(201, await web.StatusAsync("PUT /raftkv/v1/tenants/acme"));
         Assert.Equal("ada", Assert.Single((await Node.Node.Audit.ListAsync(null, "createTenant", 10, default)).Entries).Who);
+    }
+
+    [Theory]
+    [InlineData("nothing", 403, 403)]
+    [InlineData("tokens", 401, 200)]
+    [InlineData("tokens and AllowAnonymous", 401, 200)]
+    [InlineData("another login", 401, 401)]
+    public async Task The_login_of_a_group_makes_no_administrator(string own, int ofCustomer, int ofToken)
+    {
+        await using var web = await StartAsync(Node, app =>
+        {
+            var routes = app.MapGroup("").RequireAuthorization(p => p.AddAuthenticationSchemes("Cookies").RequireAuthenticatedUser())
+                .MapRaftKv("/raftkv");
+            _ = own switch
+            {
+                "nothing" => routes,
+                "tokens" => routes.AllowTokens(Token),
+                "tokens and AllowAnonymous" => routes.AllowTokens(Token).AllowAnonymous(),
+                _ => routes.RequireAuthorization(p => p.AddAuthenticationSchemes("staff").RequireAuthenticatedUser()),
+            };
+        }, builder => builder.Services.AddAuthentication("Cookies").AddCookie("staff"));
+        await web.SignInAsync("bob");
+        Assert.Equal((ofCustomer, ofToken), (await web.StatusAsync(Requests[0]), await web.StatusAsync(Requests[0], Bearer())));
+    }
+
+    [Fact]
+    public async Task The_policy_holds_for_a_path_that_is_rewritten_after_the_authorization()
+    {
+        await using var web = await StartAsync(Node, app =>
+        {
+            app.UseRewriter(new RewriteOptions().AddRewrite("^en/(.*)", "$1", skipRemainingRules: true));
+            app.MapFallback(() => "start page");
+            app.MapRaftKv("/raftkv").RequireAuthorization(p => p.AddAuthenticationSchemes("Cookies").RequireUserName("ada"));
+        });
+        Assert.Equal(401, await web.StatusAsync($"PUT /en{Key} v"));
+        await web.SignInAsync("ada");
+        Assert.Equal(204, await web.StatusAsync($"PUT /en{Key} v"));
+    }
+
+    [Fact]
+    public async Task The_streams_of_a_user_end_for_another_check_and_a_watch_misses_nothing()
+    {
+        const string Watch = "GET /raftkv/v1/tenants/default/watch";
+        var clock = new ManualClock();
+        await using var web = await StartAsync(Node, app => app.MapRaftKv("/raftkv").RequireAuthorization(Operators).AllowTokens(Token),
+            builder => builder.Services.AddSingleton<TimeProvider>(clock));
+        using var ofToken = await web.SendAsync(Watch, Bearer());
+        Assert.False(clock.HasTimers);
+        await web.SignInAsync("ada");
+        Assert.Contains("data: ", await ReadUntilLimitAsync("GET /raftkv/v1/live"), StringComparison.Ordinal);
+        var id = (await ReadUntilLimitAsync(Watch)).Split('\n').Last(line => line.StartsWith("id: ", StringComparison.Ordinal))[4..];
+
+        await Node.Tenant.PutAsync("between", "v");
+        using var next = await web.SendAsync(Watch, ("Last-Event-ID", id));
+        using var lines = new StreamReader(await next.Content.ReadAsStreamAsync());
+        using var patience = new CancellationTokenSource(TimeSpan.FromMinutes(1));
+        for (var line = ""; !line.Contains("between", StringComparison.Ordinal);)
+            line = Assert.IsType<string>(await lines.ReadLineAsync(patience.Token));
+
+        async Task<string> ReadUntilLimitAsync(string request)
+        {
+            using var stream = await web.SendAsync(request);
+            clock.Tick();
+            return await stream.Content.ReadAsStringAsync().WaitAsync(TimeSpan.FromMinutes(1));
+        }
+    }
+
+    [Fact]
+    public async Task Top_connects_again_at_the_end_of_its_stream_and_is_checked()
+    {
+        var (clock, isAllowed) = (new ManualClock(), true);
+        await using var web = await StartAsync(Node, app => app.MapRaftKv("/raftkv").RequireAuthorization(p => p.RequireAssertion(_ => isAllowed)),
+            builder => builder.Services.AddSingleton<TimeProvider>(clock));
+        using var patience = new CancellationTokenSource(TimeSpan.FromMinutes(1));
+        await using var reader = new LiveReader(ListenAddress.ParseEndpoint($"{web.Origin}/raftkv"), Timeout.InfiniteTimeSpan);
+        await reader.ReadAsync(patience.Token);
+        await reader.ReadAsync(patience.Token);
+        isAllowed = false;
+        clock.Tick();
+        var refusal = await Assert.ThrowsAsync<CommandLineException>(async () =>
+        {
+            while (true)
+                await reader.ReadAsync(patience.Token);
+        });
+        Assert.Contains("asks for a login", refusal.Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task The_start_page_is_no_success_for_a_command_without_the_prefix()
+    {
+        await using var web = await StartAsync(Node, app => app.MapFallback(() => Results.Content("<p>Shop</p>", "text/html")));
+        await Assert.ThrowsAsync<CommandLineException>(
+            () => NodeClient.SendAsync(web.Origin, HttpMethod.Delete, "/v1/tokens/report", null, CancellationToken.None));
     }
 
     [Fact]

@@ -1,5 +1,7 @@
 using System.Text.RegularExpressions;
+using Microsoft.AspNetCore.Authentication.Cookies;
 using Microsoft.AspNetCore.Builder;
+using Microsoft.Extensions.DependencyInjection;
 using RaftKv.AspNetCore;
 using RaftKv.Testing;
 using RaftKv.Tests.Harness;
@@ -26,6 +28,37 @@ public sealed class MappedLoginTests(Browser browser) : IClassFixture<Browser>
         await page.GotoAsync($"{web.Origin}/raftkv");
         await Expect(page.Locator("#role")).ToContainTextAsync("ada");
         await page.Context.ClearCookiesAsync();
+        await Expect(page).ToHaveURLAsync(new Regex("/Account/Login"));
+    }
+
+    /// <summary>OpenID Connect redirects the requests of scripts too.</summary>
+    [BrowserFact]
+    public async Task The_console_renews_its_stream_unnoticed_and_takes_a_redirect_for_the_end_of_the_login()
+    {
+        var clock = new ManualClock();
+        await using var cluster = await TestCluster.StartAsync();
+        await using var web = await MappedApplication.StartAsync(cluster.Nodes[0], app =>
+        {
+            app.MapGet("/Account/Login", () => "sign in");
+            app.MapRaftKv("/raftkv").RequireAuthorization(MappedApplication.Operators);
+        }, builder => builder.Services.AddSingleton<TimeProvider>(clock).Configure<CookieAuthenticationOptions>("Cookies",
+            options => options.Events.OnRedirectToLogin = login =>
+            {
+                login.Response.Redirect(login.RedirectUri);
+                return Task.CompletedTask;
+            }));
+        var page = await browser.OpenAsync(new Uri($"{web.Origin}/login?name=ada"));
+        await page.GotoAsync($"{web.Origin}/raftkv");
+        await Expect(page.Locator("#state")).ToHaveTextAsync("live");
+        await page.EvaluateAsync("async () => { for (const first = latest; latest === first;) await pause(50) }");
+        await page.RunAndWaitForRequestAsync(async () =>
+        {
+            await page.EvaluateAsync("() => { window.losses = 0; showLoss = () => window.losses++ }");
+            clock.Tick();
+        }, "**/v1/live");
+        Assert.Equal(0, await page.EvaluateAsync<int>("window.losses"));
+        await page.Context.ClearCookiesAsync();
+        clock.Tick();
         await Expect(page).ToHaveURLAsync(new Regex("/Account/Login"));
     }
 }
