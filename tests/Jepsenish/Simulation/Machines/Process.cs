@@ -238,7 +238,10 @@ internal sealed class Process : IProcess
         try
         {
             return Task.FromResult<IStateStore>(_stores[path] = new ObservedStore(
-                new PoisonedStore(MemoryStateStore.Open(_disk, path), Machine), Machine, _cluster.Chains, Scheduler.Work));
+                new PoisonedStore(MemoryStateStore.Open(_disk, path), Machine), Machine, _cluster.Chains, Scheduler.Work)
+            {
+                IsStarting = () => Node is null,
+            });
         }
         catch (StoreDamagedException e)
         {

@@ -39,7 +39,10 @@ internal sealed class ObservedStore(IStateStore store, Machine machine, StateCha
         return hasRoom;
     }
 
-    public bool WouldBlock(long bytes) => !machine.Faults.HasStoreReserve && !HasRoomFor(bytes);
+    /// <summary>Returns true during the start. No simulated time passes then, so a wait for a slow disk would never end.</summary>
+    public Func<bool> IsStarting { get; init; } = static () => false;
+
+    public bool WouldBlock(long bytes) => !machine.Faults.HasStoreReserve && (IsDiskFull || !IsStarting()) && !HasRoomFor(bytes);
 
     public IGroupState Open(uint group)
     {
