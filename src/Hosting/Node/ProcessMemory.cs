@@ -56,8 +56,9 @@ internal sealed class ProcessMemory(long available, Func<bool, long> measureHeap
 
     public void OnNodeStopped(RaftKvOptions options) => CountNodes(options, -1);
 
+    /// <summary>An eighth stays free at least. Close to its limit, the runtime compacts the heap in blocking collections.</summary>
     private FreeHeap CreateHeap() => new(
-        () => available - Math.Min(available / 3, SpareBytes * Math.Max(1, Volatile.Read(ref _nodes))),
+        () => available - Math.Clamp(SpareBytes * Math.Max(1, Volatile.Read(ref _nodes)), available / 8, available / 3),
         measureHeap,
         Milliseconds);
 

@@ -9,9 +9,9 @@ public sealed class FreeHeapTests
     private const long Mebibyte = 1 << 20;
 
     [Theory]
-    [InlineData(0, 0, 825, 126)]
-    [InlineData(0, 1000, 825, 126)]
-    [InlineData(640, 0, 300, 18)]
+    [InlineData(0, 0, 825, 66)]
+    [InlineData(0, 1000, 825, 66)]
+    [InlineData(640, 0, 240, 15)]
     public void The_nodes_of_a_process_share_the_heap_that_the_application_leaves(long application, long garbage, long first, long second)
     {
         var nodes = new List<RequestMemory>();
