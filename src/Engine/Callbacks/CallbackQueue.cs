@@ -9,7 +9,9 @@ namespace RaftKv.Engine.Callbacks;
 /// <param name="capacity">Maximum number of undelivered items. Further ones are dropped.</param>
 /// <param name="pause">Milliseconds between two batches, so that frequent items share one change of threads.</param>
 /// <param name="callback">Receives each item.</param>
+#pragma warning disable CA1711 // it is a queue
 public sealed class CallbackQueue<T>(string name, int capacity, int pause, Action<T> callback)
+#pragma warning restore CA1711
 {
     /// <summary>Milliseconds without an item after which the thread ends.</summary>
     private const int IdleTime = 1_000;

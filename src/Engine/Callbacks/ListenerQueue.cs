@@ -7,7 +7,9 @@ namespace RaftKv.Engine.Callbacks;
 /// Calls the listeners of metrics and spans for threads that must not wait. Listeners belong to the process, so all nodes share the queue.
 /// Thread-safe.
 /// </summary>
+#pragma warning disable CA1711 // it is a queue
 public static class ListenerQueue
+#pragma warning restore CA1711
 {
     public const string ThreadName = "raftkv-listeners";
 
