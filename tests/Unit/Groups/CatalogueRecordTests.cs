@@ -8,6 +8,7 @@ using RaftKv.Engine.State;
 using RaftKv.Hosting.Audit;
 using RaftKv.Hosting.Backup;
 using RaftKv.Hosting.Node;
+using RaftKv.Hosting.Remote;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Groups;
@@ -88,7 +89,7 @@ public sealed class CatalogueRecordTests
     [Fact]
     public void Every_record_of_the_catalogue_is_tested_here_and_all_its_objects_keep_unknown_fields()
     {
-        Type[] messages = [typeof(JoinRequest), typeof(JoinAnswer)];
+        Type[] messages = [typeof(JoinRequest), typeof(JoinAnswer), typeof(DirectoryCall), typeof(DirectoryReply)];
         var written = new[] { typeof(GroupMap), typeof(MembersRecord) }.SelectMany(t => t.Assembly.GetTypes())
             // No program writes the records of a backup again.
             .Where(t => t.BaseType == typeof(JsonSerializerContext) && t != typeof(BackupJson))
