@@ -110,7 +110,7 @@ public static class ReplicaPlanner
                 if (_groupCounts[most] - _groupCounts[least] < 2)
                     return;
                 var group = _movable
-                    .Where(g => g.Former.Count == 0 && g.Replicas.Contains(most) && !g.Replicas.Contains(least))
+                    .Where(g => g.Former.Count == 0 && CanExchange(g, most, least))
                     .Where(g => !Changed.Any(c => c.Number == g.Number))
                     .MaxBy(g => ReplicaPlacement.RendezvousHash(g.Number, least));
                 if (group is null || !CanMove(group))
@@ -132,8 +132,8 @@ public static class ReplicaPlanner
             var difference = most.Value - least.Value;
             if (difference < Math.Max(2, loads.Values.Average() / 4))
                 return;
-            var given = _movable.Where(g => g.Replicas.Contains(most.Key) && !g.Replicas.Contains(least.Key)).DistinctBy(g => g.Load);
-            var taken = _movable.Where(g => g.Replicas.Contains(least.Key) && !g.Replicas.Contains(most.Key)).DistinctBy(g => g.Load).ToList();
+            var given = _movable.Where(g => CanExchange(g, most.Key, least.Key)).DistinctBy(g => g.Load);
+            var taken = _movable.Where(g => CanExchange(g, least.Key, most.Key)).DistinctBy(g => g.Load).ToList();
             var best = given
                 .SelectMany(_ => taken, (g, t) => (Given: g, Taken: t, Left: Math.Abs(difference - (2 * (g.Load - t.Load)))))
                 .DefaultIfEmpty()
@@ -164,6 +164,10 @@ public static class ReplicaPlanner
             var last = group.Replicas.Except(_eligible).OrderByDescending(_members.Contains);
             return [.. kept.Concat(others).Concat(last).Distinct().Take(count).Order()];
         }
+
+        /// <summary>A group that misses a replica keeps its running ones. Its quorum would otherwise depend on the node that has just come.</summary>
+        private bool CanExchange(DataGroup group, ulong from, ulong to) =>
+            group.Replicas.Contains(from) && !group.Replicas.Contains(to) && group.Replicas.All(n => n == from || _connected.Contains(n));
 
         private bool CanMove(DataGroup group) => _moving == 0 || (_moving < MaxMovingGroups && _movingLoad + group.Load <= MaxMovingLoad);
 

@@ -117,6 +117,18 @@ public class ReplicaPlannerProperties
         Assert.Equal([6, 6, 6, 6], Enumerable.Range(1, 4).Select(n => map.Groups.Count(g => g.Replicas.Contains((ulong)n))));
     }
 
+    [Theory]
+    [InlineData(1UL)]
+    [InlineData(3UL)]
+    public void A_node_that_joins_beside_a_dead_one_leaves_its_groups_their_running_replicas(ulong dead)
+    {
+        var map = GroupMap.CreateFirst(8, 3).WithReplicationFactor(3);
+        PlacementNode[] nodes = [.. Nodes(4).Select(n => n with { IsConnected = n.Number != dead })];
+        while (ReplicaPlanner.Next(map, nodes) is var next && next != map)
+            map = Arrived(next);
+        Assert.All(map.Groups.Where(g => g.Replicas.Contains(dead)), g => Assert.Equal([1UL, 2UL, 3UL], g.Replicas));
+    }
+
     [Fact]
     public void A_lost_node_is_replaced_and_receives_groups_again_after_its_return()
     {
