@@ -2,6 +2,8 @@ using System.CommandLine;
 using System.Diagnostics;
 using System.Globalization;
 using System.Net;
+using System.Net.Security;
+using System.Net.Sockets;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using Microsoft.Extensions.DependencyInjection;
@@ -29,11 +31,13 @@ internal static class ClientFootprint
             var builder = Host.CreateApplicationBuilder(new HostApplicationBuilderSettings { ContentRootPath = AppContext.BaseDirectory });
             builder.Logging.AddConsole(console => console.LogToStandardErrorThreshold = LogLevel.Trace);
             var settings = parsed.GetValue(client)!;
-            if (settings.Length > 0)
+            if (settings.Length == 3)
                 AddClient(builder.Services, settings);
             using var host = builder.Build();
             await host.StartAsync(cancellation);
-            if (settings.Length > 0)
+            if (settings is [var address, var certificate])
+                await ShakeHandsAsync(address, certificate, cancellation);
+            else if (settings.Length == 3)
                 await UseAsync(host.Services);
             Console.WriteLine(Environment.WorkingSet);
         });
@@ -63,12 +67,29 @@ internal static class ClientFootprint
         Console.WriteLine(string.Create(CultureInfo.InvariantCulture,
             $"a client {(certificate is "" ? "without" : "with")} TLS adds {Median.Of(rounds.Select(r => r.With - r.Without)):F1} MB "
             + $"to {Median.Of(rounds.Select(r => r.Without)):F1} MB"));
+        if (certificate is "")
+            return;
+        List<double> added = [];
+        foreach (var round in rounds)
+            added.Add(round.With - await MeasureAsync(options.Addresses.Split(',')[0], certificate));
+        Console.WriteLine(string.Create(CultureInfo.InvariantCulture, $"it adds {Median.Of(added):F1} MB to a process that has used TLS before"));
 
         async Task<double> MeasureAsync(params string[] client)
         {
             var program = new ProcessStartInfo("dotnet", [typeof(ClientFootprint).Assembly.Location, Name, .. client]);
             return long.Parse(await ProgramRun.OutputAsync(program, cancellation), CultureInfo.InvariantCulture) / 1e6;
         }
+    }
+
+    /// <summary>Loads what .NET needs for any connection with TLS.</summary>
+    private static async Task ShakeHandsAsync(string address, string certificate, CancellationToken cancellation)
+    {
+        using var socket = new TcpClient();
+        await socket.ConnectAsync(IPEndPoint.Parse(address), cancellation);
+        await using var tls = new SslStream(socket.GetStream());
+        var policy = new X509ChainPolicy { TrustMode = X509ChainTrustMode.CustomRootTrust, RevocationMode = X509RevocationMode.NoCheck };
+        policy.CustomTrustStore.ImportFromPemFile(certificate);
+        await tls.AuthenticateAsClientAsync(new() { TargetHost = "127.0.0.1", CertificateChainPolicy = policy }, cancellation);
     }
 
     private static void AddClient(IServiceCollection services, string[] settings) =>
