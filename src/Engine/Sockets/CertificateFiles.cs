@@ -184,7 +184,8 @@ public sealed class CertificateFiles
             throw new InvalidDataException($"{file} is empty");
         if (!text.Contains("-----BEGIN ", StringComparison.Ordinal))
             throw new InvalidDataException(
-                $"{file} is not a PEM file; from PKCS#12, make one with certificate and key: openssl pkcs12 -in {file} -nodes -out FILE");
+                $"{file} is not a PEM file; from PKCS#12, make one with certificate and key: openssl pkcs12 -in {file} -nodes -out FILE"
+                + $"; from DER: openssl x509 -inform der -in {file} -out FILE");
     }
 
     private static X509Certificate2? TryJoin(X509Certificate2 certificate, string key)

@@ -42,6 +42,7 @@ public sealed class RaftKvClientOptions
     internal RaftKvClientOptions CheckAndCopy()
     {
         Require(!string.IsNullOrWhiteSpace(Addresses), nameof(Addresses), "is missing: HOST:PORT of each node with commas, or dns:NAME:PORT");
+        Require(!Addresses.Contains("://", StringComparison.Ordinal), nameof(Addresses), "is no URL: give the nodes' ClientAddress as HOST:PORT");
         Require(Token is null != TokenFile is null, nameof(Token), $"or {nameof(TokenFile)} must be set, but not both");
         Require(RaftKvOptions.IsName(Tenant), nameof(Tenant), "must have 1 to 64 characters of A-Z a-z 0-9 _ . -");
         Require(Name is { Length: > 0 and <= 64 } && StrictText.IsValid(Name), nameof(Name), "must have 1 to 64 characters");

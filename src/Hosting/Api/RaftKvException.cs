@@ -69,7 +69,7 @@ public sealed class CommandRefusedException : RaftKvException
 public sealed class MessageLostException : RaftKvException
 {
     internal MessageLostException()
-        : base("Another worker has got the message, or it was completed or returned before. Nothing was changed.")
+        : base("Another worker has got the message, it was completed or returned before, or a restore has replaced it. Nothing was changed.")
     {
     }
 }

@@ -101,7 +101,7 @@ internal sealed class GroupSender : IAnswerReceiver
     }
 
     public void Expire(RemoteRequest request) =>
-        Abandon(request, request.Reason is { } reason && Connection is not null ? $"its deadline passed: {reason}" : DescribeSilence());
+        Abandon(request, request.Reason is { } reason && Connection is not null ? reason : DescribeSilence());
 
     /// <summary>Ends a request without an answer.</summary>
     public void Abandon(RemoteRequest request, string reason) =>
