@@ -143,7 +143,7 @@ public sealed class QueueWorkerTests : IAsyncLifetime, IDisposable
     public async Task Exceptions_of_cancellation_callbacks_are_logged()
     {
         var node = _cluster.Nodes[0].Node;
-        Assert.All([node.Renewer.Logger, node.DefaultTenant.Client.Context.Logger], l => Assert.Equal("QueuedLogger", l.GetType().Name));
+        Assert.All([node.Renewer.Logger, node.DefaultTenant.Client.Context.Logger], l => Assert.Equal("ForgivingLogger", l.GetType().Name));
         node.Renewer.Logger = _log;
         await using var held = await _cluster.Tenant.LockAsync("job");
         held.Lost.Register(() => throw new IOException("lock"));

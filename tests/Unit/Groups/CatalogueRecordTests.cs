@@ -7,6 +7,7 @@ using RaftKv.Consensus.Tenants;
 using RaftKv.Engine.State;
 using RaftKv.Hosting.Audit;
 using RaftKv.Hosting.Backup;
+using RaftKv.Hosting.Metrics;
 using RaftKv.Hosting.Node;
 using RaftKv.Hosting.Remote;
 using Xunit;
@@ -89,7 +90,7 @@ public sealed class CatalogueRecordTests
     [Fact]
     public void Every_record_of_the_catalogue_is_tested_here_and_all_its_objects_keep_unknown_fields()
     {
-        Type[] messages = [typeof(JoinRequest), typeof(JoinAnswer), typeof(DirectoryCall), typeof(DirectoryReply)];
+        Type[] messages = [typeof(JoinRequest), typeof(JoinAnswer), typeof(DirectoryCall), typeof(DirectoryReply), typeof(NodeLoad)];
         var written = new[] { typeof(GroupMap), typeof(MembersRecord) }.SelectMany(t => t.Assembly.GetTypes())
             // No program writes the records of a backup again.
             .Where(t => t.BaseType == typeof(JsonSerializerContext) && t != typeof(BackupJson))
