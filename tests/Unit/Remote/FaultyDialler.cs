@@ -11,6 +11,8 @@ internal sealed class FaultyDialler(TestCluster cluster) : INodeDialler
 
     public Func<ClientFrame, bool> BreaksAt { get; set; } = static _ => false;
 
+    public bool DropsNextRequest { get; set; }
+
     public int Breaks => _breaks;
 
     public Task<IReadOnlyList<string>> ResolveAsync(CancellationToken cancellationToken) => _dialler.ResolveAsync(cancellationToken);
@@ -35,7 +37,13 @@ internal sealed class FaultyDialler(TestCluster cluster) : INodeDialler
             _receiver.OnFrame(type, payload);
         }
 
-        public void Send(ClientFrame type, ReadOnlySpan<byte> head, ReadOnlySpan<byte> body = default) => channel.Send(type, head, body);
+        public void Send(ClientFrame type, ReadOnlySpan<byte> head, ReadOnlySpan<byte> body = default)
+        {
+            if (type == ClientFrame.Request && owner.DropsNextRequest && head[8] == (byte)RequestType.Write)
+                owner.DropsNextRequest = false;
+            else
+                channel.Send(type, head, body);
+        }
 
         public void Close() => channel.Close();
 

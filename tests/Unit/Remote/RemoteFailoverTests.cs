@@ -96,6 +96,9 @@ public sealed class RemoteFailoverTests : IAsyncLifetime
         using var batch = tenant.CreateBatch();
         for (var i = 1; i <= 10; i++)
             batch.Increment($"k{i}", i);
+        // A node confirms its own results after 2 MiB.
+        await tenant.PutAsync("long", new string('v', isBeforeVotes ? 1 : 3 << 20));
+        batch.Get("long");
         Assert.True((await tenant.BatchAsync(batch)).Succeeded);
         Assert.Equal(1, _network.Breaks);
         for (var i = 1; i <= 10; i++)
@@ -113,6 +116,23 @@ public sealed class RemoteFailoverTests : IAsyncLifetime
         await AssertCountedAsync(Increment(_client.Tenant, 2_000));
         var outcome = await _cluster.CreateClient().Tenant.GetOutcomeAsync(unknown.Request);
         Assert.Equal((await _client.Tenant.GetAsync("k"))?.Text == "2" ? OutcomeKind.Committed : OutcomeKind.NeverApplied, outcome.Kind);
+    }
+
+    [Fact]
+    public async Task An_unanswered_write_does_not_stop_the_repetition_of_cancelled_ones()
+    {
+        var list = _client.Tenant.List("jobs");
+        for (var i = 0; i < 20; i++)
+            await list.AddLastAsync(new string('j', 1 << 20));
+        var other = await _client.Tenants.CreateAsync("a");
+        await _client.Tenants.MoveAsync("a", 0, 1);
+        await other.PutAsync("k", "");
+        // To the client, this looks like a write that waits for a transaction. It cannot acknowledge later results, so its session fills up.
+        _network.DropsNextRequest = true;
+        var slow = other.IncrementAsync("n").AsTask();
+        for (var i = 0; i < 20; i++)
+            Assert.NotNull(await list.RemoveFirstAsync());
+        Assert.Equal(1, await slow);
     }
 
     private static List<Task<long>> Increment(Tenant tenant, int times) =>

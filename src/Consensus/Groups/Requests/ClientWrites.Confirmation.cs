@@ -34,8 +34,11 @@ internal sealed partial class ClientWrites
             var bodyBytes = result.Length - CommandResult.HeadSize;
             if (bodyBytes is <= 0 or sizeof(long) || write.HasOwnIdentity || owner._group.FeatureLevel < NoRoomResult.Level)
                 return;
-            _receivedBytes += NoRoomResult.Matches(result) ? DueBytes : bodyBytes;
             var command = write.Command.Span;
+            // A client fetches this result if the node dies. The coordinator's later votes acknowledge it, after the transaction has ended.
+            if (OwnedSession.IsOwned(CommandEnvelope.Session(command)) && result[0] == (byte)ResultStatus.Ok)
+                return;
+            _receivedBytes += NoRoomResult.Matches(result) ? DueBytes : bodyBytes;
             if (CommandEnvelope.Kind(command) != CommandKind.PrepareTransaction)
                 return;
             _answeredVotes.Add((CommandEnvelope.Session(command), CommandEnvelope.Sequence(command)));

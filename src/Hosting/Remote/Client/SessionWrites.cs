@@ -27,6 +27,9 @@ internal sealed class SessionWrites(GroupSender group) : IAnswerReceiver
     /// <summary>Minimum nanoseconds between two changes of the session that only serve to pass a slow write.</summary>
     private const long RenewalInterval = 250_000_000;
 
+    /// <summary>Ticks after which a recovery probes the unanswered writes. One of them may wait for a transaction, and delay all others.</summary>
+    private const int PatientTicks = RemoteExecutor.TicksPerSecond / 4;
+
     private readonly LinkedList<RemoteRequest> _waiting = new(), _numbered = new();
     private ulong _session, _lastSequence;
     private int _maxInFlight = MostInFlight;
@@ -35,6 +38,7 @@ internal sealed class SessionWrites(GroupSender group) : IAnswerReceiver
 
     // True while a numbered write needs a probe or another number.
     private bool _isRecovering;
+    private int _recoveryTicks;
 
     private ClientGate Gate => group.Gate;
 
@@ -67,7 +71,8 @@ internal sealed class SessionWrites(GroupSender group) : IAnswerReceiver
         Expire(_waiting, now);
         if (_isRecovering && group.Connection is { } node)
         {
-            foreach (var write in _numbered.Where(static w => w is { MayHaveEffect: true, SentOn: null }))
+            _recoveryTicks++;
+            foreach (var write in _numbered.Where(w => w.MayHaveEffect && (w.SentOn is null || (!w.IsProbed && _recoveryTicks > PatientTicks))))
                 Probe(write, node, now);
         }
 
@@ -123,6 +128,7 @@ internal sealed class SessionWrites(GroupSender group) : IAnswerReceiver
     {
         using var probe = new PooledBuffer();
         ResolveOutcomeCommand.EncodeProbe(probe, write.Operation.Request.Session, write.Operation.Request.Sequence);
+        write.Withdraw();
         write.IsProbed = true;
         node.Send(write, probe.Span, now);
     }
@@ -144,6 +150,7 @@ internal sealed class SessionWrites(GroupSender group) : IAnswerReceiver
         if (!_isRecovering || _numbered.Last?.Value.MayHaveEffect is true || _numbered.Any(static w => w.MayHaveEffect))
             return;
         _isRecovering = false;
+        _recoveryTicks = 0;
         while (_numbered.Last is { } last)
         {
             _numbered.RemoveLast();

@@ -47,9 +47,6 @@ internal sealed class PortConnection(ClientPort port, IFrameChannel channel, str
     public bool HasRoomFor(int bytes) => Volatile.Read(ref _unsent) is var unsent
         && (unsent + bytes <= FewBytes || (unsent < MaxUnsentBytes && port.Frames.HasRoom(_outputAccount, bytes)));
 
-    /// <summary>Counts memory for an answer that is still to come. A negative number gives it back.</summary>
-    public void ReserveForAnswer(int bytes) => port.Frames.Add(_outputAccount, bytes);
-
     public void Close()
     {
         _isClosed = true;

@@ -63,6 +63,9 @@ internal sealed class PortOperation : Operation, IRemoteCaller
 
     protected internal override int MaxTransactionResultBytes => 2 * CommandLimits.ResultCeiling;
 
+    // Apart from the answers, which all administrators share, because a transaction can wait long for its keys.
+    private string ResultAccount => $"{_account} results";
+
     private PortConnection Connection => _requests.Connection;
 
     /// <summary>Copies a request, and counts it for a tenant. Returns null if the node's memory has no room.</summary>
@@ -195,7 +198,7 @@ internal sealed class PortOperation : Operation, IRemoteCaller
             return false;
         var limit = CommandLink.LimitFor(NeededBytes);
         ReserveForResult(0);
-        if (!HasRoom((int)limit))
+        if (!HasRoom((int)limit) || !Connection.Port.Frames.HasRoom(ResultAccount, limit))
             return false;
         ReserveForResult((int)limit);
         RunTransaction(Router!, limit);
@@ -205,15 +208,13 @@ internal sealed class PortOperation : Operation, IRemoteCaller
     private void ReserveForResult(int bytes)
     {
         if (bytes != _reservedForResult)
-            Connection.ReserveForAnswer(bytes - _reservedForResult);
+            Connection.Port.Frames.Add(ResultAccount, bytes - _reservedForResult);
         _reservedForResult = bytes;
     }
 
-    /// <summary>Records the end of the request in the quota, the audit log and the metrics.</summary>
+    /// <summary>Records the end of the request in the audit log and the metrics.</summary>
     private void Record(ClientPort port)
     {
-        _limiter?.CountBytes(Result.Length);
-        Pace?.Take(Pace.TokensFor(Result.Length), port.Runtime.Now);
         ResultStatus? result = Status == OperationStatus.Completed ? (ResultStatus)Result.Span[0] : null;
         Audited?.End(result == ResultStatus.Ok ? "done" : Reason ?? $"it ended as {result}");
         // The client repeats these requests, and its caller sees only the last attempt.
@@ -261,6 +262,8 @@ internal sealed class PortOperation : Operation, IRemoteCaller
         }
 
         var body = status == OperationStatus.Completed ? Result.Span : Encoding.UTF8.GetBytes(reason ?? "the node has deferred it");
+        _limiter?.CountBytes(body.Length);
+        Pace?.Take(Pace.TokensFor(body.Length), runtime.Now);
         var time = IsTransaction ? default : runtime.TimeOf(Group);
         new AnswerFrame { Id = Id, Status = status, Time = time, Groups = GroupsOfResults, Body = body }.SendTo(Connection.Channel);
     }

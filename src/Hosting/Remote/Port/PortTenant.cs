@@ -21,6 +21,9 @@ internal sealed class PortTenant(PortRequests requests, string name) : IThreadPo
     private readonly Queue<PortOperation> _held = [];
     private readonly TenantRouter _router = (TenantRouter)requests.Connection.Port.Tenants.Clients.Routers.Of(name);
 
+    // The latest deferred write of each group.
+    private readonly Dictionary<uint, (ulong Session, ulong Sequence)> _deferred = [];
+
     // Number of the held requests that arrived before the running look-up began.
     private int _covered;
     private (string Reason, bool HasNoTenant)? _failure;
@@ -90,10 +93,12 @@ internal sealed class PortTenant(PortRequests requests, string name) : IThreadPo
                 operation.IsMeasured = true;
             if (review.Refusal is not null)
                 Refuse(operation, review);
+            else if (FollowsDeferredWrite(operation))
+                operation.Defer("an earlier write of this client had to wait");
             else if (review is { IsFollowUp: false, Operations: > 0 } && !IsExempt(operation) && Limiter.OperationRefusal is { } usedUp)
-                operation.Complete(operation.IsClaimedFollowUp ? OperationStatus.Deferred : OperationStatus.Unavailable, PortRefusal.Quota + usedUp);
+                Decline(operation, PortRefusal.Quota + usedUp, isDeferred: operation.IsClaimedFollowUp);
             else if (!TryAdmit(operation, review))
-                operation.Defer(PortOwner.TooFast);
+                Decline(operation, PortOwner.TooFast, isDeferred: true);
             else if (operation.Type == RequestType.Transaction)
                 operation.RunTransaction(new AdmittedRouter(_router, map.Record.Id));
             else
@@ -133,11 +138,23 @@ internal sealed class PortTenant(PortRequests requests, string name) : IThreadPo
         return true;
     }
 
-    private static void Refuse(PortOperation operation, in CommandReview review)
+    /// <summary>True if a write was sent before its client learned of a deferral. The deferred write could not be repeated behind it.</summary>
+    private bool FollowsDeferredWrite(PortOperation operation) => _deferred.TryGetValue(operation.Group, out var write)
+        && CommandEnvelope.Session(operation.Command.Span) == write.Session
+        && CommandEnvelope.AcknowledgedBelow(operation.Command.Span) <= write.Sequence;
+
+    private void Decline(PortOperation operation, string reason, bool isDeferred)
+    {
+        if (isDeferred && CommandEnvelope.Session(operation.Command.Span) is not 0 and var session)
+            _deferred[operation.Group] = (session, CommandEnvelope.Sequence(operation.Command.Span));
+        operation.Complete(isDeferred ? OperationStatus.Deferred : OperationStatus.Unavailable, reason);
+    }
+
+    private void Refuse(PortOperation operation, in CommandReview review)
     {
         if (!review.HasTooManyOperands)
         {
-            operation.Complete(review.IsTemporary ? OperationStatus.Deferred : OperationStatus.Unavailable, review.Refusal);
+            Decline(operation, review.Refusal!, isDeferred: review is { IsTemporary: true, IsMisrouted: false });
             return;
         }
 
