@@ -52,7 +52,7 @@ internal sealed class NodeMetrics : IDisposable
             "raftkv.telemetry.dropped", static () => ListenerQueue.Dropped, "{item}",
             "Measurements and spans of this process that were dropped, because a listener was too slow.");
         Load.Broadcast = runtime.Messages.Broadcast;
-        Load.MeasureDisk = () => new Capacity(files.FreeBytes(directory), SizeOfDisk(directory)) is (< long.MaxValue, < long.MaxValue) disk
+        Load.MeasureDisk = () => new Capacity(files.FreeBytes(directory), SizeOfDisk(directory)) is ( < long.MaxValue, < long.MaxValue) disk
             ? disk : null;
         runtime.Messages.BroadcastReceived = message => Load.TryReceive(message);
         Instruments.Groups = () => runtime.Views.Where(v => v.HasReplica).Select(v => v.Group);

@@ -99,6 +99,8 @@ public sealed class LoadExchangeTests : IDisposable
     [Fact]
     public async Task Other_broadcasts_are_left_to_their_receivers()
     {
+        // The console comes first. Otherwise the messages below could begin an exchange that tells of it only after the next tick.
+        _first.Exchange.Read();
         Assert.False(_first.Exchange.TryReceive("\u0006orders"u8));
         Assert.False(_first.Exchange.TryReceive([]));
         // A later version may send something else.
@@ -110,8 +112,10 @@ public sealed class LoadExchangeTests : IDisposable
     /// <summary>Returns the load that a node knows, by default the first one, as soon as it is as expected.</summary>
     private async Task<ClusterLoad> ReadUntilAsync(Func<ClusterLoad, bool> isExpected, Node? node = null)
     {
+        var began = Stopwatch.GetTimestamp();
         while (true)
         {
+            Assert.True(Stopwatch.GetElapsedTime(began) < TimeSpan.FromMinutes(1), "the load did not become as expected");
             var load = (node ?? _first).Exchange.Read();
             if (isExpected(load))
                 return load;
