@@ -155,6 +155,10 @@ public sealed class FasterStateStore : IStateStore
 
     internal FasterStoreOptions Options { get; }
 
+    /// <summary>Searches for records, written records, and descents of the present spaces' indexes so far.</summary>
+    internal (long Reads, long Writes, long Descents) Steps =>
+        (_readers.Reads, _serial, _spaces.Values.Sum(space => space.Keys.Descents + space.Expiries.Descents));
+
     /// <summary>
     /// True while an earlier version may open the store. It frees the disk up to the log's begin, but reads whole pages. So it would lose the
     /// records of a page that has the begin in its middle.

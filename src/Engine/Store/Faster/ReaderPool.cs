@@ -20,6 +20,9 @@ internal sealed class ReaderPool : IDisposable
             _slots[i] = create();
     }
 
+    /// <summary>Number of reads by the readers that are free now.</summary>
+    public long Reads => _slots.Sum(reader => reader?.Reads ?? 0);
+
     /// <summary>Returns a free reader, preferably the one that this thread used last.</summary>
     /// <exception cref="ObjectDisposedException">The store is closed.</exception>
     public Rented Rent()

@@ -25,6 +25,9 @@ internal sealed unsafe class StoreReader : IDisposable
         _session = kv.For(new StoreFunctions()).NewSession<StoreFunctions>();
     }
 
+    /// <summary>Number of reads by key or address.</summary>
+    public long Reads { get; private set; }
+
     /// <summary>Reads a record. Appends the value to <paramref name="value"/> unless that is null.</summary>
     public bool Read(StoreSpace space, ReadOnlySpan<byte> key, PooledBuffer? value, out RecordHeader header) =>
         TryReadRecord(space, key, value, skipsImmutable: false, out header);
@@ -129,6 +132,7 @@ internal sealed unsafe class StoreReader : IDisposable
 
     private ReadResult Prepare(PooledBuffer? value, bool skipsImmutable = false)
     {
+        Reads++;
         _result.ShouldSkipImmutable = skipsImmutable;
         _result.Value = value;
         _result.ValueStart = value?.Length ?? 0;

@@ -29,7 +29,10 @@ internal sealed class KeyIndex
 
     public long Count => _root.Keys;
 
-    public bool TryGet(ReadOnlySpan<byte> key, out IndexEntry entry) => TryGet(_root, key, out entry);
+    /// <summary>Number of searches that began at the root.</summary>
+    public long Descents { get; private set; }
+
+    public bool TryGet(ReadOnlySpan<byte> key, out IndexEntry entry) => TryGet(Descend(), key, out entry);
 
     /// <summary>Fills an empty index with a tree of the first generation.</summary>
     public void Load(IndexNode root)
@@ -53,7 +56,7 @@ internal sealed class KeyIndex
         while (true)
         {
             _root = MakeWritable(_root);
-            var outcome = Set(_root, key, entry, out old, out var right, out var separator);
+            var outcome = Set(Descend(), key, entry, out old, out var right, out var separator);
             if (right is not null)
                 _root = new IndexInner(_generation, _root, separator!, right);
             if (outcome != SetOutcome.Retry)
@@ -67,7 +70,7 @@ internal sealed class KeyIndex
         if (!TryGet(key, out old))
             return false;
         _root = MakeWritable(_root);
-        Remove(_root, key);
+        Remove(Descend(), key);
         while (_root is IndexInner { Count: 1 } inner)
             _root = inner.Children[0]!;
         return true;
@@ -77,14 +80,14 @@ internal sealed class KeyIndex
     public List<IndexLeaf> RemoveRange(long first, long count)
     {
         var removed = new List<IndexLeaf>();
-        _root = RemoveRange(_root, first, first + count, removed) ?? new IndexLeaf(_generation);
+        _root = RemoveRange(Descend(), first, first + count, removed) ?? new IndexLeaf(_generation);
         while (_root is IndexInner { Count: 1 } inner)
             _root = inner.Children[0]!;
         return removed;
     }
 
     /// <summary>Returns the bytes of the keys and values at consecutive positions.</summary>
-    public long SumLengths(long first, long count) => SumLengths(_root, first, first + count);
+    public long SumLengths(long first, long count) => SumLengths(Descend(), first, first + count);
 
     /// <summary>
     /// Appends the first key at or after <paramref name="from"/> to <paramref name="key"/>. With
@@ -93,7 +96,7 @@ internal sealed class KeyIndex
     public bool TryGetNext(ReadOnlySpan<byte> from, bool exclusive, PooledBuffer key, out IndexEntry entry)
     {
         entry = default;
-        var node = _root;
+        var node = Descend();
         IndexNode? right = null;
         while (node is IndexInner inner)
         {
@@ -125,7 +128,7 @@ internal sealed class KeyIndex
     {
         if (position < 0 || position >= Count)
             return false;
-        var node = _root;
+        var node = Descend();
         while (node is IndexInner inner)
         {
             var child = 0;
@@ -140,7 +143,7 @@ internal sealed class KeyIndex
     /// <summary>Returns the number of keys before <paramref name="key"/>, which need not exist.</summary>
     public long CountBelow(ReadOnlySpan<byte> key)
     {
-        var (node, count) = (_root, 0L);
+        var (node, count) = (Descend(), 0L);
         while (node is IndexInner inner)
         {
             var child = inner.ChildFor(key);
@@ -175,6 +178,12 @@ internal sealed class KeyIndex
 
         /// <summary>A leaf was split. The caller starts again at the root.</summary>
         Retry,
+    }
+
+    private IndexNode Descend()
+    {
+        Descents++;
+        return _root;
     }
 
     private IndexNode MakeWritable(IndexNode node) => node.Generation == _generation ? node : node.Clone(_generation);
