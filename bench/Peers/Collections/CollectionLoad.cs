@@ -90,9 +90,9 @@ internal sealed class CollectionLoad(int elements)
         return connection.LastInteger;
     }
 
-    private static string Name(long number) => string.Create(CultureInfo.InvariantCulture, $"n{number:D15}");
+    internal static string Name(long number) => string.Create(CultureInfo.InvariantCulture, $"n{number:D15}");
 
-    private static string Value(long number) => string.Create(CultureInfo.InvariantCulture, $"value:{number:D26}");
+    internal static string Value(long number) => string.Create(CultureInfo.InvariantCulture, $"value:{number:D26}");
 
     private static string Number(int number) => number.ToString(CultureInfo.InvariantCulture);
 
@@ -194,6 +194,9 @@ internal sealed class CollectionLoad(int elements)
                 break;
             case "XADD":
                 connection.Add(command, "stream", "*", "field", Value(random.Next()));
+                break;
+            case "XADD-MAXLEN":
+                connection.Add("XADD", "capped", "MAXLEN", "~", "10000", "*", "field", Value(random.Next()));
                 break;
             default:
                 throw new ArgumentOutOfRangeException(nameof(command), command, "There is no load for this command.");

@@ -12,7 +12,7 @@ internal sealed record CollectionWork(string Command, int Clients, int Pipeline 
     /// <summary>All loads, row by row.</summary>
     public static IReadOnlyList<CollectionWork> All { get; } =
     [
-        .. "HSET HGET LPUSH LPOP SADD ZADD ZRANGE XADD".Split(' ').SelectMany(command => new CollectionWork[]
+        .. "HSET HGET LPUSH LPOP SADD ZADD ZRANGE XADD XADD-MAXLEN".Split(' ').SelectMany(command => new CollectionWork[]
         {
             new(command, 1), new(command, 64), new(command, 256), new(command, 64, 16),
         }),

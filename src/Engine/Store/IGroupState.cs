@@ -118,13 +118,22 @@ public interface IGroupState
         return () => removed.ForEach(record => Write(space, record.Key, record.Header, record.Value));
     }
 
-    /// <summary>Like <see cref="DataBytes"/>, for the records at consecutive positions. Does not read from disk.</summary>
+    /// <summary>
+    /// Like <see cref="DataBytes"/>, for the records at consecutive positions. A run counts as its <see cref="RunHead.RangeBytes"/>. The store of
+    /// a node does not read from disk.
+    /// </summary>
     long RangeBytes(Space space, long first, long count)
     {
         using var key = new PooledBuffer();
+        using var value = new PooledBuffer();
         var bytes = 0L;
         for (var position = first; position < first + count && TryGetKeyAt(space, position, key); position++)
-            bytes += key.Length + GetValueLength(space, key.Span);
+        {
+            value.Clear();
+            Read(space, key.Span, value, out var header);
+            bytes += RunHead.TryRead(header.Kind, value.Span, value.Length, out var run) ? run.RangeBytes : key.Length + value.Length;
+        }
+
         return bytes;
     }
 
@@ -211,6 +220,22 @@ public interface IGroupState
 
     /// <summary>Returns the number of keys before <paramref name="key"/>, which need not exist.</summary>
     long CountBelow(Space space, ReadOnlySpan<byte> key);
+
+    /// <summary>Like <see cref="Count"/>, for a space of <see cref="Keyspace.Elements"/>: a run counts as the number of its elements.</summary>
+    long CountElements(Space space);
+
+    /// <summary>Like <see cref="CountElements"/>, for the records before <paramref name="key"/>.</summary>
+    long CountElementsBelow(Space space, ReadOnlySpan<byte> key);
+
+    /// <summary>Copies the key of the record that holds the element at a position between 0 and CountElements - 1.</summary>
+    bool TryGetElementAt(Space space, long position, PooledBuffer key, out ElementPlace place);
+
+    /// <summary>Like <see cref="TryListNextKey"/>, for the last key before another one.</summary>
+    bool TryListPreviousKey(Space space, ReadOnlySpan<byte> before, PooledBuffer key, out ListedKey listed)
+    {
+        listed = default;
+        return TryGetKeyAt(space, CountBelow(space, before) - 1, key) && TryGetListed(space, key.Span, out listed);
+    }
 
     /// <summary>The earliest expiry time of all records, or <see cref="long.MaxValue"/>.</summary>
     long EarliestExpiry { get; }

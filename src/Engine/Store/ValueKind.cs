@@ -26,4 +26,7 @@ public enum ValueKind : byte
 
     /// <summary>A log of entries, with its consumer groups.</summary>
     Stream = 6,
+
+    /// <summary>Neighbouring elements of a large collection: see <see cref="RunHead"/>. No key has this kind, so it has no row.</summary>
+    Run = 8,
 }

@@ -1,6 +1,7 @@
 using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Store;
+using RaftKv.Engine.Store.Keys;
 using RaftKv.Engine.Store.Snapshots;
 
 namespace RaftKv.Testing.Store;
@@ -131,6 +132,17 @@ internal sealed class MemoryGroupState(uint group) : IGroupState
 
     public long CountBelow(Space space, ReadOnlySpan<byte> key) => LowerBound(RecordsOf(space).Sorted, key);
 
+    public long CountElements(Space space) => RecordsOf(space).Ranks?.Elements ?? Count(space);
+
+    public long CountElementsBelow(Space space, ReadOnlySpan<byte> key) => RecordsOf(space).Ranks?.CountElementsBelow(key) ?? CountBelow(space, key);
+
+    public bool TryGetElementAt(Space space, long position, PooledBuffer key, out ElementPlace place)
+    {
+        key.Clear();
+        place = default;
+        return RecordsOf(space).Ranks?.TryGetElementAt(position, key, out place) ?? TryGetKeyAt(space, position, key);
+    }
+
     public bool TryMoveToNextExpiry(long time, ExpiryCursor cursor, bool inSpace = false)
     {
         var from = new Expiry(cursor.ExpireAt, cursor.Space, cursor.Key.Span.ToArray());
@@ -185,6 +197,14 @@ internal sealed class MemoryGroupState(uint group) : IGroupState
             expiries.Remove(new Expiry(old.Header.ExpireAt, space, owned));
         records.Bytes += record.Value.Length + (old is null ? key.Length : -old.Value.Length);
         records.Sorted[owned] = record;
+        if (record.Header.Kind == ValueKind.Run && records.Ranks is null)
+        {
+            records.Ranks = new KeyIndex();
+            foreach (var other in records.Sorted.Keys)
+                records.Ranks.Set(other, default, out _);
+        }
+
+        records.Ranks?.Set(key, IndexEntry.OfElements(RunHead.CountOf(record.Header.Kind, record.Value)), out _);
         if (record.Header.ExpireAt != 0)
             expiries.Add(new Expiry(record.Header.ExpireAt, space, owned));
     }
@@ -220,6 +240,7 @@ internal sealed class MemoryGroupState(uint group) : IGroupState
         if (record.Header.ExpireAt != 0)
             _expiries.Remove(new Expiry(record.Header.ExpireAt, space, records.GetKeyAtIndex(position)));
         records.RemoveAt(position);
+        RecordsOf(space).Ranks?.Remove(key, out _);
         RecordsOf(space).Bytes -= key.Length + record.Value.Length;
         return true;
     }
@@ -231,6 +252,9 @@ internal sealed class MemoryGroupState(uint group) : IGroupState
         public SortedList<byte[], Record> Sorted { get; } = new(Comparer<byte[]>.Create(static (a, b) => a.AsSpan().SequenceCompareTo(b)));
 
         public long Bytes { get; set; }
+
+        /// <summary>The number of elements in each record; null until the space gets a run.</summary>
+        public KeyIndex? Ranks { get; set; }
 
         public void Deconstruct(out Space space, out SortedList<byte[], Record> sorted) => (space, sorted) = (Space, Sorted);
     }

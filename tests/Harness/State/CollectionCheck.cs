@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using System.Text;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Partitions;
@@ -36,9 +37,36 @@ public static class CollectionCheck
             return "nothing makes the leader remove the garbage";
         if (keys.Values.Any(count => count != 1))
             return "two keys refer to one collection";
-        return heads.Exists(h => h.Count != elements[h.Id].Count()
-            || h.Bytes != elements[h.Id].Sum(e => (long)e.Key.Length - CollectionHead.IdSize + e.Value.Length))
-            ? "a key counts other elements than its collection has" : null;
+        if (state.CountElements(new Space(partition, Keyspace.Elements)) != elements.Sum(e => e.Sum(r => RunHead.CountOf(r.Header.Kind, r.Value))))
+            return "the index counts other elements than the records have";
+        return heads.Select(head => FindProblem(head, elements[head.Id])).FirstOrDefault(problem => problem is not null);
+    }
+
+    /// <summary>Returns the elements in the record of one element or of a run, in Latin-1.</summary>
+    public static List<(string Name, string Value)> ElementsOf(ReadOnlySpan<byte> key, RecordHeader header, ReadOnlySpan<byte> value)
+    {
+        if (header.Kind != ValueKind.Run)
+            return [(Encoding.Latin1.GetString(key[CollectionHead.IdSize..]), Encoding.Latin1.GetString(value))];
+        var elements = new List<(string, string)>();
+        for (var run = new ElementRun(value); run.MoveNext();)
+            elements.Add((Encoding.Latin1.GetString(run.Name), Encoding.Latin1.GetString(run.Value)));
+        return elements;
+    }
+
+    private static string? FindProblem(CollectionHead head, IEnumerable<(byte[] Key, RecordHeader Header, byte[] Value)> records)
+    {
+        var (count, bytes, last) = (0L, 0L, default(string));
+        foreach (var (key, header, value) in records)
+        {
+            if (header.Kind == ValueKind.Run && !ElementRun.IsWellFormed(key, value))
+                return "a run is malformed";
+            if (string.CompareOrdinal(last, Encoding.Latin1.GetString(key.AsSpan(CollectionHead.IdSize))) >= 0)
+                return "a run reaches into the next record";
+            foreach (var element in ElementsOf(key, header, value))
+                (count, bytes, last) = (count + 1, bytes + element.Name.Length + element.Value.Length, element.Name);
+        }
+
+        return (count, bytes) != (head.Count, head.Bytes) ? "a key counts other elements than its collection has" : null;
     }
 
     private static List<(byte[] Key, RecordHeader Header, byte[] Value)> Read(IGroupState state, Space space)

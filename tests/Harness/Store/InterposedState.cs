@@ -189,6 +189,30 @@ public class InterposedState(IGroupState state) : IGroupState
         return state.CountBelow(space, key);
     }
 
+    public long CountElements(Space space)
+    {
+        NoteAll(space, isWrite: false);
+        return state.CountElements(space);
+    }
+
+    public long CountElementsBelow(Space space, ReadOnlySpan<byte> key)
+    {
+        NoteAll(space, isWrite: false);
+        return state.CountElementsBelow(space, key);
+    }
+
+    public bool TryGetElementAt(Space space, long position, PooledBuffer key, out ElementPlace place)
+    {
+        NoteAll(space, isWrite: false);
+        return state.TryGetElementAt(space, position, key, out place);
+    }
+
+    public bool TryListPreviousKey(Space space, ReadOnlySpan<byte> before, PooledBuffer key, out ListedKey listed)
+    {
+        NoteAll(space, isWrite: false);
+        return state.TryListPreviousKey(space, before, key, out listed);
+    }
+
     public bool TryMoveToNextExpiry(long time, ExpiryCursor cursor, bool inSpace = false) => state.TryMoveToNextExpiry(time, cursor, inSpace);
 
     public ulong ComputeHash() => state.ComputeHash();

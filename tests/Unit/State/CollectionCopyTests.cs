@@ -36,7 +36,7 @@ public sealed class CollectionCopyTests : IDisposable
         Assert.Equal(2 + 40, _group.CountElements());
     }
 
-    /// <summary>After a copy, the old elements are still there as garbage. From level 4, a stream removes a range instead.</summary>
+    /// <summary>A copy has a new id, and leaves the old elements as garbage. From level 4, a stream removes a range instead.</summary>
     [Theory]
     [InlineData(3, 990, true)]
     [InlineData(3, 1_010, false)]
@@ -45,12 +45,16 @@ public sealed class CollectionCopyTests : IDisposable
     public void A_trim_copies_only_few_values_by_choice(int level, int kept, bool isCopied)
     {
         StartAt(level);
-        Succeed(PushValues("l", 3_000, 1), into => ListTrimCommand.Encode(into, "l"u8, -kept, -1));
-        Assert.Equal(isCopied, _group.CountElements() > kept);
+        Succeed(PushValues("l", 3_000, 1));
+        var id = IdOfList();
+        Succeed(into => ListTrimCommand.Encode(into, "l"u8, -kept, -1));
+        Assert.Equal(isCopied, IdOfList() != id);
         _group.CollectGarbage();
         _group.AddEntries("s", 11_100);
         Succeed(StreamDriver.Trim("s", new() { MaxLength = kept }));
         Assert.Equal(isCopied && level == 3, _group.CountElements() > (2 * kept) + 1);
+
+        ulong IdOfList() => CollectionHead.TryReadStored(_group.State, new(_group.Partition, Keyspace.User), "l"u8, out var head) ? head.Id : 0;
     }
 
     [Fact]

@@ -87,6 +87,15 @@ internal sealed class CountedState : InterposedState, IGroupState
 
     long IGroupState.CountBelow(Space space, ReadOnlySpan<byte> key) => Counted(_state.CountBelow(space, key), 1, key.Length);
 
+    long IGroupState.CountElementsBelow(Space space, ReadOnlySpan<byte> key) =>
+        Counted(_state.CountElementsBelow(space, key), 1, key.Length);
+
+    bool IGroupState.TryGetElementAt(Space space, long position, PooledBuffer key, out ElementPlace place) =>
+        Counted(_state.TryGetElementAt(space, position, key, out place), 1, key.Length);
+
+    bool IGroupState.TryListPreviousKey(Space space, ReadOnlySpan<byte> before, PooledBuffer key, out ListedKey listed) =>
+        Counted(_state.TryListPreviousKey(space, before, key, out listed), 1, key.Length);
+
     bool IGroupState.TryMoveToNextExpiry(long time, ExpiryCursor cursor, bool inSpace) =>
         Counted(_state.TryMoveToNextExpiry(time, cursor, inSpace), 1, cursor.Key.Length);
 

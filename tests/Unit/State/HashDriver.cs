@@ -60,7 +60,7 @@ internal static class HashDriver
         return [.. fields];
     }
 
-    public static long CountElements(this CommandDriver group) => group.State.Count(new Space(group.Partition, Keyspace.Elements));
+    public static long CountElements(this CommandDriver group) => group.State.CountElements(new Space(group.Partition, Keyspace.Elements));
 
     /// <summary>Applies the entry that a leader proposes when something has expired. Returns false if nothing has.</summary>
     public static bool ExpireDue(this CommandDriver group)

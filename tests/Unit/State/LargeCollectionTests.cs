@@ -310,7 +310,7 @@ public sealed class LargeCollectionTests : IDisposable
     [InlineData(CommandLimits.AccessCeiling - 150, ResultStatus.ConditionFailed)]
     public void A_trim_restarts_a_move_only_if_it_cannot_list_its_entries(int spentAccesses, ResultStatus release)
     {
-        _group.AddEntries("s", 300);
+        _group.AddEntries("s", 300, bytes: 100);
         BeginMove();
         _group.Run(StreamDriver.Batch([StreamDriver.Spend(spentAccesses + 1), StreamDriver.Trim("s", new() { MaxLength = 100 })]));
         Assert.Equal(100, _group.ReadStream("s", StreamRange.None).Collection.Count);
@@ -369,7 +369,7 @@ public sealed class LargeCollectionTests : IDisposable
         BeginMove();
         _group.Apply(StreamDriver.Add("s", 20_000));
         _group.Apply(StreamDriver.Add("s", 20_001, new() { MaxLength = 100 }));
-        Assert.InRange(Send(onlyChanged: true, changedBytes: 1 << 20), 100, 120);
+        Assert.InRange(Send(onlyChanged: true, changedBytes: 1 << 20), 12, 20);
         _group.Apply(StreamDriver.Add("s", 20_002));
         var before = Describe(_group);
         EndMove();

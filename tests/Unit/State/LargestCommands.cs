@@ -151,8 +151,8 @@ internal static class LargestCommands
 
     private static CommandSample? OfStreams(CommandKind kind) => kind switch
     {
-        CommandKind.StreamAdd => On(Entries(Most), StreamDriver.Add("k", 0, new() { MaxLength = Most / 2 })),
-        CommandKind.StreamTrim => On(Entries(Most), StreamDriver.Trim("k", new() { MaxLength = Most / 2 })),
+        CommandKind.StreamAdd => On(Entries(Most), StreamDriver.Add("k", 0, new() { MaxLength = 1 })),
+        CommandKind.StreamTrim => On(Entries(Most), StreamDriver.Trim("k", new() { MaxLength = 1 })),
         CommandKind.StreamRemove => On(Entries(Most / 2),
             into => StreamRemoveCommand.EncodeDelete(into, Key, [.. Enumerable.Range(1, Most / 2).Select(i => new StreamId((ulong)i, 0))])),
         CommandKind.StreamRange => On(Entries(Most), into => StreamRangeCommand.Encode(into, Key, StreamRange.All)),

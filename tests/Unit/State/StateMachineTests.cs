@@ -185,6 +185,12 @@ public sealed class StateMachineTests : IDisposable
 
         public bool TryGetKeyAt(Space space, long position, PooledBuffer key) => false;
 
+        public long CountElements(Space space) => 0;
+
+        public long CountElementsBelow(Space space, ReadOnlySpan<byte> key) => 0;
+
+        public bool TryGetElementAt(Space space, long position, PooledBuffer key, out ElementPlace place) => throw new NotSupportedException();
+
         public bool TryMoveToNextExpiry(long time, ExpiryCursor cursor, bool inSpace = false) => false;
 
         public ulong ComputeHash() => 0;

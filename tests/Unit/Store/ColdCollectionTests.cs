@@ -117,7 +117,7 @@ public sealed class ColdCollectionTests : IDisposable
     [Fact]
     public void A_collection_in_memory_costs_no_more_because_others_are_on_disk()
     {
-        _group.Apply(PushValues("cold", 100, 1));
+        _group.Apply(PushValues("cold", 100, 200));
         Evict();
         _group.Apply(PushValues("l", 70, 1));
         _group.Apply(AddMembers(0, 40));
@@ -130,7 +130,7 @@ public sealed class ColdCollectionTests : IDisposable
     }
 
     [Fact]
-    public void A_trim_waits_for_the_disk_only_for_values_that_it_copies()
+    public void A_trim_is_charged_for_the_disk_only_for_values_that_it_copies()
     {
         _group.Apply(PushValues("l", 1_200, 1));
         _group.AddEntries("s", 10_200);
@@ -139,7 +139,8 @@ public sealed class ColdCollectionTests : IDisposable
         _group.Apply(PushValues("l", 1, 1));
         _group.Apply(StreamDriver.Trim("s", new() { MaxLength = 10_199 }));
         Assert.InRange(CostOf(into => ListTrimCommand.Encode(into, "l"u8, 0, 599)), 1, 100_000);
-        Assert.InRange(CostOf(into => ListTrimCommand.Encode(into, "l"u8, 0, 99)), 400_000, 600_000);
+        // The list has 13 runs, and each is one read.
+        Assert.InRange(CostOf(into => ListTrimCommand.Encode(into, "l"u8, 0, 99)), 110_000, 140_000);
         Assert.InRange(CostOf(StreamDriver.Trim("s", new() { MaxLength = 100 })), 1_000_000, 1_200_000);
     }
 

@@ -29,7 +29,7 @@ internal sealed class KeyCounts
         {
             for (var i = 0; i < Kinds.Length; i++)
                 _keys[i] += state.CountOfKind(new Space(partition, Keyspace.User), Kinds[i]);
-            Elements += state.Count(new Space(partition, Keyspace.Elements));
+            Elements += state.CountElements(new Space(partition, Keyspace.Elements));
         }
     }
 }

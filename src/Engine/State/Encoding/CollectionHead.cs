@@ -6,8 +6,8 @@ namespace RaftKv.Engine.State.Encoding;
 
 /// <summary>
 /// The value of a key that holds a large collection: form 1 (1), id (8), number of elements (8), bytes of their names and values (8). Each
-/// element is a record of <see cref="Keyspace.Elements"/> under the id (8, big-endian) and its name. The value of a small collection is
-/// form 0 (1) and an <see cref="ElementList"/> in the order of the names.
+/// element is a record of <see cref="Keyspace.Elements"/> under the id (8, big-endian) and its name, or is in an <see cref="ElementRun"/>.
+/// The value of a small collection is form 0 (1) and an <see cref="ElementList"/> in the order of the names.
 /// </summary>
 public readonly record struct CollectionHead(ulong Id, long Count, long Bytes)
 {
@@ -35,8 +35,13 @@ public readonly record struct CollectionHead(ulong Id, long Count, long Bytes)
     /// <summary>True if a changed element can stand for a rename of its collection: it has the empty name.</summary>
     public static bool MarksRename(ReadOnlySpan<byte> elementKey) => elementKey.Length == IdSize;
 
-    /// <summary>Returns the part of <see cref="Bytes"/> that the record of an element has.</summary>
-    public static long BytesOfElement(in TransferredRecords element) => element.Key.Length - IdSize + (long)element.Value.Length;
+    /// <summary>Returns the part of <see cref="Count"/> that the record of an element or run has.</summary>
+    public static int CountOfElement(in TransferredRecords element) => RunHead.CountOf(element.Header.Kind, element.Value);
+
+    /// <summary>Returns the part of <see cref="Bytes"/> that the record of an element or run has.</summary>
+    public static long BytesOfElement(in TransferredRecords element) =>
+        RunHead.TryRead(element.Header.Kind, element.Value, element.Value.Length, out var run) ? run.Bytes
+        : element.Key.Length - IdSize + (long)element.Value.Length;
 
     /// <summary>Reads a stored head, expired or not. Reads no records of other kinds or lengths, which may be on disk.</summary>
     internal static bool TryReadStored(IGroupState state, Space users, ReadOnlySpan<byte> key, out CollectionHead head)

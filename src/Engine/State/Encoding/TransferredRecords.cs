@@ -22,8 +22,11 @@ public ref struct TransferredRecords(ReadOnlySpan<byte> bytes)
     /// <summary>True if there is a record; false if the key was removed.</summary>
     public bool Exists { get; private set; }
 
-    /// <summary>True for a record of <see cref="Keyspace.Elements"/>. Its header has only a revision.</summary>
+    /// <summary>True for a record of <see cref="Keyspace.Elements"/>. Its header has only a revision, and the kind of a run.</summary>
     public bool IsElement { get; private set; }
+
+    /// <summary>True for an <see cref="ElementRun"/>.</summary>
+    public readonly bool IsRun => IsElement && Header.Kind == ValueKind.Run;
 
     /// <summary>The record's header, if there is one.</summary>
     public RecordHeader Header { get; private set; }
@@ -97,7 +100,8 @@ public ref struct TransferredRecords(ReadOnlySpan<byte> bytes)
             Value = value;
         }
 
-        if (IsElement && (key.Length < CollectionHead.IdSize || Header != new RecordHeader(Header.Revision, 0)))
+        if (IsElement && (key.Length < CollectionHead.IdSize || Header.ExpireAt != 0
+            || (IsRun ? !ElementRun.IsWellFormed(key, Value) : Header.Kind != ValueKind.Bytes)))
             return false;
         Key = key;
         _reader = rest;

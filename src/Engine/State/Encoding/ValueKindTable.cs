@@ -45,8 +45,8 @@ public static class ValueKindTable
     /// <summary>True if commands for any key may expire, rename, copy and move such a value in a group of this feature level.</summary>
     public static bool AllowsKeyCommands(this ValueKind kind, int level) => ByKind[(byte)kind] is { AllowsKeyCommands: true } d && d.Level <= level;
 
-    /// <summary>Returns the feature level of the kind's commands; the first level for a kind without a row.</summary>
-    public static int LevelOf(ValueKind kind) => ByKind[(byte)kind]?.Level ?? FeatureLevel.First;
+    /// <summary>Returns the feature level of the kind's commands; the first level for an unknown kind.</summary>
+    public static int LevelOf(ValueKind kind) => kind == ValueKind.Run ? ElementRun.Level : ByKind[(byte)kind]?.Level ?? FeatureLevel.First;
 
     /// <inheritdoc cref="ValueKindDefinition.HasElements"/>
     public static bool HasElements(this ValueKind kind) => ByKind[(byte)kind] is { HasElements: true };

@@ -105,9 +105,9 @@ internal sealed class CollectionGarbage(CommandContext context, StagedState stat
     public long CountLiveElements(uint partition, long enough = 0)
     {
         var elements = new Space(partition, Keyspace.Elements);
-        var count = state.Count(elements);
+        var count = state.CountElements(elements);
         for (var i = 0; count > enough && i <= MaxCountedIds && state.TryGetKeyAt(SpaceOf(partition), i, _id) && context.Meter.CountAccess(); i++)
-            count -= _id.Length == 0 ? 0 : CountRecords(elements, out _);
+            count -= _id.Length == 0 ? 0 : CountElements(elements);
         return count;
     }
 
@@ -167,10 +167,22 @@ internal sealed class CollectionGarbage(CommandContext context, StagedState stat
     /// <summary>Returns the number of records that a space has under the present id, and the position of the first.</summary>
     private long CountRecords(Space space, out long first)
     {
-        var id = CollectionHead.IdOf(_id.Span);
         Span<byte> next = stackalloc byte[CollectionHead.IdSize];
-        BinaryPrimitives.WriteUInt64BigEndian(next, unchecked(id + 1));
         first = state.CountBelow(space, _id.Span);
-        return (id == ulong.MaxValue ? state.Count(space) : state.CountBelow(space, next)) - first;
+        return (TryWriteNextId(next) ? state.CountBelow(space, next) : state.Count(space)) - first;
+    }
+
+    private long CountElements(Space space)
+    {
+        Span<byte> next = stackalloc byte[CollectionHead.IdSize];
+        return (TryWriteNextId(next) ? state.CountElementsBelow(space, next) : state.CountElements(space))
+            - state.CountElementsBelow(space, _id.Span);
+    }
+
+    private bool TryWriteNextId(Span<byte> into)
+    {
+        var id = CollectionHead.IdOf(_id.Span);
+        BinaryPrimitives.WriteUInt64BigEndian(into, unchecked(id + 1));
+        return id < ulong.MaxValue;
     }
 }

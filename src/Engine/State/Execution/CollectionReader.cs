@@ -6,7 +6,7 @@ namespace RaftKv.Engine.State.Execution;
 
 /// <summary>
 /// The collection that a command has opened: names with values, in the byte order of the names. It hides whether the collection is one record
-/// or has a record for each element (<see cref="CollectionHead"/>). An absent key is an empty collection.
+/// or many (<see cref="CollectionHead"/>, <see cref="RunReader"/>). An absent key is an empty collection.
 /// </summary>
 /// <remarks>
 /// Invariant: elements are reached only through the record of their key. So expiry, guards and the holds of transactions need not know them
@@ -44,6 +44,8 @@ internal sealed class CollectionReader(CommandContext context, StagedState state
 
     /// <summary>The elements of a small collection.</summary>
     public ElementList Small => new(_record.Span is [CollectionHead.SmallForm, .. var elements] ? elements : []);
+
+    public RunReader Runs { get; } = new(state);
 
     public Space Elements => new(context.PartitionNumber, Keyspace.Elements);
 
@@ -93,9 +95,9 @@ internal sealed class CollectionReader(CommandContext context, StagedState state
             && meter.CountRead(name.Length + (long)value.Length);
     }
 
-    /// <summary>Returns the length of an element's value without reading from disk; -1 if there is no such element.</summary>
+    /// <summary>Returns the length of an element's value; -1 if there is no such element. Reads only runs from disk.</summary>
     public int GetLength(ReadOnlySpan<byte> name) =>
-        Head is null ? (TryFindSmall(name, out var value) ? value.Length : -1) : SetKey(name) ? state.GetValueLength(Elements, _key.Span) : -1;
+        Head is null ? (TryFindSmall(name, out var value) ? value.Length : -1) : SetKey(name) ? GetLargeLength() : -1;
 
     /// <summary>
     /// Appends the elements of a page as an <see cref="ElementList"/>. A page has at least one, and all that match of a small collection. Returns
@@ -139,7 +141,7 @@ internal sealed class CollectionReader(CommandContext context, StagedState state
         if (Head is { } head)
         {
             CollectionHead.WriteElementKey(_next, head.Id, name);
-            count = CountKeysBelow(_next.Span);
+            count = Runs.Covers(name) ? Runs.CountBelow(_next.Span) : CountKeysBelow(_next.Span);
             return count - First;
         }
 
@@ -165,7 +167,13 @@ internal sealed class CollectionReader(CommandContext context, StagedState state
     public bool TryCompareAt(long position, ReadOnlySpan<byte> sought, out ReadOnlySpan<byte> name, out bool isEqual)
     {
         var isFound = TryGetAt(position, namesOnly: Head is not null, out name, out var value);
-        isEqual = isFound && (Head is null ? value.SequenceEqual(sought) : state.GetValueLength(Elements, _key.Span) == sought.Length);
+        if (isFound && Runs is { IsActive: true, IsPlaceholder: true })
+        {
+            isEqual = false;
+            return state.Fetched is not { ShouldEndSearch: true };
+        }
+
+        isEqual = isFound && (Head is null ? value.SequenceEqual(sought) : GetLargeLength() == sought.Length);
         if (!isEqual || Head is null || sought.IsEmpty)
             return isFound;
         isEqual = TryReadLarge(out value) && value.SequenceEqual(sought) && !state.IsPlaceholder(Elements, _key.Span);
@@ -173,14 +181,14 @@ internal sealed class CollectionReader(CommandContext context, StagedState state
     }
 
     /// <summary>
-    /// Returns the bytes of the names and values of consecutive elements, without reading from disk. It stops when they exceed
+    /// Returns the bytes of the names and values of consecutive elements, and reads only runs from disk. It stops when they exceed
     /// <paramref name="maxBytes"/>. A small collection counts as 0. The accesses are not counted: the caller must go on to change as many elements.
     /// </summary>
     public long CountBytes(long first, long count, long maxBytes, bool namesOnly = false)
     {
         var bytes = 0L;
         for (var i = 0L; Head is not null && i < count && bytes <= maxBytes && TryMoveTo(first + i) && meter.CountRead(_key.Length); i++)
-            bytes += _key.Length - CollectionHead.IdSize + (namesOnly ? 0 : state.GetValueLength(Elements, _key.Span));
+            bytes += _key.Length - CollectionHead.IdSize + (namesOnly ? 0 : GetLargeLength());
         return bytes;
     }
 
@@ -201,6 +209,14 @@ internal sealed class CollectionReader(CommandContext context, StagedState state
         return !meter.IsExceeded && !context.Reply.RefusesSize(0, into.Length);
     }
 
+    /// <summary>Returns the place of an element of a large collection in its record, and copies the key of that. Does not read from disk.</summary>
+    public ElementPlace FindRecord(long position, PooledBuffer key)
+    {
+        _ = state.FindElements(context.PartitionNumber) is { } staged
+            ? staged.TryGetAt(First + position, key, out var place) : state.TryGetElementAt(Elements, First + position, key, out place);
+        return place;
+    }
+
     /// <summary>Returns a large buffer to the pool.</summary>
     public void Trim()
     {
@@ -214,12 +230,14 @@ internal sealed class CollectionReader(CommandContext context, StagedState state
         _value.Dispose();
         _key.Dispose();
         _next.Dispose();
+        Runs.Dispose();
     }
 
     private void Begin(in RecordHeader header)
     {
         (Header, Head) = (header, CollectionHead.TryRead(header.Kind, _record.Span, out var head) ? head : null);
         (_first, _position) = (null, NoPosition);
+        Runs.Open(Elements, header.Kind, Head, context.Level);
     }
 
     private int CountSmall()
@@ -253,10 +271,15 @@ internal sealed class CollectionReader(CommandContext context, StagedState state
         return true;
     }
 
+    /// <summary>True if the element in <see cref="_key"/> may be in a run.</summary>
+    private bool IsCovered => Runs.Covers(_key.Span[CollectionHead.IdSize..]);
+
+    private int GetLargeLength() => IsCovered ? Runs.GetValueLength(_key.Span) : state.GetValueLength(Elements, _key.Span);
+
     private bool TryReadLarge(out ReadOnlySpan<byte> value)
     {
         _value.Clear();
-        var found = state.Read(Elements, _key.Span, _value, out _);
+        var found = IsCovered ? Runs.Read(_key.Span, _value) : state.Read(Elements, _key.Span, _value, out _);
         value = _value.Span;
         return found;
     }
@@ -272,6 +295,8 @@ internal sealed class CollectionReader(CommandContext context, StagedState state
 
     private bool TryMoveNext(bool exclusive)
     {
+        if (Runs.IsActive)
+            return Runs.TryGetNextKey(_key, exclusive);
         var staged = state.FindElements(context.PartitionNumber);
         var isRemoved = false;
         for (; staged?.TryGetNext(_key.Span, exclusive, _next, out isRemoved) ?? state.TryGetNextKey(Elements, _key.Span, exclusive, _next);
@@ -280,7 +305,7 @@ internal sealed class CollectionReader(CommandContext context, StagedState state
             (_key, _next) = (_next, _key);
             // One search passes any number of removed elements.
             if (isRemoved && context.Level >= EqualCountLevel)
-                return staged!.TryGetAt(staged.CountBelow(_key.Span), _key) && CollectionHead.IdOf(_key.Span) == Head!.Value.Id;
+                return staged!.TryGetAt(staged.CountBelow(_key.Span), _key, out _) && CollectionHead.IdOf(_key.Span) == Head!.Value.Id;
             if (CollectionHead.IdOf(_key.Span) != Head!.Value.Id || (isRemoved && !(meter.CountAccess() && meter.CountRead(_key.Length))))
                 return false;
             if (!isRemoved)
@@ -319,18 +344,20 @@ internal sealed class CollectionReader(CommandContext context, StagedState state
 
     private bool TryMoveTo(long position)
     {
+        if (Runs.IsActive)
+            return Runs.TryGetKeyAt(position, _key);
         // The search among staged changes has many steps. The next element needs none.
         var staged = state.FindElements(context.PartitionNumber);
-        var found = staged is null ? state.TryGetKeyAt(Elements, First + position, _key)
+        var found = staged is null ? state.TryGetElementAt(Elements, First + position, _key, out _)
             : position > 0 && position == _position + 1 ? TryMoveNext(exclusive: true)
-            : (context.Level >= EqualCountLevel || meter.CountAccess(staged.SearchSteps)) && staged.TryGetAt(First + position, _key);
+            : (context.Level >= EqualCountLevel || meter.CountAccess(staged.SearchSteps)) && staged.TryGetAt(First + position, _key, out _);
         found = found && CollectionHead.IdOf(_key.Span) == Head!.Value.Id;
         _position = found ? position : NoPosition;
         return found;
     }
 
     private long CountKeysBelow(ReadOnlySpan<byte> key) =>
-        state.FindElements(context.PartitionNumber)?.CountBelow(key) ?? state.CountBelow(Elements, key);
+        state.FindElements(context.PartitionNumber)?.CountBelow(key) ?? state.CountElementsBelow(Elements, key);
 
     private long FindFirst()
     {

@@ -37,9 +37,10 @@ internal sealed class CollectionWriter(CommandContext context, CollectionReader 
     private const int RangeElementsPerAccess = 1_024;
 
     private readonly ElementChanges _changes = new();
+    private readonly RunWriter _runs = new(context, opened.Runs);
 
-    // Ranges to remove, by their positions among all elements of the partition.
-    private readonly List<(long First, long Count, long Bytes)> _ranges = [];
+    // Ranges to remove, by their positions among all records with elements of the partition.
+    private readonly List<(long First, long Records, long Count, long Bytes)> _ranges = [];
     private readonly PooledBuffer _merged = new();
     private readonly PooledBuffer _key = new();
     private ValueKind _kind;
@@ -84,9 +85,23 @@ internal sealed class CollectionWriter(CommandContext context, CollectionReader 
     /// </summary>
     public void RemoveRange(long first, long count)
     {
-        var start = opened.First + first;
-        if (count > 0 && meter.CountAccess(1 + (int)(count / RangeElementsPerAccess)))
-            _ranges.Add((start, count, context.Staged.RangeBytes(opened.Elements, start, count) - (count * CollectionHead.IdSize)));
+        if (count <= 0 || !meter.CountAccess(1 + (int)(count / RangeElementsPerAccess)))
+            return;
+        // The runs at both ends may keep some of their elements.
+        var leading = opened.FindRecord(first, _key) is { Before: > 0 } front ? front.After + 1 : 0;
+        var start = context.Staged.CountBelow(opened.Elements, _key.Span) + (leading > 0 ? 1 : 0);
+        var trailing = opened.FindRecord(first + count - 1, _key) is { After: > 0 } back ? back.Before + 1 : 0;
+        var records = context.Staged.CountBelow(opened.Elements, _key.Span) + (trailing > 0 ? 0 : 1) - start;
+        if (records < Math.Min(count, MinRange))
+        {
+            RemoveEach(first, count);
+            return;
+        }
+
+        RemoveEach(first, leading);
+        RemoveEach(first + count - trailing, trailing);
+        var bytes = context.Staged.RangeBytes(opened.Elements, start, records) - (records * CollectionHead.IdSize);
+        _ranges.Add((start, records, count - leading - trailing, bytes));
     }
 
     /// <summary>Writes the changes; the key keeps its expiry. Returns false if the command ends here; its result is written then.</summary>
@@ -131,6 +146,7 @@ internal sealed class CollectionWriter(CommandContext context, CollectionReader 
     public void Dispose()
     {
         _changes.Dispose();
+        _runs.Dispose();
         _merged.Dispose();
         _key.Dispose();
     }
@@ -140,6 +156,15 @@ internal sealed class CollectionWriter(CommandContext context, CollectionReader 
         _changes.Clear();
         _ranges.Clear();
         (_kind, _isTooLarge, Added, Removed) = (kind, false, 0, 0);
+    }
+
+    /// <summary>Removes the elements of a few runs by their names. As for the rest of a range, they count as few accesses.</summary>
+    private void RemoveEach(long first, long count)
+    {
+        if (!opened.Runs.IsActive || !meter.CountAccess((int)(count / MinRange)))
+            return;
+        for (var i = 0L; i < count && opened.Runs.TryGetKeyAt(first + i, _key); i++)
+            _changes.Add(_key.Span[CollectionHead.IdSize..], [], isRemoval: true, isCopy: false);
     }
 
     private bool TryAdd(ReadOnlySpan<byte> name, ReadOnlySpan<byte> value, bool isRemoval, bool isCopy)
@@ -208,9 +233,13 @@ internal sealed class CollectionWriter(CommandContext context, CollectionReader 
         else if (meter.CountAccess((int)(count - Added)) && new CollectionHead(context.LargeCollections.NewId(), count, bytes) is var head
             && TryWriteHead(key, expiry, before, head))
         {
-            for (var list = new ElementList(_merged.Span[1..]); list.MoveNext();)
+            opened.Runs.Open(opened.Elements, _kind, head, context.Level);
+            _runs.Begin(head.Id);
+            if (opened.Runs.IsActive)
+                _runs.WriteAll(new ElementList(_merged.Span[1..]));
+            for (var list = new ElementList(_merged.Span[1..]); !opened.Runs.IsActive && list.MoveNext();)
                 WriteElement(head.Id, list.Name, list.Value);
-            context.Garbage.MakeRoom(context.PartitionNumber, count, bytes);
+            context.Garbage.MakeRoom(context.PartitionNumber, count, bytes + _runs.Padding);
         }
     }
 
@@ -246,16 +275,21 @@ internal sealed class CollectionWriter(CommandContext context, CollectionReader 
             return;
         // From the end, and before the other changes, so that the positions stay valid.
         for (var i = _ranges.Count - 1; i >= 0; i--)
-            context.Records.RemoveRange(opened.Elements, _ranges[i].First, _ranges[i].Count);
+            context.Records.RemoveRange(opened.Elements, _ranges[i].First, _ranges[i].Records);
+        if (_ranges.Count > 0)
+            opened.Runs.Forget();
+        _runs.Begin(head.Id);
         for (var i = 0; i < _changes.Count; i++)
         {
-            if (_changes.IsRemovalAt(i))
+            if (opened.Runs.Covers(_changes.NameAt(i)))
+                i = _runs.Merge(_changes, i);
+            else if (_changes.IsRemovalAt(i))
                 RemoveElement(head.Id, _changes.NameAt(i));
             else
                 WriteElement(head.Id, _changes.NameAt(i), _changes.ValueAt(i));
         }
 
-        context.Garbage.MakeRoom(context.PartitionNumber, Added, bytes - head.Bytes);
+        context.Garbage.MakeRoom(context.PartitionNumber, Added, bytes - head.Bytes + _runs.Padding);
         if (_ranges.Count > 0)
             context.Records.RestartExport(context.PartitionNumber);
     }

@@ -121,6 +121,8 @@ internal sealed class RecordTransfer(IGroupState state, RecordWriter records, Co
             // Groups rise one by one, and one that has not risen would not count the key of a large collection.
             if (level < LargeCollections.Level && (read.IsElement || CollectionHead.TryRead(read.Header.Kind, read.Value, out _)))
                 return false;
+            if (level < ElementRun.Level && read.IsRun)
+                return false;
         }
 
         return read.AtEnd;

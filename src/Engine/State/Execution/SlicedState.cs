@@ -110,7 +110,7 @@ internal sealed class SlicedState(IGroupState state, Func<bool> canUndo) : IGrou
     {
         var length = value.Length;
         var isFound = TryRead(space, key, value, out header);
-        _work += (value.Length - length) / BytesPerWork;
+        _work += ((key.Length % BytesPerWork) + value.Length - length) / BytesPerWork;
         return isFound;
     }
 
@@ -231,7 +231,7 @@ internal sealed class SlicedState(IGroupState state, Func<bool> canUndo) : IGrou
         using var access = Enter(WorkOf(key));
         var length = copy.Length;
         var captured = state.CaptureRecord(space, key, copy);
-        _work += (copy.Length - length) / BytesPerWork;
+        _work += ((key.Length % BytesPerWork) + copy.Length - length) / BytesPerWork;
         if (!IsAttempt)
             return captured;
         // To undo the attempt, the shard's thread would have to read and write this version.
@@ -308,6 +308,32 @@ internal sealed class SlicedState(IGroupState state, Func<bool> canUndo) : IGrou
     {
         using var access = Enter(WorkOf(key));
         return state.CountBelow(space, key);
+    }
+
+    public long CountElements(Space space)
+    {
+        using var access = Enter(0);
+        return state.CountElements(space);
+    }
+
+    public long CountElementsBelow(Space space, ReadOnlySpan<byte> key)
+    {
+        using var access = Enter(WorkOf(key));
+        return state.CountElementsBelow(space, key);
+    }
+
+    public bool TryGetElementAt(Space space, long position, PooledBuffer key, out ElementPlace place)
+    {
+        using var access = Enter(1);
+        var isFound = state.TryGetElementAt(space, position, key, out place);
+        _work += key.Length / BytesPerWork;
+        return isFound;
+    }
+
+    public bool TryListPreviousKey(Space space, ReadOnlySpan<byte> before, PooledBuffer key, out ListedKey listed)
+    {
+        using var access = Enter(WorkOf(before));
+        return state.TryListPreviousKey(space, before, key, out listed);
     }
 
     public bool TryMoveToNextExpiry(long time, ExpiryCursor cursor, bool inSpace = false)

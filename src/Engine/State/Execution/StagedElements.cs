@@ -6,7 +6,10 @@ using RaftKv.Engine.Store.Keys;
 namespace RaftKv.Engine.State.Execution;
 
 /// <summary>The order of a partition's elements while a transaction is being prepared: the stored keys with its additions and removals.</summary>
-/// <remarks>Invariant: no added key is stored, and each removed key is (<c>ElementPositionTests</c>).</remarks>
+/// <remarks>
+/// Invariant: each removed key is stored. An added key is stored only if it is removed too: its run has another number of elements
+/// (<c>ElementPositionTests</c>).
+/// </remarks>
 internal sealed class StagedElements(IGroupState stored, Space space)
 {
     private readonly KeyIndex _added = new();
@@ -15,17 +18,18 @@ internal sealed class StagedElements(IGroupState stored, Space space)
     /// <summary>Accesses that <see cref="TryGetAt"/> counts as below feature level 4.</summary>
     public int SearchSteps => BitOperations.Log2((ulong)_added.Count) + BitOperations.Log2((ulong)_removed.Count) + 2;
 
-    public void Set(ReadOnlySpan<byte> key, bool exists)
+    /// <summary>Sets the number of elements in a record; 0 if it is removed.</summary>
+    public void Set(ReadOnlySpan<byte> key, int elements)
     {
-        var isStored = stored.GetValueLength(space, key) >= 0;
-        var changes = isStored ? _removed : _added;
-        if (exists == isStored)
-            changes.Remove(key, out _);
-        else
-            changes.Set(key, default, out _);
+        var before = !stored.TryGetListed(space, key, out var listed) ? 0 : listed.Kind != ValueKind.Run ? 1
+            : (int)(stored.CountElementsBelow(space, [.. key, 0]) - stored.CountElementsBelow(space, key));
+        Set(_removed, key, before == elements ? 0 : before);
+        Set(_added, key, before == elements ? 0 : elements);
     }
 
-    public long CountBelow(ReadOnlySpan<byte> key) => stored.CountBelow(space, key) + _added.CountBelow(key) - _removed.CountBelow(key);
+    /// <inheritdoc cref="IGroupState.CountElementsBelow"/>
+    public long CountBelow(ReadOnlySpan<byte> key) =>
+        stored.CountElementsBelow(space, key) + _added.CountElementsBelow(key) - _removed.CountElementsBelow(key);
 
     /// <summary>Finds the next key. Removed ones are found too, so that the caller can count each step.</summary>
     public bool TryGetNext(ReadOnlySpan<byte> from, bool exclusive, PooledBuffer key, out bool isRemoved)
@@ -40,41 +44,55 @@ internal sealed class StagedElements(IGroupState stored, Space space)
         }
 
         added.Return();
-        isRemoved = isStored && _removed.TryGet(key.Span, out _);
+        isRemoved = isStored && _removed.TryGet(key.Span, out _) && !_added.TryGet(key.Span, out _);
         return isStored || isAdded;
     }
 
-    public bool TryGetAt(long position, PooledBuffer key)
+    /// <inheritdoc cref="IGroupState.TryGetElementAt"/>
+    public bool TryGetAt(long position, PooledBuffer key, out ElementPlace place)
     {
-        // The added keys before the position. The next one may be at the position.
-        var (added, high) = (0L, _added.Count);
-        while (added < high)
+        // The added elements before the position. The next added record may be at the position.
+        var added = 0L;
+        for (var high = _added.Elements; added < high;)
         {
-            var middle = NextProbe(added, high, _added.Count);
-            var found = CountBelow(KeyAt(_added, middle, key));
-            if (found == position)
+            var (start, end) = RecordAt(_added, NextProbe(added, high, _added.Elements), key);
+            var before = position - CountBelow(key.Span);
+            if (before >= 0 && before < end - start)
+            {
+                place = new ElementPlace((int)before, (int)(end - start - before - 1));
                 return true;
-            (added, high) = found < position ? (middle + 1, high) : (added, middle);
+            }
+
+            (added, high) = before > 0 ? (end, high) : (added, start);
         }
 
-        // The removed keys before the stored key that is wanted.
+        // The removed elements before the stored one that is wanted.
         var (kept, removed) = (position - added, 0L);
-        for (high = _removed.Count; removed < high;)
+        for (var high = _removed.Elements; removed < high;)
         {
-            var middle = NextProbe(removed, high, _removed.Count);
-            (removed, high) = stored.CountBelow(space, KeyAt(_removed, middle, key)) - middle <= kept ? (middle + 1, high) : (removed, middle);
+            var (start, end) = RecordAt(_removed, NextProbe(removed, high, _removed.Elements), key);
+            (removed, high) = stored.CountElementsBelow(space, key.Span) - start <= kept ? (end, high) : (removed, start);
         }
 
-        return stored.TryGetKeyAt(space, kept + removed, key);
+        return stored.TryGetElementAt(space, kept + removed, key, out place);
+    }
+
+    private static void Set(KeyIndex index, ReadOnlySpan<byte> key, int elements)
+    {
+        if (elements == 0)
+            index.Remove(key, out _);
+        else
+            index.Set(key, IndexEntry.OfElements(elements), out _);
     }
 
     /// <summary>A binary search that tries both ends first: lists and streams change there, so all changes lie on one side of the position.</summary>
     private static long NextProbe(long low, long high, long count) => high == count ? high - 1 : low == 0 ? 0 : (low + high) / 2;
 
-    private static ReadOnlySpan<byte> KeyAt(KeyIndex index, long position, PooledBuffer key)
+    /// <summary>Copies the key of the record that holds an element, and returns the positions of its elements.</summary>
+    private static (long Start, long End) RecordAt(KeyIndex index, long position, PooledBuffer key)
     {
         key.Clear();
-        index.TryGetAt(position, key);
-        return key.Span;
+        index.TryGetElementAt(position, key, out var place);
+        return (position - place.Before, position + place.After + 1);
     }
 }

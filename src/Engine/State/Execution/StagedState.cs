@@ -184,6 +184,16 @@ internal sealed class StagedState(SlicedState state) : IGroupState
 
     public long CountBelow(Space space, ReadOnlySpan<byte> key) => state.CountBelow(space, key);
 
+    public long CountElements(Space space) => state.CountElements(space);
+
+    public long CountElementsBelow(Space space, ReadOnlySpan<byte> key) => state.CountElementsBelow(space, key);
+
+    public bool TryGetElementAt(Space space, long position, PooledBuffer key, out ElementPlace place) =>
+        state.TryGetElementAt(space, position, key, out place);
+
+    public bool TryListPreviousKey(Space space, ReadOnlySpan<byte> before, PooledBuffer key, out ListedKey listed) =>
+        state.TryListPreviousKey(space, before, key, out listed);
+
     public bool TryMoveToNextExpiry(long time, ExpiryCursor cursor, bool inSpace = false) => state.TryMoveToNextExpiry(time, cursor, inSpace);
 
     public void CompleteEntry(AppliedPosition position) => state.CompleteEntry(position);
@@ -207,7 +217,8 @@ internal sealed class StagedState(SlicedState state) : IGroupState
         var isElement = space.Keyspace == Keyspace.Elements;
         if (isElement)
         {
-            (CollectionsMarshal.GetValueRefOrAddDefault(_elements, space.Partition, out _) ??= new(state, space)).Set(key, value is not null);
+            (CollectionsMarshal.GetValueRefOrAddDefault(_elements, space.Partition, out _) ??= new(state, space))
+                .Set(key, value is null ? 0 : RunHead.CountOf(header.Kind, value));
         }
         else
         {

@@ -57,7 +57,7 @@ internal readonly struct StoredRecords(IGroupState state, uint partition, bool i
     /// the partition.
     /// </summary>
     public CollectionHead? FindHead(ReadOnlySpan<byte> key) =>
-        IsHeadOnDisk(key) ? new CollectionHead(0, state.Count(Elements), state.DataBytes(Elements)) : ReadHead(key);
+        IsHeadOnDisk(key) ? new CollectionHead(0, state.CountElements(Elements), state.DataBytes(Elements)) : ReadHead(key);
 
     /// <summary>
     /// Returns the number of elements that a trim or a poll selects, given a count by <see cref="FindHead"/>. Both usually select few. With the
@@ -70,7 +70,7 @@ internal readonly struct StoredRecords(IGroupState state, uint partition, bool i
     {
         var (elements, key) = (Elements, PooledBuffer.Rent(0));
         CollectionHead.WriteElementKey(key, head.Id, name);
-        var count = state.CountBelow(elements, key.Span) - state.CountBelow(elements, key.Span[..CollectionHead.IdSize]);
+        var count = state.CountElementsBelow(elements, key.Span) - state.CountElementsBelow(elements, key.Span[..CollectionHead.IdSize]);
         key.Return();
         return count;
     }
@@ -96,16 +96,16 @@ internal readonly struct StoredRecords(IGroupState state, uint partition, bool i
         return bytes;
     }
 
-    /// <summary>Counts the elements of a large collection from one name to before another. Returns 0 for other keys.</summary>
+    /// <summary>Counts the elements of a large collection from one name to before another, by whole runs. Returns 0 for other keys.</summary>
     public long CountElements(ReadOnlySpan<byte> key, ReadOnlySpan<byte> from, ReadOnlySpan<byte> before)
     {
         if (ReadHead(key) is not { } head)
             return GuessRange(key, FindHead(key)?.Count ?? 0);
         var (elements, element) = (Elements, PooledBuffer.Rent(0));
         CollectionHead.WriteElementKey(element, head.Id, before);
-        var count = state.CountBelow(elements, element.Span);
+        var count = state.CountElementsBelow(elements, element.Span);
         CollectionHead.WriteElementKey(element, head.Id, from);
-        count -= state.CountBelow(elements, element.Span);
+        count -= state.CountElementsBelow(elements, element.Span);
         element.Return();
         return Math.Max(count, 0);
     }
@@ -136,16 +136,16 @@ internal readonly struct StoredRecords(IGroupState state, uint partition, bool i
         state is not StagedState { Fetched: not null } && GetLength(key) == CollectionHead.Size
         && state.MustReadDisk(_users, key, out var record) && record.Listed.Kind.HasElements();
 
-    /// <summary>The samples are spread evenly and include both ends, where a queue has its oldest elements.</summary>
+    /// <summary>Counts records. The samples are spread evenly and include both ends, where a queue has its oldest elements.</summary>
     private long GuessCountOnDisk(in CollectionHead head)
     {
-        var (elements, element, onDisk) = (Elements, PooledBuffer.Rent(0), 0);
+        var (elements, element, onDisk) = (Elements, PooledBuffer.Rent(0), 0L);
         CollectionHead.WriteElementKey(element, head.Id, []);
-        var first = state.CountBelow(elements, element.Span);
-        for (var i = 0; i < Samples && state.TryGetKeyAt(elements, first + (i * (head.Count - 1) / (Samples - 1)), element); i++)
-            onDisk += state.MustReadDisk(elements, element.Span, out _) ? 1 : 0;
+        var first = state.CountElementsBelow(elements, element.Span);
+        for (var i = 0; i < Samples && state.TryGetElementAt(elements, first + (i * (head.Count - 1) / (Samples - 1)), element, out var place); i++)
+            onDisk += state.MustReadDisk(elements, element.Span, out _) ? head.Count / (place.Before + 1 + place.After) : 0;
         element.Return();
-        return head.Count * onDisk / Samples;
+        return onDisk / Samples;
     }
 
     private CollectionHead? ReadHead(ReadOnlySpan<byte> key) =>

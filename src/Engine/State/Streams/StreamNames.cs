@@ -23,6 +23,17 @@ public static class StreamNames
 
     public static ReadOnlySpan<byte> Groups => [2];
 
+    /// <summary>Bytes of the name of an entry.</summary>
+    public const int EntryLength = 1 + StreamId.Size;
+
+    /// <summary>Writes the name of an entry into <see cref="EntryLength"/> bytes, and returns them.</summary>
+    public static ReadOnlySpan<byte> Entry(StreamId id, Span<byte> into)
+    {
+        Entries.CopyTo(into);
+        id.Write(into[Entries.Length..]);
+        return into;
+    }
+
     public static byte[] Group(ReadOnlySpan<byte> group) => [.. Groups, .. group];
 
     public static byte[] Consumers(ReadOnlySpan<byte> group) => Append([3], group);

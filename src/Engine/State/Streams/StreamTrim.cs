@@ -14,7 +14,7 @@ public readonly record struct StreamTrim
 
     /// <summary>
     /// Maximum number of entries to remove. With a limit, a command removes only as many as its ceilings allow. With 0 it removes all that
-    /// are selected, or is refused.
+    /// are selected, or is refused. With a limit below <see cref="long.MaxValue"/>, an addition to a long stream may trim only whole runs.
     /// </summary>
     public long Limit { get; init; }
 

@@ -55,9 +55,9 @@ internal sealed class CheckpointReader(HybridLogDevice device, StoreManifest man
             var entry = new IndexEntry(address, KeySorter.Removed);
             if (!info.Invalid && !info.Tombstone)
             {
-                record = Buffer(address, valueOffset + RecordHeader.Size);
+                record = Buffer(address, valueOffset + Math.Min(valueLength, RecordHeader.Size + RunHead.Size));
                 var header = RecordHeader.Read(record[valueOffset..]);
-                entry = new IndexEntry(address, valueLength - RecordHeader.Size, header.ExpireAt, header.Kind);
+                entry = IndexEntry.Of(address, header, record[(valueOffset + RecordHeader.Size)..], valueLength - RecordHeader.Size);
             }
 
             // A tombstone at the end of its chain hides nothing. The running store had no entry for it in its hash index either.

@@ -259,6 +259,26 @@ internal sealed class FasterGroupState : IGroupState, IDisposable
 
     public long CountBelow(Space space, ReadOnlySpan<byte> key) => GetSpace(space)?.Keys.CountBelow(key) ?? 0;
 
+    public long CountElements(Space space) => GetSpace(space)?.Keys.Elements ?? 0;
+
+    public long CountElementsBelow(Space space, ReadOnlySpan<byte> key) => GetSpace(space)?.Keys.CountElementsBelow(key) ?? 0;
+
+    public bool TryGetElementAt(Space space, long position, PooledBuffer key, out ElementPlace place)
+    {
+        key.Clear();
+        place = default;
+        return GetSpace(space)?.Keys.TryGetElementAt(position, key, out place) is true;
+    }
+
+    public bool TryListPreviousKey(Space space, ReadOnlySpan<byte> before, PooledBuffer key, out ListedKey listed)
+    {
+        key.Clear();
+        var entry = default(IndexEntry);
+        var exists = GetSpace(space)?.Keys.TryGetPrevious(before, key, out entry) is true;
+        listed = new ListedKey(entry.ExpireAt, entry.Kind);
+        return exists;
+    }
+
     public bool TryMoveToNextExpiry(long time, ExpiryCursor cursor, bool inSpace = false)
     {
         var (from, own) = (cursor.ExpireAt, cursor.Space.Order);

@@ -402,10 +402,10 @@ public sealed class FasterStateStore : IStateStore
         }
 
         // The indexes stay valid: key, address, length and kind are the same, and neither the old nor the new record expires. No
-        // record of the space expires now, so the old one did only if hadExpiry is set.
-        if (inPlace && header.ExpireAt == 0 && !hadExpiry && space.Expiries.Count == 0)
+        // record of the space expires now, so the old one did only if hadExpiry is set. The entry of a run also counts its elements.
+        if (inPlace && header.ExpireAt == 0 && !hadExpiry && space.Expiries.Count == 0 && header.Kind != ValueKind.Run)
             return;
-        var former = space.Set(key, new IndexEntry(address, value.Length, header.ExpireAt, header.Kind));
+        var former = space.Set(key, IndexEntry.Of(address, header, value, value.Length));
         if (former != 0 && former < address)
             _compactor.Replaced.Add(former);
         if (header.ExpireAt != 0)

@@ -31,6 +31,7 @@ internal sealed class IndexInner : IndexNode
         Separators[0] = separator;
         Count = 2;
         Keys = left.Keys + right.Keys;
+        Surplus = left.Surplus + right.Surplus;
         OnSeparatorsChanged();
     }
 
@@ -44,6 +45,7 @@ internal sealed class IndexInner : IndexNode
                 Separators[Count - 1] = separator;
             Children[Count++] = child;
             Keys += child.Keys;
+            Surplus += child.Surplus;
         }
 
         OnSeparatorsChanged();
@@ -89,6 +91,15 @@ internal sealed class IndexInner : IndexNode
         return low;
     }
 
+    /// <summary>Counts the elements of the children from one index to before another.</summary>
+    public long CountElements(int from, int to)
+    {
+        var count = 0L;
+        for (var i = from; i < to; i++)
+            count += Children[i]!.Elements;
+        return count;
+    }
+
     /// <summary>Inserts a child that was split off from its left neighbour. The number of keys does not change.</summary>
     public void Insert(int index, byte[] separator, IndexNode child)
     {
@@ -128,6 +139,8 @@ internal sealed class IndexInner : IndexNode
         for (var i = 0; i < right.Count; i++)
             right.Keys += right.Children[i]!.Keys;
         Keys -= right.Keys;
+        right.Surplus = right.CountElements(0, right.Count) - right.Keys;
+        Surplus -= right.Surplus;
         OnSeparatorsChanged();
         right.OnSeparatorsChanged();
         return right;
@@ -135,7 +148,7 @@ internal sealed class IndexInner : IndexNode
 
     public override IndexNode Clone(int generation)
     {
-        var clone = new IndexInner(generation) { Count = Count, Keys = Keys };
+        var clone = new IndexInner(generation) { Count = Count, Keys = Keys, Surplus = Surplus };
         Array.Copy(Children, clone.Children, Count);
         Array.Copy(Separators, clone.Separators, Count - 1);
         clone.OnSeparatorsChanged();
@@ -152,6 +165,7 @@ internal sealed class IndexInner : IndexNode
         Array.Copy(other.Separators, 0, Separators, Count, other.Count - 1);
         Count += other.Count;
         Keys += other.Keys;
+        Surplus += other.Surplus;
         OnSeparatorsChanged();
     }
 

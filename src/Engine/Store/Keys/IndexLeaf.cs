@@ -8,7 +8,7 @@ namespace RaftKv.Engine.Store.Keys;
 /// A leaf of a <see cref="KeyIndex"/>, in one array. From the front: one byte of hash for each key, then a slot of 16
 /// bytes for each key, both in key order. From the back: the bytes of the keys, each followed by 8 bytes with the expiry
 /// time if the record has one.
-/// A slot has two words: <c>address / 8 (46 bits) expires (1) key length (17)</c> and <c>value length (28) kind
+/// A slot has two words: <c>address / 8 (46 bits) expires (1) key length (17)</c> and <c>size of the value (28) kind
 /// (4) key offset from the array's end (32)</c>.
 /// A search compares only keys with the same hash byte, usually one. A binary search would need a dozen cache lines
 /// (Oukid et al., "FPTree", SIGMOD 2016, section 4.2).
@@ -22,7 +22,7 @@ internal sealed class IndexLeaf(int generation) : IndexNode(generation)
     private const int Slot = 16;
 
     /// <summary>Memory of a leaf without the content of its array.</summary>
-    private const int ObjectBytes = 88;
+    private const int ObjectBytes = 96;
 
     /// <summary>Addresses are multiples of eight, so 46 bits are enough for all of FASTER's addresses.</summary>
     private const int AddressShift = 3;
@@ -83,9 +83,28 @@ internal sealed class IndexLeaf(int generation) : IndexNode(generation)
             (ValueKind)(length >> KindShift));
     }
 
+    /// <inheritdoc cref="IndexEntry.Elements"/>
+    public int ElementsAt(int position)
+    {
+        if (Surplus == 0)
+            return 1;
+        var word = BinaryPrimitives.ReadUInt32LittleEndian(Slots[((position * Slot) + 8)..]);
+        return new IndexEntry(0, (int)(word & ((1U << KindShift) - 1)), 0, (ValueKind)(word >> KindShift)).Elements;
+    }
+
+    /// <summary>Counts the elements from one slot to before another.</summary>
+    public int CountElements(int from, int to)
+    {
+        var count = to - from;
+        for (var i = from; i < to && Surplus > 0; i++)
+            count += ElementsAt(i) - 1;
+        return count;
+    }
+
     /// <summary>Replaces the entry of a key. The leaf may then exceed the size at which it is split.</summary>
     public void SetEntry(int position, IndexEntry entry)
     {
+        Surplus += entry.Elements - ElementsAt(position);
         var slot = Slots.Slice(position * Slot, Slot);
         var (had, has) = (HasExpiry(slot), entry.ExpireAt != 0);
         if (has && !had)
@@ -170,6 +189,7 @@ internal sealed class IndexLeaf(int generation) : IndexNode(generation)
             BinaryPrimitives.WriteInt64LittleEndian(into[key.Length..], entry.ExpireAt);
         _slab[Count] = HashByteOf(key);
         WriteSlot(Slots.Slice(Count * Slot, Slot), entry, key.Length, _heap);
+        Surplus += entry.Elements - 1;
         Count++;
         return true;
     }
@@ -182,6 +202,7 @@ internal sealed class IndexLeaf(int generation) : IndexNode(generation)
         HashBytes[position] = HashByteOf(key);
         Append(key, entry.ExpireAt);
         WriteSlot(Slots.Slice(position * Slot, Slot), entry, key.Length, _heap);
+        Surplus += entry.Elements - 1;
         Count++;
     }
 
@@ -189,6 +210,7 @@ internal sealed class IndexLeaf(int generation) : IndexNode(generation)
     public void RemoveAt(int position)
     {
         _live -= HeapBytesAt(position);
+        Surplus -= ElementsAt(position) - 1;
         Slots.Slice((position + 1) * Slot, (Count - position - 1) * Slot).CopyTo(Slots[(position * Slot)..]);
         HashBytes[(position + 1)..Count].CopyTo(HashBytes[position..]);
         Count--;
@@ -228,6 +250,7 @@ internal sealed class IndexLeaf(int generation) : IndexNode(generation)
         for (var i = keep; i < Count; i++)
             _live -= HeapBytesAt(i);
         Count = keep;
+        Surplus -= right.Surplus;
         if (Count <= 2)
             Trim();
         return right;
@@ -253,7 +276,7 @@ internal sealed class IndexLeaf(int generation) : IndexNode(generation)
     {
         var expires = entry.ExpireAt != 0 ? ExpiryBit : 0;
         BinaryPrimitives.WriteUInt64LittleEndian(slot, (ulong)entry.Address >> AddressShift | expires | ((ulong)keyLength << 47));
-        BinaryPrimitives.WriteUInt64LittleEndian(slot[8..], (uint)entry.ValueLength | ((uint)entry.Kind << KindShift) | ((ulong)offset << 32));
+        BinaryPrimitives.WriteUInt64LittleEndian(slot[8..], (uint)entry.Size | ((uint)entry.Kind << KindShift) | ((ulong)offset << 32));
     }
 
     private void AppendAll(IndexLeaf other, int from, int to)

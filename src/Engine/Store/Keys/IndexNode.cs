@@ -26,6 +26,12 @@ internal abstract class IndexNode(int generation)
     /// <summary>Number of keys in the node and below it.</summary>
     public abstract long Keys { get; set; }
 
+    /// <summary>Number of elements that the runs among these keys have beside their first ones.</summary>
+    public long Surplus { get; set; }
+
+    /// <summary>Number of elements. A record that is no run counts as one.</summary>
+    public long Elements => Keys + Surplus;
+
     /// <summary>Approximate memory of the node and those below it. Only for frozen nodes, on the thread that uses the tree.</summary>
     public abstract long FrozenBytes { get; }
 

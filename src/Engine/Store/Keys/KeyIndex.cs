@@ -2,18 +2,9 @@ using RaftKv.Engine.Buffers;
 
 namespace RaftKv.Engine.Store.Keys;
 
-/// <summary>Properties of a key's record.</summary>
-/// <param name="Address">Address of the record in FASTER's log.</param>
-/// <param name="ExpireAt">Expiry of the record: <see cref="RecordHeader.ExpireAt"/>.</param>
-/// <param name="Kind">Kind of its value.</param>
-internal readonly record struct IndexEntry(long Address, int ValueLength, long ExpireAt = 0, ValueKind Kind = ValueKind.Bytes)
-{
-    public bool HasExpiry => ExpireAt != 0;
-}
-
 /// <summary>
 /// An ordered map from keys to <see cref="IndexEntry"/>: a B+tree. A 16-byte key takes 32 bytes in a full leaf, and about 46 on
-/// average. Inner nodes count the keys below them, so a position is found in O(log n).
+/// average. Inner nodes count the keys and elements below them, so a position is found in O(log n).
 /// Used by one thread. <see cref="Freeze"/> returns a snapshot in O(1), which any thread can read: later changes copy the nodes.
 /// </summary>
 /// <remarks>
@@ -26,6 +17,9 @@ internal sealed class KeyIndex
 {
     private IndexNode _root = new IndexLeaf(0);
     private int _generation;
+
+    /// <inheritdoc cref="IndexNode.Elements"/>
+    public long Elements => _root.Elements;
 
     public long Count => _root.Keys;
 
@@ -155,6 +149,76 @@ internal sealed class KeyIndex
         return count + ((IndexLeaf)node).FindSlot(key, out _);
     }
 
+    /// <summary>Appends the last key before <paramref name="before"/> to <paramref name="key"/>. False if there is none.</summary>
+    public bool TryGetPrevious(ReadOnlySpan<byte> before, PooledBuffer key, out IndexEntry entry)
+    {
+        entry = default;
+        var node = Descend();
+        IndexNode? left = null;
+        while (node is IndexInner inner)
+        {
+            var child = inner.ChildFor(before);
+            left = child > 0 ? inner.Children[child - 1] : left;
+            node = inner.Children[child]!;
+        }
+
+        var leaf = (IndexLeaf)node;
+        var position = leaf.FindSlot(before, out _);
+        if (position == 0)
+        {
+            if (left is null)
+                return false;
+            while (left is IndexInner inner)
+                left = inner.Children[inner.Count - 1]!;
+            leaf = (IndexLeaf)left;
+            position = leaf.Count;
+        }
+
+        key.Write(leaf.KeyAt(position - 1));
+        entry = leaf.EntryAt(position - 1);
+        return true;
+    }
+
+    /// <summary>Like <see cref="TryGetAt"/>, for a position among the elements.</summary>
+    public bool TryGetElementAt(long position, PooledBuffer key, out ElementPlace place)
+    {
+        place = default;
+        if (position < 0 || position >= Elements)
+            return false;
+        var node = Descend();
+        while (node is IndexInner inner)
+        {
+            var child = 0;
+            while (position >= inner.Children[child]!.Elements)
+                position -= inner.Children[child++]!.Elements;
+            node = inner.Children[child]!;
+        }
+
+        var leaf = (IndexLeaf)node;
+        var (slot, before) = leaf.Surplus == 0 ? ((int)position, 0) : (0, (int)position);
+        while (before >= leaf.ElementsAt(slot))
+            before -= leaf.ElementsAt(slot++);
+        key.Write(leaf.KeyAt(slot));
+        place = new ElementPlace(before, leaf.ElementsAt(slot) - before - 1);
+        return true;
+    }
+
+    /// <summary>Like <see cref="CountBelow"/>, for the elements of these keys. It adds up the shorter side of each node.</summary>
+    public long CountElementsBelow(ReadOnlySpan<byte> key)
+    {
+        var (node, count) = (Descend(), 0L);
+        while (node is IndexInner inner)
+        {
+            var child = inner.ChildFor(key);
+            count += 2 * child <= inner.Count ? inner.CountElements(0, child) : inner.Elements - inner.CountElements(child, inner.Count);
+            node = inner.Children[child]!;
+        }
+
+        var leaf = (IndexLeaf)node;
+        var slot = leaf.FindSlot(key, out _);
+        return count + (2 * slot <= leaf.Count ? leaf.CountElements(0, slot) : leaf.Elements - leaf.CountElements(slot, leaf.Count));
+    }
+
     /// <summary>Returns a snapshot of the index, as a cursor at its first key. The snapshot never changes.</summary>
     public Cursor Freeze() => new(FreezeRoot());
 
@@ -218,6 +282,8 @@ internal sealed class KeyIndex
         var outcome = Set(child, key, entry, out old, out var newChild, out var newSeparator);
         if (outcome == SetOutcome.Added)
             inner.Keys++;
+        if (outcome != SetOutcome.Retry)
+            inner.Surplus += entry.Elements - old.Elements;
         if (newChild is not null)
             inner.Insert(index + 1, newSeparator!, newChild);
         right = inner.Count > IndexInner.MaxChildren ? inner.Split(_generation, out separator) : NoSplit(out separator);
@@ -257,7 +323,9 @@ internal sealed class KeyIndex
         var inner = (IndexInner)node;
         var index = inner.ChildFor(key);
         var child = inner.Children[index] = MakeWritable(inner.Children[index]!);
+        inner.Surplus -= child.Surplus;
         Remove(child, key);
+        inner.Surplus += child.Surplus;
         inner.Keys--;
         if (child.Keys == 0)
             inner.RemoveChild(index);
@@ -297,6 +365,7 @@ internal sealed class KeyIndex
             start += keys;
         }
 
+        inner.Surplus = inner.CountElements(0, inner.Count) - inner.Keys;
         // Only the last two children that were visited can have lost a part of their keys.
         for (var i = index - 1; i >= Math.Max(0, index - 2); i--)
         {
@@ -321,7 +390,7 @@ internal sealed class KeyIndex
         if (node is IndexLeaf leaf)
         {
             for (var i = (int)Math.Max(from, 0); i < Math.Min(to, leaf.Count); i++)
-                bytes += leaf.KeyAt(i).Length + leaf.EntryAt(i).ValueLength;
+                bytes += leaf.EntryAt(i).RangeBytes(leaf.KeyAt(i).Length);
         }
 
         for (var i = 0; node is IndexInner inner && i < inner.Count && to > 0; i++)

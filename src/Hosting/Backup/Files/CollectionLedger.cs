@@ -16,7 +16,7 @@ internal sealed class CollectionLedger
     public void Add(in TransferredRecords record, int from, int end)
     {
         if (record.IsElement)
-            Add(CollectionHead.IdOf(record.Key), new(0, -1, -CollectionHead.BytesOfElement(record)), from, end);
+            Add(CollectionHead.IdOf(record.Key), new(0, -CollectionHead.CountOfElement(record), -CollectionHead.BytesOfElement(record)), from, end);
         else if (CollectionHead.TryRead(record.Header.Kind, record.Value, out var head))
             Add(head.Id, new(1, head.Count, head.Bytes), from, end);
     }

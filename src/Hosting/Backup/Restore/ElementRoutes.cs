@@ -38,7 +38,7 @@ internal sealed class ElementRoutes(string tenant)
         ref var open = ref CollectionsMarshal.GetValueRefOrNullRef(_open, CollectionHead.IdOf(element.Key));
         if (Unsafe.IsNullRef(ref open))
             return null;
-        open.Count--;
+        open.Count -= CollectionHead.CountOfElement(element);
         open.Bytes -= CollectionHead.BytesOfElement(element);
         return open.Target;
     }

@@ -4,6 +4,7 @@ using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
 using RaftKv.Hosting.Backup;
+using RaftKv.Tests.Harness.State;
 
 namespace RaftKv.Tests.Jepsenish.Simulation.Clients;
 
@@ -82,7 +83,7 @@ internal sealed class TenantContent(CutTenant tenant)
             if (records.IsElement)
             {
                 _large.GetValueOrDefault((partition.Number, CollectionHead.IdOf(records.Key)))
-                    ?.Add((Encoding.Latin1.GetString(records.Key[CollectionHead.IdSize..]), Encoding.Latin1.GetString(records.Value)));
+                    ?.AddRange(CollectionCheck.ElementsOf(records.Key, header, records.Value));
                 continue;
             }
 

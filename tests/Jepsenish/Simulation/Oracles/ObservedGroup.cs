@@ -172,6 +172,13 @@ internal sealed class ObservedGroup : IGroupState
 
     public bool TryGetKeyAt(Space space, long position, PooledBuffer key) => _state.TryGetKeyAt(space, position, key);
 
+    public long CountElements(Space space) => _state.CountElements(space);
+
+    public long CountElementsBelow(Space space, ReadOnlySpan<byte> key) => _state.CountElementsBelow(space, key);
+
+    public bool TryGetElementAt(Space space, long position, PooledBuffer key, out ElementPlace place) =>
+        _state.TryGetElementAt(space, position, key, out place);
+
     public bool TryMoveToNextExpiry(long time, ExpiryCursor cursor, bool inSpace = false)
     {
         _work.OnAccess(_node, Group, cursor.Key.Span);

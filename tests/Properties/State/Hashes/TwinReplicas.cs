@@ -54,13 +54,14 @@ internal sealed class TwinReplicas : IDisposable
     }
 
     /// <summary>Runs a query as a leader does, which does not wait for the disk.</summary>
-    public byte[] Query(uint partition, Action<PooledBuffer> encode)
+    /// <param name="maxRounds">Rounds in which it may fetch records: usually one for its key, and one for its elements.</param>
+    public byte[] Query(uint partition, Action<PooledBuffer> encode, int maxRounds = 2)
     {
         Encode(partition, encode);
         var fetched = new FetchedRecords();
         for (var rounds = 0; !_faster.TryQuery(_command.Span, _result, fetched); rounds++, Fetches++)
         {
-            Assert.True(rounds < 2, "a query needs one round for its key, and one for its elements");
+            Assert.True(rounds < maxRounds, $"a query needs more than {maxRounds} rounds");
             foreach (var part in fetched.TakeMissing(_faster.State, 2))
             {
                 part.Read(static () => false);

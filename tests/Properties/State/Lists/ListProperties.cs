@@ -25,11 +25,14 @@ public sealed class ListProperties
         using var group = new TwinReplicas();
         var random = new SeededRandom(seed);
         var (steps, model) = (new ListSteps(random), ListSteps.Keys.ToDictionary(key => key, _ => new List<string>()));
-        group.Apply(0, into => SetFeatureLevelCommand.Encode(into, FeatureLevel.Current));
+        var upgrade = (ulong)random.Between(1, 15);
+        group.Apply(0, into => SetFeatureLevelCommand.Encode(into, ElementRun.Level - 1));
         group.Apply(Partition, into => SetPartitionCommand.Encode(into, default));
         var session = new CommandResult(group.Apply(0, OpenSessionCommand.Encode)).Revision;
         for (var round = 1UL; round <= 30; round++)
         {
+            if (round == upgrade)
+                group.Apply(0, into => SetFeatureLevelCommand.Encode(into, FeatureLevel.Current));
             var next = steps.Next();
             if (random.Chance(400))
                 model = RunTransaction(group, new VoteId(1, session, round), [.. next, .. steps.Next()], model, isCommitted: random.Chance(700));

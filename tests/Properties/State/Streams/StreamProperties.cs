@@ -25,12 +25,15 @@ public sealed class StreamProperties
         using var group = new TwinReplicas();
         var random = new SeededRandom(seed);
         var model = new StreamModel(random, group.InMemory.Time);
-        group.Apply(0, into => SetFeatureLevelCommand.Encode(into, FeatureLevel.Current));
+        var upgrade = (ulong)random.Between(1, 50);
+        group.Apply(0, into => SetFeatureLevelCommand.Encode(into, ElementRun.Level - 1));
         group.Apply(Partition, into => SetPartitionCommand.Encode(into, default));
         var session = new CommandResult(group.Apply(0, OpenSessionCommand.Encode)).Revision;
         Apply(group, model.Add());
         for (var step = 1UL; step <= 100; step++)
         {
+            if (step == upgrade)
+                group.Apply(0, into => SetFeatureLevelCommand.Encode(into, FeatureLevel.Current));
             var choice = random.Below(30);
             if (choice < 6)
                 model = RunTransaction(group, model, new VoteId(1, session, step));

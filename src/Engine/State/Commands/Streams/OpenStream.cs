@@ -33,7 +33,7 @@ internal readonly ref struct OpenStream
     public bool Exists => Elements.Header.Kind == ValueKind.Stream;
 
     /// <summary>The positions of all entries.</summary>
-    public Positions Entries => Find(StreamNames.Entries);
+    public Positions Entries => Until(StreamNames.Entries, StreamNames.Groups);
 
     private CollectionReader Elements => _context.Collection;
 
@@ -134,9 +134,11 @@ internal readonly ref struct OpenStream
 
     private StreamId IdAt(long position) => Elements.TryGetNameAt(position, out var name) ? StreamId.Read(name) : default;
 
-    private Positions Between(scoped ReadOnlySpan<byte> first, scoped ReadOnlySpan<byte> last)
+    private Positions Between(scoped ReadOnlySpan<byte> first, scoped ReadOnlySpan<byte> last) => Until(first, StreamNames.After(last));
+
+    private Positions Until(scoped ReadOnlySpan<byte> first, scoped ReadOnlySpan<byte> end)
     {
         var start = Elements.CountBelow(first);
-        return new(start, Math.Max(0, Elements.CountBelow(StreamNames.After(last)) - start));
+        return new(start, Math.Max(0, Elements.CountBelow(end) - start));
     }
 }

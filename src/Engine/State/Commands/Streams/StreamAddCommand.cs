@@ -106,7 +106,7 @@ public readonly ref struct StreamAddCommand : IRecordCommand<StreamAddCommand>
         var trimmed = changes.Trim(Trim, ref head, head.LastId);
         context.Cause.Set(KeyEvent.XAdd, trimmed > 0 ? KeyEvent.XTrim : null);
         if (trimmed == 0 || trimmed <= stream.Entries.Count)
-            changes.Put(StreamNames.Of(StreamNames.Entries, head.LastId), Fields);
+            changes.Put(StreamNames.Entry(head.LastId, stackalloc byte[StreamNames.EntryLength]), Fields);
         changes.PutHead(head);
         if (changes.Save(CeilingKind.TrimmedEntries) && context.Reply.Write(ResultStatus.Ok))
             context.Reply.Buffer.WriteId(head.LastId);

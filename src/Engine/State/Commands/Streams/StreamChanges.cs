@@ -18,6 +18,9 @@ internal ref struct StreamChanges(CommandContext context, OpenStream stream)
     /// <summary>Upper limit for the accesses of a command beside its removals.</summary>
     private const int OtherAccesses = 64;
 
+    /// <summary>From this length on, a run has less than a tenth of a stream's entries. A constant of the format.</summary>
+    private const int MinRoundedLength = 500;
+
     private readonly OpenStream _stream = stream;
 
     // True if the changes are the whole stream.
@@ -124,6 +127,8 @@ internal ref struct StreamChanges(CommandContext context, OpenStream stream)
         var entries = _stream.Entries;
         var belowMinId = trim.MinId == default ? 0 : _stream.Find(StreamNames.Entries, new(default, trim.MinId.Previous)).Count;
         var count = trim.Count(entries.Count + (added is null ? 0 : 1), belowMinId + (added < trim.MinId ? 1 : 0));
+        if (added is not null && count > 0 && MayKeepRun(trim, count))
+            count -= context.Collection.FindRecord(entries.Start + count, context.ValueScratch).Before;
         var removed = RemoveAll(mayStop: trim.Limit > 0, entries.Take(count));
         var isAddedTrimmed = count > entries.Count && removed == entries.Count;
         var last = isAddedTrimmed ? added.GetValueOrDefault() : _stream.LastIdOf(entries.Take(removed));
@@ -143,6 +148,14 @@ internal ref struct StreamChanges(CommandContext context, OpenStream stream)
             context.Meter.Blame(removals);
         return isSaved;
     }
+
+    /// <summary>
+    /// True if the trim of an addition may stop before a run that it cannot remove as a whole. Under a quota it may not: a full stream must get
+    /// room for each entry.
+    /// </summary>
+    private readonly bool MayKeepRun(StreamTrim trim, long count) =>
+        trim is { MaxLength: >= MinRoundedLength, MinId: (0, 0), Limit: < long.MaxValue } && count < trim.Limit
+        && context.Collection.Runs.IsActive && context.Partition.Quota is { MaxBytes: 0, MaxElements: 0 };
 
     private readonly long RemoveAsRanges(scoped ReadOnlySpan<Positions> ranges, long count)
     {

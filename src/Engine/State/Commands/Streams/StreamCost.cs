@@ -1,5 +1,6 @@
 using RaftKv.Engine.State.Execution;
 using RaftKv.Engine.State.Streams;
+using RaftKv.Engine.Store;
 
 namespace RaftKv.Engine.State.Commands.Streams;
 
@@ -31,7 +32,11 @@ internal static class StreamCost
     public static long OfPending(this StoredRecords records, ReadOnlySpan<byte> key, long count, int namesLength) =>
         records.OfChanges(key, 2 * count) + Math.Min(CommandLimits.WriteCeiling, 2 * count * (PendingBytes + namesLength));
 
+    /// <summary>Returns the bytes of the runs that a deletion of entries writes again, if each is in another one.</summary>
+    public static long OfRuns(this StoredRecords records, ReadOnlySpan<byte> key, long entries) =>
+        Math.Min(entries * RunHead.MaxLength, records.FindHead(key)?.Bytes ?? 0);
+
     public static long OfTrim(this StoredRecords records, ReadOnlySpan<byte> key, StreamTrim trim) => records.OfChanges(key, 1 + trim.Count(
-        trim is { MaxLength: null, MinId: (0, 0) } ? 0 : records.Count(key, StreamNames.Entries),
+        trim is { MaxLength: null, MinId: (0, 0) } ? 0 : records.CountElements(key, StreamNames.Entries, StreamNames.Groups),
         trim.MinId == default ? 0 : records.Count(key, StreamNames.Entries, new(default, trim.MinId.Previous))));
 }

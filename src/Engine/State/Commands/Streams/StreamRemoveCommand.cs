@@ -15,8 +15,8 @@ public readonly ref struct StreamRemoveCommand : IRecordCommand<StreamRemoveComm
     internal static CommandDefinition Definition { get; } = CommandDefinition.ForRecord<StreamRemoveCommand>(
         CommandKind.StreamRemove, CommandTraits.InBatch | CommandTraits.ChangesSeveral | CommandTraits.NeedsNoSpace) with
     {
-        EstimateCost = static (records, body) =>
-            TryRead(body, out var command) ? records.OfPending(command.Key, command.Ids.Length / StreamId.Size, command.Group.Length) : 0,
+        EstimateCost = static (records, body) => TryRead(body, out var command) && command.Ids.Length / StreamId.Size is var count
+            ? records.OfPending(command.Key, count, command.Group.Length) + (command.ArePending ? 0 : records.OfRuns(command.Key, count)) : 0,
     };
 
     public ReadOnlySpan<byte> Key { get; private init; }

@@ -51,7 +51,7 @@ internal sealed class SortedRun(SlabPool pool)
         var into = _slab.AsSpan(_position, size);
         var flags = ((ulong)entry.Kind << KindShift) | (entry.HasExpiry ? ExpiryBit : 0);
         MemoryMarshal.Write(into, ((ulong)entry.Address >> 3) | ((ulong)shared << SharedShift));
-        MemoryMarshal.Write(into[8..], (uint)entry.ValueLength | flags | ((ulong)rest.Length << RestShift));
+        MemoryMarshal.Write(into[8..], (uint)entry.Size | flags | ((ulong)rest.Length << RestShift));
         rest.CopyTo(into[HeadBytes..]);
         if (entry.HasExpiry)
             MemoryMarshal.Write(into[^sizeof(long)..], entry.ExpireAt);
