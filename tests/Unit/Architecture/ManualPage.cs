@@ -26,7 +26,9 @@ internal sealed partial class ManualPage
             {
                 var end = Array.FindIndex(lines, i, l => l.Length > 0 && !l.StartsWith("    ", StringComparison.Ordinal));
                 end = end < 0 ? lines.Length : end;
-                _blocks.Add(new CodeBlock(i + 1, "", [.. lines[i..end].Select(l => l.Length < 4 ? "" : l[4..])]));
+                // A block in a numbered step is indented further.
+                var indent = lines[i..end].Where(l => l.Length > 0).Min(l => l.Length - l.TrimStart().Length);
+                _blocks.Add(new CodeBlock(i + 1, "", [.. lines[i..end].Select(l => l.Length == 0 ? "" : l[indent..])]));
                 i = end - 1;
             }
             else

@@ -70,6 +70,7 @@ public class ManualTests
     [InlineData("`raftkv tenant list --fly`")]
     [InlineData("    raftkv tenant create --max-keys many")]
     [InlineData("    $ raftkv tenant fly")]
+    [InlineData("       $ raftkv tenant fly")]
     [InlineData("    T=$(raftkv tenant fly)")]
     [InlineData("    dotnet run --project src/Server -- fly")]
     [InlineData("    redis-cli -p 6379 fly")]
