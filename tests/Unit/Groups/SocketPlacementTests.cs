@@ -38,20 +38,33 @@ public sealed class SocketPlacementTests : IDisposable
     {
         Assert.Same(_threads[0].Reactor, _placement.OfPeers);
         _frames[1] = 1000;
-        _placement.Update(Second);
+        _placement.OnTurn(1, 0);
         Assert.Same(_threads[1].Reactor, _placement.OfPeers);
 
         // Similar loads, and none, change nothing.
         _frames[1] += 1000;
         _frames[2] += 1900;
-        _placement.Update(2 * Second);
+        _placement.OnTurn(2, 0);
         Assert.Same(_threads[1].Reactor, _placement.OfPeers);
-        _placement.Update(3 * Second);
+        _placement.OnTurn(2, 0);
         Assert.Same(_threads[1].Reactor, _placement.OfPeers);
 
         _frames[1] += 1000;
         _frames[2] += 2100;
-        _placement.Update(4 * Second);
+        _placement.OnTurn(2, 0);
         Assert.Same(_threads[2].Reactor, _placement.OfPeers);
+    }
+
+    [Fact]
+    public void The_clock_reports_of_a_pause_do_not_take_the_peers_from_a_busy_shard()
+    {
+        _frames[1] = 64;
+        _placement.OnTurn(1, 0);
+        for (var second = 1; second <= 20; second++)
+        {
+            _frames[0] += 2;
+            _placement.OnTurn(0, second * Second);
+            Assert.Same(_threads[1].Reactor, _placement.OfPeers);
+        }
     }
 }

@@ -36,8 +36,8 @@ internal sealed class ShardThread : IDisposable
     /// <summary>Processor time of the thread; null if it is unknown, or the thread has not begun.</summary>
     public ThreadTimes? Times { get; private set; }
 
-    /// <summary>Called on the thread about once in <see cref="SocketPlacement.Interval"/>; null for never.</summary>
-    public Action<long>? OnInterval { get; init; }
+    /// <summary>Called on the thread after each turn, with the shard's number and the time; null for never.</summary>
+    public Action<int, long>? OnTurn { get; init; }
 
     /// <summary>Starts the thread.</summary>
     /// <param name="log">The log of the node. This thread begins a write when it finds it idle.</param>
@@ -72,19 +72,13 @@ internal sealed class ShardThread : IDisposable
         try
         {
             Times = ThreadTimes.TryOpen();
-            var nextInterval = _clock.Now;
             var watch = shard.Context.Watch;
             Reactor.Current = Reactor;
             Func<bool> mayWait = () => shard.Inbox.TryFallAsleep() && _stopReason is null;
             while (_stopReason is null)
             {
                 shard.RunTurn();
-                if (OnInterval is { } update && _clock.Now is var now && now >= nextInterval)
-                {
-                    nextInterval = now + SocketPlacement.Interval;
-                    update(now);
-                }
-
+                OnTurn?.Invoke(shard.Number, shard.LastTurn);
                 // Messages and replies leave before this thread writes, so that peers write at the same time.
                 watch.Enter(TurnStep.ServingSockets);
                 Reactor.RunPosted();

@@ -36,7 +36,7 @@ internal sealed class ThreadedDriver : INodeDriver
             _threads[i] = new ShardThread($"raftkv-shard-{i}", clock)
             {
                 // With a single shard there is no choice.
-                OnInterval = i == 0 && shards > 1 ? now => Sockets!.Update(now) : null,
+                OnTurn = shards > 1 ? (shard, now) => Sockets!.OnTurn(shard, now) : null,
             };
         }
 
