@@ -1,3 +1,4 @@
+using RaftKv.Engine.State.Sessions;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Remote;
 using RaftKv.Hosting.Tenants;
@@ -103,6 +104,34 @@ public sealed class RemoteFailoverTests : IAsyncLifetime
         Assert.Equal(1, _network.Breaks);
         for (var i = 1; i <= 10; i++)
             Assert.Equal($"{i}", (await tenant.GetAsync($"k{i}"))?.Text);
+    }
+
+    [Fact]
+    public async Task A_waiting_transaction_does_not_keep_the_results_of_later_ones()
+    {
+        var tenant = await _client.Tenants.CreateAsync("a", new TenantSettings { Partitions = 2 });
+        await _client.Tenants.MoveAsync("a", 0, 1);
+        await _client.Tenants.MoveAsync("a", 1, 2);
+        await tenant.PutAsync("long", new string('v', 6 << 20));
+        foreach (var port in _cluster.Nodes.Select(n => n.Node.Running.Clients))
+        {
+            // Votes that are never released, as those of a transaction that waits for a third group.
+            var reserved = new TaskCompletionSource<string?>(TaskCreationOptions.RunContinuationsAsynchronously);
+            port.OwnerOf(OwnedSession.Administrator).Transactions.Sessions
+                .ReserveVotes([1, 2], port.Runtime.Now + 60_000_000_000, (_, refusal) => reserved.SetResult(refusal));
+            Assert.Null(await reserved.Task);
+        }
+
+        for (var round = 0; round < 10; round++)
+        {
+            using var batch = tenant.CreateBatch();
+            for (var i = 0; i < 10; i++)
+                batch.Increment($"k{i}", 1);
+            batch.Get("long");
+            Assert.True((await tenant.BatchAsync(batch)).Succeeded);
+        }
+
+        Assert.Equal("10", (await tenant.GetAsync("k0"))?.Text);
     }
 
     [Fact]

@@ -3,6 +3,7 @@ using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Transactions;
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Sessions;
 using RaftKv.Engine.State.Transactions;
 
 namespace RaftKv.Consensus.Groups.Transactions;
@@ -424,6 +425,8 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
                 Sometimes.Reached(Sometimes.TransactionBegunAnew);
                 if (against.ReplyStatus == ResultStatus.UnknownSession)
                     node.Sessions.AbandonSession(against.Vote);
+                else if (OwnedSession.IsOwned(against.Vote.Session) && NoRoomResult.Matches(against.Result.Span))
+                    node.Sessions.ConfirmReleased(against.Vote, caller.Deadline);
                 SplitByPartition();
                 break;
             case ResultStatus.Conflict or ResultStatus.Moved or ResultStatus.Cancelled or ResultStatus.UnknownSession:

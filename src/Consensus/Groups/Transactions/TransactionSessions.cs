@@ -87,6 +87,24 @@ internal sealed class TransactionSessions(IOperationExecutor executor, uint pref
         }
     }
 
+    /// <summary>
+    /// Lets a full session drop the results of all released votes. <see cref="AcknowledgedBelow"/> cannot pass a vote whose transaction
+    /// waits for another group.
+    /// </summary>
+    public void ConfirmReleased(VoteId vote, long deadline)
+    {
+        Confirmation confirmation;
+        lock (_gate)
+        {
+            if (!_sessions.TryGetValue(vote.Group, out var session) || session.Number != vote.Session || session.IsConfirming)
+                return;
+            confirmation = new Confirmation(this, session, vote.Group, deadline);
+            session.IsConfirming = true;
+        }
+
+        executor.Submit(confirmation);
+    }
+
     private bool TryReserve(IReadOnlyList<uint> groups, out VoteId[] votes, out uint missing)
     {
         (votes, missing) = (new VoteId[groups.Count], uint.MaxValue);
@@ -165,9 +183,39 @@ internal sealed class TransactionSessions(IOperationExecutor executor, uint pref
 
         public ulong Last { get; set; }
 
+        public bool IsConfirming { get; set; }
+
         public SortedSet<ulong> Outstanding { get; } = [];
 
         public List<Action<Refusal?>> Waiting { get; set; } = [];
+    }
+
+    private sealed class Confirmation : Operation
+    {
+        private readonly TransactionSessions _owner;
+        private readonly GroupSession _session;
+
+        public Confirmation(TransactionSessions owner, GroupSession session, uint group, long deadline)
+        {
+            _owner = owner;
+            _session = session;
+            (Kind, Route, Deadline) = (OperationKind.Write, new PartitionRoute(group, 0), deadline);
+            ConfirmResultsCommand.Encode(Command);
+            var first = 1UL;
+            foreach (var sequence in session.Outstanding.Append(session.Last + 1))
+            {
+                ConfirmResultsCommand.AddRange(Command, session.Number, first, sequence - 1);
+                first = sequence + 1;
+            }
+        }
+
+        protected internal override void OnCompleted()
+        {
+            Command.Dispose();
+            Result.Dispose();
+            lock (_owner._gate)
+                _session.IsConfirming = false;
+        }
     }
 
     private sealed class Opening(TransactionSessions owner, IOperationExecutor executor, uint group, uint prefix, long deadline) : Operation

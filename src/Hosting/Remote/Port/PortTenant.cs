@@ -60,7 +60,7 @@ internal sealed class PortTenant(PortRequests requests, string name) : IThreadPo
                 }
 
                 if (_failure is { HasNoTenant: false } || operation.Type == RequestType.Transaction)
-                    operation.Defer(_failure?.Reason ?? "its tenant has changed");
+                    Decline(operation, _failure?.Reason ?? "its tenant has changed", isDeferred: true);
                 else
                     operation.CompleteAsMoved();
             }
@@ -86,7 +86,7 @@ internal sealed class PortTenant(PortRequests requests, string name) : IThreadPo
             if (_router.Table.Map is not { } map || (!requests.Grant.IsAdministrator && map.Record.Id != requests.Grant.TenantId))
                 return false;
             var review = CommandReview.Of(operation, map, requests.Grant, Port);
-            if (review is { Refusal: null, IsMisrouted: true })
+            if (review is { IsMisrouted: true } and ({ Refusal: null } or { IsTemporary: true }))
                 return false;
             // The duration of a wait says nothing about the node.
             if (review.Operations > 0 && (!review.IsFollowUp || operation.Kind == OperationKind.Write))
@@ -154,7 +154,7 @@ internal sealed class PortTenant(PortRequests requests, string name) : IThreadPo
     {
         if (!review.HasTooManyOperands)
         {
-            Decline(operation, review.Refusal!, isDeferred: review is { IsTemporary: true, IsMisrouted: false });
+            Decline(operation, review.Refusal!, isDeferred: review.IsTemporary);
             return;
         }
 
