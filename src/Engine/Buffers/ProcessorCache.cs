@@ -18,6 +18,9 @@ public static unsafe class ProcessorCache
     public static void PrefetchLine(ReadOnlySpan<byte> buffer, int offset) =>
         Prefetch((byte*)Unsafe.AsPointer(ref MemoryMarshal.GetReference(buffer)) + offset, LineBytes);
 
+    /// <summary>Fetches the first bytes of an array, without waiting for its length.</summary>
+    public static void PrefetchStart(byte[] array, int bytes) => Prefetch((byte*)Unsafe.As<byte[], nint>(ref array), bytes + LineBytes);
+
     /// <summary>Fetches the first fields of an object.</summary>
     public static void PrefetchFields(object? instance) => Prefetch((byte*)Unsafe.As<object?, nint>(ref instance), MaxBytes);
 

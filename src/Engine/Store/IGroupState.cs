@@ -20,6 +20,16 @@ public interface IGroupState
     bool Read(Space space, ReadOnlySpan<byte> key, PooledBuffer value, out RecordHeader header);
 
     /// <summary>
+    /// Finds a record, or its absence, in memory and without a copy. The view is valid until the next call of the store. False if the caller
+    /// must use <see cref="Read"/>, which is always possible.
+    /// </summary>
+    bool TryPeek(Space space, ReadOnlySpan<byte> key, out PeekedRecord record)
+    {
+        record = default;
+        return false;
+    }
+
+    /// <summary>
     /// True if <see cref="Read"/> of this key needs no disk. Thread-safe. The answer may be outdated at once, so use
     /// it only to choose the thread that reads.
     /// </summary>

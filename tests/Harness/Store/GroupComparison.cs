@@ -1,6 +1,7 @@
 using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Store;
+using RaftKv.Testing.Store;
 using RaftKv.Tests.Harness.Io;
 
 namespace RaftKv.Tests.Harness.Store;
@@ -53,6 +54,9 @@ internal static class GroupComparison
             Expect.That(actual.TryGetHeader(space, key.Span, out otherHeader));
             Expect.Equal(header, otherHeader);
             Expect.Equal(value.Length, actual.GetValueLength(space, key.Span));
+            Expect.That(actual.TryPeek(space, key.Span, out var view)
+                ? view.Exists && view.Header == header && view.Value.SequenceEqual(value.Span)
+                : actual is MemoryGroupState || !actual.IsInMemory(space, key.Span));
         }
         Expect.That(!actual.TryGetNextKey(space, key.Span, !first, other));
         if (expected.Count(space) == 0)

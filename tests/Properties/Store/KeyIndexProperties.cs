@@ -39,10 +39,20 @@ public class KeyIndexProperties
             else
             {
                 var expireAt = random.Chance(500) ? (long)random.Next() : 0;
-                var entry = new IndexEntry((long)(random.Next() >> 18) << 3, random.Below(1 << 24), expireAt, (ValueKind)random.Below(16));
+                var length = random.Below(1 << random.Below(26));
+                var entry = new IndexEntry((long)(random.Next() >> 20) << 3, length, expireAt, (ValueKind)random.Below(16));
+                if (universe % 2 == 0 && random.Chance(300))
+                    entry = IndexEntry.OfElements(random.Between(1, 100));
                 Assert.Equal(existed, index.Set(key, entry, out var old));
                 Assert.Equal(before, old);
                 model[key] = entry;
+            }
+            if (model.Count > 0 && random.Chance(2))
+            {
+                var first = random.Below(model.Count);
+                var removed = model.Keys.Skip(first).Take(random.Between(1, 300)).ToList();
+                Assert.Equal(removed.Count, index.RemoveRange(first, removed.Count).Sum(leaf => leaf.Count));
+                removed.ForEach(gone => model.Remove(gone));
             }
             if (random.Chance(5))
                 frozen.Add((index.Freeze(), model.ToList()));
@@ -118,6 +128,15 @@ public class KeyIndexProperties
         found.Clear();
         Assert.True(index.TryGetAt(position, found));
         Assert.Equal(model.Keys.ElementAt(position), found.Span.ToArray());
+        Assert.Equal(position, index.CountBelow(found.Span));
+        var (below, elements) = (model.Values.Take(position).Sum(e => e.Elements), model.Values.ElementAt(position).Elements);
+        Assert.Equal(below, index.CountElementsBelow(found.Span));
+        Assert.Equal(model.Values.Sum(e => e.Elements), index.Elements);
+        var before = random.Below(elements);
+        found.Clear();
+        Assert.True(index.TryGetElementAt(below + before, found, out var place));
+        Assert.Equal(model.Keys.ElementAt(position), found.Span.ToArray());
+        Assert.Equal(new ElementPlace(before, elements - before - 1), place);
     }
 
     private static void AssertSame(KeyIndex.Cursor cursor, List<KeyValuePair<byte[], IndexEntry>> expected)
@@ -138,6 +157,12 @@ public class KeyIndexProperties
         var seed = new SeededRandom((ulong)number);
         var key = new byte[seed.Chance(longKeys) ? seed.Below(65537) : seed.Below(24)];
         seed.Fill(key);
+        // In two of three cases, the keys have common prefixes of many lengths, and zeros at their ends.
+        if (universe % 3 == 0)
+            return key;
+        key = [(byte)seed.Below(3), .. new byte[universe % 80], .. key];
+        for (var i = 1; i < Math.Min(key.Length, 100); i++)
+            key[i] &= 1;
         return key;
     }
 }

@@ -27,7 +27,7 @@ public sealed class FrozenKeysTests
         for (var i = 0; i < Keys; i++)
             fixture.Put(i, [3]);
         var all = frozen.Keys.MeasureUnsharedBytes();
-        Assert.InRange(all, 29 * Keys, 80 * Keys);
+        Assert.InRange(all, 15 * Keys, 30 * Keys);
 
         // The generations of a new index begin at 0 again.
         fixture.Group.Clear(new Space(0, Keyspace.User));

@@ -5,7 +5,7 @@ using Xunit;
 
 namespace RaftKv.Tests.Unit.Store;
 
-/// <summary>An index of long keys takes no more memory than the budget counts for it.</summary>
+/// <summary>An index takes no more memory than the budget counts for it.</summary>
 public sealed class IndexMemoryTests
 {
     private const int Keys = 500;
@@ -41,6 +41,21 @@ public sealed class IndexMemoryTests
 
         static long SeparatorBytes(IndexNode? node) =>
             node is IndexInner inner ? inner.Separators.Sum(separator => separator?.Length ?? 0) + inner.Children.Sum(SeparatorBytes) : 0;
+    }
+
+    [Theory]
+    [InlineData(1, 18)]
+    [InlineData(-1, 20)]
+    [InlineData(30_011, 24)]
+    public void Numbered_elements_share_their_prefix_and_fill_their_leaves(int step, int bytes)
+    {
+        const int Elements = 50_000;
+        var index = new KeyIndex();
+        for (var i = 0; i < 20; i++)
+            index.Set([(byte)(12 * i)], new IndexEntry(8, 1), out _);
+        for (var i = 1; i < Elements; i++)
+            index.Set([.. "an id of 8 b"u8, .. StoreFixture.Key((Elements + (i * step)) % Elements)], new IndexEntry(8, 1), out _);
+        Assert.InRange(index.FreezeRoot().FrozenBytes, 1, Elements * bytes);
     }
 
     [Fact]

@@ -141,11 +141,13 @@ public sealed class LogWindowTests
     {
         using var fixture = new StoreFixture(Options with { IndexBytes = 1 << 20 });
         var empty = fixture.Store.IndexBytes;
+        // Keys with a common prefix take less than is counted.
         for (var i = 0; i < 4000; i++)
-            fixture.Put(i * 769 % 2000, StoreFixture.Value(i, i % 7), expireAt: i % 2 * 1000);
+            fixture.Group.Write(Keyspace.User, StoreFixture.Value(i % 2000, 48), new RecordHeader(1, i % 2 * 1000), StoreFixture.Value(i, i % 7));
+        fixture.Complete();
         var real = fixture.Store.Spaces.Values.Sum(space => space.Keys.FreezeRoot().FrozenBytes + space.Expiries.FreezeRoot().FrozenBytes);
         var full = fixture.Store.IndexBytes;
-        Assert.InRange(full - empty, real * 2 / 3, real * 3 / 2);
+        Assert.InRange(full - empty, real, real * 3 / 2);
         fixture.Checkpoint();
         fixture.Restart();
         Assert.Equal(full, fixture.Store.IndexBytes);

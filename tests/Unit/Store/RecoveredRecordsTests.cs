@@ -54,7 +54,7 @@ public class RecoveredRecordsTests
     }
 
     [Fact]
-    public void Sorting_takes_little_more_memory_than_the_index_however_many_records_are_overwritten()
+    public void Sorting_takes_little_more_memory_than_the_budget_counts_however_many_records_are_overwritten()
     {
         const int Keys = 50_000;
         var random = new Random(1);
@@ -68,8 +68,8 @@ public class RecoveredRecordsTests
         var allocated = GC.GetAllocatedBytesForCurrentThread() - before;
 
         var index = spaces[new Incarnation(1)].Keys.FreezeRoot().FrozenBytes;
-        Assert.InRange(index, 33 * Keys, 36 * Keys);
-        Assert.InRange(allocated, index, index * 7 / 4);
+        Assert.InRange(index, 15 * Keys, 18 * Keys);
+        Assert.InRange(allocated, index, Keys * StoreSpace.IndexSize(16, hasExpiry: false) * 5 / 4);
     }
 
     [Fact]

@@ -46,6 +46,8 @@ public readonly record struct CollectionHead(ulong Id, long Count, long Bytes)
     /// <summary>Reads a stored head, expired or not. Reads no records of other kinds or lengths, which may be on disk.</summary>
     internal static bool TryReadStored(IGroupState state, Space users, ReadOnlySpan<byte> key, out CollectionHead head)
     {
+        if (state.TryPeek(users, key, out var record))
+            return TryRead(record.Header.Kind, record.Value, out head);
         head = default;
         return state.GetValueLength(users, key) == Size && TryReadOfLength(state, users, key, out head);
     }

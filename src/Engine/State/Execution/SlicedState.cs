@@ -116,6 +116,18 @@ internal sealed class SlicedState(IGroupState state, Func<bool> canUndo) : IGrou
 
     public bool TryGetHeader(Space space, ReadOnlySpan<byte> key, out RecordHeader header) => TryRead(space, key, null, out header);
 
+    public bool TryPeek(Space space, ReadOnlySpan<byte> key, out PeekedRecord record)
+    {
+        record = default;
+        // A command in slices has the store only during an access, which the view would outlast.
+        if (_slices is not null)
+            return false;
+        Expect(_work);
+        var isKnown = state.TryPeek(space, key, out record);
+        _work += isKnown ? WorkOf(key) : 0;
+        return isKnown;
+    }
+
     public bool IsInMemory(Space space, ReadOnlySpan<byte> key)
     {
         using var access = Enter(WorkOf(key));
@@ -366,6 +378,13 @@ internal sealed class SlicedState(IGroupState state, Func<bool> canUndo) : IGrou
         DiskRecord record;
         using (Enter(WorkOf(key)))
         {
+            if (state.TryPeek(space, key, out var view))
+            {
+                header = view.Header;
+                value?.Write(view.Value);
+                return view.Exists;
+            }
+
             if (!_avoidsDisk || !state.MustReadDisk(space, key, out record))
                 return value is null ? state.TryGetHeader(space, key, out header) : state.Read(space, key, value, out header);
             DiskValueBytes = value is null ? 0 : record.ValueLength;

@@ -95,6 +95,12 @@ internal sealed class StagedState(SlicedState state) : IGroupState
         return change.Value is not null;
     }
 
+    public bool TryPeek(Space space, ReadOnlySpan<byte> key, out PeekedRecord record)
+    {
+        record = default;
+        return FindStaged(space, key) is null && state.TryPeek(space, key, out record);
+    }
+
     public bool TryGetListed(Space space, ReadOnlySpan<byte> key, out ListedKey listed)
     {
         if (FindStaged(space, key) is not { } change)

@@ -1,3 +1,4 @@
+using System.Buffers.Binary;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
@@ -12,6 +13,9 @@ internal readonly struct StoredRecords(IGroupState state, uint partition, bool i
     /// <summary>Bytes that the record of an element takes in the store beside its name and value.</summary>
     public const int ElementOverhead = 64;
 
+    /// <summary>A longer command on a collection is not prefetched, because a look at all its elements would cost more than it saves.</summary>
+    public const int MaxPrefetchedCommand = 1024;
+
     /// <summary>Cost of a record that is read from disk: one block.</summary>
     private const int DiskReadCost = 4 << 10;
 
@@ -20,6 +24,8 @@ internal readonly struct StoredRecords(IGroupState state, uint partition, bool i
 
     /// <summary>Likely number of elements in a range that cannot be counted.</summary>
     private const int LikelyRange = 64;
+
+    private const int MaxPrefetchedBytes = 64;
 
     private readonly Space _users = new(partition, Keyspace.User);
 
@@ -127,6 +133,20 @@ internal readonly struct StoredRecords(IGroupState state, uint partition, bool i
 
     /// <inheritdoc cref="IGroupState.QueuePrefetch"/>
     public void QueuePrefetch(ReadOnlySpan<byte> key, int valueLength) => state.QueuePrefetch(_users, key, valueLength);
+
+    /// <summary>Like the other overload, for the element of a large collection whose name is a prefix and a rest.</summary>
+    public void QueuePrefetch(ReadOnlySpan<byte> key, ReadOnlySpan<byte> prefix, ReadOnlySpan<byte> rest, int valueLength)
+    {
+        var length = CollectionHead.IdSize + prefix.Length + rest.Length;
+        if (length > MaxPrefetchedBytes || key.Length > CommandLimits.KeyCeiling || !state.TryPeek(_users, key, out var record)
+            || !CollectionHead.TryRead(record.Header.Kind, record.Value, out var head))
+            return;
+        Span<byte> element = stackalloc byte[MaxPrefetchedBytes];
+        BinaryPrimitives.WriteUInt64BigEndian(element, head.Id);
+        prefix.CopyTo(element[CollectionHead.IdSize..]);
+        rest.CopyTo(element[(length - rest.Length)..]);
+        state.QueuePrefetch(Elements, element[..length], valueLength);
+    }
 
     /// <summary>
     /// An estimate must not read from disk: it is repeated while a command waits, and nothing would handle a damaged record. The state of a

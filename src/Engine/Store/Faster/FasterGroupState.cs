@@ -18,6 +18,8 @@ namespace RaftKv.Engine.Store.Faster;
 /// </remarks>
 internal sealed class FasterGroupState : IGroupState, IDisposable
 {
+    private const int WrittenSpaces = 8;
+
     private readonly FasterStateStore _store;
     private readonly PublishedPosition _applied = new();
     private readonly PooledBuffer _scratch = new();
@@ -28,6 +30,9 @@ internal sealed class FasterGroupState : IGroupState, IDisposable
     // By Space.Order. The shard's thread writes, any thread reads.
     private ConcurrentDictionary<ulong, StoreSpace> _spaces;
     private FasterOpenCommand? _command;
+
+    // The spaces that were written last, by keyspace. Most accesses concern them, and need no search in the table.
+    private readonly StoreSpace?[] _written = new StoreSpace?[WrittenSpaces];
 
     // Null unless the present entry has removed a range.
     private RangeRemovals? _rangeRemovals;
@@ -54,6 +59,13 @@ internal sealed class FasterGroupState : IGroupState, IDisposable
     public bool Read(Space space, ReadOnlySpan<byte> key, PooledBuffer value, out RecordHeader header) =>
         TryReadRecord(space, key, value, out header);
 
+    public bool TryPeek(Space space, ReadOnlySpan<byte> key, out PeekedRecord record)
+    {
+        var isKnown = TryFind(GetSpace(space), key, out var address);
+        record = isKnown ? _store.Resident.At(address) : default;
+        return isKnown;
+    }
+
     public bool IsInMemory(Space space, ReadOnlySpan<byte> key) =>
         !Volatile.Read(ref _spaces).TryGetValue(space.Order, out var found) || _store.IsInMemory(found.Incarnation, key);
 
@@ -61,12 +73,10 @@ internal sealed class FasterGroupState : IGroupState, IDisposable
 
     public bool TryGetListed(Space space, ReadOnlySpan<byte> key, out ListedKey listed)
     {
-        // As for GetValueLength: the record is in the processor's cache.
-        if (_store.IsWholeInMemory)
+        if (TryPeek(space, key, out var record))
         {
-            var exists = TryReadRecord(space, key, null, out var header);
-            listed = ListedKey.Of(header);
-            return exists;
+            listed = ListedKey.Of(record.Header);
+            return record.Exists;
         }
 
         var entry = default(IndexEntry);
@@ -80,7 +90,7 @@ internal sealed class FasterGroupState : IGroupState, IDisposable
     public bool MustReadDisk(Space space, ReadOnlySpan<byte> key, out DiskRecord record)
     {
         record = default;
-        if (_store.IsWholeInMemory || GetSpace(space) is not { } found || _store.IsInMemory(found.Incarnation, key))
+        if (_store.IsWholeInMemory || GetSpace(space) is not { } found || TryFind(found, key, out _))
             return false;
         if (found.Keys.TryGet(key, out var entry))
             record = new DiskRecord(entry.Address, entry.ValueLength, new ListedKey(entry.ExpireAt, entry.Kind));
@@ -98,20 +108,20 @@ internal sealed class FasterGroupState : IGroupState, IDisposable
 
     public int GetValueLength(Space space, ReadOnlySpan<byte> key)
     {
-        if (GetSpace(space) is not { } found)
-            return -1;
         // The record is in the processor's cache after the prefetch; the key index is not.
-        if (_store.IsWholeInMemory)
-            return _store.GetValueLength(found, key);
-        return found.Keys.TryGet(key, out var entry) ? entry.ValueLength : -1;
+        if (TryPeek(space, key, out var record))
+            return record.Exists ? record.Value.Length : -1;
+        return GetSpace(space)!.Keys.TryGet(key, out var entry) ? entry.ValueLength : -1;
     }
 
     public bool Write(Space space, ReadOnlySpan<byte> key, RecordHeader header, ReadOnlySpan<byte> value)
     {
-        if (GetSpace(space) is not { } target)
+        var target = FindWritten(space) ?? BeginWriting(space);
+        if (!_store.IsCheckpointRunning && TryFind(target, key, out var address) && _store.Resident.TryOverwrite(address, header, value))
         {
-            target = _store.CreateSpace(Group, space);
-            _spaces[space.Order] = target;
+            if (header.Kind == ValueKind.Run)
+                target.Set(key, IndexEntry.Of(address, header, value, value.Length));
+            return false;
         }
 
         _rangeRemovals?.OnWriting(target, key);
@@ -135,7 +145,7 @@ internal sealed class FasterGroupState : IGroupState, IDisposable
 
     public bool Remove(Space space, ReadOnlySpan<byte> key)
     {
-        if (GetSpace(space) is not { } target || !target.Keys.TryGet(key, out _))
+        if (GetSpace(space) is not { } target || !(TryFind(target, key, out var address) ? address != 0 : target.Keys.TryGet(key, out _)))
             return false;
         var hadExpiry = RemoveExpiry(target, key);
         _store.Delete(target, key);
@@ -188,14 +198,14 @@ internal sealed class FasterGroupState : IGroupState, IDisposable
     {
         if (GetSpace(space) is not { } found)
             return default;
-        if (_store.IsWholeInMemory)
-            return _store.CaptureRecord(found, key, copy);
-        if (!found.Keys.TryGet(key, out var entry))
-            return default;
+        if (!TryFind(found, key, out var address))
+            return new CapturedRecord(found.Keys.TryGet(key, out var entry), default, entry.Address);
         // Compaction moves the log's begin only between entries, so the address stays valid until the entry is complete.
-        return _store.IsImmutable(entry.Address)
-            ? new CapturedRecord(true, default, entry.Address)
-            : new CapturedRecord(true, _store.ReadAt(entry.Address, copy), 0);
+        if (address == 0 || _store.IsImmutable(address))
+            return new CapturedRecord(address != 0, default, address);
+        var record = _store.Resident.At(address);
+        copy.Write(record.Value);
+        return new CapturedRecord(true, record.Header, 0);
     }
 
     public void RestoreRecord(Space space, ReadOnlySpan<byte> key, in CapturedRecord captured, ReadOnlySpan<byte> copied)
@@ -357,7 +367,20 @@ internal sealed class FasterGroupState : IGroupState, IDisposable
             UpdateEarliestExpiry(space);
     }
 
-    private StoreSpace? GetSpace(Space space) => _spaces.TryGetValue(space.Order, out var found) ? found : null;
+    private StoreSpace? GetSpace(Space space) => FindWritten(space) ?? (_spaces.TryGetValue(space.Order, out var found) ? found : null);
+
+    private StoreSpace? FindWritten(Space space) =>
+        _written[(int)space.Keyspace % WrittenSpaces] is { } written && written.Name.Order == space.Order ? written : null;
+
+    private StoreSpace BeginWriting(Space space) =>
+        _written[(int)space.Keyspace % WrittenSpaces] = GetSpace(space) ?? (_spaces[space.Order] = _store.CreateSpace(Group, space));
+
+    private bool TryFind(StoreSpace? space, ReadOnlySpan<byte> key, out long address)
+    {
+        _store.ThrowIfFailed();
+        address = 0;
+        return space is null || _store.Resident.TryFind(space, key, out address);
+    }
 
     // Only one thread writes. More locks would cost memory in every group.
     private static ConcurrentDictionary<ulong, StoreSpace> TableOf(IEnumerable<StoreSpace> spaces) =>
@@ -372,6 +395,7 @@ internal sealed class FasterGroupState : IGroupState, IDisposable
     private void DropSpace(StoreSpace space)
     {
         SetEarliestExpiry(space, long.MaxValue);
+        Array.Clear(_written);
         _store.DropSpace(space);
     }
 
@@ -424,11 +448,11 @@ internal sealed class FasterGroupState : IGroupState, IDisposable
     }
 
     /// <summary>Removes a key from the expiry index. True if the key had an expiry time.</summary>
-    private static bool RemoveExpiry(StoreSpace space, ReadOnlySpan<byte> key)
+    private bool RemoveExpiry(StoreSpace space, ReadOnlySpan<byte> key)
     {
-        if (space.Expiries.Count == 0 || !space.Keys.TryGet(key, out var entry) || entry.ExpireAt == 0)
+        if (space.Expiries.Count == 0 || !TryGetListed(space.Name, key, out var listed) || listed.ExpireAt == 0)
             return false;
-        space.RemoveExpiry(entry.ExpireAt, key);
+        space.RemoveExpiry(listed.ExpireAt, key);
         return true;
     }
 }

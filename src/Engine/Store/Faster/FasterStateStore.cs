@@ -1,4 +1,5 @@
 using System.Runtime.CompilerServices;
+using System.Runtime.Intrinsics.X86;
 using FASTER.core;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Io;
@@ -15,7 +16,7 @@ namespace RaftKv.Engine.Store.Faster;
 /// </summary>
 /// <remarks>
 /// All groups share one writing session. A session per group would take 19 KiB, with weaker checks.
-/// Invariant: only the shard's session writes. Its serial number counts the writes, and must be that of the manifest after
+/// Invariant: only the shard's thread writes. The serial number counts the writes of its session, and must be that of the manifest after
 /// recovery (StoreEquivalenceProperties).
 /// Invariant: a <see cref="KeyIndex"/> has the address of the newest record of each key (StoreEquivalenceProperties).
 /// Invariant: after a failed write or sync, every call throws <see cref="HybridLogDevice.Failure"/> (FasterStateStoreTests).
@@ -108,7 +109,9 @@ public sealed class FasterStateStore : IStateStore
                 new StoreSpace(new Incarnation(space.Incarnation), group.Group, space.Name, _usage) { Removed = new(space.Removed) }));
             _groups.Add(group.Group, new FasterGroupState(this, group.Group, group.Applied, spaces));
         }
-        _prefetcher = RecordPrefetcher.Create(_kv, options);
+        var hashIndex = new HashIndex(_kv, manifest.Keys);
+        Resident = new ResidentRecords(_kv.Log, hashIndex, _memory);
+        _prefetcher = Sse.IsSupported ? new RecordPrefetcher(hashIndex, _memory) : null;
         _compactor = new HybridLogCompactor(this, _kv.Log, _window, _tickets, _maintenance);
         _checkpointer = new StoreCheckpointer(
             files, directory, manifest, _kv, _session, _metadata, _device, _written, options.Keys, _reserve, _writer, _maintenance)
@@ -155,9 +158,19 @@ public sealed class FasterStateStore : IStateStore
 
     internal FasterStoreOptions Options { get; }
 
+    internal ResidentRecords Resident
+    {
+        get
+        {
+            ObjectDisposedException.ThrowIf(_disposed, typeof(IStateStore));
+            return field;
+        }
+    }
+
     /// <summary>Searches for records, written records, and descents of the present spaces' indexes so far.</summary>
     internal (long Reads, long Writes, long Descents) Steps =>
-        (_readers.Reads, _serial, _spaces.Values.Sum(space => space.Keys.Descents + space.Expiries.Descents));
+        (_readers.Reads + Resident.Searches, _serial + Resident.Overwrites,
+            _spaces.Values.Sum(space => space.Keys.Descents + space.Expiries.Descents));
 
     /// <summary>
     /// True while an earlier version may open the store. It frees the disk up to the log's begin, but reads whole pages. So it would lose the
@@ -436,6 +449,7 @@ public sealed class FasterStateStore : IStateStore
             Invariant.That(!status.IsPending && !status.IsFaulted, $"a delete ended with {status}");
         }
 
+        Resident.Recent.Set(space.Incarnation, key, 0);
         _window.OnWritten();
         space.Remove(key);
     }
@@ -457,6 +471,7 @@ public sealed class FasterStateStore : IStateStore
             var status = _session.Upsert(ref storedKey, ref input, ref storedValue, ref _noResult, out var metadata, default, ++_serial);
             Invariant.That(!status.IsPending && !status.IsFaulted && metadata.Address > 0, $"an upsert ended with {status} at {metadata.Address}");
             inPlace = status.Record.InPlaceUpdated;
+            Resident.Recent.Set(space, key, metadata.Address);
             if (_scratch.Capacity > MaxScratchBytes)
                 _scratch.Dispose();
             _window.OnWritten();
@@ -477,22 +492,6 @@ public sealed class FasterStateStore : IStateStore
     {
         using var rented = _readers.Rent();
         return rented.Reader.ReadRemoved(space, key, value, out header);
-    }
-
-    /// <inheritdoc cref="StoreReader.CaptureRecord"/>
-    internal CapturedRecord CaptureRecord(StoreSpace space, ReadOnlySpan<byte> key, PooledBuffer copy)
-    {
-        ThrowIfFailed();
-        using var rented = _readers.Rent();
-        return rented.Reader.CaptureRecord(space, key, copy);
-    }
-
-    /// <inheritdoc cref="StoreReader.GetValueLength"/>
-    internal int GetValueLength(StoreSpace space, ReadOnlySpan<byte> key)
-    {
-        ThrowIfFailed();
-        using var rented = _readers.Rent();
-        return rented.Reader.GetValueLength(space, key);
     }
 
     /// <summary>True if a read of this key needs no disk at the moment. Any thread.</summary>

@@ -67,12 +67,14 @@ internal sealed class RangeRemovals(FasterStateStore store)
     private void Restore(StoreSpace space, IndexLeaf leaf)
     {
         var written = _written[space];
+        byte[]? buffer = null;
         for (var i = 0; i < leaf.Count; i++)
         {
             var entry = leaf.EntryAt(i);
-            space.Set(leaf.KeyAt(i), entry);
-            if (written.TryGet(leaf.KeyAt(i), out _))
-                WriteAgain(space, leaf.KeyAt(i), entry.Address);
+            var key = leaf.KeyAt(i, ref buffer);
+            space.Set(key, entry);
+            if (written.TryGet(key, out _))
+                WriteAgain(space, key, entry.Address);
         }
     }
 }

@@ -30,21 +30,20 @@ internal sealed unsafe class StoreReader : IDisposable
 
     /// <summary>Reads a record. Appends the value to <paramref name="value"/> unless that is null.</summary>
     public bool Read(StoreSpace space, ReadOnlySpan<byte> key, PooledBuffer? value, out RecordHeader header) =>
-        TryReadRecord(space, key, value, skipsImmutable: false, out header);
+        TryReadRecord(space, key, value, out header);
 
     /// <summary>Reads the newest record of a key if a removed range hides it. Returns its address, or else 0.</summary>
     public long ReadRemoved(StoreSpace space, ReadOnlySpan<byte> key, PooledBuffer value, out RecordHeader header) =>
-        TryReadRecord(space, key, value, skipsImmutable: false, out header, isRemoved: true) ? _result.Address : 0;
+        TryReadRecord(space, key, value, out header, isRemoved: true) ? _result.Address : 0;
 
-    private bool TryReadRecord(
-        StoreSpace space, ReadOnlySpan<byte> key, PooledBuffer? value, bool skipsImmutable, out RecordHeader header, bool isRemoved = false)
+    private bool TryReadRecord(StoreSpace space, ReadOnlySpan<byte> key, PooledBuffer? value, out RecordHeader header, bool isRemoved = false)
     {
         var stored = SpanByte.FromPointer(PinKey(space.Incarnation, key), Incarnation.Size + key.Length);
         var input = default(Empty);
         var begin = _kv.Log.BeginAddress;
         while (true)
         {
-            var result = Prepare(value, skipsImmutable);
+            var result = Prepare(value);
             using (EpochSlot.Hold())
             using (new EpochScope(this))
             {
@@ -75,19 +74,6 @@ internal sealed unsafe class StoreReader : IDisposable
         header = _result.Header;
         return _result.IsFound;
     }
-
-    /// <summary>
-    /// Captures a record for a later undo: its address if the record is immutable, otherwise a copy of the value in
-    /// <paramref name="copy"/>.
-    /// </summary>
-    public CapturedRecord CaptureRecord(StoreSpace space, ReadOnlySpan<byte> key, PooledBuffer copy)
-    {
-        var isFound = TryReadRecord(space, key, copy, skipsImmutable: true, out var header);
-        return _result.ImmutableAddress > 0 ? new CapturedRecord(true, default, _result.ImmutableAddress) : new CapturedRecord(isFound, header, 0);
-    }
-
-    /// <summary>Returns the length of a key's value; -1 if there is no record.</summary>
-    public int GetValueLength(StoreSpace space, ReadOnlySpan<byte> key) => Read(space, key, null, out _) ? _result.ValueLength : -1;
 
     /// <summary>
     /// True if the newest record of a key, or its tombstone, is in memory. May be false for a key that does not
@@ -130,16 +116,14 @@ internal sealed unsafe class StoreReader : IDisposable
     [UnsafeAccessor(UnsafeAccessorKind.Method, Name = "set_StartAddress")]
     private static extern void SetStartAddress(ref ReadOptions options, long value);
 
-    private ReadResult Prepare(PooledBuffer? value, bool skipsImmutable = false)
+    private ReadResult Prepare(PooledBuffer? value)
     {
         Reads++;
-        _result.ShouldSkipImmutable = skipsImmutable;
         _result.Value = value;
         _result.ValueStart = value?.Length ?? 0;
         _result.IsFound = false;
         _result.IsCompleted = false;
         _result.Header = default;
-        _result.ImmutableAddress = 0;
         return _result;
     }
 

@@ -55,7 +55,9 @@ internal sealed unsafe class LogMemory : IObserver<IFasterScanIterator<SpanByte,
     }
 
     /// <summary>Returns the memory of a part of one page.</summary>
-    public Span<byte> At(long address, int length) => new((void*)_ring.AddressOf(address % _ringBytes), length);
+    public Span<byte> At(long address, int length) => new(PointerTo(address), length);
+
+    public byte* PointerTo(long address) => (byte*)_ring.AddressOf(address & (_ringBytes - 1));
 
     /// <summary>
     /// Copies an immutable part of one page, from the memory or the disk. The address is the start of a block. False if the disk has failed

@@ -57,10 +57,11 @@ internal static class SpaceDigest
     private static KeysDigest OfLeaf(IndexLeaf leaf, int first, bool areExpiries)
     {
         var digest = default(KeysDigest);
+        byte[]? buffer = null;
         for (var i = first; i < leaf.Count; i++)
         {
             var entry = leaf.EntryAt(i);
-            var key = leaf.KeyAt(i);
+            var key = leaf.KeyAt(i, ref buffer);
             if (entry.Kind == ValueKind.Lock || entry.HasExpiry)
                 continue;
             digest += areExpiries

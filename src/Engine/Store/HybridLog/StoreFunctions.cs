@@ -22,15 +22,6 @@ internal sealed class ReadResult
 
     /// <summary>Address of the record in the log.</summary>
     public long Address { get; set; }
-
-    /// <summary>Length of the record's value.</summary>
-    public int ValueLength { get; set; }
-
-    /// <summary>True to return the address instead of the value if the record is immutable.</summary>
-    public bool ShouldSkipImmutable { get; set; }
-
-    /// <summary>Address of the immutable record; 0 if the value was read.</summary>
-    public long ImmutableAddress { get; set; }
 }
 
 /// <summary>
@@ -41,7 +32,7 @@ internal sealed class ReadResult
 /// <remarks>Invariant: a reader never sees a part of a record (FasterStateStoreTests).</remarks>
 internal sealed class StoreFunctions : FunctionsBase<SpanByte, SpanByte, Empty, ReadResult, Empty>
 {
-    private const int MaxInPlace = 4096;
+    public const int MaxInPlace = 4096;
 
     public override bool SingleReader(ref SpanByte key, ref Empty input, ref SpanByte value, ref ReadResult dst, ref ReadInfo readInfo)
     {
@@ -51,10 +42,7 @@ internal sealed class StoreFunctions : FunctionsBase<SpanByte, SpanByte, Empty, 
         if (value.Length < RecordHeader.Size)
             return false;
         dst.Address = readInfo.Address;
-        if (dst.ShouldSkipImmutable)
-            (dst.IsFound, dst.ImmutableAddress) = (true, readInfo.Address);
-        else
-            Copy(value.AsReadOnlySpan(), dst);
+        Copy(value.AsReadOnlySpan(), dst);
         return true;
     }
 
@@ -98,7 +86,6 @@ internal sealed class StoreFunctions : FunctionsBase<SpanByte, SpanByte, Empty, 
     {
         into.IsFound = true;
         into.Header = RecordHeader.Read(stored);
-        into.ValueLength = stored.Length - RecordHeader.Size;
         if (into.Value is null)
             return;
         into.Value.SetLength(into.ValueStart);

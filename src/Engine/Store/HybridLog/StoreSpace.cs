@@ -43,8 +43,8 @@ internal sealed class StoreSpace(Incarnation incarnation, uint group, Space name
         8 + ((4 + Incarnation.Size + keyLength + 7) & ~7) + ((4 + RecordHeader.Size + valueLength + 7) & ~7);
 
     /// <summary>
-    /// Returns the average memory of a key in the indexes. A slot takes 16 bytes beside the key, and leaves are two thirds full. A key that
-    /// expires is in both indexes, with its time.
+    /// Returns the memory that the budget counts for a key in the indexes: the average of a key without a common prefix, and 16 bytes
+    /// beside it, in leaves that are two thirds full. A key that expires is in both indexes, with its time.
     /// </summary>
     public static long IndexSize(int keyLength, bool hasExpiry) => hasExpiry
         ? (3 * (16 + ExpiryPrefix + keyLength)) + (2 * SeparatorShare(keyLength))
@@ -92,7 +92,7 @@ internal sealed class StoreSpace(Incarnation incarnation, uint group, Space name
         foreach (var leaf in leaves)
         {
             for (var i = 0; i < leaf.Count; i++)
-                UpdateUsage(leaf.KeyAt(i).Length, leaf.EntryAt(i), -1);
+                UpdateUsage(leaf.KeyLengthAt(i), leaf.EntryAt(i), -1);
         }
 
         return leaves;

@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using System.Runtime.CompilerServices;
 
 namespace RaftKv.Engine.Store.Keys;
 
@@ -8,7 +9,7 @@ namespace RaftKv.Engine.Store.Keys;
 /// "B-tree indexes and CPU caches", ICDE 2001, section 4).
 /// </summary>
 /// <remarks>
-/// Invariant: the array and the prefix match the separators. Each change of separators ends with
+/// Invariant: the array and the prefix match the separators, and the counts match the children. Each change of separators ends with
 /// <see cref="OnSeparatorsChanged"/> (KeyIndexProperties).
 /// </remarks>
 internal sealed class IndexInner : IndexNode
@@ -16,10 +17,14 @@ internal sealed class IndexInner : IndexNode
     /// <summary>Maximum number of children.</summary>
     public const int MaxChildren = 64;
 
-    /// <summary>Memory of a node with its three arrays.</summary>
-    private const int ObjectBytes = 1_700;
+    /// <summary>Memory of a node with its five arrays.</summary>
+    private const int ObjectBytes = 2_800;
 
     private readonly ulong[] _heads = new ulong[MaxChildren];
+
+    // Keys and elements of each child, so that a search by position loads no other children.
+    private readonly long[] _counts = new long[MaxChildren + 1];
+    private readonly long[] _elements = new long[MaxChildren + 1];
     private int _common;
 
     /// <summary>Creates a root above two nodes.</summary>
@@ -30,8 +35,6 @@ internal sealed class IndexInner : IndexNode
         Children[1] = right;
         Separators[0] = separator;
         Count = 2;
-        Keys = left.Keys + right.Keys;
-        Surplus = left.Surplus + right.Surplus;
         OnSeparatorsChanged();
     }
 
@@ -44,8 +47,6 @@ internal sealed class IndexInner : IndexNode
             if (Count > 0)
                 Separators[Count - 1] = separator;
             Children[Count++] = child;
-            Keys += child.Keys;
-            Surplus += child.Surplus;
         }
 
         OnSeparatorsChanged();
@@ -79,11 +80,11 @@ internal sealed class IndexInner : IndexNode
         if (order != 0)
             return order < 0 ? 0 : Count - 1;
         var head = HeadOf(key[_common..]);
-        var (low, high) = (0, Count - 1);
+        var (low, high) = FindBetween(_heads.AsSpan(0, Count - 1), head, head);
         while (low < high)
         {
             var middle = (low + high) >>> 1;
-            if (head < _heads[middle] || (head == _heads[middle] && key.SequenceCompareTo(Separators[middle]) < 0))
+            if (key.SequenceCompareTo(Separators[middle]) < 0)
                 high = middle;
             else
                 low = middle + 1;
@@ -91,13 +92,32 @@ internal sealed class IndexInner : IndexNode
         return low;
     }
 
-    /// <summary>Counts the elements of the children from one index to before another.</summary>
-    public long CountElements(int from, int to)
+    /// <summary>Returns the child with a position, and makes the position relative to it.</summary>
+    public IndexNode ChildAt(ref long position, bool ofElements)
     {
-        var count = 0L;
-        for (var i = from; i < to; i++)
-            count += Children[i]!.Elements;
-        return count;
+        var counts = ofElements ? _elements : _counts;
+        var (child, rest) = (0, position);
+        while (rest >= counts[child])
+            rest -= counts[child++];
+        position = rest;
+        return Children[child]!;
+    }
+
+    public long CountBefore(int child, bool ofElements)
+    {
+        var sum = 0L;
+        foreach (var count in (ofElements ? _elements : _counts).AsSpan(0, child))
+            sum += count;
+        return sum;
+    }
+
+    /// <summary>Counts keys that a child has gained, or lost if the number is negative.</summary>
+    public void AddKeys(int child, long keys, long surplus)
+    {
+        _counts[child] += keys;
+        _elements[child] += keys + surplus;
+        Keys += keys;
+        Surplus += surplus;
     }
 
     /// <summary>Inserts a child that was split off from its left neighbour. The number of keys does not change.</summary>
@@ -136,11 +156,6 @@ internal sealed class IndexInner : IndexNode
         Array.Clear(Children, keep, right.Count);
         Array.Clear(Separators, keep - 1, right.Count);
         Count = keep;
-        for (var i = 0; i < right.Count; i++)
-            right.Keys += right.Children[i]!.Keys;
-        Keys -= right.Keys;
-        right.Surplus = right.CountElements(0, right.Count) - right.Keys;
-        Surplus -= right.Surplus;
         OnSeparatorsChanged();
         right.OnSeparatorsChanged();
         return right;
@@ -148,7 +163,7 @@ internal sealed class IndexInner : IndexNode
 
     public override IndexNode Clone(int generation)
     {
-        var clone = new IndexInner(generation) { Count = Count, Keys = Keys, Surplus = Surplus };
+        var clone = new IndexInner(generation) { Count = Count };
         Array.Copy(Children, clone.Children, Count);
         Array.Copy(Separators, clone.Separators, Count - 1);
         clone.OnSeparatorsChanged();
@@ -164,8 +179,6 @@ internal sealed class IndexInner : IndexNode
         Array.Copy(other.Children, 0, Children, Count, other.Count);
         Array.Copy(other.Separators, 0, Separators, Count, other.Count - 1);
         Count += other.Count;
-        Keys += other.Keys;
-        Surplus += other.Surplus;
         OnSeparatorsChanged();
     }
 
@@ -174,10 +187,28 @@ internal sealed class IndexInner : IndexNode
     {
         if (bytes.Length >= sizeof(ulong))
             return BinaryPrimitives.ReadUInt64BigEndian(bytes);
-        Span<byte> padded = stackalloc byte[sizeof(ulong)];
-        padded.Clear();
-        bytes.CopyTo(padded);
-        return BinaryPrimitives.ReadUInt64BigEndian(padded);
+        var head = 0UL;
+        for (var i = 0; i < bytes.Length; i++)
+            head |= (ulong)bytes[i] << (56 - (8 * i));
+        return head;
+    }
+
+    /// <summary>Returns the range of ascending numbers that lie between two bounds, both included. An empty range has their position.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    public static (int From, int To) FindBetween(ReadOnlySpan<ulong> numbers, ulong least, ulong most)
+    {
+        var from = CountBelow(numbers, least);
+        var to = from < numbers.Length && numbers[from] <= most ? from + 1 : from;
+        return (from, to == numbers.Length || numbers[to] > most ? to : most == ulong.MaxValue ? numbers.Length : CountBelow(numbers, most + 1));
+    }
+
+    /// <summary>A binary search without branches, which the processor would mispredict at every second step.</summary>
+    private static int CountBelow(ReadOnlySpan<ulong> numbers, ulong bound)
+    {
+        var low = 0;
+        for (var length = numbers.Length; length > 0; length >>= 1)
+            low += ((length + 1) >> 1) & -Unsafe.BitCast<bool, byte>(numbers[low + (length >> 1)] < bound);
+        return low;
     }
 
     private void OnSeparatorsChanged()
@@ -186,5 +217,11 @@ internal sealed class IndexInner : IndexNode
         _common = Count < 2 ? 0 : Separators[0].AsSpan().CommonPrefixLength(Separators[Count - 2]);
         for (var i = 0; i < Count - 1; i++)
             _heads[i] = HeadOf(Separators[i].AsSpan(_common));
+        (Keys, Surplus) = (0, 0);
+        for (var i = 0; i < Count; i++)
+        {
+            (_counts[i], _elements[i]) = (0, 0);
+            AddKeys(i, Children[i]!.Keys, Children[i]!.Surplus);
+        }
     }
 }

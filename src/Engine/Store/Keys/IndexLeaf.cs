@@ -1,47 +1,51 @@
 using System.Buffers.Binary;
-using System.IO.Hashing;
+using System.Numerics;
 using System.Runtime.CompilerServices;
+using System.Runtime.InteropServices;
+using RaftKv.Engine.Buffers;
 
 namespace RaftKv.Engine.Store.Keys;
 
 /// <summary>
-/// A leaf of a <see cref="KeyIndex"/>, in one array. From the front: one byte of hash for each key, then a slot of 16
-/// bytes for each key, both in key order. From the back: the bytes of the keys, each followed by 8 bytes with the expiry
-/// time if the record has one.
-/// A slot has two words: <c>address / 8 (46 bits) expires (1) key length (17)</c> and <c>size of the value (28) kind
-/// (4) key offset from the array's end (32)</c>.
-/// A search compares only keys with the same hash byte, usually one. A binary search would need a dozen cache lines
-/// (Oukid et al., "FPTree", SIGMOD 2016, section 4.2).
+/// A leaf of a <see cref="KeyIndex"/>, in one array. A key has three parts: the prefix of all keys of the leaf, a head of up to six bytes,
+/// and a tail. From the front, the array has the prefix, and a slot for each key in key order. From the back, it has a <see cref="LeafCell"/>
+/// for each key. A slot is <c>head (48 bits) length of the head, or 7 with a tail (3) offset of the cell (13)</c>, so slots compare like
+/// their keys, and a search reads a cell only if the heads are equal.
 /// </summary>
-/// <remarks>Invariant: hash bytes, slots and keys do not overlap (KeyIndexProperties).</remarks>
+/// <remarks>
+/// Invariant: prefix, slots and cells do not overlap (KeyIndexProperties).
+/// Invariant: an array above <see cref="MaxSlab"/> has one key and no free bytes, so each offset fits its slot (KeyIndexProperties).
+/// </remarks>
 internal sealed class IndexLeaf(int generation) : IndexNode(generation)
 {
-    /// <summary>Size at which a leaf with more than one key is split.</summary>
-    private const int MaxSlab = 4096;
-    private const int FirstSlab = 128;
-    private const int Slot = 16;
+    private const int MaxSlab = 4096, FirstSlab = 128;
+
+    /// <summary>A fuller leaf is split instead of compacted, because it would be compacted again after a few changes.</summary>
+    private const int MaxCompacted = MaxSlab * 15 / 16;
+
+    /// <summary>Keys of this size get no room in advance. The memory budget assumes that leaves are two thirds full.</summary>
+    private const int LongKeyBytes = 512;
+
+    private const int MaxPrefix = 64, HeadBytes = 6, WithTail = 7, Slot = sizeof(ulong), OffsetBits = 13;
+    private const ulong OffsetMask = (1 << OffsetBits) - 1;
 
     /// <summary>Memory of a leaf without the content of its array.</summary>
-    private const int ObjectBytes = 96;
+    private const int ObjectBytes = 104;
 
-    /// <summary>Addresses are multiples of eight, so 46 bits are enough for all of FASTER's addresses.</summary>
-    private const int AddressShift = 3;
+    // The source while a leaf is rebuilt in its own array. A new array would leave garbage in the oldest generation, which is rarely collected.
+    [ThreadStatic]
+    private static IndexLeaf? s_copy;
 
-    private const int ExpiryBytes = 8;
-
-    /// <summary>Marks a record with an expiry time in the word with the address.</summary>
-    private const ulong ExpiryBit = 1UL << 46;
-
-    /// <summary>Position of the kind in the word with the value's length.</summary>
-    private const int KindShift = 28;
-
-    /// <summary>Number of keys with the same hash byte that are compared before the binary search.</summary>
-    private const int MaxCompared = 4;
+    [ThreadStatic]
+    private static byte[]? s_key;
 
     private byte[] _slab = [];
-    private int _maxCount;
-    private int _heap;
-    private int _live;
+    private int _prefix;
+    private int _firstCell;
+
+    // Without the cells of removed keys.
+    private int _cellBytes;
+    private int _lastInserted;
 
     /// <summary>Creates an empty leaf of the first generation in an array, for <see cref="TryAppend"/>.</summary>
     public IndexLeaf(byte[] slab)
@@ -57,39 +61,37 @@ internal sealed class IndexLeaf(int generation) : IndexNode(generation)
 
     public override long FrozenBytes => ObjectBytes + _slab.Length;
 
-    public override bool IsSparse => BytesOf(Count, _live) < MaxSlab / 4;
+    public override bool IsSparse => UsedBytes < MaxSlab / 4;
 
-    private Span<byte> HashBytes => _slab.AsSpan(0, _maxCount);
+    private int SlotsEnd => Pad(_prefix) + (Count * Slot);
 
-    private Span<byte> Slots => _slab.AsSpan(_maxCount);
+    private int UsedBytes => SlotsEnd + _cellBytes;
 
-    public ReadOnlySpan<byte> KeyAt(int position)
+    private ReadOnlySpan<byte> Prefix => _slab.AsSpan(0, _prefix);
+
+    private Span<ulong> Slots
     {
-        var slot = Slots.Slice(position * Slot, Slot);
-        var length = (int)(BinaryPrimitives.ReadUInt64LittleEndian(slot) >> 47);
-        var offset = (int)(BinaryPrimitives.ReadUInt64LittleEndian(slot[8..]) >> 32);
-        return _slab.AsSpan(_slab.Length - offset, length);
+        [MethodImpl(MethodImplOptions.AggressiveInlining)]
+        get => MemoryMarshal.Cast<byte, ulong>(_slab.AsSpan(Pad(_prefix), Count * Slot));
     }
+
+    public int KeyLengthAt(int position) => _prefix + Math.Min(HeadBytes, LengthIn(Slots[position])) + TailOf(Slots[position], out _).Length;
+
+    /// <summary>Returns a key in a buffer, which is created or replaced if it is too short.</summary>
+    public ReadOnlySpan<byte> KeyAt(int position, scoped ref byte[]? buffer)
+    {
+        var room = KeyLengthAt(position) + Slot;
+        if (buffer is null || buffer.Length < room)
+            buffer = new byte[BitOperations.RoundUpToPowerOf2((uint)room)];
+        return buffer.AsSpan(0, CopyKey(position, buffer));
+    }
+
+    public void WriteKey(int position, PooledBuffer into) => into.Advance(CopyKey(position, into.GetSpan(KeyLengthAt(position) + Slot)));
 
     public IndexEntry EntryAt(int position)
     {
-        var slot = Slots.Slice(position * Slot, Slot);
-        var first = BinaryPrimitives.ReadUInt64LittleEndian(slot);
-        var length = BinaryPrimitives.ReadUInt32LittleEndian(slot[8..]);
-        return new IndexEntry(
-            (long)(first & ((1UL << 46) - 1)) << AddressShift,
-            (int)(length & ((1U << KindShift) - 1)),
-            HasExpiry(slot) ? BinaryPrimitives.ReadInt64LittleEndian(BytesAt(slot)[^ExpiryBytes..]) : 0,
-            (ValueKind)(length >> KindShift));
-    }
-
-    /// <inheritdoc cref="IndexEntry.Elements"/>
-    public int ElementsAt(int position)
-    {
-        if (Surplus == 0)
-            return 1;
-        var word = BinaryPrimitives.ReadUInt32LittleEndian(Slots[((position * Slot) + 8)..]);
-        return new IndexEntry(0, (int)(word & ((1U << KindShift) - 1)), 0, (ValueKind)(word >> KindShift)).Elements;
+        TailOf(Slots[position], out var offset);
+        return LeafCell.ReadEntry(_slab, offset);
     }
 
     /// <summary>Counts the elements from one slot to before another.</summary>
@@ -101,277 +103,311 @@ internal sealed class IndexLeaf(int generation) : IndexNode(generation)
         return count;
     }
 
-    /// <summary>Replaces the entry of a key. The leaf may then exceed the size at which it is split.</summary>
-    public void SetEntry(int position, IndexEntry entry)
+    /// <summary>Returns the slot that holds an element. The search begins at the nearer end.</summary>
+    public int FindElement(int element, out ElementPlace place)
     {
-        Surplus += entry.Elements - ElementsAt(position);
-        var slot = Slots.Slice(position * Slot, Slot);
-        var (had, has) = (HasExpiry(slot), entry.ExpireAt != 0);
-        if (has && !had)
-        {
-            // The bytes behind the key belong to another one, so the key moves.
-            var key = KeyAt(position).ToArray();
-            Reserve(Count, key.Length + ExpiryBytes);
-            _live -= key.Length;
-            slot = Slots.Slice(position * Slot, Slot);
-            Append(key, entry.ExpireAt);
-            WriteSlot(slot, entry, key.Length, _heap);
-            return;
-        }
-
-        var length = BinaryPrimitives.ReadUInt64LittleEndian(slot) >> 47;
-        if (has)
-            BinaryPrimitives.WriteInt64LittleEndian(BytesAt(slot)[^ExpiryBytes..], entry.ExpireAt);
-        else if (had)
-            _live -= ExpiryBytes;
-        WriteSlot(slot, entry, (int)length, (int)(BinaryPrimitives.ReadUInt64LittleEndian(slot[8..]) >> 32));
+        place = default;
+        if (Surplus == 0)
+            return element;
+        var (slot, step, rest) = 2 * element < Elements ? (0, 1, element) : (Count - 1, -1, (int)Elements - 1 - element);
+        int elements;
+        for (; rest >= (elements = ElementsAt(slot)); slot += step)
+            rest -= elements;
+        place = step > 0 ? new ElementPlace(rest, elements - rest - 1) : new ElementPlace(elements - rest - 1, rest);
+        return slot;
     }
 
     /// <summary>Returns the first slot whose key is not less than <paramref name="key"/>.</summary>
     public int FindSlot(ReadOnlySpan<byte> key, out bool found)
     {
-        var marks = HashBytes[..Count];
-        var mark = HashByteOf(key);
-        for (var (tries, from) = (0, 0); tries < MaxCompared; tries++)
-        {
-            var next = marks[from..].IndexOf(mark);
-            if (next < 0)
-                break;
-            if (KeyAt(from + next).SequenceEqual(key))
-            {
-                found = true;
-                return from + next;
-            }
-
-            from += next + 1;
-        }
-
-        var (low, high) = (0, Count);
         found = false;
+        ProcessorCache.PrefetchStart(_slab, SlotsEnd);
+        if (!key.StartsWith(Prefix))
+            return key.SequenceCompareTo(Prefix) < 0 ? 0 : Count;
+        var sought = SlotOf(key[_prefix..], out var tail);
+        var slots = Slots;
+        var (low, high) = IndexInner.FindBetween(slots, sought, sought | OffsetMask);
         while (low < high)
         {
             var middle = (low + high) >>> 1;
-            var order = KeyAt(middle).SequenceCompareTo(key);
-            found |= order == 0;
-            if (order < 0)
-                low = middle + 1;
-            else
-                high = middle;
+            var order = TailOf(slots[middle], out _).SequenceCompareTo(tail);
+            if (order == 0)
+            {
+                found = true;
+                return middle;
+            }
+
+            (low, high) = order < 0 ? (middle + 1, high) : (low, middle);
         }
+
         return low;
     }
 
-    /// <summary>Inserts a key at its position. False if the leaf must be split first.</summary>
-    public bool TryInsert(int position, ReadOnlySpan<byte> key, IndexEntry entry)
+    /// <summary>Replaces the entry of a key. False if the leaf must be split first.</summary>
+    public bool TryReplace(int position, ReadOnlySpan<byte> key, in IndexEntry entry)
     {
-        if (Count > 1 && BytesOf(Count + 1, _live + HeapBytesOf(key, entry)) > MaxSlab)
+        TailOf(Slots[position], out var offset);
+        var growth = offset + LeafCell.SizeOf(entry) - LeafCell.SkipEntry(_slab, offset);
+        if (growth == 0 || (growth < 0 && _slab.Length <= MaxSlab))
+        {
+            Surplus += entry.Elements - ElementsAt(position);
+            LeafCell.Write(_slab.AsSpan(offset), [], entry);
+            _cellBytes += growth;
+            return true;
+        }
+
+        if (Count > 1 && UsedBytes + growth > MaxCompacted)
             return false;
-        Insert(position, key, entry);
+        RemoveAt(position);
+        var isInserted = TryInsert(position, key, entry);
+        Invariant.That(isInserted, "a leaf has no room for a key that it had");
         return true;
     }
+
+    /// <summary>Inserts a key at its position. False if the leaf must be split first.</summary>
+    public bool TryInsert(int position, ReadOnlySpan<byte> key, in IndexEntry entry) => TryInsert(position, key, entry, MaxCompacted);
 
     /// <summary>Adds a key behind all others. False if the array is full. It grows only if long keys would leave much of it unused.</summary>
-    [MethodImpl(MethodImplOptions.AggressiveOptimization)]
-    public bool TryAppend(ReadOnlySpan<byte> key, in IndexEntry entry)
-    {
-        var maxCount = Math.Max(_maxCount, RoomFor(Count + 1));
-        var bytes = HeapBytesOf(key, entry);
-        if (maxCount + ((Count + 1) * Slot) + _heap + bytes > _slab.Length)
-            return BytesOf(Count, _live) < _slab.Length * 3 / 4 && TryInsert(Count, key, entry);
-        if (maxCount > _maxCount)
-            Slots[..(Count * Slot)].CopyTo(_slab.AsSpan(maxCount));
-        _maxCount = maxCount;
-        _heap += bytes;
-        _live += bytes;
-        var into = _slab.AsSpan(_slab.Length - _heap);
-        key.CopyTo(into);
-        if (entry.HasExpiry)
-            BinaryPrimitives.WriteInt64LittleEndian(into[key.Length..], entry.ExpireAt);
-        _slab[Count] = HashByteOf(key);
-        WriteSlot(Slots.Slice(Count * Slot, Slot), entry, key.Length, _heap);
-        Surplus += entry.Elements - 1;
-        Count++;
-        return true;
-    }
+    public bool TryAppend(ReadOnlySpan<byte> key, in IndexEntry entry) =>
+        TryInsert(Count, key, entry, UsedBytes < _slab.Length * 3 / 4 ? MaxCompacted : Math.Min(_slab.Length, MaxCompacted));
 
-    private void Insert(int position, ReadOnlySpan<byte> key, IndexEntry entry)
-    {
-        Reserve(Count + 1, HeapBytesOf(key, entry));
-        Slots.Slice(position * Slot, (Count - position) * Slot).CopyTo(Slots[((position + 1) * Slot)..]);
-        HashBytes[position..Count].CopyTo(HashBytes[(position + 1)..]);
-        HashBytes[position] = HashByteOf(key);
-        Append(key, entry.ExpireAt);
-        WriteSlot(Slots.Slice(position * Slot, Slot), entry, key.Length, _heap);
-        Surplus += entry.Elements - 1;
-        Count++;
-    }
-
-    /// <summary>Removes the key in a slot. Its bytes are reclaimed later.</summary>
-    public void RemoveAt(int position)
-    {
-        _live -= HeapBytesAt(position);
-        Surplus -= ElementsAt(position) - 1;
-        Slots.Slice((position + 1) * Slot, (Count - position - 1) * Slot).CopyTo(Slots[(position * Slot)..]);
-        HashBytes[(position + 1)..Count].CopyTo(HashBytes[position..]);
-        Count--;
-        if (_slab.Length > MaxSlab)
-            Trim();
-    }
+    /// <summary>Removes the key in a slot. Its cell is reclaimed later.</summary>
+    public void RemoveAt(int position) => Remove(position, position + 1);
 
     /// <summary>Moves the keys of consecutive slots to a new leaf, which belongs to no tree.</summary>
     public IndexLeaf Cut(int first, int count)
     {
-        var cut = new IndexLeaf(Generation);
-        cut.AppendAll(this, first, first + count);
-        for (var position = first + count - 1; position >= first; position--)
-            RemoveAt(position);
+        var cut = Copy(Generation, first, first + count, _prefix);
+        Remove(first, first + count);
         return cut;
     }
 
     /// <summary>
-    /// Moves the upper half of the bytes to a new leaf. With <paramref name="atEnd"/>, moves only the last key: keys
-    /// that arrive in order then fill their leaves. Returns the shortest possible separator.
+    /// Moves the upper keys to a new leaf, so that a key fits at its position. Keys that arrive in ascending or descending order divide the
+    /// leaf there, and so leave full leaves behind. Other keys halve it. Returns the shortest possible separator.
     /// </summary>
-    public IndexLeaf Split(int generation, bool atEnd, out byte[] separator)
+    public IndexLeaf Split(int position, ReadOnlySpan<byte> key, bool isNew, out byte[] separator)
     {
-        var keep = Count - 1;
-        if (!atEnd)
-        {
-            var half = ((Count * Slot) + _live) / 2;
-            var bytes = 0;
-            for (keep = 0; keep < Count - 1 && (keep == 0 || bytes < half); keep++)
-                bytes += Slot + HeapBytesAt(keep);
-        }
-        var right = new IndexLeaf(generation);
-        right.Rebuild(Math.Min(MaxSlab, (Count - keep) * Slot * 4), Count - keep);
-        right.AppendAll(this, keep, Count);
-        var above = KeyAt(keep);
-        separator = above[..(KeyAt(keep - 1).CommonPrefixLength(above) + 1)].ToArray();
-        for (var i = keep; i < Count; i++)
-            _live -= HeapBytesAt(i);
-        Count = keep;
-        Surplus -= right.Surplus;
-        if (Count <= 2)
-            Trim();
+        var isInOrder = isNew && (position == 0 || position == Count || position - _lastInserted is 0 or 1);
+        var keep = Count == 1 ? position : Math.Clamp(isInOrder ? position : FindMiddle(), 1, Count - 1);
+        byte[]? buffer = null;
+        var above = keep == Count ? key : KeyAt(keep, ref buffer);
+        separator = keep == 0 ? above[..(key.CommonPrefixLength(above) + 1)].ToArray() : SeparatorAfter(keep - 1, above);
+        var right = Copy(Generation, keep, Count, PrefixOf(keep, Count));
+        Remove(keep, Count);
+        var prefix = PrefixOf(0, Count);
+        var size = SizeFor(Pad(prefix) + BytesOf(0, Count, prefix), Count);
+        var shouldShrink = size <= _slab.Length / 2 || (size < _slab.Length && UsedBytes >= Count * LongKeyBytes);
+        if (Count > 0 && (shouldShrink || prefix > _prefix))
+            Rebuild(prefix, shouldShrink ? size : Math.Max(size, _slab.Length));
         return right;
     }
 
-    public override IndexNode Clone(int generation)
-    {
-        var clone = new IndexLeaf(generation);
-        clone.Rebuild(BytesOf(Count, _live), Count);
-        clone.AppendAll(this, 0, Count);
-        return clone;
-    }
+    /// <summary>Returns the shortest start of a greater key that is greater than the key at a position.</summary>
+    public byte[] SeparatorAfter(int position, ReadOnlySpan<byte> above) =>
+        above[..(KeyAt(position, ref s_key).CommonPrefixLength(above) + 1)].ToArray();
 
-    public override bool CanMerge(IndexNode right) => BytesOf(Count + ((IndexLeaf)right).Count, _live + ((IndexLeaf)right)._live) <= MaxSlab * 3 / 4;
+    public override IndexNode Clone(int generation) => Copy(generation, 0, Count, _prefix);
+
+    public override bool CanMerge(IndexNode right) => BytesWith((IndexLeaf)right, out _) <= MaxSlab * 3 / 4;
 
     public override void Merge(byte[] separator, IndexNode right)
     {
         var other = (IndexLeaf)right;
+        var size = SizeFor(BytesWith(other, out var prefix), Count + other.Count);
+        Rebuild(prefix, Math.Max(size, _slab.Length));
         AppendAll(other, 0, other.Count);
+        Surplus += other.Surplus;
     }
 
-    private static void WriteSlot(Span<byte> slot, IndexEntry entry, int keyLength, int offset)
+    private static int Pad(int prefix) => (prefix + Slot - 1) & -Slot;
+
+    private static int LengthIn(ulong slot) => (int)(slot >> OffsetBits) & WithTail;
+
+    /// <summary>Returns the slot, without an offset, for the bytes of a key behind the prefix.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private static ulong SlotOf(ReadOnlySpan<byte> rest, out ReadOnlySpan<byte> tail)
     {
-        var expires = entry.ExpireAt != 0 ? ExpiryBit : 0;
-        BinaryPrimitives.WriteUInt64LittleEndian(slot, (ulong)entry.Address >> AddressShift | expires | ((ulong)keyLength << 47));
-        BinaryPrimitives.WriteUInt64LittleEndian(slot[8..], (uint)entry.Size | ((uint)entry.Kind << KindShift) | ((ulong)offset << 32));
+        tail = rest[Math.Min(rest.Length, HeadBytes)..];
+        return (IndexInner.HeadOf(rest) & ~0xFFFFUL) | ((ulong)Math.Min(rest.Length, WithTail) << OffsetBits);
+    }
+
+    /// <summary>Returns the size of an array for keys that need so many bytes, with room for more.</summary>
+    private static int SizeFor(int need, int count)
+    {
+        var roomy = Math.Max(FirstSlab, need + (need / 16));
+        return need >= count * LongKeyBytes ? need
+            : roomy <= 1024 ? (int)BitOperations.RoundUpToPowerOf2((uint)roomy) : Math.Min(MaxSlab, (roomy + 1023) & -1024);
+    }
+
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private ReadOnlySpan<byte> TailOf(ulong slot, out int entryOffset)
+    {
+        entryOffset = (int)(slot & OffsetMask);
+        return LengthIn(slot) == WithTail ? LeafCell.ReadTail(_slab, ref entryOffset) : default;
+    }
+
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private ReadOnlySpan<byte> CellOf(ulong slot)
+    {
+        TailOf(slot, out var offset);
+        return _slab.AsSpan()[(int)(slot & OffsetMask)..LeafCell.SkipEntry(_slab, offset)];
+    }
+
+    /// <summary>Copies a key and returns its length. The target needs room for a slot behind the key.</summary>
+    private int CopyKey(int position, Span<byte> into)
+    {
+        var slot = Slots[position];
+        var tail = TailOf(slot, out _);
+        Prefix.CopyTo(into);
+        BinaryPrimitives.WriteUInt64BigEndian(into[_prefix..], slot);
+        tail.CopyTo(into[(_prefix + HeadBytes)..]);
+        return _prefix + Math.Min(HeadBytes, LengthIn(slot)) + tail.Length;
+    }
+
+    [MethodImpl(MethodImplOptions.AggressiveOptimization)]
+    private bool TryInsert(int position, ReadOnlySpan<byte> key, in IndexEntry entry, int maxBytes)
+    {
+        var prefix = Count == 0 ? Math.Clamp(key.Length - HeadBytes, 0, MaxPrefix) : key.CommonPrefixLength(Prefix);
+        var bytes = Slot + LeafCell.SizeOf(key.Length - prefix - HeadBytes, entry);
+        if (Count == 0 || prefix < _prefix || SlotsEnd + bytes > _firstCell)
+        {
+            var need = Pad(prefix) + BytesOf(0, Count, prefix) + bytes;
+            if (Count > 0 && need > maxBytes)
+                return false;
+            var size = Math.Max(_slab.Length, SizeFor(need, Count + 1));
+            if (Count == 0)
+                Reset(key[..prefix], size);
+            else
+                Rebuild(prefix, size);
+        }
+
+        Insert(position, key[prefix..], entry);
+        _lastInserted = position;
+        Surplus += entry.Elements - 1;
+        return true;
+    }
+
+    [MethodImpl(MethodImplOptions.AggressiveOptimization)]
+    private void Insert(int position, ReadOnlySpan<byte> rest, in IndexEntry entry)
+    {
+        var slot = SlotOf(rest, out var tail);
+        LeafCell.Write(AddSlot(position, slot, LeafCell.SizeOf(tail.Length, entry)), tail, entry);
+    }
+
+    /// <summary>Inserts a slot, and returns the room for its cell.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private Span<byte> AddSlot(int position, ulong slot, int cellBytes)
+    {
+        Count++;
+        _firstCell -= cellBytes;
+        _cellBytes += cellBytes;
+        Invariant.That(SlotsEnd <= _firstCell && _firstCell < MaxSlab, "a key does not fit into its leaf");
+        var slots = Slots;
+        if (position < slots.Length - 1)
+            slots[position..^1].CopyTo(slots[(position + 1)..]);
+        slots[position] = slot | (uint)_firstCell;
+        return _slab.AsSpan(_firstCell, cellBytes);
+    }
+
+    private void Remove(int from, int to)
+    {
+        Surplus -= CountElements(from, to) - (to - from);
+        var slots = Slots;
+        foreach (var slot in slots[from..to])
+            _cellBytes -= CellOf(slot).Length;
+        slots[to..].CopyTo(slots[from..]);
+        Count -= to - from;
+        if (Count == 0 && _slab.Length > FirstSlab)
+            Reset([], 0);
+    }
+
+    private int ElementsAt(int position) => Surplus == 0 ? 1 : EntryAt(position).Elements;
+
+    private int FindMiddle()
+    {
+        var middle = 0;
+        for (var bytes = 0; bytes < ((Count * Slot) + _cellBytes) / 2; middle++)
+            bytes += Slot + CellOf(Slots[middle]).Length;
+        return middle;
+    }
+
+    /// <summary>
+    /// Returns the length of the prefix for consecutive keys. It leaves whole heads, which cost no memory, so that further keys rarely
+    /// shorten it.
+    /// </summary>
+    private int PrefixOf(int from, int to)
+    {
+        if (from == to)
+            return _prefix;
+        Span<byte> start = stackalloc byte[MaxPrefix];
+        var first = KeyAt(from, ref s_key);
+        start = start[..Math.Clamp(first.Length - HeadBytes, _prefix, MaxPrefix)];
+        first[..start.Length].CopyTo(start);
+        return KeyAt(to - 1, ref s_key).CommonPrefixLength(start);
+    }
+
+    /// <summary>Returns the bytes of the slots and cells that consecutive keys would have behind a prefix of this length.</summary>
+    private int BytesOf(int from, int to, int prefix)
+    {
+        var bytes = (to - from) * Slot;
+        if (prefix == _prefix && to - from == Count)
+            return bytes + _cellBytes;
+        for (var i = from; i < to; i++)
+            bytes += prefix == _prefix ? CellOf(Slots[i]).Length : LeafCell.SizeOf(KeyLengthAt(i) - prefix - HeadBytes, EntryAt(i));
+        return bytes;
+    }
+
+    /// <summary>Returns an upper bound for the bytes of both leaves in one.</summary>
+    private int BytesWith(IndexLeaf other, out int prefix)
+    {
+        prefix = Prefix.CommonPrefixLength(other.Prefix);
+        return MaxBytesBehind(prefix) + other.MaxBytesBehind(prefix);
+    }
+
+    /// <summary>A shorter prefix adds its lost bytes to each tail, and at most one to the tail's length.</summary>
+    private int MaxBytesBehind(int prefix) => UsedBytes + (prefix == _prefix ? 0 : Count * (_prefix - prefix + 1));
+
+    private IndexLeaf Copy(int generation, int from, int to, int prefix)
+    {
+        var copy = new IndexLeaf(generation) { Surplus = CountElements(from, to) - (to - from) };
+        if (from < to)
+            copy.Reset(KeyAt(from, ref s_key)[..prefix], SizeFor(Pad(prefix) + BytesOf(from, to, prefix), to - from));
+        copy.AppendAll(this, from, to);
+        return copy;
+    }
+
+    /// <summary>Drops the cells of removed keys, and changes the length of the prefix and the size of the array.</summary>
+    private void Rebuild(int prefix, int size)
+    {
+        var old = s_copy ??= new IndexLeaf(new byte[MaxSlab]);
+        _slab.CopyTo(old._slab, 0);
+        (old._prefix, old.Count) = (_prefix, Count);
+        Reset(KeyAt(0, ref s_key)[..prefix], size);
+        AppendAll(old, 0, old.Count);
+    }
+
+    private void Reset(ReadOnlySpan<byte> prefix, int size)
+    {
+        if (size != _slab.Length)
+            _slab = GC.AllocateUninitializedArray<byte>(size);
+        prefix.CopyTo(_slab);
+        (_prefix, Count, _firstCell, _cellBytes) = (prefix.Length, 0, size, 0);
     }
 
     private void AppendAll(IndexLeaf other, int from, int to)
     {
-        for (var i = from; i < to; i++)
-            Insert(Count, other.KeyAt(i), other.EntryAt(i));
-    }
-
-    private static bool HasExpiry(ReadOnlySpan<byte> slot) => (BinaryPrimitives.ReadUInt64LittleEndian(slot) & ExpiryBit) != 0;
-
-    private static int HeapBytesOf(ReadOnlySpan<byte> key, in IndexEntry entry) => key.Length + (entry.ExpireAt != 0 ? ExpiryBytes : 0);
-
-    private int HeapBytesAt(int position) => BytesAt(Slots.Slice(position * Slot, Slot)).Length;
-
-    /// <summary>Returns the bytes of a key and of its expiry time.</summary>
-    private Span<byte> BytesAt(ReadOnlySpan<byte> slot) => BytesAt(_slab, slot);
-
-    private static Span<byte> BytesAt(Span<byte> slab, ReadOnlySpan<byte> slot)
-    {
-        var length = (int)(BinaryPrimitives.ReadUInt64LittleEndian(slot) >> 47) + (HasExpiry(slot) ? ExpiryBytes : 0);
-        var offset = (int)(BinaryPrimitives.ReadUInt64LittleEndian(slot[8..]) >> 32);
-        return slab.Slice(slab.Length - offset, length);
-    }
-
-    private void Append(ReadOnlySpan<byte> key, long expireAt)
-    {
-        if (expireAt != 0)
+        if (other._prefix != _prefix)
         {
-            Append(stackalloc byte[ExpiryBytes]);
-            BinaryPrimitives.WriteInt64LittleEndian(_slab.AsSpan(_slab.Length - _heap), expireAt);
+            for (var i = from; i < to; i++)
+                Insert(Count, other.KeyAt(i, ref s_key)[_prefix..], other.EntryAt(i));
+            return;
         }
 
-        Append(key);
-    }
-
-    private void Append(ReadOnlySpan<byte> bytes)
-    {
-        _heap += bytes.Length;
-        _live += bytes.Length;
-        bytes.CopyTo(_slab.AsSpan(_slab.Length - _heap));
-    }
-
-    /// <summary>Makes room for a number of keys, and for further bytes of keys.</summary>
-    private void Reserve(int count, int bytes)
-    {
-        if (count > _maxCount || _maxCount + (count * Slot) + _heap + bytes > _slab.Length)
-            Rebuild(BytesOf(count, _live + bytes), count);
-    }
-
-    /// <summary>Frees the room that a long key has left. The memory budget assumes that leaves are two thirds full.</summary>
-    private void Trim()
-    {
-        var need = BytesOf(Count, _live);
-        if (need < _slab.Length / 3 * 2)
-            Rebuild(need, Count, Math.Max(FirstSlab, need));
-    }
-
-    private static byte HashByteOf(ReadOnlySpan<byte> key) => (byte)XxHash3.HashToUInt64(key);
-
-    /// <summary>Returns the size of an array with this many keys.</summary>
-    private static int BytesOf(int count, int keyBytes) => RoomFor(count) + (count * Slot) + keyBytes;
-
-    // Slots are aligned to cache lines.
-    private static int RoomFor(int count) => (count + Slot - 1) & -Slot;
-
-    /// <summary>Drops the bytes of removed keys, and moves to a larger array if this one has fewer than <paramref name="need"/> bytes.</summary>
-    private void Rebuild(int need, int count)
-    {
-        var size = Math.Max(FirstSlab, _slab.Length);
-        while (size < need)
-            size += size < 1024 ? size : size / 2;
-        Rebuild(need, count, need <= MaxSlab ? Math.Min(size, MaxSlab) : need);
-    }
-
-    private void Rebuild(int need, int count, int size)
-    {
-        var oldSlots = _maxCount;
-        // Each split leads here. A new array would make the old one garbage in the oldest generation, which is rarely collected.
-        var isReused = size == _slab.Length && size <= MaxSlab;
-        var old = isReused ? stackalloc byte[size] : _slab.AsSpan();
-        if (isReused)
-            _slab.CopyTo(old);
-        else
-            _slab = new byte[size];
-        // Hash bytes for as many keys as fit if further keys have the same average length.
-        _maxCount = Math.Max(RoomFor(count), (int)((long)_slab.Length * count / Math.Max(need, 1)) & -Slot);
-        old[..Count].CopyTo(_slab);
-        (_heap, _live) = (0, 0);
-        for (var i = 0; i < Count; i++)
+        foreach (var slot in other.Slots[from..to])
         {
-            var slot = old.Slice(oldSlots + (i * Slot), Slot);
-            Append(BytesAt(old, slot));
-            slot.CopyTo(Slots[(i * Slot)..]);
-            var valueWord = BinaryPrimitives.ReadUInt32LittleEndian(slot[8..]);
-            BinaryPrimitives.WriteUInt64LittleEndian(Slots[((i * Slot) + 8)..], valueWord | ((ulong)_heap << 32));
+            var cell = other.CellOf(slot);
+            cell.CopyTo(AddSlot(Count, slot & ~OffsetMask, cell.Length));
         }
     }
 }

@@ -3,8 +3,8 @@ using RaftKv.Engine.Buffers;
 namespace RaftKv.Engine.Store.Keys;
 
 /// <summary>
-/// An ordered map from keys to <see cref="IndexEntry"/>: a B+tree. A 16-byte key takes 32 bytes in a full leaf, and about 46 on
-/// average. Inner nodes count the keys and elements below them, so a position is found in O(log n).
+/// An ordered map from keys to <see cref="IndexEntry"/>: a B+tree. A 16-byte key takes 15 to 26 bytes in a full leaf, depending on
+/// its neighbours. Inner nodes count the keys and elements below them, so a position is found in O(log n).
 /// Used by one thread. <see cref="Freeze"/> returns a snapshot in O(1), which any thread can read: later changes copy the nodes.
 /// </summary>
 /// <remarks>
@@ -17,6 +17,10 @@ internal sealed class KeyIndex
 {
     private IndexNode _root = new IndexLeaf(0);
     private int _generation;
+
+    // The leaf of the last search for an element, and the position of its first element. Null after a change.
+    private IndexLeaf? _recentLeaf;
+    private long _recentFirst;
 
     /// <inheritdoc cref="IndexNode.Elements"/>
     public long Elements => _root.Elements;
@@ -49,8 +53,7 @@ internal sealed class KeyIndex
     {
         while (true)
         {
-            _root = MakeWritable(_root);
-            var outcome = Set(Descend(), key, entry, out old, out var right, out var separator);
+            var outcome = Set(DescendToChange(), key, entry, out old, out var right, out var separator);
             if (right is not null)
                 _root = new IndexInner(_generation, _root, separator!, right);
             if (outcome != SetOutcome.Retry)
@@ -61,10 +64,8 @@ internal sealed class KeyIndex
     /// <summary>Removes a key. Returns true and its entry if the key existed.</summary>
     public bool Remove(ReadOnlySpan<byte> key, out IndexEntry old)
     {
-        if (!TryGet(key, out old))
+        if (!Remove(DescendToChange(), key, out old))
             return false;
-        _root = MakeWritable(_root);
-        Remove(Descend(), key);
         while (_root is IndexInner { Count: 1 } inner)
             _root = inner.Children[0]!;
         return true;
@@ -74,7 +75,7 @@ internal sealed class KeyIndex
     public List<IndexLeaf> RemoveRange(long first, long count)
     {
         var removed = new List<IndexLeaf>();
-        _root = RemoveRange(Descend(), first, first + count, removed) ?? new IndexLeaf(_generation);
+        _root = RemoveRange(DescendToChange(), first, first + count, removed) ?? new IndexLeaf(_generation);
         while (_root is IndexInner { Count: 1 } inner)
             _root = inner.Children[0]!;
         return removed;
@@ -112,7 +113,7 @@ internal sealed class KeyIndex
             (leaf, position) = ((IndexLeaf)right, 0);
         }
 
-        key.Write(leaf.KeyAt(position));
+        leaf.WriteKey(position, key);
         entry = leaf.EntryAt(position);
         return true;
     }
@@ -122,15 +123,12 @@ internal sealed class KeyIndex
     {
         if (position < 0 || position >= Count)
             return false;
+        if (_root.Surplus == 0)
+            return TryGetElementAt(position, key, out _);
         var node = Descend();
         while (node is IndexInner inner)
-        {
-            var child = 0;
-            while (position >= inner.Children[child]!.Keys)
-                position -= inner.Children[child++]!.Keys;
-            node = inner.Children[child]!;
-        }
-        key.Write(((IndexLeaf)node).KeyAt((int)position));
+            node = inner.ChildAt(ref position, ofElements: false);
+        ((IndexLeaf)node).WriteKey((int)position, key);
         return true;
     }
 
@@ -141,8 +139,7 @@ internal sealed class KeyIndex
         while (node is IndexInner inner)
         {
             var child = inner.ChildFor(key);
-            for (var i = 0; i < child; i++)
-                count += inner.Children[i]!.Keys;
+            count += inner.CountBefore(child, ofElements: false);
             node = inner.Children[child]!;
         }
 
@@ -174,7 +171,7 @@ internal sealed class KeyIndex
             position = leaf.Count;
         }
 
-        key.Write(leaf.KeyAt(position - 1));
+        leaf.WriteKey(position - 1, key);
         entry = leaf.EntryAt(position - 1);
         return true;
     }
@@ -185,32 +182,26 @@ internal sealed class KeyIndex
         place = default;
         if (position < 0 || position >= Elements)
             return false;
-        var node = Descend();
-        while (node is IndexInner inner)
+        if (_recentLeaf is null || position < _recentFirst || position >= _recentFirst + _recentLeaf.Elements)
         {
-            var child = 0;
-            while (position >= inner.Children[child]!.Elements)
-                position -= inner.Children[child++]!.Elements;
-            node = inner.Children[child]!;
+            var (node, rest) = (Descend(), position);
+            while (node is IndexInner inner)
+                node = inner.ChildAt(ref rest, ofElements: true);
+            (_recentLeaf, _recentFirst) = ((IndexLeaf)node, position - rest);
         }
 
-        var leaf = (IndexLeaf)node;
-        var (slot, before) = leaf.Surplus == 0 ? ((int)position, 0) : (0, (int)position);
-        while (before >= leaf.ElementsAt(slot))
-            before -= leaf.ElementsAt(slot++);
-        key.Write(leaf.KeyAt(slot));
-        place = new ElementPlace(before, leaf.ElementsAt(slot) - before - 1);
+        _recentLeaf.WriteKey(_recentLeaf.FindElement((int)(position - _recentFirst), out place), key);
         return true;
     }
 
-    /// <summary>Like <see cref="CountBelow"/>, for the elements of these keys. It adds up the shorter side of each node.</summary>
+    /// <summary>Like <see cref="CountBelow"/>, for the elements of these keys.</summary>
     public long CountElementsBelow(ReadOnlySpan<byte> key)
     {
         var (node, count) = (Descend(), 0L);
         while (node is IndexInner inner)
         {
             var child = inner.ChildFor(key);
-            count += 2 * child <= inner.Count ? inner.CountElements(0, child) : inner.Elements - inner.CountElements(child, inner.Count);
+            count += inner.CountBefore(child, ofElements: true);
             node = inner.Children[child]!;
         }
 
@@ -250,6 +241,20 @@ internal sealed class KeyIndex
         return _root;
     }
 
+    private IndexNode DescendToChange()
+    {
+        _recentLeaf = null;
+        if (_root.Generation != _generation)
+            _root = _root.Clone(_generation);
+        return Descend();
+    }
+
+    private IndexNode WritableChild(IndexInner inner, int index)
+    {
+        var child = inner.Children[index]!;
+        return child.Generation == _generation ? child : inner.Children[index] = child.Clone(_generation);
+    }
+
     private IndexNode MakeWritable(IndexNode node) => node.Generation == _generation ? node : node.Clone(_generation);
 
     /// <summary>Returns the memory of the nodes up to a generation. No node is of a later generation than its parent.</summary>
@@ -276,34 +281,24 @@ internal sealed class KeyIndex
             return SetInLeaf(leaf, key, entry, out old, out right, out separator);
         var inner = (IndexInner)node;
         var index = inner.ChildFor(key);
-        var child = inner.Children[index]!;
-        if (child.Generation != _generation)
-            child = inner.Children[index] = child.Clone(_generation);
-        var outcome = Set(child, key, entry, out old, out var newChild, out var newSeparator);
-        if (outcome == SetOutcome.Added)
-            inner.Keys++;
+        var outcome = Set(WritableChild(inner, index), key, entry, out old, out var newChild, out var newSeparator);
         if (outcome != SetOutcome.Retry)
-            inner.Surplus += entry.Elements - old.Elements;
+            inner.AddKeys(index, outcome == SetOutcome.Added ? 1 : 0, entry.Elements - old.Elements);
         if (newChild is not null)
             inner.Insert(index + 1, newSeparator!, newChild);
         right = inner.Count > IndexInner.MaxChildren ? inner.Split(_generation, out separator) : NoSplit(out separator);
         return outcome;
     }
 
-    private SetOutcome SetInLeaf(
+    private static SetOutcome SetInLeaf(
         IndexLeaf leaf, ReadOnlySpan<byte> key, IndexEntry entry, out IndexEntry old, out IndexNode? right, out byte[]? separator)
     {
         right = NoSplit(out separator);
         var position = leaf.FindSlot(key, out var found);
         old = found ? leaf.EntryAt(position) : default;
-        if (found)
-        {
-            leaf.SetEntry(position, entry);
-            return SetOutcome.Replaced;
-        }
-        if (leaf.TryInsert(position, key, entry))
-            return SetOutcome.Added;
-        right = leaf.Split(_generation, atEnd: position == leaf.Count, out separator);
+        if (found ? leaf.TryReplace(position, key, entry) : leaf.TryInsert(position, key, entry))
+            return found ? SetOutcome.Replaced : SetOutcome.Added;
+        right = leaf.Split(position, key, isNew: !found, out separator);
         return SetOutcome.Retry;
     }
 
@@ -313,24 +308,27 @@ internal sealed class KeyIndex
         return null;
     }
 
-    private void Remove(IndexNode node, ReadOnlySpan<byte> key)
+    private bool Remove(IndexNode node, ReadOnlySpan<byte> key, out IndexEntry old)
     {
         if (node is IndexLeaf leaf)
         {
-            leaf.RemoveAt(leaf.FindSlot(key, out _));
-            return;
+            var position = leaf.FindSlot(key, out var found);
+            old = found ? leaf.EntryAt(position) : default;
+            if (found)
+                leaf.RemoveAt(position);
+            return found;
         }
         var inner = (IndexInner)node;
         var index = inner.ChildFor(key);
-        var child = inner.Children[index] = MakeWritable(inner.Children[index]!);
-        inner.Surplus -= child.Surplus;
-        Remove(child, key);
-        inner.Surplus += child.Surplus;
-        inner.Keys--;
+        var child = WritableChild(inner, index);
+        if (!Remove(child, key, out old))
+            return false;
+        inner.AddKeys(index, -1, 1 - old.Elements);
         if (child.Keys == 0)
             inner.RemoveChild(index);
         else if (child.IsSparse)
             MergeWithNeighbour(inner, index);
+        return true;
     }
 
     /// <summary>Removes the positions [from, to) of a node, which can reach beyond both of its ends. Returns null if no key is left.</summary>
@@ -353,19 +351,19 @@ internal sealed class KeyIndex
             return node;
         }
 
-        inner.Keys -= to - from;
         var index = 0;
         for (var start = 0L; start < to;)
         {
-            var keys = inner.Children[index]!.Keys;
-            if (RemoveRange(inner.Children[index]!, from - start, to - start, removed) is { } rest)
+            var (keys, surplus) = (inner.Children[index]!.Keys, inner.Children[index]!.Surplus);
+            var rest = RemoveRange(inner.Children[index]!, from - start, to - start, removed);
+            inner.AddKeys(index, (rest?.Keys ?? 0) - keys, (rest?.Surplus ?? 0) - surplus);
+            if (rest is not null)
                 inner.Children[index++] = rest;
             else
                 inner.RemoveChild(index);
             start += keys;
         }
 
-        inner.Surplus = inner.CountElements(0, inner.Count) - inner.Keys;
         // Only the last two children that were visited can have lost a part of their keys.
         for (var i = index - 1; i >= Math.Max(0, index - 2); i--)
         {
@@ -390,7 +388,7 @@ internal sealed class KeyIndex
         if (node is IndexLeaf leaf)
         {
             for (var i = (int)Math.Max(from, 0); i < Math.Min(to, leaf.Count); i++)
-                bytes += leaf.EntryAt(i).RangeBytes(leaf.KeyAt(i).Length);
+                bytes += leaf.EntryAt(i).RangeBytes(leaf.KeyLengthAt(i));
         }
 
         for (var i = 0; node is IndexInner inner && i < inner.Count && to > 0; i++)
@@ -410,8 +408,7 @@ internal sealed class KeyIndex
         var left = index > 0 ? index - 1 : index;
         if (left + 1 >= parent.Count || !parent.Children[left]!.CanMerge(parent.Children[left + 1]!))
             return;
-        var target = parent.Children[left] = MakeWritable(parent.Children[left]!);
-        target.Merge(parent.Separators[left]!, parent.Children[left + 1]!);
+        WritableChild(parent, left).Merge(parent.Separators[left]!, parent.Children[left + 1]!);
         parent.RemoveChild(left + 1);
     }
 
@@ -421,6 +418,7 @@ internal sealed class KeyIndex
         private readonly List<(IndexInner Node, int Child)> _path = [];
         private IndexLeaf? _leaf;
         private int _position;
+        private byte[]? _key;
 
         /// <summary>Creates a cursor at the first key below a node.</summary>
         public Cursor(IndexNode root) => _leaf = FindFirstLeaf(root);
@@ -443,7 +441,8 @@ internal sealed class KeyIndex
 
         public bool IsValid => _leaf is not null && _position < _leaf.Count;
 
-        public ReadOnlySpan<byte> Key => _leaf!.KeyAt(_position);
+        /// <summary>Valid until the cursor moves.</summary>
+        public ReadOnlySpan<byte> Key => _leaf!.KeyAt(_position, ref _key);
 
         public IndexEntry Entry => _leaf!.EntryAt(_position);
 

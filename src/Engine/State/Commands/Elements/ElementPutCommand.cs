@@ -30,6 +30,7 @@ public readonly ref struct ElementPutCommand : IRecordCommand<ElementPutCommand>
         {
             EstimateCost = static (records, body) => TryRead(body, out var command) && ElementList.TryCount(command.Elements, out var count)
                 ? records.GetChangeCost(command.Key, count) : 0,
+            Prefetch = static (_, records, body) => PrefetchFirst(records, body),
         };
 
     public ValueKind Kind { get; private init; }
@@ -84,5 +85,14 @@ public readonly ref struct ElementPutCommand : IRecordCommand<ElementPutCommand>
 
         if (collection.Save(Key))
             context.Reply.WriteNumber(collection.Added);
+    }
+
+    private static void PrefetchFirst(StoredRecords records, ReadOnlySpan<byte> body)
+    {
+        if (body.Length > StoredRecords.MaxPrefetchedCommand || !TryRead(body, out var command))
+            return;
+        var elements = new ElementList(command.Elements);
+        elements.MoveNext();
+        records.QueuePrefetch(command.Key, [], elements.Name, elements.Value.Length);
     }
 }

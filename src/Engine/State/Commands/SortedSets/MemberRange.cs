@@ -10,6 +10,8 @@ namespace RaftKv.Engine.State.Commands.SortedSets;
 /// </summary>
 public readonly ref struct MemberRange
 {
+    internal const int ScoreBoundSize = 1 + SortedSetFormat.ScoreSize;
+
     /// <summary>All members, in the order of their scores.</summary>
     public static MemberRange All => new() { From = [SortedSetFormat.ByScore], To = [SortedSetFormat.ByScore + 1], Stop = -1 };
 
@@ -56,16 +58,14 @@ public readonly ref struct MemberRange
     public MemberRange Limit(long offset, long count) => offset < 0 || count == 0 ? this with { Start = 1, Stop = 0 }
         : this with { Start = offset, Stop = count < 0 || count > long.MaxValue - offset ? -1 : offset + count - 1 };
 
-    /// <summary>Returns the name that comes before all members with a score, or behind them.</summary>
-    internal static byte[] BoundOf(double score, bool isBehind)
+    /// <summary>Writes the name that comes before all members with a score, or behind them.</summary>
+    internal static void WriteBound(Span<byte> bound, double score, bool isBehind)
     {
-        var bound = new byte[1 + SortedSetFormat.ScoreSize];
         bound[0] = SortedSetFormat.ByScore;
-        SortedSetFormat.WriteScore(bound.AsSpan(1), score);
+        SortedSetFormat.WriteScore(bound[1..], score);
         // Adds 1 to the big-endian number. Infinity is not the greatest one.
         for (var i = SortedSetFormat.ScoreSize; isBehind && ++bound[i] == 0;)
             i--;
-        return bound;
     }
 
     internal static bool TryRead(scoped ref ByteReader reader, out MemberRange range)
@@ -89,12 +89,12 @@ public readonly ref struct MemberRange
 
     /// <summary>Returns the lowest position of the selected elements, and their number. They are all in one half of the collection.</summary>
     /// <param name="members">Number of all members.</param>
-    /// <param name="countBelow">Returns the number of elements before a name.</param>
-    internal (long First, long Count) Find(long members, Func<ReadOnlySpan<byte>, long> countBelow)
+    /// <param name="countBelow">Returns the number of elements of the set before a name.</param>
+    internal (long First, long Count) Find<TSet>(long members, TSet set, Func<TSet, ReadOnlySpan<byte>, long> countBelow)
     {
         var half = IsByScore ? members : 0;
-        var low = Math.Clamp(countBelow(Shorten(From)), half, half + members);
-        var size = Math.Clamp(countBelow(Shorten(To)), low, half + members) - low;
+        var low = Math.Clamp(countBelow(set, Shorten(From)), half, half + members);
+        var size = Math.Clamp(countBelow(set, Shorten(To)), low, half + members) - low;
         var (start, stop) = (Start < 0 ? Math.Max(Start + size, 0) : Start, Stop < 0 ? Stop + size : Math.Min(Stop, size - 1));
         return start > stop ? (low, 0) : (low + (Descending ? size - 1 - stop : start), stop - start + 1);
     }
@@ -102,6 +102,13 @@ public readonly ref struct MemberRange
     /// <summary>Returns the most members that the indexes select in a set of up to <paramref name="members"/>.</summary>
     internal long CountAtMost(long members) =>
         Start < 0 ? -Math.Max(Start, -members) : Stop < 0 ? members : Math.Max(0, Math.Min(Stop, members - 1) + 1 - Start);
+
+    private static byte[] BoundOf(double score, bool isBehind)
+    {
+        var bound = new byte[ScoreBoundSize];
+        WriteBound(bound, score, isBehind);
+        return bound;
+    }
 
     private static byte[] BoundOf(ReadOnlySpan<byte> member, bool isBehind) => [SortedSetFormat.ByMember, .. member, .. isBehind ? "\0"u8 : ""u8];
 

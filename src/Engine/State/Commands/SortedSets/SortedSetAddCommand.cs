@@ -41,6 +41,7 @@ public readonly ref struct SortedSetAddCommand : IRecordCommand<SortedSetAddComm
             // Each member is in three names.
             EstimateCost = static (records, body) => TryRead(body, out var command)
                 ? records.GetChangeCost(command.Key, 3L * command.Count) + (2L * body.Length) + records.GetDiskCost(command.Key, command.Count) : 0,
+            Prefetch = static (_, records, body) => PrefetchFirst(records, body),
         };
 
     public ReadOnlySpan<byte> Key { get; private init; }
@@ -115,6 +116,18 @@ public readonly ref struct SortedSetAddCommand : IRecordCommand<SortedSetAddComm
         context.Reply.WriteNumber(added);
         context.Reply.Buffer.WriteInt64(changed);
         context.Reply.Buffer.WriteInt64(BitConverter.DoubleToInt64Bits(score));
+    }
+
+    private static void PrefetchFirst(StoredRecords records, ReadOnlySpan<byte> body)
+    {
+        if (body.Length > StoredRecords.MaxPrefetchedCommand || !TryRead(body, out var command))
+            return;
+        var members = command.Members;
+        members.MoveNext();
+        Span<byte> byScore = stackalloc byte[MemberRange.ScoreBoundSize];
+        MemberRange.WriteBound(byScore, members.Score, isBehind: false);
+        records.QueuePrefetch(command.Key, [SortedSetFormat.ByMember], members.Member, SortedSetFormat.ScoreSize);
+        records.QueuePrefetch(command.Key, byScore, members.Member, 0);
     }
 
     private static bool TryPut(CommandContext context, ReadOnlySpan<byte> member, double? old, double score)

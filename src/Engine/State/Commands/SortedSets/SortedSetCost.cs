@@ -23,8 +23,12 @@ internal static class SortedSetCost
         if (records.FindHead(key) is not { } head)
             return (CollectionWriter.MaxSmallCount / 2, CollectionWriter.MaxSmallCount / 2);
         var members = SortedSetFormat.CountMembers(head.Count);
-        return (records.IsHeadOnDisk(key) ? range.CountAtMost(members) : range.Find(members, name => records.CountElementsBelow(head, name)).Count,
-            members);
+        if (records.IsHeadOnDisk(key))
+            return (range.CountAtMost(members), members);
+        // A name of one byte is the start of a half, which needs no search.
+        var (_, selected) = range.Find(members, (records, head, members),
+            static (set, name) => name is [var half] ? half * set.members : set.records.CountElementsBelow(set.head, name));
+        return (selected, members);
     }
 
     public static long OfReading(StoredRecords records, ReadOnlySpan<byte> key, long members) =>

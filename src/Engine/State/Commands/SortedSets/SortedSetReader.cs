@@ -13,7 +13,7 @@ internal readonly struct SortedSetReader(CommandContext context)
         context.Collection.TryGet(SortedSetFormat.NameOf(member, context.Scratch), out var value) ? SortedSetFormat.ReadScore(value) : null;
 
     /// <inheritdoc cref="MemberRange.Find"/>
-    public (long First, long Count) Find(in MemberRange range) => range.Find(Count, context.Collection.CountBelow);
+    public (long First, long Count) Find(in MemberRange range) => range.Find(Count, context.Collection, static (set, name) => set.CountBelow(name));
 
     /// <summary>
     /// Reads the element at a position of the collection. The member is valid until the next call. Only the first half may have its scores on
@@ -37,7 +37,11 @@ internal readonly struct SortedSetReader(CommandContext context)
     public long IndexAt(long position, bool descending) => descending ? (2 * Count) - 1 - position : position - Count;
 
     /// <summary>Returns the rank that all members with a score share, from 1.</summary>
-    public long RankOf(double score, bool descending) =>
-        context.Collection.CountBelow(MemberRange.BoundOf(score, isBehind: descending)) is var position && descending
-            ? (2 * Count) - position + 1 : position - Count + 1;
+    public long RankOf(double score, bool descending)
+    {
+        Span<byte> bound = stackalloc byte[MemberRange.ScoreBoundSize];
+        MemberRange.WriteBound(bound, score, isBehind: descending);
+        var position = context.Collection.CountBelow(bound);
+        return descending ? (2 * Count) - position + 1 : position - Count + 1;
+    }
 }

@@ -49,7 +49,7 @@ internal sealed class IndexBuilder(SlabPool pool)
 
     private void AddLeaf(ReadOnlySpan<byte> firstKey)
     {
-        var separator = _leaf is null ? [] : firstKey[..(_leaf.KeyAt(_leaf.Count - 1).CommonPrefixLength(firstKey) + 1)].ToArray();
+        var separator = _leaf is null ? [] : _leaf.SeparatorAfter(_leaf.Count - 1, firstKey);
         _slab = pool.Rent();
         _leaf = new IndexLeaf(_slab);
         _leaves.Add((separator, _leaf));

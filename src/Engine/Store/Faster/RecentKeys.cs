@@ -1,0 +1,60 @@
+using System.Buffers.Binary;
+using System.Numerics;
+using System.Runtime.CompilerServices;
+using RaftKv.Engine.Store.HybridLog;
+
+namespace RaftKv.Engine.Store.Faster;
+
+/// <summary>
+/// The addresses of the keys that the shard's thread has used last; 0 for an absent key. So a command searches once for a record that it
+/// reads, captures and writes, and commands on one collection share the search for its head. Each key has one place, chosen by its hash.
+/// </summary>
+/// <remarks>Invariant: each write and each tombstone of FASTER is reported to <see cref="Set"/> (StoreEquivalenceProperties).</remarks>
+internal sealed class RecentKeys
+{
+    private const int Places = 128, MaxKeyBytes = 112;
+
+    private readonly Place[] _places = [.. Enumerable.Repeat(new Place { Length = -1 }, Places)];
+
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    public bool TryGet(Incarnation space, ReadOnlySpan<byte> key, out long address)
+    {
+        ref var place = ref PlaceOf(space, key);
+        address = place.Address;
+        return place.Space == space && place.Length == key.Length && key.SequenceEqual(place.Key[..key.Length]);
+    }
+
+    public void Set(Incarnation space, ReadOnlySpan<byte> key, long address)
+    {
+        if (key.Length > MaxKeyBytes)
+            return;
+        ref var place = ref PlaceOf(space, key);
+        (place.Space, place.Length, place.Address) = (space, key.Length, address);
+        key.CopyTo(place.Key);
+    }
+
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private ref Place PlaceOf(Incarnation space, ReadOnlySpan<byte> key)
+    {
+        var hash = space.Number;
+        for (key = key[..Math.Min(key.Length, MaxKeyBytes)]; key.Length >= sizeof(ulong); key = key[sizeof(ulong)..])
+            hash = BitOperations.Crc32C(hash, BinaryPrimitives.ReadUInt64LittleEndian(key));
+        foreach (var last in key)
+            hash = BitOperations.Crc32C(hash, last);
+        return ref _places[hash % Places];
+    }
+
+    private struct Place
+    {
+        public long Address;
+        public Incarnation Space;
+        public int Length;
+        public KeyBytes Key;
+    }
+
+    [InlineArray(MaxKeyBytes)]
+    private struct KeyBytes
+    {
+        private byte _first;
+    }
+}
