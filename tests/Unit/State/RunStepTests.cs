@@ -9,12 +9,12 @@ public sealed class RunStepTests
     private const int Rounds = 1_000;
 
     [Theory]
-    [InlineData("LPUSH", "LPUSH", 8, 3, 2.1, 20, 45)]
-    [InlineData("RPUSH", "RPUSH", 8, 3, 2.1, 20, 45)]
-    [InlineData("RPUSH", "LPOP", 8, 3, 3.1, 5, 0)]
+    [InlineData("LPUSH", "LPUSH", 0.5, 3, 2.1, 20, 45)]
+    [InlineData("RPUSH", "RPUSH", 0.5, 3, 2.1, 20, 45)]
+    [InlineData("RPUSH", "LPOP", 0.5, 3, 3.1, 5, 0)]
     [InlineData("RPUSH", "LRANGE", 7, 0, 6, 5, 0)]
-    [InlineData("XADD", "XADD", 11.1, 4.1, 2.1, 20, 62)]
-    [InlineData("XADD", "XADD MAXLEN ~", 11.3, 4.1, 6.9, 20, 62)]
+    [InlineData("XADD", "XADD", 0.5, 4.1, 2.1, 20, 62)]
+    [InlineData("XADD", "XADD MAXLEN ~", 0.5, 4.1, 6.9, 20, 62)]
     public void A_command_takes_few_steps(string fill, string command, double reads, double writes, double descents, double bytes, int logBytes)
     {
         using var counter = new StepCounter();
