@@ -33,7 +33,7 @@ public sealed class CommandStepTests
             Run(counter, fill, i);
         Run(counter, command, -1);
         var steps = counter.Count(Rounds, i => Run(counter, command, first + (i * 307 % Rounds)));
-        // Now and then, two keys share a place among the recent ones, a leaf is split, or the history of changes grows.
+        // Now and then, two keys share a place among the recent ones, a leaf is split, or the pool lacks a small array.
         steps.AssertAtMost(reads + 0.2, writes, descents + 0.2, bytes + 1);
     }
 

@@ -1,5 +1,6 @@
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
+using RaftKv.Engine.State.Changes;
 using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Machine;
@@ -22,7 +23,8 @@ internal sealed class StepCounter : IDisposable
 
     public StepCounter(int level = FeatureLevel.Current)
     {
-        Machine = new StateMachine(_fixture.Group);
+        // A longer history would still grow, and allocate unless other tests have left arrays in the pool.
+        Machine = new StateMachine(_fixture.Group, new HistoryBudget(1 << 10));
         Apply(into => SetFeatureLevelCommand.Encode(into, level));
     }
 
