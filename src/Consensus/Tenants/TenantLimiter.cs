@@ -24,6 +24,8 @@ public sealed class TenantLimiter(string name, IClock clock)
     /// <summary>Set by the node when it has applied the catalogue's limits. A change clears it, because a caller's record can be older.</summary>
     public bool IsChecked { get; set; }
 
+    public bool LimitsOperations => _limits.Operations > 0;
+
     internal bool HasLimits => _limits is { Operations: > 0 } or { Connections: > 0 };
 
     internal bool IsFull => Volatile.Read(ref _fullAt) <= clock.Now;

@@ -290,6 +290,19 @@ public enum CommandKind : byte
     [SinceLevel(3)]
     TakePermits = 200,
 
+    // More of work queues: 202 to 209
+    [SinceLevel(4)]
+    QueueExchange = 202,
+
+    [SinceLevel(4)]
+    QueueWork = 203,
+
+    [SinceLevel(4)]
+    QueueComplete = 204,
+
+    [SinceLevel(4)]
+    QueueRedeem = 205,
+
     // Singletons, schedules, the cache and pools of workers: 210 to 219
     [SinceLevel(4)]
     PutBeyondQuota = 210,

@@ -27,6 +27,9 @@ public enum ValueKind : byte
     /// <summary>A log of entries, with its consumer groups.</summary>
     Stream = 6,
 
+    /// <summary>The messages of a work queue, with their leases.</summary>
+    Queue = 7,
+
     /// <summary>Neighbouring elements of a large collection: see <see cref="RunHead"/>. No key has this kind, so it has no row.</summary>
     Run = 8,
 }

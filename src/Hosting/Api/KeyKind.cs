@@ -20,4 +20,7 @@ public enum KeyKind
 
     /// <summary>A log of entries.</summary>
     Stream = 5,
+
+    /// <summary>The messages of a work queue.</summary>
+    Queue = 6,
 }

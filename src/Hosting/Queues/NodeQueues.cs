@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using Microsoft.Extensions.Logging;
 using RaftKv.Hosting.Audit;
 using RaftKv.Hosting.Collections;
@@ -6,13 +7,15 @@ using RaftKv.Hosting.Requests;
 namespace RaftKv.Hosting;
 
 /// <summary>
-/// The work that a node does for the callers of its work queues. A queue has a receiver while callers wait, and a renewer while they have
+/// The work that a node does for the callers of its work queues. A queue has a channel while callers wait, and a renewer while they have
 /// messages. Thread-safe.
 /// </summary>
 internal sealed class NodeQueues(ClientContext context)
 {
     private readonly Lock _gate = new();
-    private readonly Dictionary<StoredQueue, QueueReceiver> _receivers = [];
+    private readonly ConcurrentDictionary<StoredQueue, QueueChannel> _channels =
+        new(EqualityComparer<StoredQueue>.Create(static (a, b) => a!.HasSameKeys(b!), static queue => queue.GetHashCode()));
+
     private readonly Dictionary<StoredQueue, QueueRenewer> _renewers = [];
 
     /// <summary>Raised by <see cref="RefreshAsync"/>.</summary>
@@ -35,23 +38,24 @@ internal sealed class NodeQueues(ClientContext context)
     /// <summary>Waits for a message and takes it.</summary>
     public Task<QueueDelivery> ReceiveAsync(StoredQueue queue, CancellationToken cancellationToken)
     {
-        lock (_gate)
-        {
-            if (!_receivers.TryGetValue(queue, out var receiver))
-            {
-                _receivers.Add(queue, receiver = new QueueReceiver(queue, _gate, () => _receivers.Remove(queue)));
-                Start(receiver.RunAsync);
-            }
-
-            return receiver.ReceiveAsync(cancellationToken);
-        }
+        using var scope = EnterChannel(queue, out var channel);
+        return channel.GetReceiver(queue).ReceiveAsync(cancellationToken);
     }
 
-    /// <summary>Waits until the messages that were taken for cancelled callers are back in the queue.</summary>
-    public Task AwaitTakeAsync(StoredQueue queue)
+    /// <summary>Returns the receiver of a queue, which lives until <see cref="QueueReceiver.RemoveUserAsync"/>.</summary>
+    public QueueReceiver UseReceiver(StoredQueue queue)
     {
-        lock (_gate)
-            return _receivers.GetValueOrDefault(queue)?.Taken ?? Task.CompletedTask;
+        using var scope = EnterChannel(queue, out var channel);
+        var receiver = channel.GetReceiver(queue);
+        receiver.AddUser();
+        return receiver;
+    }
+
+    /// <summary>Adds or completes a message.</summary>
+    public ValueTask<bool> SendAsync(QueueItem item, CancellationToken cancellationToken)
+    {
+        using var scope = EnterChannel(item.Queue, out var channel);
+        return channel.SendAsync(item, cancellationToken);
     }
 
     /// <summary>Renews messages from now on, until they end or are lost.</summary>
@@ -80,19 +84,35 @@ internal sealed class NodeQueues(ClientContext context)
     public Task RefreshAsync(uint group)
     {
         TimeAdvanced?.Invoke();
-        List<QueueRenewer> renewers;
-        lock (_gate)
+        foreach (var (_, channel) in _channels.Where(pair => IsInGroup(pair.Key)))
         {
-            foreach (var (_, receiver) in _receivers.Where(pair => IsInGroup(pair.Key)))
-                receiver.Wake();
-            renewers = [.. _renewers.Where(pair => IsInGroup(pair.Key)).Select(static pair => pair.Value)];
+            lock (channel.Gate)
+            {
+                foreach (var receiver in channel.Receivers)
+                    receiver.Wake();
+            }
         }
 
+        List<QueueRenewer> renewers;
+        lock (_gate)
+            renewers = [.. _renewers.Where(pair => IsInGroup(pair.Key)).Select(static pair => pair.Value)];
         return Task.WhenAll(renewers.Select(static renewer => renewer.RenewAsync()));
 
         bool IsInGroup(StoredQueue queue) => queue.Client.RouteOf(queue.DueKey).Group == group;
     }
 
     /// <summary>The work serves all callers, so it does not get the execution context of the first one.</summary>
-    private static void Start(Func<Task> work) => ThreadPool.UnsafeQueueUserWorkItem(static work => _ = work(), work, preferLocal: false);
+    public static void Start(Func<Task> work) => ThreadPool.UnsafeQueueUserWorkItem(static work => _ = work(), work, preferLocal: false);
+
+    private Lock.Scope EnterChannel(StoredQueue queue, out QueueChannel channel)
+    {
+        while (true)
+        {
+            channel = _channels.GetOrAdd(queue, static (key, all) => new QueueChannel(() => all.TryRemove(key, out _)), _channels);
+            var scope = channel.Gate.EnterScope();
+            if (!channel.IsClosed)
+                return scope;
+            scope.Dispose();
+        }
+    }
 }

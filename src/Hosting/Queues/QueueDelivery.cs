@@ -25,6 +25,7 @@ internal sealed class QueueDelivery
     public QueueDelivery(StoredQueue queue, TakenMessage message, long askedAt)
     {
         (Queue, Number, State, Value) = (queue, message.Number, message.State, message.Value);
+        CanHaveReceipt = queue.CanExchange;
         _lost = new CancellationSignal(queue.Node.Logger, queue.Node.Time);
         Extend(askedAt);
     }
@@ -38,6 +39,12 @@ internal sealed class QueueDelivery
     public MessageState State { get; }
 
     public byte[] Value { get; }
+
+    /// <summary>Fixed at the take, so that two transactions which complete this delivery hold the same key.</summary>
+    public bool CanHaveReceipt { get; }
+
+    /// <summary>True if the last request for the end of the delivery is a completion.</summary>
+    public bool IsCompleting { get; private set; }
 
     public CancellationToken Lost => _lost.Token;
 
@@ -79,20 +86,16 @@ internal sealed class QueueDelivery
         if (_hasEnded)
             return _isCompleted && settlement == Settlement.Complete;
         _isSettling = true;
-        try
-        {
-            await Queue.SendAsync(Queue.EncodeSettle(settlement, delay, error, this), null, cancellationToken).ConfigureAwait(false);
-            End(settlement == Settlement.Complete);
-            if (settlement == Settlement.DeadLetter)
-                QueueLog.DeadLetter(this);
-            return true;
-        }
-        catch (MessageLostException)
-        {
+        IsCompleting = settlement == Settlement.Complete;
+        var isValid = await (settlement == Settlement.Complete
+            ? Queue.Node.SendAsync(new QueueItem(Queue) { Completed = this }, cancellationToken)
+            : Queue.TrySettleAsync(Queue.EncodeSettle(settlement, delay, error, this), null, cancellationToken)).ConfigureAwait(false);
+        if (!isValid)
             MarkLost();
-            End(isCompleted: false);
-            return false;
-        }
+        End(isValid && settlement == Settlement.Complete);
+        if (isValid && settlement == Settlement.DeadLetter)
+            QueueLog.DeadLetter(this);
+        return isValid;
     }
 
     /// <summary>
@@ -127,7 +130,7 @@ internal sealed class QueueDelivery
     /// <summary>Adds the completion to the commit of a transaction. It needs no read: the command compares the token.</summary>
     public void Complete(TenantTransaction transaction)
     {
-        var command = Queue.EncodeSettle(Settlement.Complete, TimeSpan.Zero, null, this);
+        var command = Queue.EncodeCompletion(this);
         transaction.AddQueueCommand(Queue.DueKey, command, identity: this, onCompleted: () => End(isCompleted: true));
         _isSettling = true;
     }

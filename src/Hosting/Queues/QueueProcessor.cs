@@ -15,6 +15,7 @@ internal sealed class QueueProcessor<T>(TenantQueue<T> queue, StoredQueue stored
     {
         _caller = cancellationToken;
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, stored.Node.Stopping);
+        var receiver = stored.Node.UseReceiver(stored);
         try
         {
             await Task.WhenAll(Enumerable.Range(0, concurrency).Select(worker => Task.Run(() => WorkAsync(worker, stop), CancellationToken.None)))
@@ -22,7 +23,7 @@ internal sealed class QueueProcessor<T>(TenantQueue<T> queue, StoredQueue stored
         }
         finally
         {
-            await stored.Node.AwaitTakeAsync(stored).ConfigureAwait(false);
+            await receiver.RemoveUserAsync().ConfigureAwait(false);
         }
 
         if (!cancellationToken.IsCancellationRequested)
@@ -32,18 +33,28 @@ internal sealed class QueueProcessor<T>(TenantQueue<T> queue, StoredQueue stored
     /// <summary>An error that is no <see cref="Obstacle"/> is a defect, and stops all workers.</summary>
     private async Task WorkAsync(int worker, CancellationTokenSource stop)
     {
+        var (ending, isStopping) = (Task.CompletedTask, (Func<bool>)(() => IsStopping));
         try
         {
             while (!IsStopping && !stop.IsCancellationRequested)
             {
                 // Timers round down, so the wait gets another millisecond.
                 if (_backoff.WaitOf(worker) is { Ticks: > 0 } wait)
+                {
                     await Task.Delay(wait + TimeSpan.FromMilliseconds(1), stored.Node.Time, stop.Token)
                         .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                }
                 else if (await TryDequeueAsync(stop.Token).ConfigureAwait(false) is { } message)
-                    await (await QueueHandling.RunAsync(message, handler, _backoff, () => IsStopping, stop.Token).ConfigureAwait(false))
-                        .ConfigureAwait(false);
+                {
+                    await ending.ConfigureAwait(false);
+                    ending = await QueueHandling.RunAsync(message, handler, _backoff, isStopping, stop.Token).ConfigureAwait(false);
+                    // A completion shares its command with the next take.
+                    if (!message.Delivery.IsCompleting)
+                        await ending.ConfigureAwait(false);
+                }
             }
+
+            await ending.ConfigureAwait(false);
         }
         finally
         {

@@ -4,28 +4,43 @@ using RaftKv.Hosting.Watches;
 namespace RaftKv.Hosting.Collections;
 
 /// <summary>
-/// Takes messages of one queue for all callers that wait on this node, the oldest first. It has one watch, one timer and one request under way,
-/// however many wait. The watch and the timer only say when to ask again, and only a message that is due causes a log entry.
+/// The callers that wait for messages of one queue on this node, the oldest first. The channel takes for them while messages are due. Only an
+/// idle receiver watches and reads the queue, which needs no log entry. Callers hold the gate of the channel.
 /// </summary>
-/// <param name="queue">The queue.</param>
-/// <param name="gate">Protects the waiters.</param>
-/// <param name="unregister">Called under the gate when the receiver ends.</param>
 [SuppressMessage("Design", "CA1001", Justification = "RunAsync disposes the signal.")]
-internal sealed class QueueReceiver(StoredQueue queue, Lock gate, Action unregister)
+internal sealed class QueueReceiver(StoredQueue queue, QueueChannel channel)
 {
     private readonly LinkedList<TaskCompletionSource<QueueDelivery>> _waiters = [];
     private readonly KeySignal _signal = new(queue.Client, queue.DueKey, queue.Node.Stopping);
-    private TaskCompletionSource? _taken;
-    private bool _isDue;
 
-    /// <summary>Ends when the messages of the take under way are handed out or returned. Read it under the gate.</summary>
-    public Task Taken => _taken?.Task ?? Task.CompletedTask;
+    // Set while a take is under way.
+    private TaskCompletionSource? _taking;
 
-    /// <summary>Adds a waiter. Call it under the gate.</summary>
+    // Returns the messages that were taken for cancelled callers.
+    private Task _returning = Task.CompletedTask;
+
+    // Set while RunAsync has nothing to do.
+    private TaskCompletionSource? _parked;
+
+    // The newest answer of the group, with the timestamp from which its wait counts. Null if the queue has to be read.
+    private (long Wait, ulong Revision, long At)? _known;
+    private int _users;
+
+    public StoredQueue Queue => queue;
+
+    public int Wanted => _waiters.Count;
+
+    public bool IsDue { get; private set; }
+
+    private bool IsIdle => Wanted > 0 && !IsDue && _taking is null;
+
+    private bool IsUnused => Wanted == 0 && _users == 0 && _taking is null;
+
     public async Task<QueueDelivery> ReceiveAsync(CancellationToken cancellationToken)
     {
         var waiter = _waiters.AddLast(new TaskCompletionSource<QueueDelivery>(TaskCreationOptions.RunContinuationsAsynchronously));
         var registration = cancellationToken.UnsafeRegister((_, token) => Cancel(waiter, token), null);
+        channel.OnCall();
         try
         {
             return await waiter.Value.Task.ConfigureAwait(false);
@@ -37,107 +52,167 @@ internal sealed class QueueReceiver(StoredQueue queue, Lock gate, Action unregis
         }
     }
 
-    /// <summary>Makes the receiver ask again.</summary>
+    /// <summary>Keeps the receiver while no caller waits, until <see cref="RemoveUserAsync"/>.</summary>
+    public void AddUser() => _users++;
+
+    /// <summary>Ends when the messages that were taken for cancelled callers are back in the queue. Needs no gate.</summary>
+    public async Task RemoveUserAsync()
+    {
+        Task? taking;
+        lock (channel.Gate)
+        {
+            _users--;
+            taking = _taking?.Task;
+            EndIfUnused();
+        }
+
+        await (taking ?? Task.CompletedTask).ConfigureAwait(false);
+        await Volatile.Read(ref _returning).ConfigureAwait(false);
+    }
+
+    /// <summary>Makes the receiver read the queue again. Needs no gate.</summary>
     public void Wake() => _signal.Wake();
 
-    /// <summary>Runs until no caller waits.</summary>
+    public void WatchIfIdle()
+    {
+        if (IsIdle)
+            _parked?.TrySetResult();
+    }
+
+    /// <summary>Returns the number of messages to take.</summary>
+    public int BeginTake()
+    {
+        (IsDue, _taking) = (false, new(TaskCreationOptions.RunContinuationsAsynchronously));
+        return Wanted;
+    }
+
+    public void EndTake((long Wait, ulong Revision, List<QueueDelivery> Deliveries) answer)
+    {
+        var given = 0;
+        for (; given < answer.Deliveries.Count && _waiters.First is { } first; _waiters.RemoveFirst())
+            first.Value.SetResult(answer.Deliveries[given++]);
+        if (given < answer.Deliveries.Count)
+            _returning = Task.WhenAll(_returning, QueueDelivery.ReleaseAsync(answer.Deliveries.Skip(given)));
+        Note(answer.Wait, answer.Revision);
+        CancelTake(isDue: false);
+    }
+
+    /// <summary>Ends a take that has had no effect.</summary>
+    public void CancelTake(bool isDue)
+    {
+        IsDue |= isDue;
+        _taking?.SetResult();
+        _taking = null;
+        EndIfUnused();
+    }
+
+    public void FailTake(Exception error)
+    {
+        Fail(error);
+        Wake();
+        CancelTake(isDue: false);
+    }
+
+    /// <summary>Runs until the receiver has neither waiters nor users. Needs no gate.</summary>
     public async Task RunAsync()
     {
         await using var disposal = _signal.ConfigureAwait(false);
-        while (BeginRound() is var count and > 0)
+        while (true)
         {
-            try
+            Task? parked;
+            (long, ulong, long)? known;
+            lock (channel.Gate)
             {
-                var (wait, revision) = _isDue
-                    ? await TakeAsync(count).ConfigureAwait(false)
-                    : await queue.PeekAsync(queue.Node.Stopping).ConfigureAwait(false);
-                _isDue = wait == 0;
-                if (!_isDue && HasWaiters())
-                    await WaitAsync(TimeSpan.FromMilliseconds(wait), revision).ConfigureAwait(false);
+                if (IsUnused)
+                {
+                    channel.Remove(this);
+                    return;
+                }
+
+                _parked = IsIdle ? null : new(TaskCreationOptions.RunContinuationsAsynchronously);
+                (parked, known) = (_parked?.Task, _known);
             }
-            catch (OutcomeUnknownException e)
+
+            await (parked ?? WatchAsync(known)).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Waits until the queue may have changed or a message is due, and reads the queue.</summary>
+    private async Task WatchAsync((long Wait, ulong Revision, long At)? known)
+    {
+        try
+        {
+            if (known is var (wait, revision, at) && TimeSpan.FromMilliseconds(wait) - queue.Node.Time.GetElapsedTime(at) is { Ticks: > 0 } left)
             {
-                // Messages of this take come back after their lease. The next read shows whether the cluster answers.
-                QueueLog.CannotTake(queue, e.Message);
-                _isDue = false;
+                // Timers round down.
+                using var timer = queue.Node.Time.CreateTimer(
+                    _ => Wake(), null, TimeSpan.FromMilliseconds(Math.Ceiling(left.TotalMilliseconds)), Timeout.InfiniteTimeSpan);
+                await _signal.WaitAsync(revision).ConfigureAwait(false);
             }
+
+            lock (channel.Gate)
+            {
+                _known = null;
+                if (IsUnused)
+                    return;
+            }
+
+            var read = await queue.PeekAsync(queue.Node.Stopping).ConfigureAwait(false);
+            lock (channel.Gate)
+            {
+                Note(read.Wait, read.Revision);
+                if (IsDue)
+                    channel.OnCall(sendsAtOnce: true);
+            }
+        }
 #pragma warning disable CA1031 // the waiters get the exception
-            catch (Exception e)
+        catch (Exception e)
 #pragma warning restore CA1031
-            {
-                _isDue = false;
-                FailWaiters(e is OperationCanceledException ? NodeQueues.Stopped() : e);
-            }
-        }
-    }
-
-    /// <summary>Returns the number of waiters. With 0 the receiver has ended.</summary>
-    private int BeginRound()
-    {
-        lock (gate)
         {
-            if (_waiters.Count == 0)
-                unregister();
-            else if (_isDue)
-                _taken = new(TaskCreationOptions.RunContinuationsAsynchronously);
-            return _waiters.Count;
+            lock (channel.Gate)
+                Fail(e);
         }
     }
 
-    private bool HasWaiters()
+    /// <summary>A read and a take can be under way together, and their answers come in any order.</summary>
+    private void Note(long wait, ulong revision)
     {
-        lock (gate)
-            return _waiters.Count > 0;
+        if (_known?.Revision > revision)
+            return;
+        (_known, IsDue) = ((wait, revision, queue.Node.Time.GetTimestamp()), wait == 0);
+    }
+
+    private void Fail(Exception error)
+    {
+        (_known, IsDue) = (null, false);
+        if (error is OutcomeUnknownException)
+        {
+            // Messages of this take come back after their lease. The next read shows whether the cluster answers.
+            QueueLog.CannotTake(queue, error.Message);
+            return;
+        }
+
+        foreach (var waiter in _waiters)
+            waiter.SetException(error is OperationCanceledException ? NodeQueues.Stopped() : error);
+        _waiters.Clear();
     }
 
     private void Cancel(LinkedListNode<TaskCompletionSource<QueueDelivery>> waiter, CancellationToken token)
     {
-        lock (gate)
+        lock (channel.Gate)
         {
             if (!waiter.Value.TrySetCanceled(token))
                 return;
             _waiters.Remove(waiter);
-            if (_waiters.Count == 0)
-                Wake();
+            EndIfUnused();
         }
     }
 
-    private void FailWaiters(Exception error)
+    private void EndIfUnused()
     {
-        lock (gate)
-        {
-            foreach (var waiter in _waiters)
-                waiter.SetException(error);
-            _waiters.Clear();
-        }
-    }
-
-    private async Task<(long Wait, ulong Revision)> TakeAsync(int count)
-    {
-        try
-        {
-            var (wait, revision, deliveries) = await queue.TakeAsync(count).ConfigureAwait(false);
-            var given = 0;
-            lock (gate)
-            {
-                for (; given < deliveries.Count && _waiters.First is { } first; _waiters.RemoveFirst())
-                    first.Value.SetResult(deliveries[given++]);
-            }
-
-            // The other waiters were cancelled meanwhile.
-            await QueueDelivery.ReleaseAsync(deliveries.Skip(given)).ConfigureAwait(false);
-            return (wait, revision);
-        }
-        finally
-        {
-            _taken!.SetResult();
-        }
-    }
-
-    /// <summary>Returns after a time, or when the queue may have changed since a revision. That is at once if the watch has just begun.</summary>
-    private async Task WaitAsync(TimeSpan time, ulong revision)
-    {
-        using var timer = queue.Node.Time.CreateTimer(_ => Wake(), null, time, Timeout.InfiniteTimeSpan);
-        await _signal.WaitAsync(revision).ConfigureAwait(false);
+        if (!IsUnused)
+            return;
+        _parked?.TrySetResult();
+        Wake();
     }
 }

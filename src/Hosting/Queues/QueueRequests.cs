@@ -32,7 +32,7 @@ internal static class QueueRequests
         // The quota of operations has admitted the take. A refused renewal or completion would repeat the work.
         var operation = client.Rent<byte[]>(
             key, kind is CommandKind.QueuePeek or CommandKind.QueueBrowse ? OperationKind.Read : OperationKind.Write, timeout,
-            continues: kind is CommandKind.QueueSettle or CommandKind.QueueDeadLetter);
+            continues: QueueExchangeCommand.OnlySettles(command));
         operation.Command.Write(command);
         return client.RunAtLevelAsync(operation, CollectionRequests.CopyResult, cancellationToken);
     }

@@ -4,7 +4,6 @@ using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Queues;
-using RaftKv.Engine.State.Commands.SortedSets;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
 using RaftKv.Hosting.Keys;
@@ -58,6 +57,11 @@ internal sealed class StoredQueue
         }
     }
 
+    public bool CanExchange => Client.Executor.FeatureLevel >= FeatureLevel.Of(CommandKind.QueueExchange);
+
+    /// <summary>True if the tenant has a quota of operations, which admits each new message by itself.</summary>
+    public bool IsLimited => Client.Limiter is { LimitsOperations: true };
+
     public bool HasDeadLetters => _keysWithDeadLetters is not null;
 
     public StoredQueue DeadLetters => HasDeadLetters ? field ??= new(Client, DeadPrefixOf(Prefix), Options) : this;
@@ -93,6 +97,12 @@ internal sealed class StoredQueue
                 QueueSettleCommand.AddDelivery(into, delivery.Number, delivery.State.Token);
         });
 
+    /// <summary>Returns the command by which a transaction completes a message.</summary>
+    public byte[] EncodeCompletion(QueueDelivery delivery) =>
+        delivery.CanHaveReceipt && QueueCompleteCommand.CanEncode(DueKey, delivery.Number, Client.Limits.MaxKeyBytes)
+            ? CollectionCommands.Encode(into => QueueCompleteCommand.Encode(into, _keys, delivery.Number, delivery.State.Token))
+            : EncodeSettle(Settlement.Complete, TimeSpan.Zero, null, delivery);
+
     /// <summary>Removes all messages. Below feature level 4, the group cannot check that the keys are the queue's.</summary>
     public async Task<byte[]> ClearAsync(CancellationToken cancellationToken)
     {
@@ -114,15 +124,8 @@ internal sealed class StoredQueue
     }
 
     /// <summary>True if a message has its time and its value.</summary>
-    public async ValueTask<bool> ContainsAsync(byte[] number, CancellationToken cancellationToken)
-    {
-        var messages = QueueKeys.MessagesOf(_prefix);
-        var due = await Client.QueryAsync(DueKey, SortedSetQueries.Member(DueKey, number, PlaceOrder.Ascending), default, cancellationToken)
-            .ConfigureAwait(false);
-        var value = await Client.QueryAsync(
-            messages, HashQueries.Count(ValueKind.Hash, messages, [QueueKeys.ValueName(number)]), default, cancellationToken).ConfigureAwait(false);
-        return SortedSetQueries.ReadPlace(due) is not null && HashQueries.ReadExistence(value).Single();
-    }
+    public async ValueTask<bool> ContainsAsync(byte[] number, CancellationToken cancellationToken) =>
+        (await BrowseAsync(number, 0, 0, cancellationToken).ConfigureAwait(false)).Messages.Count > 0;
 
     /// <summary>Returns the milliseconds until a message is due, and the revision at which that was true.</summary>
     public async ValueTask<(long Wait, ulong Revision)> PeekAsync(CancellationToken cancellationToken)
@@ -133,15 +136,18 @@ internal sealed class StoredQueue
     }
 
     /// <summary>Takes messages, and has the node renew them. It cannot be cancelled, because taken messages would wait for their leases.</summary>
-    public async Task<(long Wait, ulong Revision, List<QueueDelivery> Deliveries)> TakeAsync(int count)
+    public Task<(long Wait, ulong Revision, List<QueueDelivery> Deliveries)> TakeAsync(int count) => ExchangeAsync(count, []);
+
+    /// <summary>Like <see cref="TakeAsync"/>, in one command with some items. They get their results unless it throws.</summary>
+    public async Task<(long Wait, ulong Revision, List<QueueDelivery> Deliveries)> ExchangeAsync(int count, List<QueueItem> items)
     {
         var askedAt = Node.Time.GetTimestamp();
-        var steps = Math.Min(count + SpareSteps, QueueTakeCommand.MaxSteps);
-        var (wait, revision, moved, messages) = await SendTakeAsync(
-            into => QueueTakeCommand.Encode(
-                into, _keysWithDeadLetters ?? _keys, count, steps, Options.MaxAttempts, (int)Milliseconds(Options.LeaseTime),
-                HasDeadLetters ? "The worker did not answer within the lease time."u8 : []),
-            CancellationToken.None).ConfigureAwait(false);
+        var result = new CommandResult(await SendAsync(EncodeExchange(count, items), null, CancellationToken.None).ConfigureAwait(false));
+        var (revision, answers) = (result.Revision, Array.Empty<byte>());
+        var (wait, moved, messages) = items.Count == 0 ? QueueTakeCommand.ReadResult(result) : QueueExchangeCommand.ReadResult(result, out answers);
+        var (completion, addition) = (0, items.Count(static item => item.Addition is null));
+        foreach (var item in items)
+            item.SetResult(answers[item.Addition is null ? completion++ : addition++] != 0);
         QueueLog.DeadLetters(this, moved);
         var deliveries = messages.ConvertAll(message => new QueueDelivery(this, message, askedAt));
         if (deliveries.Exists(static delivery => delivery.IsLost))
@@ -151,16 +157,18 @@ internal sealed class StoredQueue
             return (0, revision, []);
         }
 
-        Node.Renew(this, deliveries);
+        if (deliveries.Count > 0)
+            Node.Renew(this, deliveries);
         return (wait, revision, deliveries);
     }
 
     /// <summary>Moves dead letters that are due into this queue. Returns their number, and whether more are due.</summary>
     public async Task<(int Moved, bool HasMore)> ReviveAsync(int steps, CancellationToken cancellationToken)
     {
-        var (wait, _, moved, _) = await SendTakeAsync(
-            into => QueueTakeCommand.Encode(into, QueueKeys.Encode(DeadLetters._prefix, _prefix), count: 1, steps, maxAttempts: 0, lease: 1),
-            cancellationToken).ConfigureAwait(false);
+        var command = CollectionCommands.Encode(
+            into => QueueTakeCommand.Encode(into, QueueKeys.Encode(DeadLetters._prefix, _prefix), count: 1, steps, maxAttempts: 0, lease: 1));
+        var result = await SendAsync(command, null, cancellationToken).ConfigureAwait(false);
+        var (wait, moved, _) = QueueTakeCommand.ReadResult(new CommandResult(result));
         return (moved, wait == 0);
     }
 
@@ -206,7 +214,23 @@ internal sealed class StoredQueue
         }
     }
 
-    public override bool Equals(object? obj) => obj is StoredQueue other && Client.IsSameTenant(other.Client) && Prefix == other.Prefix
+    /// <summary>Sends a result of <see cref="EncodeSettle"/>. Returns false if the delivery is not valid.</summary>
+    public async ValueTask<bool> TrySettleAsync(byte[] command, TimeSpan? timeout, CancellationToken cancellationToken)
+    {
+        try
+        {
+            await SendAsync(command, timeout, cancellationToken).ConfigureAwait(false);
+            return true;
+        }
+        catch (MessageLostException)
+        {
+            return false;
+        }
+    }
+
+    public bool HasSameKeys(StoredQueue other) => Client.IsSameTenant(other.Client) && Prefix == other.Prefix;
+
+    public override bool Equals(object? obj) => obj is StoredQueue other && HasSameKeys(other)
         && (Options.MaxAttempts, Options.LeaseTime) == (other.Options.MaxAttempts, other.Options.LeaseTime);
 
     public override int GetHashCode() => HashCode.Combine(Client.Name, Prefix);
@@ -215,11 +239,24 @@ internal sealed class StoredQueue
 
     private static long Milliseconds(TimeSpan time) => (long)Math.Ceiling((double)time.Ticks / TimeSpan.TicksPerMillisecond);
 
-    private async Task<(long Wait, ulong Revision, int Moved, List<TakenMessage> Messages)> SendTakeAsync(
-        Action<PooledBuffer> encode, CancellationToken cancellationToken)
+    private byte[] EncodeExchange(int count, List<QueueItem> items)
     {
-        var result = await SendAsync(CollectionCommands.Encode(encode), null, cancellationToken).ConfigureAwait(false);
-        var (wait, moved, messages) = QueueTakeCommand.ReadResult(new CommandResult(result));
-        return (wait, new CommandResult(result).Revision, moved, messages);
+        using PooledBuffer take = new(), deliveries = new(), messages = new(), command = new();
+        var mayMove = count > 0 && HasDeadLetters;
+        QueueTakeCommand.Encode(
+            take, mayMove ? _keysWithDeadLetters : _keys, count, Math.Min(count + SpareSteps, QueueTakeCommand.MaxSteps), Options.MaxAttempts,
+            (int)Milliseconds(Options.LeaseTime), mayMove ? "The worker did not answer within the lease time."u8 : []);
+        if (items.Count == 0)
+            return take.Span.ToArray();
+        foreach (var item in items)
+        {
+            if (item.Completed is { } delivery)
+                QueueSettleCommand.AddDelivery(deliveries, delivery.Number, delivery.State.Token);
+            else
+                QueueExchangeCommand.AddMessage(messages, item.Addition);
+        }
+
+        QueueExchangeCommand.Encode(command, take.Span, deliveries.Span, messages.Span);
+        return command.Span.ToArray();
     }
 }

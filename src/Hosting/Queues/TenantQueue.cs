@@ -3,7 +3,6 @@ using System.Runtime.CompilerServices;
 using System.Text;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Queues;
-using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
 using RaftKv.Hosting.Audit;
 using RaftKv.Hosting.Requests;
@@ -53,7 +52,9 @@ public sealed class TenantQueue<T>
         var bytes = ValueBytes.Serialize(value, _serializer);
         TenantChecks.Value(_stored.Client.Limits, bytes.Length);
         var command = _stored.EncodeAdd(bytes, options.Delay, id);
-        return _transaction is null ? AddAsync(command, cancellationToken) : AddAsync(_transaction, command, options.Id, cancellationToken);
+        return _transaction is null
+            ? _stored.Node.SendAsync(new QueueItem(_stored) { Addition = command }, cancellationToken)
+            : AddAsync(_transaction, command, options.Id, cancellationToken);
     }
 
     /// <summary>Handles messages until the token fires: completes them if the handler returns, repeats them if it throws.</summary>
@@ -225,12 +226,6 @@ public sealed class TenantQueue<T>
                 yield return message;
         }
         while (next is not null);
-    }
-
-    private async ValueTask<bool> AddAsync(byte[] command, CancellationToken cancellationToken)
-    {
-        var result = await _stored.SendAsync(command, null, cancellationToken).ConfigureAwait(false);
-        return new CommandResult(result).Number != 0;
     }
 
     private async ValueTask<bool> AddAsync(TenantTransaction transaction, byte[] command, string? id, CancellationToken cancellationToken)

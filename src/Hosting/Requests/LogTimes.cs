@@ -36,6 +36,7 @@ internal static class LogTimes
         ValueKind.Set => KeyKind.Set,
         ValueKind.SortedSet => KeyKind.SortedSet,
         ValueKind.Stream => KeyKind.Stream,
+        ValueKind.Queue => KeyKind.Queue,
         _ => KeyKind.Value,
     };
 }

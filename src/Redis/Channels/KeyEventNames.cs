@@ -17,7 +17,7 @@ internal static class KeyEventNames
         (_, KeyKind.Hash) => KeyEvent.HSet,
         (_, KeyKind.List) => KeyEvent.LPush,
         (_, KeyKind.Set) => KeyEvent.SAdd,
-        (_, KeyKind.SortedSet) => KeyEvent.ZAdd,
+        (_, KeyKind.SortedSet or KeyKind.Queue) => KeyEvent.ZAdd,
         (_, KeyKind.Stream) => KeyEvent.XAdd,
         _ => KeyEvent.Set,
     };

@@ -101,14 +101,12 @@ public sealed class QueueStorageTests : IAsyncLifetime
         Assert.False(await taken.CompleteAsync());
     }
 
-    [Theory]
-    [InlineData("{q}:due")]
-    [InlineData("{q}:messages")]
-    public async Task A_transaction_knows_that_the_id_of_a_removed_message_is_free(string key)
+    [Fact]
+    public async Task A_transaction_knows_that_the_id_of_a_removed_message_is_free()
     {
         var (queue, options) = (Tenant.Queue("q", Options), new EnqueueOptions { Id = "id" });
         await queue.EnqueueAsync("old", options);
-        await Tenant.DeleteAsync(key);
+        await Tenant.DeleteAsync("{q}:due");
         Assert.True(await Tenant.TransactAsync(tx => queue.In(tx).EnqueueAsync("new", options).AsTask()));
         Assert.False(await Tenant.TransactAsync(tx => queue.In(tx).EnqueueAsync("twin", options).AsTask()));
         Assert.Equal((1, "new"), (await queue.CountAsync(), (await queue.TryDequeueAsync())?.Value));

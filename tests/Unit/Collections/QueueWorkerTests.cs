@@ -105,7 +105,7 @@ public sealed class QueueWorkerTests : IAsyncLifetime, IDisposable
         await (await Direct.DequeueAsync(Patience)).DisposeAsync();
         var processing = _worker.Queue("q", new QueueOptions { LeaseTime = Lease }).ProcessAsync(BeginAsync, 1, _stop.Token);
         Assert.Equal(2, await _attempts.Reader.ReadAsync(Patience));
-        var number = (await _cluster.Api().Tenant.SortedSet("{q}:due").ScanAsync().SingleAsync(Patience)).Member;
+        var number = (await Direct.PeekAsync().SingleAsync(Patience)).Id.Split('-')[0];
         var spread = QueueLease.SpreadOf((long)Lease.TotalMilliseconds, Encoding.UTF8.GetBytes(number), 2);
         _executor.Holds = Is(CommandKind.QueueSettle);
         await _clock.AdvanceAsync(Lease);
@@ -264,18 +264,20 @@ public sealed class QueueWorkerTests : IAsyncLifetime, IDisposable
     [InlineData(false, "Another worker")]
     public async Task A_completion_that_is_given_up_or_late_is_logged(bool isStopped, string reason)
     {
-        _executor.Holds = Is(CommandKind.QueueSettle);
+        _executor.Holds = o => Is(CommandKind.QueueWork)(o) || Is(CommandKind.QueueSettle)(o);
         var processing = Queue.ProcessAsync((_, _) => Task.CompletedTask, 1, _stop.Token);
         var completion = await NextHeldAsync();
         if (isStopped)
         {
             await _stop.CancelAsync();
             Fail(completion);
+            Fail(await NextHeldAsync());
         }
         else
         {
             await _cluster.Clock.AdvanceAsync(Lease);
             await Direct.DequeueAsync(Patience);
+            _executor.Holds = null;
             _executor.Inner.Submit(completion);
         }
 

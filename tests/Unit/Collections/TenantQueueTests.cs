@@ -62,8 +62,8 @@ public sealed class TenantQueueTests : IAsyncLifetime, IDisposable
             Assert.Equal($"{i}", (await waiters[i]).Value);
         }
 
-        // The group may add entries of its own.
-        Assert.InRange((await Tenant.PutAsync("mark", "")).Revision - before, 7UL, 45UL);
+        // A take can share the entry of its message. The group may add entries of its own.
+        Assert.InRange((await Tenant.PutAsync("mark", "")).Revision - before, 4UL, 45UL);
         await _patience.CancelAsync();
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => waiters[^1]);
     }

@@ -58,8 +58,9 @@ public sealed class ClientPortTests : IAsyncLifetime
         const string Queries = "AwaitLock ElementBrowse ElementGet ElementRequire ElementScan Get ListGuards ListRange Preview QueueBrowse QueueList "
             + "QueuePeek ReadTenure SampleKeys Scan SortedSetGet SortedSetRange StreamRange Watch";
         const string Writes = "AcquireLock AcquireLockBeyondQuota CompareAndSet Custom Delete ElementPut ElementRemove Expire HashIncrement "
-            + "Increment ListPop ListPush OpenSession Put PutBeyondQuota QueueAdd QueueAddBeyondQuota QueueClear QueueDeadLetter QueueMove "
-            + "QueueRemove QueueSettle QueueTake ReleaseLock RenewLock ResolveOutcome SetGuard SortedSetAdd SortedSetRemove SortedSetRemoveRange "
+            + "Increment ListPop ListPush OpenSession Put PutBeyondQuota QueueAdd QueueAddBeyondQuota QueueClear "
+            + "QueueComplete QueueDeadLetter QueueExchange QueueMove QueueRemove QueueSettle QueueTake QueueWork "
+            + "ReleaseLock RenewLock ResolveOutcome SetGuard SortedSetAdd SortedSetRemove SortedSetRemoveRange "
             + "StreamAdd TakePermits";
         using var writer = await CreateTenantAsync("a");
         using var reader = await ConnectAsync(Node, "a", await Port.Tenants.Tokens.CreateTokenAsync("r", TokenRole.ReadOnly, "a", null, default));
@@ -118,6 +119,10 @@ public sealed class ClientPortTests : IAsyncLifetime
             WithKind(CommandKind.QueueRemove, Encode(into => QueueRemoveCommand.Encode(into, "q:dead"u8, "q"u8, "1"u8, 0))),
             Encode(into => QueueTakeCommand.Encode(into, QueueKeys.Encode("q"u8, "other"u8), 1, 1, 0, 1)),
             Encode(into => QueueTakeCommand.Encode(into, QueueKeys.Encode("q:dead"u8, "q:dead:dead"u8), 1, 1, 0, 1)),
+            Exchange(QueueKeys.Encode("q"u8, "other"u8)),
+            Exchange(QueueKeys.Encode("q:dead"u8, "q"u8)),
+            WithKind(CommandKind.QueueWork, Exchange(QueueKeys.Encode("q"u8))),
+            Encode(into => QueueCompleteCommand.Encode(into, [1, 1, 1, 2, 1, 3], "000000000000000100000"u8, 1)),
             Encode(into => QueueAddCommand.Encode(into, [1, 1, 1, 2, 1, 3], [])),
             Encode(into => ElementPutCommand.Encode(into, ValueKind.Set, "s"u8, "member"u8, "value"u8)),
             Encode(into => SetGuardCommand.Encode(into, "{a}"u8, "{b}"u8, isTagged: true)),
@@ -347,4 +352,7 @@ public sealed class ClientPortTests : IAsyncLifetime
         _token = await Node.Tenants.CreateTokenAsync(name);
         return await ConnectAsync(Node, name, _token);
     }
+
+    private static byte[] Exchange(byte[] keys) =>
+        Encode(State.QueueDriver.Exchange(take => QueueTakeCommand.Encode(take, keys, 1, 1, 0, 1), [], [State.QueueDriver.Add("v")]));
 }

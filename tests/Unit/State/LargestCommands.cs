@@ -57,7 +57,7 @@ internal static class LargestCommands
         or CommandKind.CompareStates or CommandKind.SetFeatureLevel or CommandKind.SetPartition or CommandKind.DropPartition
         or CommandKind.BeginExport or CommandKind.BeginImport or CommandKind.Pause or CommandKind.Replace or CommandKind.SampleKeys
         or CommandKind.WatchGroup
-        or CommandKind.QueueRemove or CommandKind.ConfirmResults
+        or CommandKind.QueueRemove or CommandKind.QueueComplete or CommandKind.ConfirmResults
         // Other threads read the frozen state of a cut.
         or CommandKind.Cut or CommandKind.ResumeCut or CommandKind.UpdateCut or CommandKind.DescribeCut or CommandKind.SummarizeCut
         or CommandKind.ReadCut;
@@ -167,11 +167,20 @@ internal static class LargestCommands
     private static CommandSample? OfQueues(CommandKind kind) => kind switch
     {
         CommandKind.QueueAdd or CommandKind.QueueAddBeyondQuota => new(As(kind, QueueDriver.Add(new string('v', LongestValue)))),
-        CommandKind.QueueTake => On(Messages, QueueDriver.Take(QueueTakeCommand.MaxSteps)),
+        CommandKind.QueueTake => On(Messages, QueueDriver.Take(QueueTakeCommand.MaxSteps, attempts: 0)),
         CommandKind.QueueBrowse => On(Messages, into => QueueBrowseCommand.Encode(into, "q"u8, QueueBrowseCommand.MaxCount, 1_000, [])),
+        CommandKind.QueueExchange or CommandKind.QueueWork => On(Messages, QueueDriver.Exchange(
+            QueueDriver.Take(QueueTakeCommand.MaxSteps, attempts: 0),
+            Enumerable.Range(0, QueueExchangeCommand.MaxItems).Select(i => ($"{99:x16}{i * 64:x5}", 1UL)),
+            Enumerable.Repeat(QueueDriver.Add(new string('v', 100_000)), kind == CommandKind.QueueWork ? 0 : QueueExchangeCommand.MaxItems))),
+        CommandKind.QueueRedeem => On(Receipts, QueueDriver.Redeem),
         CommandKind.QueueList => Usual(kind, Keys(Many)),
-        CommandKind.QueueSettle => On(LongMessage, With(
-            QueueSettleCommand.MaxRenewals - 1, QueueDriver.Settle(default, "n", 1), (into, name) => QueueSettleCommand.AddDelivery(into, name, 1))),
+        CommandKind.QueueSettle => On(TakenMessages, into =>
+        {
+            QueueDriver.Settle(Settlement.Renew, "0", 1)(into);
+            for (var i = 1; i < QueueSettleCommand.MaxRenewals; i++)
+                QueueSettleCommand.AddDelivery(into, HashDriver.Bytes($"{i}"), 1);
+        }),
         CommandKind.QueueDeadLetter or CommandKind.QueueMove => Usual(kind, LongMessage),
         _ => null,
     };
@@ -235,6 +244,18 @@ internal static class LargestCommands
 
     private static Setup LongMessage =>
         QueueDriver.FillTaken + Apply(into => ElementPutCommand.Encode(into, ValueKind.Hash, "q:messages"u8, "value:n"u8, new byte[LongestValue]));
+
+    private static Setup TakenMessages => group =>
+    {
+        for (var i = 0; i < QueueSettleCommand.MaxRenewals; i++)
+            QueueDriver.FillTaken(group, $"{i}");
+    };
+
+    private static Setup Receipts => group =>
+    {
+        for (var i = 0; i < 10_000; i++)
+            group.Apply(into => PutCommand.Encode(into, HashDriver.Bytes($"q:due:done:{i:x21}"), []));
+    };
 
     private static Setup LeasedKeys => Apply(into =>
     {

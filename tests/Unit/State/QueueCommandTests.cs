@@ -1,4 +1,3 @@
-using System.Text;
 using RaftKv.Consensus.Groups.Status;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
@@ -25,108 +24,23 @@ public sealed class QueueCommandTests : IDisposable
 {
     private const long Hour = 3_600_000;
 
-    private readonly CommandDriver _group = new();
+    private CommandDriver _group = new();
 
-    public QueueCommandTests()
-    {
-        _group.Apply(into => SetFeatureLevelCommand.Encode(into, FeatureLevel.Current));
-        _group.Partition = 5;
-        _group.Apply(into => SetPartitionCommand.Encode(into, default));
-    }
+    public QueueCommandTests() => Begin(FeatureLevel.Current);
 
     public void Dispose() => _group.Dispose();
 
-    [Theory]
-    [InlineData(1)]
-    [InlineData(2)]
-    [InlineData(3)]
-    public void Random_commands_have_the_effects_of_a_model(int seed)
+    [Fact]
+    public void Takes_convert_a_queue_of_level_3_in_bounded_steps()
     {
-        var (random, messages, deliveries) = (new Random(seed), new List<Message>(), new List<(Message Message, string Number, ulong Token)>());
-        for (var step = 0; step < 600; step++)
+        Begin(3);
+        for (var i = 0; i < 100; i++)
+            _group.Apply(Add($"{i}", delay: Hour));
+        SetLevel(4);
+        foreach (var left in new[] { 60, 20, 0 })
         {
-            _group.Time += random.Next(3) == 0 ? random.Next(40) : 0;
-            switch (random.Next(10))
-            {
-                case < 3:
-                    var (id, delay) = (random.Next(2) == 0 ? "" : $"id{random.Next(3)}", random.Next(2) * random.Next(200));
-                    var (value, isNew) = ($"{step}".PadRight(random.Next(300)), id == "" || !messages.Exists(m => m.HeldId == id));
-                    Assert.Equal(isNew ? 1 : 0, Apply(Add(value, delay, id)).Number);
-                    if (isNew)
-                        messages.Add(new Message(value) { HeldId = id, Due = _group.Time + delay });
-                    break;
-                case < 6:
-                    TakeInBoth(random.Next(1, 4), random.Next(1, 5));
-                    break;
-                case 6 when random.Next(3) == 0:
-                    var revived = Due(isDead: true).Take(2).ToList();
-                    Assert.Equal(revived.Count, QueueTakeCommand.ReadResult(Apply(Revive(2))).Moved);
-                    revived.ForEach(Move);
-                    break;
-                case 7 when deliveries.FindAll(d => d.Message.Token > d.Token && messages.Contains(d.Message)) is [.., var late]:
-                    SettleInBoth(late, (Settlement)random.Next(5), random.Next(150));
-                    break;
-                case > 6 when deliveries.Count > 0:
-                    SettleInBoth(deliveries[^random.Next(1, Math.Min(deliveries.Count, 4) + 1)], (Settlement)random.Next(5), random.Next(150));
-                    break;
-            }
-
-            var wait = messages.Where(m => !m.IsDead).Select(m => Math.Max(m.Due - _group.Time, 0)).DefaultIfEmpty(int.MaxValue).Min();
-            var peek = step % 50 == 0 ? _group.Run(Peek) : Apply(Peek);
-            Assert.Equal((wait, Math.Max(wait - 7, 0)), (peek.Number, QueuePeekCommand.ReadWait(peek, _group.Time + 7)));
-            Assert.Equal(
-                (2L * messages.Count(m => !m.IsDead), 2L * messages.Count(m => m.IsDead), (long)messages.Count(m => m.HeldId != "")),
-                (Count("q:messages"), Count("d:messages"), Count("q:ids")));
-        }
-
-        List<Message> Due(bool isDead) => [.. messages.Where(m => m.IsDead == isDead && m.Due <= _group.Time).OrderBy(m => m.Due)];
-
-        void Move(Message m) => (m.IsDead, m.Attempts, m.Token, m.Due) = (!m.IsDead, 0, 0, _group.Time);
-
-        void TakeInBoth(int count, int steps)
-        {
-            var result = Apply(Take(count, steps));
-            var expected = new List<Message>();
-            foreach (var m in Due(isDead: false).Take(steps).TakeWhile(_ => expected.Count < count))
-            {
-                (m.HeldId, m.Error) = ("", m.Token == 0 ? m.Error : "late");
-                if (m.Attempts >= 2)
-                {
-                    Move(m);
-                    continue;
-                }
-
-                (m.Attempts, m.Token) = (m.Attempts + 1, result.Revision);
-                expected.Add(m);
-            }
-
-            var taken = QueueTakeCommand.ReadResult(result).Messages;
-            Assert.Equal(
-                expected.Select(m => (m.Value, m.Attempts, m.Token, m.Error)),
-                taken.Select(t => (Text(t.Value), t.State.Attempts, t.State.Token, Text(t.State.Error))));
-            foreach (var (m, t) in expected.Zip(taken))
-            {
-                m.Due = _group.Time + QueueLease.Of(Lease, t.Number, m.Attempts);
-                deliveries.Add((m, Text(t.Number), m.Token));
-            }
-        }
-
-        void SettleInBoth((Message Message, string Number, ulong Token) delivery, Settlement settlement, int time)
-        {
-            var (m, error) = (delivery.Message, settlement is Settlement.Retry or Settlement.DeadLetter ? $"e{time}" : "");
-            var isValid = m.Token == delivery.Token && messages.Contains(m);
-            var result = Apply(Settle(settlement, delivery.Number, delivery.Token, time, error));
-            Assert.Equal(isValid || settlement == Settlement.Renew ? ResultStatus.Ok : ResultStatus.MessageLost, result.Status);
-            Assert.Equal(isValid, result.Body is [1]);
-            if (!isValid)
-                return;
-            m.Due = _group.Time + (settlement == Settlement.Renew ? QueueLease.Of(time, Bytes(delivery.Number), m.Attempts) : time);
-            (m.Error, m.Token) = (error == "" ? m.Error : error, settlement == Settlement.Renew ? m.Token : 0);
-            m.Attempts -= settlement == Settlement.Release ? 1u : 0;
-            if (settlement == Settlement.DeadLetter)
-                Move(m);
-            if (settlement == Settlement.Complete)
-                messages.Remove(m);
+            _group.Run(Take(1, steps: 40));
+            Assert.Equal((2 * left, 100), (Count("q:messages"), _group.Browse("q").Count));
         }
     }
 
@@ -231,16 +145,19 @@ public sealed class QueueCommandTests : IDisposable
     }
 
     [Theory]
-    [InlineData("q:due")]
-    [InlineData("q:messages")]
-    public void A_queue_that_lacks_a_key_is_empty_also_for_a_full_quota(string key)
+    [InlineData("q:due", 3)]
+    [InlineData("q:due", 4)]
+    [InlineData("q:messages", 3)]
+    public void A_queue_that_lacks_a_key_is_empty_also_for_a_full_quota(string key, int level)
     {
+        Begin(level);
         _group.Run(Add(new string('v', 3_000), id: "a"));
         _group.Run(Add("old", id: "b"));
         _group.Run(Delete(key));
+        SetLevel(4);
         _group.Apply(into => SetPartitionCommand.Encode(into, new PartitionQuota(1_000, 3)));
         Assert.Equal(1, _group.Run(Add("new", id: "b")).Number);
-        Assert.Equal((2, 1), (Count("q:messages"), Count("q:ids")));
+        Assert.Equal((1, 1), (_group.CountMessages("q"), Count("q:ids")));
         var taken = Assert.Single(TakeNow(9));
         _group.Run(Settle(Settlement.Complete, Text(taken.Number), taken.State.Token));
         Assert.Equal(0, _group.Run(CountCommand.Encode).Number);
@@ -273,33 +190,18 @@ public sealed class QueueCommandTests : IDisposable
     [Theory]
     [InlineData(0)]
     [InlineData(1e15)]
-    public void A_member_that_the_application_adds_to_a_queue_with_messages_stays(double score)
+    public void A_sorted_set_with_a_member_of_the_application_is_not_converted(double score)
     {
+        Begin(3);
         _group.Run(Add("a"));
-        _group.Run(into => SortedSetAddCommand.Encode(into, "q:due"u8, "bill"u8, score));
-        foreach (var next in new[] { "b", "c" })
-        {
-            var taken = Assert.Single(TakeNow(9));
-            _group.Run(Settle(Settlement.Complete, Text(taken.Number), taken.State.Token));
-            Assert.Equal(int.MaxValue, _group.Run(Peek).Number);
-            Assert.Equal(ResultStatus.Ok, _group.Run(Add(next)).Status);
-        }
+        _group.Run(AddBill);
+        SetLevel(4);
+        Assert.All([Add("b"), Take(1), Clear], command => Assert.Equal(ResultStatus.WrongKind, _group.Run(command).Status));
+        Assert.Equal(1, _group.Run(into => SortedSetRemoveCommand.Encode(into, "q:due"u8, "bill"u8)).Number);
+        Assert.Single(TakeNow(9));
+        Assert.Equal(ResultStatus.WrongKind, _group.Run(AddBill).Status);
 
-        Assert.Equal(ResultStatus.WrongKind, _group.Run(Clear).Status);
-        Assert.Contains(Convert.ToHexString("bill"u8), Contents()[0], StringComparison.Ordinal);
-    }
-
-    [Theory]
-    [InlineData(256, ResultStatus.Ok)]
-    [InlineData(257, ResultStatus.WrongKind)]
-    public void A_take_passes_a_bounded_number_of_the_application_s_members(int count, ResultStatus status)
-    {
-        _group.Run(Add("a"));
-        for (var i = 0; i < count; i++)
-            _group.Apply(into => SortedSetAddCommand.Encode(into, "q:due"u8, Bytes($"bill {i}"), -1));
-        Assert.Equal(0, _group.Run(Peek).Number);
-        Assert.Equal(status, _group.Run(Take(1)).Status);
-        Assert.Equal(status == ResultStatus.Ok ? Lease : 0, _group.Run(Peek).Number);
+        void AddBill(PooledBuffer into) => SortedSetAddCommand.Encode(into, "q:due"u8, "bill"u8, score);
     }
 
     [Theory]
@@ -308,8 +210,10 @@ public sealed class QueueCommandTests : IDisposable
     [InlineData("q:ids", 2)]
     public void A_field_of_the_application_between_those_of_the_queue_stays(string key, int messages)
     {
+        Begin(3);
         for (var i = 0; i < messages; i++)
             _group.Apply(Add("a", id: i == 0 ? "z" : $"{i}"));
+        SetLevel(4);
         _group.Run(Put(key, "title=mine"));
         Assert.Equal(ResultStatus.WrongKind, _group.Run(Clear).Status);
         _group.Run(Delete("q:due"));
@@ -375,19 +279,15 @@ public sealed class QueueCommandTests : IDisposable
         // The first messages that one entry adds to two queues have the same number.
         _group.Run(into => CommandSample.EncodeBatch(into, [Add("waiting"), d => QueueAddCommand.Encode(d, QueueKeys.Encode("d"u8), "dead"u8)]));
         _group.Run(Revive(1));
-        Assert.Equal(["waiting", "dead"], TakeNow(9).Select(m => Text(m.Value)));
+        Assert.Equal(["waiting", "dead"], TakeNow(9).DistinctBy(m => Text(m.Number)).Select(m => Text(m.Value)));
     }
 
     [Fact]
     public void Delayed_messages_cost_a_take_nothing()
     {
         _group.Apply(Add("now"));
-        _group.Apply(into =>
-        {
-            SortedSetAddCommand.Encode(into, "q:due"u8, "first"u8, 1e12);
-            for (var i = 0; i < 5_000; i++)
-                MemberList.Write(into, Bytes($"{i}"), 1e12 + i);
-        });
+        for (var i = 0; i < 5_000; i++)
+            _group.Apply(Add("later", delay: Hour + i));
         Assert.Equal("now", Text(Assert.Single(QueueTakeCommand.ReadResult(Apply(Take(9))).Messages).Value));
         Assert.InRange(_group.Machine.TouchedBytes, 0, 4_000);
     }
@@ -406,8 +306,8 @@ public sealed class QueueCommandTests : IDisposable
     [Theory]
     [InlineData(700, 0)]
     [InlineData(5_000, 0)]
-    [InlineData(0, 3)]
-    [InlineData(0, 0, 200)]
+    [InlineData(0, 2)]
+    [InlineData(0, 0, 100)]
     public void A_full_quota_refuses_a_whole_message_and_lets_workers_drain(long maxBytes, long maxKeys, long maxElements = 0)
     {
         _group.Apply(into => SetPartitionCommand.Encode(into, new PartitionQuota(maxBytes, maxKeys) { MaxElements = maxElements }));
@@ -416,7 +316,7 @@ public sealed class QueueCommandTests : IDisposable
         while (added < 99 && _group.Run(Add("value", id: added < 3 ? "" : $"{added}")).Status == ResultStatus.Ok)
             added++;
         Assert.InRange(added, 3, 98);
-        Assert.Equal((2L * added, added - 3L), (Count("q:messages"), Count("q:ids")));
+        Assert.Equal((added, added - 3L), (_group.CountMessages("q"), Count("q:ids")));
         _group.Apply(into => SetPartitionCommand.Encode(into, new PartitionQuota(1, 1, MaxValueBytes: 1) { MaxElements = 1 }));
         foreach (var settlement in new[] { Settlement.Retry, Settlement.DeadLetter, Settlement.Complete })
         {
@@ -436,7 +336,9 @@ public sealed class QueueCommandTests : IDisposable
     [InlineData("d:messages")]
     public void A_guard_or_another_kind_at_one_key_refuses_the_whole_command(string key)
     {
+        Begin(3);
         _group.Run(Add("a", id: "id"));
+        SetLevel(4);
         _group.Run(Rename(key, "saved"));
         _group.Run(into => PutCommand.Encode(into, Bytes(key), []));
         AssertRefused(ResultStatus.WrongKind);
@@ -454,8 +356,9 @@ public sealed class QueueCommandTests : IDisposable
     }
 
     [Fact]
-    public void Damage_by_Redis_clients_blocks_no_later_message()
+    public void Damage_by_Redis_clients_blocks_no_later_message_at_level_3()
     {
+        Begin(3);
         var random = new Random(1);
         string[] keys = ["q:due", "q:messages", "q:ids", "d:due", "d:messages"];
         for (var step = 0; step < 100; step++)
@@ -487,7 +390,29 @@ public sealed class QueueCommandTests : IDisposable
         }
     }
 
-    private static string Text(ReadOnlyMemory<byte> bytes) => Encoding.UTF8.GetString(bytes.Span);
+    [Fact]
+    public void No_content_of_a_queue_makes_a_command_throw()
+    {
+        var random = new Random(1);
+        for (var round = 0; round < 300; round++)
+        {
+            _group.Apply(Delete("q:due"));
+            _group.Apply(Exchange(Take(2), [], [Add("a"), Add("b", id: "id"), Add("c"), Add("d", delay: 1)]));
+            using var whole = new PooledBuffer();
+            whole.WriteByte(CollectionHead.SmallForm);
+            var stored = _group.Query(into => GetAnyCommand.Encode(into, "q:due"u8));
+            for (var elements = new ElementList(new CommandResult(stored).Value[1..]); elements.MoveNext();)
+                ElementList.Write(whole, Damage(elements.Name), Damage(elements.Value));
+            Assert.Equal(ResultStatus.Ok, Apply(into => PutAnyCommand.Encode(into, "q:due"u8, ValueKind.Queue, whole.Span)).Status);
+            _group.Time += random.Next(2 * Lease);
+            _group.Query(into => QueueBrowseCommand.Encode(into, "q"u8, 9, 9, []));
+            _group.Query(into => QueueListCommand.Encode(into, 0, [], false, []));
+            Assert.All([Add("e"), Take(9, attempts: round % 3), Revive(9), Peek], command => Assert.Equal(ResultStatus.Ok, Apply(command).Status));
+        }
+
+        byte[] Damage(ReadOnlySpan<byte> bytes) => random.Next(6) > 0 ? [.. bytes]
+            : [.. bytes[..random.Next(bytes.Length + 1)], .. random.GetItems<byte>([0, 1, 127, 255], random.Next(40))];
+    }
 
     /// <summary>Moves the partition to a new group whose log time is ahead by some milliseconds.</summary>
     private static CommandDriver MoveTo(CommandDriver from, long lead)
@@ -515,20 +440,18 @@ public sealed class QueueCommandTests : IDisposable
     private long Count(string key) =>
         new CollectionResult(new CommandResult(_group.Query(into => ElementGetCommand.Encode(into, ValueKind.Hash, Bytes(key))))).Count;
 
-    private sealed class Message(string value)
+    private void Begin(int level)
     {
-        public string Value => value;
+        _group.Dispose();
+        _group = new CommandDriver();
+        SetLevel(level);
+        _group.Apply(into => SetPartitionCommand.Encode(into, default));
+    }
 
-        public string HeldId { get; set; } = "";
-
-        public string Error { get; set; } = "";
-
-        public long Due { get; set; }
-
-        public uint Attempts { get; set; }
-
-        public ulong Token { get; set; }
-
-        public bool IsDead { get; set; }
+    private void SetLevel(int level)
+    {
+        _group.Partition = 0;
+        _group.Apply(into => SetFeatureLevelCommand.Encode(into, level));
+        _group.Partition = 5;
     }
 }

@@ -1,6 +1,9 @@
+using System.Text;
 using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Queues;
 using RaftKv.Engine.State.Commands.SortedSets;
+using RaftKv.Engine.State.Encoding;
 using RaftKv.Tests.Harness.State;
 using static RaftKv.Tests.Unit.State.HashDriver;
 
@@ -10,6 +13,8 @@ namespace RaftKv.Tests.Unit.State;
 internal static class QueueDriver
 {
     public const int Lease = 100;
+
+    public const string FilledNumber = "000000000000000100000";
 
     public static Action<PooledBuffer> Add(string value, long delay = 0, string id = "") =>
         into => QueueAddCommand.Encode(into, QueueKeys.Encode("q"u8), Bytes(value), delay, Bytes(id));
@@ -29,12 +34,61 @@ internal static class QueueDriver
 
     public static void Peek(PooledBuffer into) => QueuePeekCommand.Encode(into, "q:due"u8);
 
-    public static void Fill(CommandDriver group) => group.Apply(Add(new string('v', 10_000), id: "id"));
+    public static Action<PooledBuffer> Complete(string number, ulong token) =>
+        into => QueueCompleteCommand.Encode(into, QueueKeys.Encode("q"u8), Bytes(number), token);
+
+    public static Action<PooledBuffer> Exchange(
+        Action<PooledBuffer> take, IEnumerable<(string Number, ulong Token)> completed, IEnumerable<Action<PooledBuffer>> added) => into =>
+    {
+        using PooledBuffer deliveries = new(), messages = new();
+        foreach (var (number, token) in completed)
+            QueueSettleCommand.AddDelivery(deliveries, Bytes(number), token);
+        foreach (var add in added)
+            QueueExchangeCommand.AddMessage(messages, Encoded(add));
+        QueueExchangeCommand.Encode(into, Encoded(take), deliveries.Span, messages.Span);
+    };
+
+    public static void Redeem(PooledBuffer into)
+    {
+        into.WriteEnvelope(CommandKind.QueueRedeem);
+        into.WriteBytes(QueueKeys.Encode("q"u8));
+    }
+
+    public static byte[] Encoded(Action<PooledBuffer> encode) => RaftKv.Hosting.Collections.CollectionCommands.Encode(encode);
+
+    public static string Text(ReadOnlyMemory<byte> bytes) => Encoding.UTF8.GetString(bytes.Span);
+
+    public static int CountMessages(this CommandDriver group, string queue) =>
+        (int)new CollectionResult(new CommandResult(group.Query(into => SortedSetGetCommand.Encode(into, Bytes($"{queue}:due"))))).Count;
+
+    public static List<BrowsedMessage> Browse(this CommandDriver group, string queue, int pageSize = 99)
+    {
+        var all = new List<BrowsedMessage>();
+        for (byte[]? place = []; place is not null;)
+        {
+            var result = group.Query(into => QueueBrowseCommand.Encode(into, Bytes(queue), pageSize, int.MaxValue, place));
+            (var page, place) = QueueBrowseCommand.ReadResult(new CommandResult(result));
+            all.AddRange(page);
+        }
+
+        return all;
+    }
+
+    /// <summary>Stores a message as level 3 does, so that a command needs all keys of the queue.</summary>
+    public static void Fill(CommandDriver group)
+    {
+        if (group.Machine.Level < WorkQueue.Level)
+            group.Apply(Add(new string('v', 10_000), id: "id"));
+        else
+            FillTaken(group, FilledNumber);
+    }
 
     /// <summary>Stores a message with the number n and the token 1.</summary>
-    public static void FillTaken(CommandDriver group)
+    public static void FillTaken(CommandDriver group) => FillTaken(group, "n");
+
+    public static void FillTaken(CommandDriver group, string number)
     {
-        group.Apply(into => SortedSetAddCommand.Encode(into, "q:due"u8, "n"u8, 0));
-        group.Apply(Put("q:messages", $"value:n={new string('v', 10_000)}", $"state:n={"\0\0\0\0\u0001".PadRight(30, '\0')}"));
+        group.Apply(into => SortedSetAddCommand.Encode(into, "q:due"u8, Bytes(number), 0));
+        group.Apply(Put("q:messages", $"value:{number}={new string('v', 10_000)}", $"state:{number}={"\0\0\0\0\u0001".PadRight(30, '\0')}"));
     }
 }

@@ -15,6 +15,7 @@ internal static class KeyKinds
         KeyKind.Set => "set",
         KeyKind.SortedSet => "zset",
         KeyKind.Stream => "stream",
+        KeyKind.Queue => "queue",
         _ => "unknown",
     };
 }

@@ -173,12 +173,15 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
         if (machine.PreparedCount == 0)
             return false;
         _scope.Read(read.Command.Span);
-        if (!machine.ShouldDelayQuery(_scope))
-            return false;
         var isFirstCheck = read.WaitsSinceIndex == 0;
+        // A transaction that completes a message does not hold its queue, but may have committed. A worker's peek is only a hint.
+        var awaitsQueue = CommandEnvelope.Kind(read.Command.Span) != CommandKind.QueuePeek
+            && machine.IsQueueInTransaction(_scope, isFirstCheck ? ulong.MaxValue : read.WaitsSinceIndex);
+        if (!awaitsQueue && !machine.ShouldDelayQuery(_scope))
+            return false;
         if (isFirstCheck)
             (read.WaitsSinceIndex, read.WaitsSince) = (machine.Applied.Index, time.Now);
-        var areLater = !machine.ShouldDelayQuerySince(_scope, read.WaitsSinceIndex);
+        var areLater = !awaitsQueue && !machine.ShouldDelayQuerySince(_scope, read.WaitsSinceIndex);
         if (CommandEnvelope.Kind(read.Command.Span) == CommandKind.ReadTransaction
             && (areLater || ReadTransactionCommand.IsRepeated(read.Command.Span)))
             return false;
@@ -195,7 +198,7 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
         if (machine.PreparedCount == 0)
             return _pause.MustReadWait(read);
         _scope.Read(read);
-        return _pause.MustReadWait(read) || machine.ShouldDelayQuery(_scope);
+        return _pause.MustReadWait(read) || machine.ShouldDelayQuery(_scope) || machine.IsQueueInTransaction(_scope, ulong.MaxValue);
     }
 
     /// <summary>The leader has proposed a command.</summary>

@@ -18,6 +18,7 @@ public static class ValueKindTable
         new(ValueKind.Set, "set", 3) { HasElements = true },
         new(ValueKind.SortedSet, "zset", 3) { HasElements = true },
         new(ValueKind.Stream, "stream", 3) { HasElements = true },
+        new(ValueKind.Queue, "queue", 4) { HasElements = true },
         new(ValueKind.Lock, "lock", FeatureLevel.First) { AllowsKeyCommands = false },
     ];
 

@@ -88,7 +88,7 @@ internal sealed class CollectionReader(CommandContext context, StagedState state
     }
 
     /// <summary>Finds the value of an element. It is valid until the next call.</summary>
-    public bool TryGet(ReadOnlySpan<byte> name, out ReadOnlySpan<byte> value)
+    public bool TryGet(scoped ReadOnlySpan<byte> name, out ReadOnlySpan<byte> value)
     {
         value = default;
         return meter.CountAccess() && (Head is null ? TryFindSmall(name, out value) : SetKey(name) && TryReadLarge(out value))
@@ -248,7 +248,7 @@ internal sealed class CollectionReader(CommandContext context, StagedState state
         return count;
     }
 
-    private bool TryFindSmall(ReadOnlySpan<byte> name, out ReadOnlySpan<byte> value)
+    private bool TryFindSmall(scoped ReadOnlySpan<byte> name, out ReadOnlySpan<byte> value)
     {
         for (var small = Small; small.MoveNext();)
         {

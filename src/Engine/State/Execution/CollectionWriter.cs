@@ -68,6 +68,9 @@ internal sealed class CollectionWriter(CommandContext context, CollectionReader 
         return opened.TryOpen(key, kind);
     }
 
+    /// <summary>Saves the opened collection as another kind. It keeps its elements.</summary>
+    public void ChangeKind(ValueKind kind) => _kind = kind;
+
     /// <summary>Sets the value of an element. Returns false if the command should stop collecting changes and call <see cref="Save"/>.</summary>
     /// <param name="isCopy">True if the value is stored already and only changes its place. A lowered quota for values does not refuse it.</param>
     public bool Put(ReadOnlySpan<byte> name, ReadOnlySpan<byte> value, bool isCopy = false)

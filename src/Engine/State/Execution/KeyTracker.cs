@@ -9,12 +9,17 @@ namespace RaftKv.Engine.State.Execution;
 /// </summary>
 internal sealed class KeyTracker(KeyHolds holds)
 {
+    /// <summary>Bytes of the keys of the queues that a vote notes. A constant of the format.</summary>
+    private const int MaxQueueBytes = 1 << 20;
+
+    private readonly OrderedDictionary<(uint Partition, ulong Hash), UsedQueue> _queues = [];
     private readonly Dictionary<ulong, bool> _keys = [];
     private readonly List<HeldLock> _locks = [];
 
     // Short names in different partitions often have equal hashes.
     private readonly HashSet<(uint Partition, ulong Hash)> _lockHashes = [];
     private long _since;
+    private int _queueBytes;
 
     /// <summary>True while a transaction is being prepared.</summary>
     public bool IsActive { get; private set; }
@@ -42,11 +47,26 @@ internal sealed class KeyTracker(KeyHolds holds)
         _keys.Clear();
         _locks.Clear();
         _lockHashes.Clear();
+        _queues.Clear();
+        _queueBytes = 0;
         LockBytes = 0;
         (IsActive, ConflictingKey, IsPartitionWide, HasExpired, _since) = (true, null, false, false, since);
     }
 
     public void End() => IsActive = false;
+
+    /// <summary>Continues after <see cref="End"/>.</summary>
+    public void Resume() => IsActive = true;
+
+    /// <summary>Records a work queue whose receipts the end of the transaction redeems. Beyond a limit, later takes do that.</summary>
+    public void NoteQueue(uint partition, ReadOnlySpan<byte> keys)
+    {
+        if (_queueBytes + keys.Length <= MaxQueueBytes && new UsedQueue(partition, keys.ToArray()) is var queue
+            && _queues.TryAdd((partition, queue.Hash), queue))
+            _queueBytes += keys.Length;
+    }
+
+    public UsedQueue[] Queues() => [.. _queues.Values];
 
     /// <summary>Records a key that a command reads or writes.</summary>
     /// <param name="isExclusive">True if no other request may read the key until the transaction ends.</param>

@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using System.Runtime.InteropServices;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Partitions;
@@ -56,6 +57,9 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
     private readonly List<(Dictionary<(ulong Session, ulong Sequence), StoredTransaction> Table, StoredTransaction Stored,
         bool IsAdded)> _changes = [];
 
+    // By the hash of a queue's key: the entries that have prepared transactions with it.
+    private readonly Dictionary<ulong, List<ulong>> _queueUses = [];
+
     // Elements that the present commit has written, by partition.
     private readonly SortedList<uint, (long Count, long Bytes)> _writtenElements = [];
     private readonly PooledBuffer _key = new();
@@ -83,6 +87,7 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
     public void Load()
     {
         _prepared.Clear();
+        _queueUses.Clear();
         _committed.Clear();
         _committedVotes.Clear();
         _changes.Clear();
@@ -189,8 +194,10 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
             MakeRoom();
         foreach (var used in held.Transaction.Locks)
             context.Locks.Extend(new Space(used.Partition, Keyspace.User), used.Name, context.Locks.Now - held.Transaction.LeaseTime);
+        foreach (var queue in held.Transaction.Queues)
+            RedeemReceipts(queue);
         if (isCommitted)
-            Add(_committed, new StoredTransaction(held.Transaction with { Keys = [], Locks = [], Growth = [] }, context.Index));
+            Add(_committed, new StoredTransaction(held.Transaction with { Keys = [], Locks = [], Growth = [], Queues = [] }, context.Index));
         else
             Withdrawn.Add(vote);
     }
@@ -204,6 +211,18 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
 
     /// <summary>Returns a prepared transaction that has not ended, or null.</summary>
     public PreparedTransaction? FindPrepared(VoteId vote) => _prepared.GetValueOrDefault((vote.Session, vote.Sequence))?.Transaction;
+
+    /// <summary>True if a transaction that an entry up to <paramref name="index"/> has prepared uses a queue under one of the keys.</summary>
+    public bool UsesQueue(List<ulong> keys, ulong index)
+    {
+        foreach (var key in keys)
+        {
+            if (_queueUses.TryGetValue(key, out var indexes) && indexes.Min() <= index)
+                return true;
+        }
+
+        return false;
+    }
 
     /// <summary>Returns a transaction that holds the key, the same one on every replica.</summary>
     public VoteId FindHolder(ulong key) =>
@@ -269,6 +288,8 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
     private void Put(Dictionary<(ulong Session, ulong Sequence), StoredTransaction> table, StoredTransaction stored)
     {
         table.Add(stored.Vote, stored);
+        foreach (var queue in stored.Transaction.Queues)
+            (CollectionsMarshal.GetValueRefOrAddDefault(_queueUses, queue.Hash, out _) ??= []).Add(stored.Index);
         _bytes += stored.Bytes;
         _unsavedChanges += stored.UnsavedChanges;
         if (table == _prepared)
@@ -280,6 +301,12 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
     private void Drop(Dictionary<(ulong Session, ulong Sequence), StoredTransaction> table, StoredTransaction stored)
     {
         table.Remove(stored.Vote);
+        foreach (var queue in stored.Transaction.Queues)
+        {
+            if (_queueUses[queue.Hash] is var uses && uses.Remove(stored.Index) && uses.Count == 0)
+                _queueUses.Remove(queue.Hash);
+        }
+
         _bytes -= stored.Bytes;
         _unsavedChanges -= stored.UnsavedChanges;
         if (table == _prepared)
@@ -316,6 +343,18 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
             var (count, bytes) = _writtenElements.GetValueOrDefault(change.Partition);
             _writtenElements[change.Partition] = (count + 1, bytes + change.Key.Length - CollectionHead.IdSize + change.Value.Length);
         }
+    }
+
+    private void RedeemReceipts(UsedQueue queue)
+    {
+        var (partition, isKnown, length) = (context.Partition, context.IsPartitionKnown, context.Reply.Buffer.Length);
+        if (!context.Meter.HasRoom || !context.TrySelectPartition(queue.Partition))
+            return;
+        _value.Clear();
+        _value.WriteBytes(queue.Keys);
+        context.RunInBatch(CommandKind.QueueRedeem, _value.Span);
+        context.Reply.Buffer.SetLength(length);
+        context.SelectPartition(partition, isKnown);
     }
 
     private void MakeRoom()

@@ -12,9 +12,12 @@ namespace RaftKv.Engine.State.Machine;
 /// <remarks>
 /// Invariant: it contains every user key that the command's entry may change, unless a transaction cannot hold the key. Test:
 /// <c>ScopeProperties</c>. Keys that are removed because they expire or their lease ends are not included: that removal skips held keys.
+/// The same holds for the receipts of a queue, and for the queue when the end of a transaction redeems them.
 /// </remarks>
 public sealed class CommandScope
 {
+    private bool _isVote;
+
     /// <summary>Keys, by <see cref="HeldKey.HashOf"/>.</summary>
     public List<ulong> Keys { get; } = [];
 
@@ -42,6 +45,7 @@ public sealed class CommandScope
         IsReadOnly = true;
         if (command.Length < CommandEnvelope.Size)
             return;
+        _isVote = CommandEnvelope.Kind(command) == CommandKind.PrepareTransaction;
         if (!CommandBatches.TryRead(command, out var batches))
         {
             Add(CommandEnvelope.Partition(command), CommandEnvelope.Kind(command), command[CommandEnvelope.Size..]);
@@ -83,7 +87,8 @@ public sealed class CommandScope
         IsReadOnly &= kind.IsReadOnly();
         if (kind.Has(CommandTraits.IgnoresTransactions))
             return;
-        var keys = CommandTable.ReadKeys(kind, body);
+        RequiredCommand.Unwrap(ref kind, ref body);
+        var keys = _isVote && CommandTable.Find(kind)?.ReadVoteKeys is { } read ? read(body) : CommandTable.ReadKeys(kind, body);
         if (keys.IsEmpty)
             Partitions.Add(partition);
         foreach (var key in keys)

@@ -164,6 +164,9 @@ public sealed partial class StateMachine : IDisposable
     /// </summary>
     public bool ShouldDelayQuerySince(CommandScope scope, ulong index) => scope.Keys.Exists(key => _context.Holds.IsHiddenSince(key, index));
 
+    /// <inheritdoc cref="PreparedTransactions.UsesQueue"/>
+    public bool IsQueueInTransaction(CommandScope scope, ulong index) => _context.Prepared.UsesQueue(scope.Keys, index);
+
     /// <summary>
     /// True if a command must wait: a prepared transaction has read a key that the command changes, or writes a key that the
     /// command reads. <paramref name="ending"/> contains, for each key, the number of transactions that end before the command.

@@ -9,6 +9,7 @@ namespace RaftKv.Engine.State.Transactions;
 /// (number, then partition (4), keys (8), bytes (8) each). If it holds locks, the time of the lease clock (8) and the locks
 /// follow: number, then partition (4) and name (length, bytes) each. Groups below feature level 3 store no locks.
 /// From level 4 on, if it adds elements, their number (8) for each partition of the growth follows the locks, of which there may be none.
+/// Its queues follow those numbers to the end: partition (4) and keys (length, bytes) each.
 /// </summary>
 /// <param name="Vote">This group's vote.</param>
 /// <param name="Transaction">The vote of the transaction's home group, which identifies the transaction.</param>
@@ -34,6 +35,8 @@ public sealed record PreparedTransaction(VoteId Vote, VoteId Transaction)
 
     /// <summary>Possible growth of each partition.</summary>
     internal IReadOnlyList<PartitionGrowth> Growth { get; init; } = [];
+
+    internal IReadOnlyList<UsedQueue> Queues { get; init; } = [];
 
     /// <summary>True if the transaction holds the key with this hash.</summary>
     internal bool Holds(ulong hash)
@@ -68,8 +71,8 @@ public sealed record PreparedTransaction(VoteId Vote, VoteId Transaction)
             into.WriteInt64(growth.Bytes);
         }
 
-        var addsElements = Growth.Any(growth => growth.Elements != 0);
-        if (Locks.Count == 0 && !addsElements)
+        var hasElements = Queues.Count > 0 || Growth.Any(growth => growth.Elements != 0);
+        if (Locks.Count == 0 && !hasElements)
             return;
         into.WriteInt64(LeaseTime);
         into.WriteLength(Locks.Count);
@@ -79,8 +82,13 @@ public sealed record PreparedTransaction(VoteId Vote, VoteId Transaction)
             into.WriteBytes(held.Name);
         }
 
-        foreach (var growth in addsElements ? Growth : [])
+        foreach (var growth in hasElements ? Growth : [])
             into.WriteInt64(growth.Elements);
+        foreach (var queue in Queues)
+        {
+            into.WriteUInt32(queue.Partition);
+            into.WriteBytes(queue.Keys);
+        }
     }
 
     internal static PreparedTransaction Read(VoteId vote, ReadOnlySpan<byte> bytes)
@@ -122,10 +130,17 @@ public sealed record PreparedTransaction(VoteId Vote, VoteId Transaction)
             growth[i] = growth[i] with { Elements = elements };
         }
 
+        var queues = new List<UsedQueue>();
+        while (whole && !reader.AtEnd)
+        {
+            whole &= reader.TryReadUInt32(out var partition) & reader.TryReadBytes(out var names);
+            queues.Add(new UsedQueue(partition, names.ToArray()));
+        }
+
         Invariant.That(whole && reader.AtEnd, $"the record of vote {vote} is damaged");
         return new PreparedTransaction(vote, transaction)
         {
-            Since = since, Others = others, Keys = keys, Growth = growth, Locks = locks, LeaseTime = leaseTime,
+            Since = since, Others = others, Keys = keys, Growth = growth, Locks = locks, LeaseTime = leaseTime, Queues = queues,
         };
     }
 }

@@ -5,6 +5,7 @@ using RaftKv.Consensus.Tenants;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Batches;
 using RaftKv.Engine.State.Commands.Custom;
+using RaftKv.Engine.State.Commands.Queues;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Machine;
@@ -39,7 +40,7 @@ internal struct CommandReview(PortOperation operation, TenantMap map, TokenGrant
 
     /// <summary>True if the command waits, or continues or ends work that the quota has admitted. The library decides how often it is sent.</summary>
     public readonly bool IsFollowUp => operation.CommandKind is CommandKind.Watch or CommandKind.AwaitLock or CommandKind.ReadTenure
-        or CommandKind.RenewLock or CommandKind.ReleaseLock or CommandKind.QueueSettle or CommandKind.QueueDeadLetter;
+        or CommandKind.RenewLock or CommandKind.ReleaseLock || QueueExchangeCommand.OnlySettles(operation.Command.Span);
 
     public static CommandReview Of(PortOperation operation, TenantMap map, TokenGrant grant, ClientPort port)
     {
@@ -94,7 +95,8 @@ internal struct CommandReview(PortOperation operation, TenantMap map, TokenGrant
         or CommandKind.ListRange or CommandKind.SortedSetAdd or CommandKind.SortedSetGet or CommandKind.SortedSetRange
         or CommandKind.SortedSetRemove or CommandKind.SortedSetRemoveRange or CommandKind.StreamAdd or CommandKind.StreamRange
         or CommandKind.QueueAdd or CommandKind.QueueTake or CommandKind.QueueSettle or CommandKind.QueueDeadLetter or CommandKind.QueueClear
-        or CommandKind.QueuePeek or CommandKind.QueueList or CommandKind.QueueBrowse or CommandKind.QueueRemove or CommandKind.QueueMove;
+        or CommandKind.QueuePeek or CommandKind.QueueList or CommandKind.QueueBrowse or CommandKind.QueueRemove or CommandKind.QueueMove
+        or CommandKind.QueueExchange or CommandKind.QueueWork or CommandKind.QueueComplete;
 
     private static CommandKind WithinQuota(CommandKind kind) => kind switch
     {
@@ -169,7 +171,7 @@ internal struct CommandReview(PortOperation operation, TenantMap map, TokenGrant
             Refusal = grant.Role == TokenRole.ReadOnly ? ReadOnlyToken : NotForClients;
         if (Refusal is not null)
             return;
-        Operations++;
+        Operations += kind == CommandKind.QueueExchange && QueueExchangeCommand.TryRead(body, out var adding) ? Math.Max(adding.MessageCount, 1) : 1;
         foreach (var key in CommandTable.ReadKeys(kind, body))
         {
             if (!CheckKey(key, index))

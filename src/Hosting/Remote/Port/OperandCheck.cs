@@ -73,6 +73,10 @@ internal struct OperandCheck(CommandLimits limits)
         CommandKind.QueueSettle or CommandKind.QueueDeadLetter => QueueSettleCommand.TryRead(body, out _) && QueueOperands.AreValid(kind, body),
         CommandKind.QueueRemove or CommandKind.QueueMove => QueueRemoveCommand.TryRead(body, out _) && QueueOperands.AreValid(kind, body),
         CommandKind.QueueClear => HasKeys(kind, body) && QueueOperands.AreValid(kind, body),
+        CommandKind.QueueExchange or CommandKind.QueueWork => QueueExchangeCommand.TryRead(body, out var exchange)
+            && (kind == CommandKind.QueueExchange || exchange.MessageCount == 0) && QueueOperands.AreValidKeys(kind, exchange.Take.Keys)
+            && CheckMessages(exchange.Messages),
+        CommandKind.QueueComplete => QueueCompleteCommand.TryRead(body, out var completion) && QueueOperands.AreValidKeys(kind, completion.Keys),
         CommandKind.QueueList => QueueListCommand.TryRead(body, out _),
         _ => HasKeys(kind, body),
     };
@@ -135,4 +139,15 @@ internal struct OperandCheck(CommandLimits limits)
     private bool Count(int operands) => (_count += operands) <= MaxOperands;
 
     private bool Accept(string? tooLong) => (TooLong ??= tooLong) is null;
+
+    private bool CheckMessages(ByteReader messages)
+    {
+        while (QueueExchangeCommand.TryReadMessage(ref messages, out _, out var id, out var value))
+        {
+            if (!Count(1) || !CheckName(id, "id") || !CheckValue(value))
+                return false;
+        }
+
+        return true;
+    }
 }

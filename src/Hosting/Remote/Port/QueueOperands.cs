@@ -13,16 +13,19 @@ internal static class QueueOperands
     /// True if the keys are those of a queue, and messages move only to its dead letters or back. No quota refuses a move, so other targets
     /// would be new keys without a limit. The kinds that a full disk accepts must move nothing.
     /// </summary>
-    public static bool AreValid(CommandKind kind, ReadOnlySpan<byte> body)
+    public static bool AreValid(CommandKind kind, ReadOnlySpan<byte> body) => AreValidKeys(kind, KeysOf(body));
+
+    /// <inheritdoc cref="AreValid"/>
+    public static bool AreValidKeys(CommandKind kind, ReadOnlySpan<byte> keys)
     {
-        if (!TryRead(body, out var source, out var target))
+        if (!TryRead(keys, out var source, out var target))
             return false;
         if (target.IsEmpty)
             return kind is not (CommandKind.QueueMove or CommandKind.QueueDeadLetter);
         return kind switch
         {
             CommandKind.QueueTake => AreDeadLettersOf(source, target) || AreDeadLettersOf(target, source),
-            CommandKind.QueueDeadLetter => AreDeadLettersOf(source, target),
+            CommandKind.QueueDeadLetter or CommandKind.QueueExchange or CommandKind.QueueWork => AreDeadLettersOf(source, target),
             CommandKind.QueueMove => AreDeadLettersOf(target, source),
             _ => false,
         };
@@ -32,7 +35,7 @@ internal static class QueueOperands
     public static (string Action, string Detail)? FindAuditedAction(CommandKind kind, ReadOnlySpan<byte> body)
     {
         if (kind is not (CommandKind.QueueTake or CommandKind.QueueMove or CommandKind.QueueRemove or CommandKind.QueueClear)
-            || !TryRead(body, out var source, out var target) || !source.EndsWith(QueueKeys.DeadSuffix)
+            || !TryRead(KeysOf(body), out var source, out var target) || !source.EndsWith(QueueKeys.DeadSuffix)
             || (kind == CommandKind.QueueTake && target.IsEmpty))
             return null;
         var messages = kind is CommandKind.QueueMove or CommandKind.QueueRemove && QueueRemoveCommand.TryRead(body, out var removal)
@@ -46,9 +49,10 @@ internal static class QueueOperands
     private static bool AreDeadLettersOf(ReadOnlySpan<byte> queue, ReadOnlySpan<byte> dead) =>
         !queue.EndsWith(QueueKeys.DeadSuffix) && dead.StartsWith(queue) && dead[queue.Length..].SequenceEqual(QueueKeys.DeadSuffix);
 
-    private static bool TryRead(ReadOnlySpan<byte> body, out ReadOnlySpan<byte> source, out ReadOnlySpan<byte> target)
+    private static ReadOnlySpan<byte> KeysOf(ReadOnlySpan<byte> body) => new ByteReader(body).TryReadBytes(out var field) ? field : default;
+
+    private static bool TryRead(ReadOnlySpan<byte> field, out ReadOnlySpan<byte> source, out ReadOnlySpan<byte> target)
     {
-        new ByteReader(body).TryReadBytes(out var field);
         var keys = new ByteReader(field);
         source = ReadPrefix(ref keys);
         target = ReadPrefix(ref keys);

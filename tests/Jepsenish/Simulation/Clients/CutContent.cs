@@ -87,7 +87,7 @@ internal sealed class TenantContent(CutTenant tenant)
                 continue;
             }
 
-            if (header.Kind is ValueKind.Hash or ValueKind.List or ValueKind.Set or ValueKind.SortedSet or ValueKind.Stream)
+            if (header.Kind.HasElements())
                 AddCollection(partition.Number, header.Kind, Encoding.UTF8.GetString(records.Key), records.Value);
             _records.Add(Encoding.UTF8.GetString(records.Key), new Record(
                 Convert.ToBase64String(records.Value), header.Kind, header.Revision,

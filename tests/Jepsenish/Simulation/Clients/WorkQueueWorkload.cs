@@ -4,9 +4,12 @@ using RaftKv.Consensus.Groups;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Batches;
+using RaftKv.Engine.State.Commands.Elements;
 using RaftKv.Engine.State.Commands.Hashes;
 using RaftKv.Engine.State.Commands.Queues;
+using RaftKv.Engine.State.Commands.SortedSets;
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.Store;
 using RaftKv.Tests.Harness.Io;
 using RaftKv.Tests.Jepsenish.Histories;
 using RaftKv.Tests.Jepsenish.Simulation.Machines;
@@ -72,11 +75,19 @@ internal sealed class WorkQueueWorkload(Cluster cluster) : IWorkload
     private async Task WorkAsync(Client client, Process process, MessageLedger ledger)
     {
         var count = client.Random.Between(1, 3);
-        var (outcome, result) = await SendAsync(client, process, "take",
-            into => QueueTakeCommand.Encode(into, QueueKeys.Encode(Queue, Dead), count, steps: 8, MaxAttempts, LeaseMilliseconds));
+        var take = Encoded(into => QueueTakeCommand.Encode(into, QueueKeys.Encode(Queue, Dead), count, steps: 8, MaxAttempts, LeaseMilliseconds));
+        var added = HasLevel4(process) && client.Random.Chance(300) ? ledger.Add() : null;
+        var (outcome, result) = await SendAsync(client, process, "take", added is null ? into => into.Write(take) : into =>
+        {
+            var add = Encoded(command => QueueAddCommand.Encode(command, QueueKeys.Encode(Queue), Encoding.UTF8.GetBytes(added.Name)));
+            QueueExchangeCommand.Encode(into, take, [], Encoded(messages => QueueExchangeCommand.AddMessage(messages, add)));
+        });
+        added?.Addition = outcome;
         if (outcome != EventType.Ok)
             return;
-        var deliveries = QueueTakeCommand.ReadResult(new CommandResult(result)).Messages.ConvertAll(taken => (taken, ledger.Find(Text(taken.Value))));
+        var answer = new CommandResult(result);
+        var deliveries = (added is null ? QueueTakeCommand.ReadResult(answer) : QueueExchangeCommand.ReadResult(answer, out _))
+            .Messages.ConvertAll(taken => (taken, ledger.Find(Text(taken.Value))));
         foreach (var (taken, message) in deliveries)
         {
             if (!message.Tokens.Add(taken.State.Token))
@@ -94,7 +105,7 @@ internal sealed class WorkQueueWorkload(Cluster cluster) : IWorkload
     {
         var settlement = client.Random.Chance(600) ? Settlement.Complete : client.Random.Pick(Enum.GetValues<Settlement>());
         var (completes, latest) = (settlement == Settlement.Complete, message.Tokens.Max);
-        var (outcome, result) = await SendAsync(client, process, $"{settlement}", completes ? EncodeWithWork : Encode, changesDone: completes);
+        var (outcome, result) = await SendAsync(client, process, $"{settlement}", completes ? EncodeWithWork : Encode, usesDone: completes);
         if (outcome == EventType.Ok && latest > taken.State.Token && (settlement != Settlement.Renew || result[^1] != 0))
             throw new SimulationViolationException(
                 $"work queue: {settlement} of {message.Name} succeeds with token {taken.State.Token}, after a delivery with token {latest}");
@@ -110,7 +121,10 @@ internal sealed class WorkQueueWorkload(Cluster cluster) : IWorkload
         void EncodeWithWork(PooledBuffer into)
         {
             using PooledBuffer completion = new(), work = new();
-            Encode(completion);
+            if (HasLevel4(process))
+                QueueCompleteCommand.Encode(completion, QueueKeys.Encode(Queue), taken.Number, taken.State.Token);
+            else
+                Encode(completion);
             HashIncrementCommand.Encode(work, Done, Encoding.UTF8.GetBytes(message.Name), 1);
             var batch = new BatchBuilder(into, allOrNothing: true);
             batch.Add(completion.Span);
@@ -119,13 +133,13 @@ internal sealed class WorkQueueWorkload(Cluster cluster) : IWorkload
     }
 
     private async Task<(EventType Outcome, byte[] Result)> SendAsync(
-        Client client, Process process, string kind, Action<PooledBuffer> encode, bool changesDone = false)
+        Client client, Process process, string kind, Action<PooledBuffer> encode, bool usesDone = false, OperationKind access = OperationKind.Write)
     {
         if (!process.IsAlive)
             return (EventType.Fail, []);
         if (!_routers.TryGetValue((process, client.Group), out var router))
             _routers[(process, client.Group)] = router = process.KeysOf(client.Group);
-        var running = SimulatedOperation.RunAsync(cluster, process, Address, OperationKind.Write, encode);
+        var running = SimulatedOperation.RunAsync(cluster, process, Address, access, encode);
         // A suspended process does not end the request at its deadline.
         var operation = await Task.WhenAny(running, client.Sleep(3 * Second)) == running ? await running : null;
         // Leaves the turn of the shard.
@@ -138,7 +152,7 @@ internal sealed class WorkQueueWorkload(Cluster cluster) : IWorkload
         void Address(Operation request)
         {
             var keys = new RequestKeys(router);
-            if (keys.TryAdd(Queue) && (!changesDone || keys.TryAdd(Done)))
+            if (keys.TryAdd(Queue) && (!usesDone || keys.TryAdd(Done)))
                 request.Address(keys);
             else
                 request.AddressTransaction(router);
@@ -160,30 +174,48 @@ internal sealed class WorkQueueWorkload(Cluster cluster) : IWorkload
     /// <summary>Reads all keys at one moment. Returns false if they could not be read.</summary>
     private async Task<bool> VerifyAsync(Client client, MessageLedger ledger)
     {
-        var reply = await client.AskCheckedAsync([["MULTI"], .. Reads(Queue), .. Reads(Dead), ["HGETALL", Text(Done)], ["EXEC"]]);
-        var outcome = JobQueue.Judge(reply);
-        cluster.History.Count("message check", outcome);
-        if (outcome != EventType.Ok || reply!.Items is not [var due, var messages, var deadDue, var deadMessages, var done])
+        // The question ends the connection to a process that has died.
+        if (JobQueue.Judge(await client.AskCheckedAsync([["HLEN", Text(Done)]])) != EventType.Ok || client.Connection is not { } connection)
             return false;
-        ledger.Check([.. ValuesOf(due, messages), .. ValuesOf(deadDue, deadMessages)],
-            FieldsOf(done).ToDictionary(field => field.Key, field => int.Parse(field.Value, CultureInfo.InvariantCulture)));
+        var (outcome, result) = await SendAsync(client, connection.Process, "check", EncodeReads, usesDone: true, OperationKind.Read);
+        if (outcome != EventType.Ok)
+            return false;
+        var (stored, done) = (new List<string>(), new Dictionary<string, int>());
+        var parts = new CommandResult(result).Batch;
+        for (var queue = 0; queue < 2 && parts.MoveNext(); queue++)
+        {
+            var messages = QueueBrowseCommand.ReadResult(parts.Current).Messages;
+            if (parts.MoveNext() && new CollectionResult(parts.Current).Count is var count && count != messages.Count)
+                throw new SimulationViolationException($"work queue: it counts {count} messages, and lists {messages.Count}");
+            stored.AddRange(messages.Select(message => Text(message.Value)));
+        }
+
+        for (var fields = new ElementList(parts.MoveNext() ? new CollectionResult(parts.Current).Items : []); fields.MoveNext();)
+            done.Add(Encoding.UTF8.GetString(fields.Name), int.Parse(fields.Value, CultureInfo.InvariantCulture));
+        ledger.Check([.. stored], done);
         return true;
-
-        static string[][] Reads(byte[] queue) =>
-            [["ZRANGE", Text(QueueKeys.DueOf(queue)), "0", "-1"], ["HGETALL", Text(QueueKeys.MessagesOf(queue))]];
     }
 
-    /// <summary>Returns the values of a queue. Each needs a due time, or no worker would get it.</summary>
-    private static List<string> ValuesOf(RespReply due, RespReply messages)
+    private static void EncodeReads(PooledBuffer into)
     {
-        var (numbers, fields) = (due.Items!.Select(number => number.Text).ToList(), FieldsOf(messages));
-        return fields.Count == 2 * numbers.Count && numbers.TrueForAll(n => fields.ContainsKey($"value:{n}") && fields.ContainsKey($"state:{n}"))
-            ? numbers.ConvertAll(number => fields[$"value:{number}"])
-            : throw new SimulationViolationException($"work queue: {numbers.Count} due times do not match the {fields.Count} values and states");
+        var batch = new BatchBuilder(into, allOrNothing: true);
+        foreach (var queue in new[] { Queue, Dead })
+        {
+            batch.Add(Encoded(read => QueueBrowseCommand.Encode(read, queue, QueueBrowseCommand.MaxCount, int.MaxValue, [])));
+            batch.Add(Encoded(read => SortedSetGetCommand.Encode(read, QueueKeys.DueOf(queue))));
+        }
+
+        batch.Add(Encoded(read => ElementScanCommand.Encode(read, ValueKind.Hash, Done, ElementPage.All)));
     }
 
-    private static Dictionary<string, string> FieldsOf(RespReply hash) =>
-        hash.Items!.Chunk(2).ToDictionary(pair => pair[0].Text!, pair => pair[1].Text!);
+    private static bool HasLevel4(Process process) => process.IsAlive && process.Node.Runtime.FeatureLevel >= 4;
+
+    private static byte[] Encoded(Action<PooledBuffer> encode)
+    {
+        using var command = new PooledBuffer();
+        encode(command);
+        return command.Span.ToArray();
+    }
 
     private static string Text(byte[] bytes) => Encoding.UTF8.GetString(bytes);
 }

@@ -1,4 +1,5 @@
 using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State.Commands.Queues;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
 using RaftKv.Engine.State.Streams;
@@ -74,6 +75,13 @@ public readonly ref struct ElementBrowseCommand : IRecordCommand<ElementBrowseCo
         if (context.Reply.RefusesSize(Math.Max(Page.Prefix.Length, Page.From.Length), 0) || !collection.TryOpen(Key, Kind))
             return;
         var kind = collection.Header.Kind;
+        // QueueBrowseCommand lists the messages of a queue.
+        if (kind == ValueKind.Queue)
+        {
+            collection.WriteResult(QueueHead.Read(collection).Count);
+            return;
+        }
+
         var (first, count) = FindShown(collection);
         var body = collection.WriteResult(count);
         var prefix = StoredPrefixOf(kind);

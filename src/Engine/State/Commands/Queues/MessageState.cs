@@ -39,6 +39,13 @@ public readonly record struct MessageState(
 
     internal byte[] Encode(PooledBuffer scratch)
     {
+        Write(scratch);
+        return scratch.Span.ToArray();
+    }
+
+    /// <summary>Replaces the content of the buffer.</summary>
+    internal void Write(PooledBuffer scratch)
+    {
         scratch.Clear();
         scratch.WriteUInt32(Attempts);
         scratch.WriteUInt64(Token);
@@ -48,6 +55,5 @@ public readonly record struct MessageState(
         scratch.WriteBytes(Error.Span);
         if (EarlierAttempts != 0)
             scratch.WriteUInt32(EarlierAttempts);
-        return scratch.Span.ToArray();
     }
 }

@@ -1,4 +1,3 @@
-using System.Buffers;
 using System.Globalization;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
@@ -7,14 +6,12 @@ using static RaftKv.Engine.State.Commands.Queues.QueueKeys;
 
 namespace RaftKv.Engine.State.Commands.Queues;
 
-/// <summary>The queue that a command has opened (<see cref="QueueKeys"/>). Changes are collected, and reads do not see them.</summary>
+/// <summary>The queue that a command has opened at feature level 3. Changes are collected, and reads do not see them.</summary>
 /// <remarks>
 /// Invariant: kinds, guards and the quota are checked for all keys before the first write, so a command changes all of them or none
 /// (<c>QueueCommandTests</c>).
-/// Invariant: no damaged message blocks the queue, because Redis clients can change the collections (<c>QueueCommandTests</c>).
+/// Invariant: no content of the collections blocks the queue, because Redis clients can change them (<c>QueueCommandTests</c>).
 /// Invariant: a queue without its sorted set or its messages is empty, and <see cref="Save"/> removes its other keys (<c>QueueCommandTests</c>).
-/// Invariant: from level 4, a collection that only has the name of such a key refuses the command (<c>QueueCommandTests</c>).
-/// Invariant: from level 4, members that the application has added to the sorted set stay (<c>QueueCommandTests</c>).
 /// </remarks>
 internal sealed class OpenQueue
 {
@@ -23,13 +20,6 @@ internal sealed class OpenQueue
 
     /// <summary>Most bytes that an element adds to a collection beside its name and value.</summary>
     private const int ElementOverhead = 8;
-
-    private const int NumberDigits = 21;
-
-    /// <summary>Number of the application's members that a take passes, and of the ids that are checked. A constant of the format.</summary>
-    private const int MaxInspected = 256;
-
-    private static readonly SearchValues<byte> HexDigits = SearchValues.Create("0123456789abcdef"u8);
 
     private readonly CommandContext _context;
     private readonly List<StoredKey> _keys = [];
@@ -44,12 +34,8 @@ internal sealed class OpenQueue
     /// <summary>Bytes of the names and values of the changes.</summary>
     public long ChangedBytes { get; private set; }
 
-    /// <summary>True if <see cref="TakeDue"/> has found no message among too many members of the application.</summary>
-    public bool IsBlocked { get; private set; }
-
     /// <summary>Returns null if the command ends here; its result is written then.</summary>
-    /// <param name="clears">True if <see cref="Save"/> is to remove all keys.</param>
-    public static OpenQueue? TryOpen(CommandContext context, ReadOnlySpan<byte> keys, bool clears = false)
+    public static OpenQueue? TryOpen(CommandContext context, ReadOnlySpan<byte> keys)
     {
         var queue = new OpenQueue(context);
         for (var list = new ByteReader(keys); list.TryReadBytes(out var key);)
@@ -67,19 +53,7 @@ internal sealed class OpenQueue
         }
 
         for (var first = 0; first < queue._keys.Count; first += Target)
-        {
-            var isKept = !clears && queue._keys[first + Due].Header.Revision != 0
-                && (queue._keys[first + Messages].Header.Revision != 0 || (context.Level >= 4 && !queue.OwnsKey(first + Due)));
-            if (context.Level >= 4 && !(isKept ? queue.IsQueue(first) : Enumerable.Range(first, Target).All(queue.OwnsKey)))
-            {
-                context.Reply.Refuse(ResultStatus.WrongKind);
-                return null;
-            }
-
-            if (!isKept)
-                queue.HideLeftovers(first);
-        }
-
+            queue.HideLeftovers(first);
         return queue;
     }
 
@@ -87,14 +61,8 @@ internal sealed class OpenQueue
     public static int GetWait(CommandContext context)
     {
         var now = context.Time - QueueClock.ShiftOf(context.Collection.Header);
-        for (var index = 0; TryGetDue(context.Collection, index, out var name); index++)
-        {
-            var wait = (int)Math.Clamp(Math.Ceiling(SortedSetFormat.ScoreOf(name, []) - now), 0, int.MaxValue);
-            if (wait > 0 || context.Level < 4 || index == MaxInspected || IsNumber(SortedSetFormat.MemberOf(name)))
-                return wait;
-        }
-
-        return int.MaxValue;
+        return TryGetDue(context.Collection, 0, out var name)
+            ? (int)Math.Clamp(Math.Ceiling(SortedSetFormat.ScoreOf(name, []) - now), 0, int.MaxValue) : int.MaxValue;
     }
 
     /// <summary>Returns the result of the other overload, after <see cref="Save"/>.</summary>
@@ -108,18 +76,9 @@ internal sealed class OpenQueue
     /// <summary>Removes the first messages that are due from the sorted set, and returns their numbers one by one.</summary>
     public IEnumerable<byte[]> TakeDue()
     {
-        var passed = 0;
         for (var index = 0; TryGetDue(Open(Due), index, out var found) && SortedSetFormat.ScoreOf(found, []) <= NowOf(Due); index++)
         {
             var (name, number) = (found.ToArray(), SortedSetFormat.MemberOf(found).ToArray());
-            if (_context.Level >= 4 && !IsNumber(number) && !Has(number))
-            {
-                if (passed++ < MaxInspected)
-                    continue;
-                IsBlocked = _changes.Count == 0;
-                yield break;
-            }
-
             Change(Due, name, null);
             Change(Due, [SortedSetFormat.ByMember, .. number], null);
             yield return number;
@@ -135,20 +94,14 @@ internal sealed class OpenQueue
     {
         var state = MessageState.Read(Get(Messages, StateName(number), MessageState.Ceiling));
         // Replicas of earlier versions take such bytes for no state.
-        if (state.EarlierAttempts != 0 && _context.Level < 4)
+        if (state.EarlierAttempts != 0)
             state = default;
-        // The writes of the worker were rolled back, so its delivery has not happened.
-        if (_context.Level >= 4 && QueueLease.PrecedesRestore(state.Token, _context.Revision))
-            state = state with { Token = 0, Attempts = Math.Max(state.Attempts, 1) - 1 };
         return state with { AddedAt = unchecked(state.AddedAt + ShiftOf(Due)) };
     }
 
     /// <summary>True if a message with this id waits. An id whose message a Redis client has damaged does not count.</summary>
     public bool IsWaiting(byte[] id) => Get(Ids, id, NumberCeiling) is { } number
         && Has(number) && GetState(number).Id.Span.SequenceEqual(id) && GetScore(Due, number) is not null;
-
-    /// <summary>True if the hash of the ids has a field of the application with this name.</summary>
-    public bool IsForeignId(byte[] id) => _context.Level >= 4 && Open(Ids).GetLength(id) >= 0 && !IsNumber(Get(Ids, id, NumberCeiling));
 
     /// <summary>Adds a message with a new number.</summary>
     public void Add(byte[] value, byte[] id, long delay)
@@ -185,12 +138,12 @@ internal sealed class OpenQueue
         Change(Messages, StateName(number), null);
     }
 
-    /// <summary>Moves a message to the target queue. It is due there at once, and its attempts begin again.</summary>
+    /// <summary>Moves a message to the target queue. It is due there at once, and has had no attempts.</summary>
     public void Move(byte[] number, in MessageState state)
     {
         var moved = Open(Target + Messages).GetLength(ValueName(number)) < 0 ? number : NewNumber(Target + Messages);
         Change(Target + Messages, ValueName(moved), GetValue(number));
-        SetState(Target + Due, moved, state with { Attempts = 0, Token = 0, EarlierAttempts = _context.Level >= 4 ? state.Attempts : 0 });
+        SetState(Target + Due, moved, state with { Attempts = 0, Token = 0 });
         Schedule(Target + Due, moved, 0);
         Remove(number);
     }
@@ -212,7 +165,7 @@ internal sealed class OpenQueue
             (keys, bytes) = (keys + (isNew ? 1 : 0), bytes + CollectionHead.Size + (isNew ? _keys[key.Key].Name.Length : 0));
         }
 
-        if (!_context.Quota.Reserve(_context.Partition, keys, isGrowth ? bytes : 0, isGrowth ? _changes.Count : 0))
+        if (!_context.Quota.Reserve(_context.Partition, keys, isGrowth ? bytes : 0, 0))
             return _context.Reply.Refuse(ResultStatus.QuotaExceeded);
         _context.Cause.Set(KeyEvent.Delete);
         foreach (var (key, _) in _leftovers)
@@ -225,44 +178,11 @@ internal sealed class OpenQueue
     private static bool TryGetDue(CollectionReader due, int index, out ReadOnlySpan<byte> name) =>
         due.TryGetNameAt(due.CountBelow([SortedSetFormat.ByScore]) + index, out name);
 
-    /// <summary>True for a result of <see cref="NewNumber"/>.</summary>
-    private static bool IsNumber(ReadOnlySpan<byte> text) => text.Length == NumberDigits && !text.ContainsAnyExcept(HexDigits);
-
-    /// <summary>True if a sorted set and a hash are a queue, however damaged. Its clock mostly shows that without a read.</summary>
-    private bool IsQueue(int first) => QueueClock.IsSet(_keys[first + Due].Header) || OwnsKey(first + Due)
-        || (_keys[first + Messages].Header.Revision != 0 && OwnsKey(first + Messages))
-        || (TryGetDue(Open(first + Due), 0, out var name) && ValueName(SortedSetFormat.MemberOf(name)) is var value
-            && Open(first + Messages).GetLength(value) >= 0);
-
-    /// <summary>True if a key is absent, or has only elements that a queue writes.</summary>
-    /// <remarks>
-    /// Members, states and values are runs in the order of their numbers, so other names are at their ends. Ids have no such order.
-    /// </remarks>
-    private bool OwnsKey(int key)
-    {
-        if (_keys[key].Header.Revision == 0)
-            return true;
-        var last = Math.Max(Open(key).Count - 1, 0);
-        if (key % Target == Ids)
-        {
-            return Open(key).TryGetNameAt(0, out var id) && IsNumber(Get(key, id.ToArray(), NumberCeiling))
-                && Enumerable.Range(1, MaxInspected).Select(i => i * last / MaxInspected).Distinct().All(position => OwnsElement(key, position));
-        }
-
-        var secondRun = Open(key).CountBelow(key % Target == Due ? [SortedSetFormat.ByScore] : ValueName([]));
-        return new[] { 0, secondRun - 1, secondRun, last }.All(position => OwnsElement(key, Math.Clamp(position, 0, last)));
-    }
-
-    private bool OwnsElement(int key, long position) => Open(key).TryGetNameAt(position, out var name) && (key % Target) switch
-    {
-        Due => IsNumber(SortedSetFormat.MemberOf(name)),
-        Messages => (name.StartsWith(ValueName([])) || name.StartsWith(StateName([]))) && IsNumber(name[(name.IndexOf((byte)':') + 1)..]),
-        _ => Open(key).GetLength(name.ToArray()) == NumberDigits,
-    };
-
-    /// <summary>Makes all keys of a queue appear absent, until <see cref="Save"/> removes them.</summary>
+    /// <summary>Makes all keys of a queue appear absent if a Redis client has removed one that each message needs.</summary>
     private void HideLeftovers(int first)
     {
+        if (_keys[first + Due].Header.Revision != 0 && _keys[first + Messages].Header.Revision != 0)
+            return;
         for (var key = first; key < first + Target; key++)
         {
             var (name, header, _, bytes) = _keys[key];

@@ -20,7 +20,7 @@ public readonly ref struct QueueAddCommand : ICommand<QueueAddCommand>
 
     private ReadOnlySpan<byte> Keys { get; init; }
 
-    private long Delay { get; init; }
+    internal long Delay { get; private init; }
 
     public ReadOnlySpan<byte> Id { get; private init; }
 
@@ -48,16 +48,27 @@ public readonly ref struct QueueAddCommand : ICommand<QueueAddCommand>
 
     void ICommand<QueueAddCommand>.Apply(CommandContext context)
     {
-        if (context.Reply.RefusesSize(0, Value.Length) || OpenQueue.TryOpen(context, Keys) is not { } queue)
+        if (context.Reply.RefusesSize(0, Value.Length))
+            return;
+        if (context.Level < WorkQueue.Level)
+        {
+            ApplyAtLevel3(context);
+            return;
+        }
+
+        using var queue = WorkQueue.TryOpen(context, Keys);
+        if (queue?.Add(Value, Id, Delay) is { } isAdded && (!isAdded || (queue.Reserve() && queue.Save())))
+            context.Reply.WriteNumber(isAdded ? 1 : 0);
+    }
+
+    private void ApplyAtLevel3(CommandContext context)
+    {
+        if (OpenQueue.TryOpen(context, Keys) is not { } queue)
             return;
         var id = Id.ToArray();
         if (id.Length > 0 && queue.IsWaiting(id))
         {
             context.Reply.WriteNumber(0);
-        }
-        else if (id.Length > 0 && queue.IsForeignId(id))
-        {
-            context.Reply.Refuse(ResultStatus.WrongKind);
         }
         else if (context.Quota.AdmitsElement(context.Partition, Value.Length, -1) || context.Reply.Refuse(ResultStatus.QuotaExceeded))
         {

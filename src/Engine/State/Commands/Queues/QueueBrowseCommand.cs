@@ -47,7 +47,8 @@ public readonly ref struct QueueBrowseCommand : ICommand<QueueBrowseCommand>
     }
 
     /// <summary>True if a page can begin behind these bytes.</summary>
-    public static bool IsPlace(ReadOnlySpan<byte> place) => place is [SortedSetFormat.ByScore, ..] && place.Length <= CommandLimits.NameCeiling;
+    public static bool IsPlace(ReadOnlySpan<byte> place) =>
+        (place is [SortedSetFormat.ByScore, ..] || QueuePages.IsPlace(place)) && place.Length <= CommandLimits.NameCeiling;
 
     /// <summary>Reads a result that is Ok. The place is null if no page follows.</summary>
     /// <exception cref="InvalidDataException">It is no such result.</exception>
@@ -82,11 +83,25 @@ public readonly ref struct QueueBrowseCommand : ICommand<QueueBrowseCommand>
     {
         var (collection, result) = (context.Collection, context.Reply.Buffer);
         var keys = new ByteReader(Keys);
-        if (!keys.TryReadBytes(out var due) || !collection.TryOpen(due, ValueKind.SortedSet))
+        keys.TryReadBytes(out var due);
+        keys.TryReadBytes(out var messages);
+        if (WorkQueue.IsAt(context, due))
+        {
+            using var queue = WorkQueue.Read(context, due, messages);
+            var pages = new QueuePages(context, queue, ValueBytes);
+            context.Reply.Write(ResultStatus.Ok);
+            if (Count == 0)
+                pages.WriteMessage(Place);
+            result.WriteBytes(Count == 0 ? [] : pages.WritePage(Place, (int)Count));
+            context.Reply.CheckLength();
+            return;
+        }
+
+        if (!collection.TryOpen(due, ValueKind.SortedSet))
             return;
         var (shift, hasMore) = (QueueClock.ShiftOf(collection.Header), false);
         var places = Count == 0 ? FindNumber(collection) : FindPage(collection, out hasMore);
-        if (!keys.TryReadBytes(out var messages) || !collection.TryOpen(messages, ValueKind.Hash))
+        if (!collection.TryOpen(messages, ValueKind.Hash))
             return;
         context.Reply.Write(ResultStatus.Ok);
         var (count, bytes) = (0, 0L);

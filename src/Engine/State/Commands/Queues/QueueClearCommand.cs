@@ -34,7 +34,8 @@ public static class QueueClearCommand
     {
         if (!TryRead(body, out var keys))
             return false;
-        if (OpenQueue.TryOpen(context, keys, clears: true)?.Save() == true)
+        using var queue = WorkQueue.TryOpen(context, keys, clears: true);
+        if (queue?.Save() == true)
             context.Reply.Write(ResultStatus.Ok);
         return true;
     }

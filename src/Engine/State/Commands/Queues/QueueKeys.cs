@@ -11,7 +11,7 @@ namespace RaftKv.Engine.State.Commands.Queues;
 /// 3. PREFIX:ids, a hash: the caller's id with the number, until the message is taken for the first time.
 /// The body of a write begins with these keys as one field (length, bytes). The keys of a target queue may follow them in the field.
 /// </summary>
-/// <remarks>Value and state are apart, so a take rewrites no value.</remarks>
+/// <remarks>From feature level 4 on, the first key is a queue (<see cref="QueueNames"/>), which takes over the second.</remarks>
 public static class QueueKeys
 {
     /// <summary>Positions of the keys. Those of the target begin at <see cref="Target"/>.</summary>
@@ -69,6 +69,32 @@ public static class QueueKeys
         return isRead && count is Target or CountWithTarget;
     }
 
+    /// <summary>Returns one of the encoded keys; empty if they are fewer.</summary>
+    internal static ReadOnlyMemory<byte> At(ReadOnlyMemory<byte> keys, int position)
+    {
+        for (var list = new ByteReader(keys.Span); list.TryReadBytes(out var key);)
+        {
+            if (position-- == 0)
+                return keys.Slice(keys.Length - list.Rest.Length - key.Length, key.Length);
+        }
+
+        return default;
+    }
+
+    internal static bool AreDistinct(ReadOnlySpan<byte> keys)
+    {
+        for (var list = new ByteReader(keys); list.TryReadBytes(out var key);)
+        {
+            for (var rest = list; rest.TryReadBytes(out var other);)
+            {
+                if (key.SequenceEqual(other))
+                    return false;
+            }
+        }
+
+        return true;
+    }
+
     internal static CommandKeys Of(ReadOnlySpan<byte> body)
     {
         var reader = new ByteReader(body);
@@ -82,12 +108,12 @@ public static class QueueKeys
         for (var walk = new KeyWalk(new ByteReader(keys)); walk.MoveNext();)
         {
             cost += records.GetChangeCost(walk.Key, 2L * messages) + walk.Key.Length;
-            if (walk.Count - 1 != Messages || records.FindHead(walk.Key) is null)
+            if (walk.Count - 1 > Messages || records.FindHead(walk.Key) is null)
                 continue;
-            // A message is two elements.
+            // A message is up to three elements.
             cost += records.GetDiskCost(walk.Key, messages + values) + Math.Min(
-                records.GetWrittenLength(walk.Key, 2L * values, CommandLimits.ValueCeiling),
-                QueueTakeCommand.PageBytes + records.GetWrittenLength(walk.Key, 2, CommandLimits.ValueCeiling));
+                records.GetWrittenLength(walk.Key, 3L * values, CommandLimits.ValueCeiling),
+                QueueTakeCommand.PageBytes + records.GetWrittenLength(walk.Key, 3, CommandLimits.ValueCeiling));
         }
 
         return cost;

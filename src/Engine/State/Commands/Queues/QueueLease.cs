@@ -21,4 +21,8 @@ public static class QueueLease
     /// entries. A move into a group that has dropped a restored tenant can raise them too, which only repeats the handlers. Part of the format.
     /// </summary>
     internal static bool PrecedesRestore(ulong token, ulong revision) => token != 0 && token < revision && revision - token >= 1UL << 39;
+
+    /// <summary>Takes back a delivery that precedes a restore, because the writes of its worker were rolled back.</summary>
+    internal static MessageState AfterRestore(in MessageState state, ulong revision) =>
+        PrecedesRestore(state.Token, revision) ? state with { Token = 0, Attempts = Math.Max(state.Attempts, 1) - 1 } : state;
 }

@@ -61,7 +61,7 @@ public readonly ref struct QueueListCommand : ICommand<QueueListCommand>
             && (End.IsEmpty || next.Span.SequenceCompareTo(End) < 0) && context.Keys.CountListed(next.Span))
         {
             (key, next) = (next, key);
-            var isCandidate = listed.Kind == ValueKind.SortedSet && key.Span.EndsWith(QueueKeys.DueSuffix);
+            var isCandidate = listed.Kind is ValueKind.SortedSet or ValueKind.Queue && key.Span.EndsWith(QueueKeys.DueSuffix);
             var counts = isCandidate ? Describe(context, key.Span, now) : null;
             hasMore = ++visited == MaxVisited || (isCandidate && ++candidates == MaxCandidates) || context.Meter.ReadBytes >= MaxBytes;
             if (counts is null && !hasMore)
@@ -98,6 +98,12 @@ public readonly ref struct QueueListCommand : ICommand<QueueListCommand>
     /// <summary>Returns no messages for keys that only have the names of a queue's.</summary>
     private static QueueCounts Count(CommandContext context, ReadOnlySpan<byte> prefix, long now)
     {
+        if (WorkQueue.IsAt(context, QueueKeys.DueOf(prefix)))
+        {
+            using var queue = WorkQueue.Read(context, QueueKeys.DueOf(prefix));
+            return QueuePages.Count(queue, now);
+        }
+
         var collection = context.Collection;
         if (!TryOpen(context, QueueKeys.MessagesOf(prefix), ValueKind.Hash)
             || !collection.TryGetNameAt(collection.CountBelow(QueueKeys.ValueName([])), out var field) || !field.StartsWith(QueueKeys.ValueName([]))

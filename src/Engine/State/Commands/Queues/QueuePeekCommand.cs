@@ -9,7 +9,7 @@ namespace RaftKv.Engine.State.Commands.Queues;
 /// Tells a worker how long to wait, without a log entry.
 /// Result: Ok, the milliseconds until a message is due (8; 0 if one is, at most 2^31 - 1, which an empty queue has too), and the log time from
 /// which they count (8). That is the time of the last entry, so it can be long ago.
-/// Body: the key of the queue's sorted set (the rest).
+/// Body: the queue's first key (the rest).
 /// </summary>
 public readonly ref struct QueuePeekCommand : IRecordCommand<QueuePeekCommand>
 {
@@ -41,9 +41,10 @@ public readonly ref struct QueuePeekCommand : IRecordCommand<QueuePeekCommand>
 
     void ICommand<QueuePeekCommand>.Apply(CommandContext context)
     {
-        if (!context.Collection.TryOpen(Key, ValueKind.SortedSet))
+        using var queue = WorkQueue.IsAt(context, Key) ? WorkQueue.Read(context, Key) : null;
+        if (queue is null && !context.Collection.TryOpen(Key, ValueKind.SortedSet))
             return;
-        context.Reply.WriteNumber(OpenQueue.GetWait(context));
+        context.Reply.WriteNumber(queue?.GetWait() ?? OpenQueue.GetWait(context));
         context.Reply.Buffer.WriteInt64(context.Time);
     }
 }

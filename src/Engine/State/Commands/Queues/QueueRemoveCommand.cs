@@ -52,6 +52,33 @@ public readonly ref struct QueueRemoveCommand : ICommand<QueueRemoveCommand>
 
     void ICommand<QueueRemoveCommand>.Apply(CommandContext context)
     {
+        if (context.Level < WorkQueue.Level)
+        {
+            ApplyAtLevel3(context);
+            return;
+        }
+
+        using var queue = WorkQueue.TryOpen(context, Keys);
+        if (queue is null || (HasTarget && !queue.TryOpenTarget()))
+            return;
+        if (queue.Find(Number, out _) is not { } state || state.Origin != Origin || QueueReceipts.IsHeldOrStored(context, queue, Number))
+        {
+            context.Reply.WriteNumber(0);
+            return;
+        }
+
+        queue.Detach(Number);
+        queue.FreeId(Number, state.Id.Span);
+        if (HasTarget)
+            queue.Move(Number, state);
+        else
+            queue.Timed.Remove(Number);
+        if (queue.Save())
+            context.Reply.WriteNumber(1);
+    }
+
+    private void ApplyAtLevel3(CommandContext context)
+    {
         if (OpenQueue.TryOpen(context, Keys) is not { } queue)
             return;
         var number = Number.ToArray();

@@ -84,15 +84,9 @@ public readonly ref struct QueueSettleCommand : ICommand<QueueSettleCommand>
         command = default;
         var reader = new ByteReader(body);
         if (!QueueKeys.TryRead(ref reader, out var keys, out var hasTarget) || !reader.TryReadByte(out var action)
-            || !reader.TryReadInt64(out var milliseconds) || !reader.TryReadBytes(out var error))
+            || !reader.TryReadInt64(out var milliseconds) || !reader.TryReadBytes(out var error) || !TryCountDeliveries(reader, out var count))
             return false;
-        var (settlement, count) = ((Settlement)action, 0);
-        for (var rest = reader; !rest.AtEnd; count++)
-        {
-            if (!rest.TryReadUInt64(out var token) || token == 0 || !rest.TryReadBytes(out var number) || number.Length > OpenQueue.NumberCeiling)
-                return false;
-        }
-
+        var settlement = (Settlement)action;
         command = new QueueSettleCommand
         {
             Keys = keys, Settlement = settlement, Milliseconds = milliseconds, Error = error, Deliveries = reader, Count = count,
@@ -101,7 +95,91 @@ public readonly ref struct QueueSettleCommand : ICommand<QueueSettleCommand>
             && error.Length <= MessageState.ErrorCeiling && (settlement == Settlement.Renew ? count <= MaxRenewals : count == 1);
     }
 
+    internal static bool TryCountDeliveries(ByteReader rest, out int count)
+    {
+        for (count = 0; !rest.AtEnd; count++)
+        {
+            if (!rest.TryReadUInt64(out var token) || token == 0 || !rest.TryReadBytes(out var number) || number.Length > OpenQueue.NumberCeiling)
+                return false;
+        }
+
+        return true;
+    }
+
     void ICommand<QueueSettleCommand>.Apply(CommandContext context)
+    {
+        if (context.Level < WorkQueue.Level)
+        {
+            ApplyAtLevel3(context);
+            return;
+        }
+
+        using var queue = WorkQueue.TryOpen(context, Keys);
+        if (queue is null || (Settlement == Settlement.DeadLetter && !queue.TryOpenTarget()))
+            return;
+        var answers = Settlement == Settlement.Renew ? Renew(queue) : TryEnd(context, queue) ? [1] : null;
+        if (answers is null)
+            context.Reply.Write(ResultStatus.MessageLost);
+        else if (queue.Save() && context.Reply.Write(ResultStatus.Ok))
+            context.Reply.Buffer.Write(answers);
+    }
+
+    private byte[] Renew(WorkQueue queue)
+    {
+        var (answers, named) = (new byte[Count], new OrderedDictionary<RangeLease, ulong>());
+        var deliveries = Deliveries;
+        for (var i = 0; deliveries.TryReadUInt64(out var token) && deliveries.TryReadBytes(out var number); i++)
+        {
+            if (queue.FindLease(number, token, out var sequence) is { } lease)
+                named[lease] = named.GetValueOrDefault(lease) | RangeLease.BitOf(sequence);
+            else if (queue.Timed.Find(number, out _) is { } state && state.Token == token)
+                queue.Timed.Set(number, state, (double)queue.Now + QueueLease.Of(Milliseconds, number, state.Attempts));
+            else
+                continue;
+            answers[i] = 1;
+        }
+
+        var end = queue.Now + QueueClock.Limit(Milliseconds);
+        foreach (var (lease, messages) in named)
+        {
+            if (messages == lease.Messages)
+            {
+                lease.End = end;
+                continue;
+            }
+
+            // The node has given up the other messages, so their lease must end.
+            foreach (var sequence in lease.SequencesOf(messages))
+                queue.Detach(sequence, lease, end);
+        }
+
+        return answers;
+    }
+
+    /// <summary>Returns false if the delivery is not valid.</summary>
+    private bool TryEnd(CommandContext context, WorkQueue queue)
+    {
+        var delivery = Deliveries;
+        delivery.TryReadUInt64(out var token);
+        delivery.TryReadBytes(out var number);
+        if (Settlement == Settlement.Complete)
+            return queue.Complete(number, token);
+        if (queue.FindLease(number, token, out var sequence) is { } lease)
+            queue.Detach(sequence, lease);
+        if (queue.Timed.Find(number, out _) is not { } state || state.Token != token)
+            return false;
+        state = queue.WithError(state, Error);
+        var attempts = Settlement == Settlement.Release ? Math.Max(state.Attempts, 1) - 1 : state.Attempts;
+        var isDead = Settlement == Settlement.DeadLetter;
+        // If the transaction with the receipt fails, the next take moves the message.
+        if (isDead && !QueueReceipts.IsHeldOrStored(context, queue, number))
+            queue.Move(number, state);
+        else
+            queue.Timed.Set(number, state with { Attempts = attempts, Token = 0 }, (double)queue.Now + (isDead ? 0 : Milliseconds));
+        return true;
+    }
+
+    private void ApplyAtLevel3(CommandContext context)
     {
         if (OpenQueue.TryOpen(context, Keys) is not { } queue)
             return;

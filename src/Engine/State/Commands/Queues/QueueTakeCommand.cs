@@ -30,18 +30,18 @@ public readonly ref struct QueueTakeCommand : ICommand<QueueTakeCommand>
     /// <summary>Bytes of messages after which the command ends. A constant of the format.</summary>
     internal const int PageBytes = 1 << 20;
 
-    private ReadOnlySpan<byte> Keys { get; init; }
+    public ReadOnlySpan<byte> Keys { get; private init; }
 
-    private uint Count { get; init; }
+    public uint Count { get; private init; }
 
-    private int Steps { get; init; }
+    internal int Steps { get; private init; }
 
     /// <summary>Null without a target.</summary>
-    private uint? MaxAttempts { get; init; }
+    internal uint? MaxAttempts { get; private init; }
 
-    private uint Lease { get; init; }
+    internal uint Lease { get; private init; }
 
-    private ReadOnlySpan<byte> Error { get; init; }
+    internal ReadOnlySpan<byte> Error { get; private init; }
 
     public static void Encode(
         PooledBuffer into, ReadOnlySpan<byte> keys, int count, int steps, int maxAttempts, int lease, ReadOnlySpan<byte> error = default)
@@ -55,10 +55,11 @@ public readonly ref struct QueueTakeCommand : ICommand<QueueTakeCommand>
 
     /// <summary>Reads a result that is Ok.</summary>
     /// <exception cref="InvalidDataException">It is no such result.</exception>
-    public static (long Wait, int Moved, List<TakenMessage> Messages) ReadResult(CommandResult result)
+    public static (long Wait, int Moved, List<TakenMessage> Messages) ReadResult(CommandResult result) => ReadResult(new ByteReader(result.Body));
+
+    internal static (long Wait, int Moved, List<TakenMessage> Messages) ReadResult(ByteReader reader)
     {
         var messages = new List<TakenMessage>();
-        var reader = new ByteReader(result.Body);
         if (!reader.TryReadInt64(out var wait) || !reader.TryReadUInt32(out var moved))
             throw CommandResult.InvalidResult();
         while (!reader.AtEnd)
@@ -70,7 +71,9 @@ public readonly ref struct QueueTakeCommand : ICommand<QueueTakeCommand>
         return (wait, (int)moved, messages);
     }
 
-    public static bool TryRead(ReadOnlySpan<byte> body, out QueueTakeCommand command)
+    public static bool TryRead(ReadOnlySpan<byte> body, out QueueTakeCommand command) => TryReadWithAnyCount(body, out command) && command.Count > 0;
+
+    internal static bool TryReadWithAnyCount(ReadOnlySpan<byte> body, out QueueTakeCommand command)
     {
         command = default;
         var reader = new ByteReader(body);
@@ -81,10 +84,26 @@ public readonly ref struct QueueTakeCommand : ICommand<QueueTakeCommand>
         {
             Keys = keys, Count = count, Steps = (int)steps, MaxAttempts = hasTarget ? attempts : null, Lease = lease, Error = reader.Rest,
         };
-        return count > 0 && steps is > 0 and <= MaxSteps && lease > 0 && reader.Rest.Length <= MessageState.ErrorCeiling;
+        return steps is > 0 and <= MaxSteps && lease > 0 && reader.Rest.Length <= MessageState.ErrorCeiling;
     }
 
     void ICommand<QueueTakeCommand>.Apply(CommandContext context)
+    {
+        if (context.Level < WorkQueue.Level)
+        {
+            ApplyAtLevel3(context);
+            return;
+        }
+
+        using var queue = WorkQueue.TryOpen(context, Keys);
+        if (queue is null)
+            return;
+        var taking = new QueueTaking(context, queue, this);
+        if (taking.TryOpenTarget() && context.Reply.Write(ResultStatus.Ok))
+            taking.Run();
+    }
+
+    private void ApplyAtLevel3(CommandContext context)
     {
         if (OpenQueue.TryOpen(context, Keys) is not { } queue)
             return;
@@ -107,12 +126,6 @@ public readonly ref struct QueueTakeCommand : ICommand<QueueTakeCommand>
 
             if (taken.Count == Count || bytes + queue.ChangedBytes >= PageBytes)
                 break;
-        }
-
-        if (queue.IsBlocked)
-        {
-            context.Reply.Refuse(ResultStatus.WrongKind);
-            return;
         }
 
         if (!queue.Save())

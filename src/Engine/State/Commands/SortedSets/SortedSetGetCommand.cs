@@ -1,4 +1,5 @@
 using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State.Commands.Queues;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
 using RaftKv.Engine.Store;
@@ -70,6 +71,14 @@ public readonly ref struct SortedSetGetCommand : IRecordCommand<SortedSetGetComm
 
     void ICommand<SortedSetGetCommand>.Apply(CommandContext context)
     {
+        // Monitoring counts the messages of a queue with ZCARD, as at feature level 3.
+        if (Members.AtEnd && WorkQueue.IsAt(context, Key))
+        {
+            if (context.Collection.TryOpen(Key, ValueKind.Queue))
+                context.Collection.WriteResult(QueueHead.Read(context.Collection).Count);
+            return;
+        }
+
         if (!context.Collection.TryOpen(Key, ValueKind.SortedSet))
             return;
         var (set, result, descending) = (new SortedSetReader(context), context.Reply.Buffer, Order == PlaceOrder.Descending);

@@ -120,6 +120,7 @@ public readonly ref struct PrepareTransactionCommand
             Others = command.Others,
             Keys = context.Tracker.Keys(),
             Locks = context.Level >= 3 ? context.Tracker.Locks() : [],
+            Queues = context.Tracker.Queues(),
             LeaseTime = context.Locks.Now,
             Growth = [.. growth.Select(g => new PartitionGrowth(g.Partition, Math.Max(0, g.Keys), Math.Max(0, g.Bytes),
                 QuotaCheck.CountsElements(context.Level) ? Math.Max(0, g.Elements) : 0))],

@@ -52,7 +52,7 @@ public static class FindApplicationKeyCommand
     private static bool IsOwn(CommandContext context, ReadOnlySpan<byte> key, in RecordHeader header, ReadOnlySpan<byte> value) => header.Kind switch
     {
         ValueKind.Lock => true,
-        ValueKind.Hash or ValueKind.SortedSet => key.StartsWith("{schedule:"u8) && IsOfQueue(context, key),
+        ValueKind.Hash or ValueKind.SortedSet or ValueKind.Queue => key.StartsWith("{schedule:"u8) && IsOfQueue(context, key),
         ValueKind.Bytes => (RecordHeader.IsLeaseMark(header.ExpireAt) && key.EndsWith("/leader"u8))
             // A plan has three lines: time, expression and zone.
             || (key.StartsWith("{schedule:"u8) && key.EndsWith("}:planned"u8) && value.IndexOf((byte)'T') == "yyyy-MM-dd".Length
@@ -67,7 +67,7 @@ public static class FindApplicationKeyCommand
     private static bool IsCacheEntry(ByteReader value) => value.TryReadByte(out var format) && format == CacheFormat
         && value.TryReadUInt64(out var window) && window < TimeCeiling && value.TryReadUInt64(out var end) && end < TimeCeiling;
 
-    /// <summary>True for a key of a queue or of its dead letters. Only the sorted set of a queue has a <see cref="QueueClock"/>.</summary>
+    /// <summary>True for a key of a queue or of its dead letters. Only the first key of a queue has a <see cref="QueueClock"/>.</summary>
     private static bool IsOfQueue(CommandContext context, ReadOnlySpan<byte> key)
     {
         var prefix = key[..key.LastIndexOf((byte)':')];

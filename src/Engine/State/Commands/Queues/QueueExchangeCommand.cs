@@ -1,0 +1,137 @@
+using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Execution;
+
+namespace RaftKv.Engine.State.Commands.Queues;
+
+/// <summary>
+/// Completes deliveries, adds messages, and then takes messages. A refusal of one part refuses all of them.
+/// Result: Ok, one field (length, bytes) with a byte for each delivery and each new message, and the body of a <see cref="QueueTakeCommand"/>'s
+/// result. The byte is 0 for a delivery that is not valid, and for a message whose id is in use.
+/// Body: three fields (each length, bytes).
+/// 1. The body of a <see cref="QueueTakeCommand"/>, which may ask for no messages.
+/// 2. For each delivery: token (8), number (length, bytes).
+/// 3. For each new message: delay in milliseconds (8), id and value (each length, bytes).
+/// </summary>
+public readonly ref struct QueueExchangeCommand : ICommand<QueueExchangeCommand>
+{
+    internal static CommandDefinition Definition { get; } =
+        CommandDefinition.For<QueueExchangeCommand>(CommandKind.QueueExchange, CommandTraits.InBatch | CommandTraits.ChangesSeveral) with
+        {
+            ReadKeys = static body => new ByteReader(body).TryReadBytes(out var take) ? QueueKeys.Of(take) : default,
+            EstimateCost = static (records, body) => TryRead(body, out var command) ? command.EstimateCost(records) : 0,
+        };
+
+    /// <summary>The kind without new messages, which a shortage of memory does not refuse.</summary>
+    internal static CommandDefinition WorkDefinition { get; } =
+        Definition with { Kind = CommandKind.QueueWork, Traits = Definition.Traits | CommandTraits.NeedsNoMemory };
+
+    /// <summary>Maximum number of deliveries, and of new messages.</summary>
+    public const int MaxItems = 256;
+
+    public QueueTakeCommand Take { get; private init; }
+
+    public ByteReader Messages { get; private init; }
+
+    public int MessageCount { get; private init; }
+
+    private ByteReader Deliveries { get; init; }
+
+    private int DeliveryCount { get; init; }
+
+    /// <param name="take">An encoded <see cref="QueueTakeCommand"/>.</param>
+    /// <param name="deliveries">Written by <see cref="QueueSettleCommand.AddDelivery"/>.</param>
+    /// <param name="messages">Written by <see cref="AddMessage"/>.</param>
+    public static void Encode(PooledBuffer into, ReadOnlySpan<byte> take, ReadOnlySpan<byte> deliveries, ReadOnlySpan<byte> messages)
+    {
+        into.WriteEnvelope(messages.IsEmpty ? CommandKind.QueueWork : CommandKind.QueueExchange);
+        into.WriteBytes(take[CommandEnvelope.Size..]);
+        into.WriteBytes(deliveries);
+        into.WriteBytes(messages);
+    }
+
+    /// <summary>Appends the message of an encoded <see cref="QueueAddCommand"/>.</summary>
+    public static void AddMessage(PooledBuffer messages, ReadOnlySpan<byte> add)
+    {
+        Invariant.That(QueueAddCommand.TryRead(add[CommandEnvelope.Size..], out var message), "a new message is malformed");
+        messages.WriteInt64(message.Delay);
+        messages.WriteBytes(message.Id);
+        messages.WriteBytes(message.Value);
+    }
+
+    /// <summary>True if an encoded command of any kind only renews or ends deliveries.</summary>
+    public static bool OnlySettles(ReadOnlySpan<byte> command) => CommandEnvelope.Kind(command) switch
+    {
+        CommandKind.QueueSettle or CommandKind.QueueDeadLetter => true,
+        CommandKind.QueueWork => TryRead(command[CommandEnvelope.Size..], out var work) && work is { Take.Count: 0, MessageCount: 0 },
+        _ => false,
+    };
+
+    public static bool TryReadMessage(scoped ref ByteReader messages, out long delay, out ReadOnlySpan<byte> id, out ReadOnlySpan<byte> value)
+    {
+        id = value = default;
+        return messages.TryReadInt64(out delay) && messages.TryReadBytes(out id) && messages.TryReadBytes(out value);
+    }
+
+    /// <summary>Reads a result that is Ok.</summary>
+    /// <exception cref="InvalidDataException">It is no such result.</exception>
+    public static (long Wait, int Moved, List<TakenMessage> Messages) ReadResult(CommandResult result, out byte[] answers)
+    {
+        var reader = new ByteReader(result.Body);
+        answers = reader.TryReadBytes(out var field) ? field.ToArray() : throw CommandResult.InvalidResult();
+        return QueueTakeCommand.ReadResult(reader);
+    }
+
+    public static bool TryRead(ReadOnlySpan<byte> body, out QueueExchangeCommand command)
+    {
+        command = default;
+        var reader = new ByteReader(body);
+        if (!reader.TryReadBytes(out var first) || !QueueTakeCommand.TryReadWithAnyCount(first, out var take)
+            || !reader.TryReadBytes(out var deliveries) || !reader.TryReadBytes(out var messages) || !reader.AtEnd
+            || !QueueSettleCommand.TryCountDeliveries(new ByteReader(deliveries), out var deliveryCount) || deliveryCount > MaxItems)
+            return false;
+        var count = 0;
+        for (var rest = new ByteReader(messages); !rest.AtEnd; count++)
+        {
+            if (count == MaxItems || !TryReadMessage(ref rest, out var delay, out var id, out var value) || delay < 0
+                || id.Length > MessageState.IdCeiling || value.Length > CommandLimits.ValueCeiling)
+                return false;
+        }
+
+        command = new QueueExchangeCommand
+        {
+            Take = take, Deliveries = new(deliveries), DeliveryCount = deliveryCount, Messages = new(messages), MessageCount = count,
+        };
+        return true;
+    }
+
+    void ICommand<QueueExchangeCommand>.Apply(CommandContext context)
+    {
+        using var queue = WorkQueue.TryOpen(context, Take.Keys);
+        if (queue is null)
+            return;
+        Span<byte> answers = stackalloc byte[DeliveryCount + MessageCount];
+        var next = 0;
+        for (var deliveries = Deliveries; deliveries.TryReadUInt64(out var token) && deliveries.TryReadBytes(out var number);)
+            answers[next++] = queue.Complete(number, token) ? (byte)1 : (byte)0;
+        for (var messages = Messages; TryReadMessage(ref messages, out var delay, out var id, out var value);)
+        {
+            if (queue.Add(value, id, delay) is not { } isAdded)
+                return;
+            answers[next++] = isAdded ? (byte)1 : (byte)0;
+        }
+
+        var taking = new QueueTaking(context, queue, Take);
+        if ((answers[DeliveryCount..].Contains((byte)1) && !queue.Reserve()) || !taking.TryOpenTarget())
+            return;
+        context.Reply.Write(ResultStatus.Ok);
+        context.Reply.Buffer.WriteBytes(answers);
+        taking.Run();
+    }
+
+    private long EstimateCost(StoredRecords records)
+    {
+        var steps = Take.Count == 0 ? 0 : Take.Steps;
+        return QueueKeys.EstimateCost(records, Take.Keys, Math.Max(steps, Math.Max(MessageCount, DeliveryCount)), steps);
+    }
+}

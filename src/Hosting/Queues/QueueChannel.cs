@@ -1,0 +1,225 @@
+using System.Diagnostics;
+using RaftKv.Engine.State.Commands.Queues;
+using RaftKv.Hosting.Requests;
+
+namespace RaftKv.Hosting.Collections;
+
+/// <summary>
+/// Sends the new messages, completions and takes of one queue on this node. One command is under way, and the next one carries all that has
+/// come meanwhile. Callers hold <see cref="Gate"/>.
+/// </summary>
+/// <remarks>
+/// Invariant: new messages take effect in the order of their calls (<c>QueueChannelTests</c>).
+/// Invariant: the parts of a refused command are sent again one by one, and those of an unanswered one are not (<c>QueueChannelTests</c>).
+/// </remarks>
+/// <param name="unregister">Called under the gate when the channel has no work and no receiver left.</param>
+internal sealed class QueueChannel(Action unregister)
+{
+    private const int MaxCommandBytes = 256 << 10;
+
+    /// <summary>Beyond this, the items go alone and at once, so that they count in the node's memory budget.</summary>
+    private const int MaxWaitingBytes = 1 << 20;
+
+    /// <summary>Time for which the next command waits for the callers that the last one has answered.</summary>
+    private static readonly TimeSpan Linger = TimeSpan.FromMicroseconds(100);
+
+    private readonly Queue<QueueItem> _items = new();
+    private readonly List<QueueReceiver> _receivers = [];
+    private long _waitingBytes;
+    private int _expectedCalls;
+    private bool _isRunning;
+
+    // New messages that wait, or are in the command under way.
+    private int _additions;
+
+    // True if later items have been sent since the command under way.
+    private bool _isOvertaken;
+
+    // After a refusal a take goes alone, so that refused messages cannot keep the workers from making room.
+    private bool _wasRefused;
+
+    public Lock Gate { get; } = new();
+
+    public bool IsClosed { get; private set; }
+
+    public IReadOnlyList<QueueReceiver> Receivers => _receivers;
+
+    public ValueTask<bool> SendAsync(QueueItem item, CancellationToken cancellationToken)
+    {
+        // A trace and a blocked thread follow only a command of their own.
+        var prefersOwn = !item.CanShare || BlockedCaller.Current is not null || Activity.Current is { Recorded: true };
+        if (cancellationToken.IsCancellationRequested || !item.Queue.CanExchange || (prefersOwn && (item.Addition is null || _additions == 0)))
+        {
+            CloseIfIdle();
+            return item.SendAsync(cancellationToken);
+        }
+
+        _items.Enqueue(item);
+        _waitingBytes += item.Bytes;
+        _additions += item.Addition is null ? 0 : 1;
+        if (_waitingBytes > MaxWaitingBytes)
+        {
+            _isOvertaken = true;
+            while (_items.Count > 0)
+                SendAlone(Dequeue());
+        }
+
+        // A completion waits a moment for the take of its worker.
+        OnCall(sendsAtOnce: item.Addition is not null);
+        return new(item.Task.WaitAsync(cancellationToken));
+    }
+
+    /// <summary>Returns the receiver for the options of a handle. Give a new one a waiter or a user before the gate is left.</summary>
+    public QueueReceiver GetReceiver(StoredQueue queue)
+    {
+        foreach (var known in _receivers)
+        {
+            if (known.Queue.Equals(queue))
+                return known;
+        }
+
+        _receivers.Add(new QueueReceiver(queue, this));
+        NodeQueues.Start(_receivers[^1].RunAsync);
+        return _receivers[^1];
+    }
+
+    public void Remove(QueueReceiver receiver)
+    {
+        _receivers.Remove(receiver);
+        CloseIfIdle();
+    }
+
+    /// <summary>Notes that there may be something to send.</summary>
+    public void OnCall(bool sendsAtOnce = false)
+    {
+        _expectedCalls--;
+        if (_isRunning)
+            return;
+        _isRunning = true;
+        // The loop serves all callers, so it does not get the execution context of this one.
+        using var flow = ExecutionContext.SuppressFlow();
+        if (sendsAtOnce)
+            _ = RunAsync();
+        else
+            NodeQueues.Start(RunAsync);
+    }
+
+    private async Task RunAsync()
+    {
+        while (SendNext() is { } exchange)
+        {
+            // The first round can run under the gate of a caller.
+            await exchange.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+            // Otherwise a producer and a worker would take turns, and each would wait for the other's command.
+            for (var start = Stopwatch.GetTimestamp(); Volatile.Read(ref _expectedCalls) > 0 && Stopwatch.GetElapsedTime(start) < Linger;)
+                await Task.Yield();
+        }
+    }
+
+    /// <summary>Returns null if there is nothing to send.</summary>
+    private Task? SendNext()
+    {
+        lock (Gate)
+        {
+            var receiver = _receivers.Find(static r => r.IsDue && r.Wanted > 0);
+            var items = _wasRefused && receiver is not null ? [] : DequeueShared();
+            // A take costs little in a command that is sent anyway, but it counts for a quota of operations.
+            if (items.Count > 0)
+                receiver ??= _receivers.Find(static r => r.Wanted > 0 && !r.Queue.IsLimited);
+            (_isOvertaken, _wasRefused, _isRunning) = (false, false, receiver is not null || items.Count > 0);
+            if (receiver is not null && _receivers.Remove(receiver))
+                _receivers.Add(receiver);
+            foreach (var other in _receivers)
+            {
+                if (other != receiver)
+                    other.WatchIfIdle();
+            }
+
+            CloseIfIdle();
+            return _isRunning ? ExchangeAsync(items, receiver) : null;
+        }
+    }
+
+    private List<QueueItem> DequeueShared()
+    {
+        var (items, bytes) = (new List<QueueItem>(), 0);
+        while (items.Count < QueueExchangeCommand.MaxItems && bytes < MaxCommandBytes && _items.TryPeek(out var item))
+        {
+            bytes += items.Count == 0 ? 0 : item.Bytes;
+            if (item.CanShare)
+                items.Add(Dequeue());
+            else if (items.Count == 0)
+                SendAlone(Dequeue());
+            else
+                break;
+        }
+
+        return items;
+    }
+
+    private async Task ExchangeAsync(List<QueueItem> items, QueueReceiver? receiver)
+    {
+        var wasDue = receiver?.IsDue == true;
+        var added = _expectedCalls = items.Count(static item => item.Addition is not null);
+        try
+        {
+            var answer = await (receiver?.Queue ?? items[0].Queue).ExchangeAsync(receiver?.BeginTake() ?? 0, items).ConfigureAwait(false);
+            lock (Gate)
+            {
+                _additions -= added;
+                // A quick worker completes its message, and asks for the next one.
+                _expectedCalls = Math.Max(_expectedCalls, 0) + (2 * answer.Deliveries.Count);
+                receiver?.EndTake(answer);
+            }
+        }
+#pragma warning disable CA1031 // the callers get the exception
+        catch (Exception e)
+#pragma warning restore CA1031
+        {
+            lock (Gate)
+                OnFailure(e, items, receiver, wasDue);
+        }
+    }
+
+    private void OnFailure(Exception error, List<QueueItem> items, QueueReceiver? receiver, bool wasDue)
+    {
+        _expectedCalls = 0;
+        _wasRefused = items.Count > 0 && error.IsObstacle() && error is not OutcomeUnknownException;
+        if (_wasRefused)
+            receiver?.CancelTake(wasDue);
+        else
+            receiver?.FailTake(error);
+        foreach (var item in items)
+        {
+            var mayRepeat = item.Addition is null || !(_isOvertaken || (items.Count == 1 && receiver is null));
+            if (_wasRefused && mayRepeat && item.HasTime)
+            {
+                SendAlone(item);
+                continue;
+            }
+
+            _additions -= item.Addition is null ? 0 : 1;
+            item.TrySetException(error);
+        }
+    }
+
+    private QueueItem Dequeue()
+    {
+        _waitingBytes -= _items.Peek().Bytes;
+        return _items.Dequeue();
+    }
+
+    private void SendAlone(QueueItem item)
+    {
+        _additions -= item.Addition is null ? 0 : 1;
+        item.SendAlone();
+    }
+
+    private void CloseIfIdle()
+    {
+        if (_isRunning || _receivers.Count > 0 || IsClosed)
+            return;
+        IsClosed = true;
+        unregister();
+    }
+}

@@ -1,0 +1,48 @@
+using RaftKv.Engine.State.Commands.Queues;
+using RaftKv.Engine.State.Encoding;
+
+namespace RaftKv.Hosting.Collections;
+
+/// <summary>A new message or a completion in a <see cref="QueueChannel"/>. The result is false for an id in use, and for a lost message.</summary>
+internal sealed class QueueItem(StoredQueue queue) : TaskCompletionSource<bool>(TaskCreationOptions.RunContinuationsAsynchronously)
+{
+    /// <summary>A longer message gains nothing from a shared command.</summary>
+    private const int MaxSharedBytes = 16 << 10;
+
+    private const int Overhead = 256;
+
+    private readonly long _calledAt = queue.Client.Executor.Now;
+
+    public StoredQueue Queue => queue;
+
+    /// <summary>An encoded <see cref="QueueAddCommand"/>; null for a completion.</summary>
+    public byte[]? Addition { get; init; }
+
+    /// <summary>Null for a new message.</summary>
+    public QueueDelivery? Completed { get; init; }
+
+    public int Bytes => Overhead + (Addition?.Length ?? 0);
+
+    /// <summary>A shared command has the whole timeout, so an item that has waited long goes alone with the rest of its own.</summary>
+    public bool CanShare => Waited < queue.Client.Timeout / 16 && (Addition is null || (Addition.Length <= MaxSharedBytes && !queue.IsLimited));
+
+    public bool HasTime => Waited < queue.Client.Timeout;
+
+    private TimeSpan Waited => TimeSpan.FromTicks((queue.Client.Executor.Now - _calledAt) / TimeSpan.NanosecondsPerTick);
+
+    /// <summary>Submits a command of the item's own before it returns.</summary>
+    public async ValueTask<bool> SendAsync(CancellationToken cancellationToken = default)
+    {
+        var timeout = queue.Client.Timeout - Waited;
+        if (timeout <= TimeSpan.Zero)
+            throw new UnavailableException("The queue did not answer an earlier request within the timeout. Nothing was changed.");
+        if (Addition is not null)
+            return new CommandResult(await queue.SendAsync(Addition, timeout, cancellationToken).ConfigureAwait(false)).Number != 0;
+        var completion = queue.EncodeSettle(Settlement.Complete, TimeSpan.Zero, null, Completed!);
+        return await queue.TrySettleAsync(completion, timeout, cancellationToken).ConfigureAwait(false);
+    }
+
+    /// <summary>Like <see cref="SendAsync"/>, for an item whose caller waits for its task.</summary>
+    public void SendAlone() =>
+        _ = SendAsync().AsTask().ContinueWith(SetFromTask, default, TaskContinuationOptions.ExecuteSynchronously, TaskScheduler.Default);
+}

@@ -1,0 +1,140 @@
+using System.Collections.Concurrent;
+using RaftKv.Consensus.Groups;
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Hosting;
+using RaftKv.Hosting.Collections;
+using RaftKv.Hosting.Tenants;
+using RaftKv.Testing;
+using RaftKv.Tests.Harness;
+using Xunit;
+
+namespace RaftKv.Tests.Unit.Collections;
+
+/// <summary>Calls of a queue that share commands. Their first command waits until the test has made all of them.</summary>
+[Trait(Tier.Name, Tier.Gate)]
+public sealed class QueueChannelTests : IAsyncLifetime
+{
+    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(2);
+
+    private readonly ConcurrentQueue<CommandKind> _sent = new();
+    private readonly TaskCompletionSource _first = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly TaskCompletionSource _release = new();
+    private TestCluster _cluster = null!;
+
+    public async Task InitializeAsync()
+    {
+        _cluster = await TestCluster.StartAsync(1, o => o.RequestTimeout = Patience);
+        await Hosting.NodeWaits.UntilAsync(() => _cluster.Tenant.Queue("q").Stored.CanExchange);
+    }
+
+    public async Task DisposeAsync() => await _cluster.DisposeAsync();
+
+    [Theory]
+    [InlineData(0, 3)]
+    [InlineData(20_000, 6)]
+    [InlineData(2_000_000, 301)]
+    public async Task Messages_that_are_not_awaited_share_entries_and_keep_their_order(int longest, int entries)
+    {
+        var queue = await OpenAsync(new TenantSettings());
+        string[] values = [.. Enumerable.Range(0, 300).Select(i => $"{i}".PadRight(i == 200 ? longest : 0))];
+        Assert.DoesNotContain(false, await Task.WhenAll(await EnqueueAsync(queue, values)));
+        Assert.InRange(_sent.Count, 2, entries);
+        // The executor of the test lets later commands pass the one that it holds.
+        Assert.Equal(values, await queue.PeekAsync().Select(m => m.Value).Where(value => value != "first").ToListAsync());
+    }
+
+    [Fact]
+    public async Task A_refused_message_fails_no_other_of_its_command()
+    {
+        var queue = await OpenAsync(new TenantSettings { MaxBytes = 4_000 });
+        var calls = await EnqueueAsync(queue, ["a", new string('v', 5_000), "b"]);
+        await Assert.ThrowsAsync<QuotaExceededException>(() => calls[1]);
+        await Task.WhenAll(calls[0], calls[2]);
+        Assert.Equal(["first", "a", "b"], await queue.PeekAsync().Select(m => m.Value).ToListAsync());
+    }
+
+    [Fact]
+    public async Task Messages_of_an_unanswered_command_are_not_sent_again()
+    {
+        var queue = await OpenAsync(new TenantSettings(), unanswered: 2);
+        foreach (var call in await EnqueueAsync(queue, ["a", "b"]))
+            await Assert.ThrowsAsync<OutcomeUnknownException>(() => call);
+        Assert.Equal(1, await queue.CountAsync());
+    }
+
+    [Theory]
+    [InlineData(1, 1.5)]
+    [InlineData(64, 0.3)]
+    public async Task Busy_workers_take_without_a_read_in_the_entries_of_their_completions(int workers, double entriesPerMessage)
+    {
+        const int Count = 640;
+        var (queue, handled) = (await OpenAsync(new TenantSettings()), 0);
+        await Task.WhenAll(await EnqueueAsync(queue, [.. Enumerable.Repeat("v", 2 * Count)]));
+        _sent.Clear();
+        using var stop = new CancellationTokenSource(Patience);
+        await queue.ProcessAsync(
+            (_, _) => Interlocked.Increment(ref handled) == Count ? stop.CancelAsync() : Task.CompletedTask, workers, stop.Token);
+        Assert.Equal(1, _sent.Count(kind => kind == CommandKind.QueuePeek));
+        Assert.InRange(_sent.Count, Count / workers, (Count * entriesPerMessage) + workers);
+    }
+
+    [Fact]
+    public async Task A_completion_over_several_groups_is_counted_at_once_and_makes_room_for_its_writes()
+    {
+        var shop = await _cluster.Nodes[0].Node.Tenants.CreateAsync("shop", new TenantSettings { Partitions = 2, MaxBytes = 20_000 });
+        foreach (var partition in new[] { 0, 1 })
+            await _cluster.Nodes[0].Node.Tenants.MoveAsync("shop", partition, (uint)partition + 1);
+        await Task.WhenAll(Enumerable.Range(0, 99).Select(i => shop.GetAsync($"{i}").AsTask()));
+        var (queue, value, count) = (shop.Queue("q"), new string('v', 2_000), 0);
+        var far = Enumerable.Range(0, 99).Select(i => $"{i}")
+            .First(key => shop.Client.RouteOf(System.Text.Encoding.UTF8.GetBytes(key)).Group != shop.Client.RouteOf("{q}"u8).Group);
+        await Assert.ThrowsAsync<QuotaExceededException>(async () =>
+        {
+            while (count < 99 && await queue.EnqueueAsync(value))
+                count++;
+        });
+        while (await queue.TryDequeueAsync() is { } message)
+        {
+            await shop.TransactAsync(tx =>
+            {
+                tx.Put(far, "");
+                tx.Put("{q}:result", value);
+                message.Complete(tx);
+                return Task.CompletedTask;
+            });
+            Assert.Equal(--count, await queue.CountAsync());
+        }
+
+        Assert.Equal(0, count);
+    }
+
+    private async Task<TenantQueue<string>> OpenAsync(TenantSettings settings, int unanswered = 0)
+    {
+        var shop = await _cluster.Nodes[0].Node.Tenants.CreateAsync("shop", settings);
+        await shop.PutAsync("ready", "");
+        var client = shop.Client;
+        var executor = new HeldUpExecutor(client.Executor) { Before = Hold };
+        return new Tenant(executor, new FixedRoute(client.RouteOf("{q}"u8)), CommandLimits.Default, Patience, context: client.Context).Queue("q");
+
+        Func<Task>? Hold(Operation operation)
+        {
+            _sent.Enqueue(CommandEnvelope.Kind(operation.Command.Span));
+            if (_sent.Count != unanswered)
+                return _first.TrySetResult() ? () => _release.Task : null;
+            operation.Begin();
+            operation.Complete(OperationStatus.OutcomeUnknown, "no answer");
+            return static () => new TaskCompletionSource().Task;
+        }
+    }
+
+    private async Task<Task<bool>[]> EnqueueAsync(TenantQueue<string> queue, string[] values)
+    {
+        var first = queue.EnqueueAsync("first");
+        await _first.Task.WaitAsync(Patience);
+        var calls = Array.ConvertAll(values, value => queue.EnqueueAsync(value).AsTask());
+        _release.SetResult();
+        await first;
+        return calls;
+    }
+}
