@@ -11,16 +11,17 @@ namespace RaftKv.Bench.Failover;
 /// <summary>
 /// Command <c>failover</c>: measures the longest time without an acknowledged write and without an answered read after a fault of the
 /// leader, with three real processes and constant requests at a surviving node. The times include detection, election, routing and the
-/// client's retry.
+/// client's retry. Each fault has a new cluster, so it is the first failover of its processes. Several hosts take turns.
 /// </summary>
 public static class FailoverCommand
 {
+    private const int MaxAttempts = 10;
     private static readonly TimeSpan Settle = TimeSpan.FromSeconds(1);
 
     /// <summary>Creates the command.</summary>
     public static Command Create()
     {
-        var server = new Option<string>("--server") { Description = "the host raftkv (program or .dll)", Required = true };
+        var server = new Option<string[]>("--server") { Description = "the host raftkv (program or .dll); repeat it to compare", Required = true };
         var signal = new Option<ProcessSignal>(
             "--signal")
         {
@@ -28,9 +29,9 @@ public static class FailoverCommand
             DefaultValueFactory = _ => ProcessSignal.Kill
         };
         signal.AcceptOnlyFromAmong(nameof(ProcessSignal.Kill), nameof(ProcessSignal.Terminate), nameof(ProcessSignal.Pause));
-        var runs = new Option<int>("--runs") { Description = "how often", DefaultValueFactory = _ => 10 };
+        var runs = new Option<int>("--runs") { Description = "faults of each host", DefaultValueFactory = _ => 10 };
         var connections = new Option<int>("--connections") { Description = "connections that write, and that read", DefaultValueFactory = _ => 4 };
-        var warmUp = new Option<uint>("--warm-up") { Description = "seconds of load before each fault", DefaultValueFactory = _ => 1 };
+        var warmUp = new Option<uint>("--warm-up") { Description = "seconds of load before each fault", DefaultValueFactory = _ => 3 };
         var arguments = new Option<string>("--arguments") { Description = "more arguments for each server", DefaultValueFactory = _ => "" };
         var json = new Option<bool>("--json") { Description = "print one line of JSON" };
         var sync = DataDisk.CreateOption();
@@ -39,14 +40,30 @@ public static class FailoverCommand
             warmUp, arguments, json, sync };
         command.SetAction(async (parsed, cancellation) =>
         {
+            if (parsed.GetValue(runs) < 1 || parsed.GetValue(connections) < 1)
+            {
+                await Console.Error.WriteLineAsync("--runs and --connections must be above 0");
+                return 1;
+            }
+
             var directory = await DataDisk.CreateDirectoryAsync("raftkv-failover-", parsed.GetValue(sync), cancellation);
-            var servers = RaftKvServer.Cluster(parsed.GetValue(server)!, 3, directory, parsed.GetValue(arguments)!);
+            var hosts = parsed.GetValue(server)!.Select(program => (Program: program, Gaps: new List<Gaps>())).ToList();
             var keepsData = false;
             try
             {
-                var gaps = await MeasureAsync(servers, parsed.GetValue(signal), parsed.GetValue(runs), parsed.GetValue(connections),
-                    TimeSpan.FromSeconds(parsed.GetValue(warmUp)), parsed.GetValue(json), cancellation);
-                Report(gaps, parsed.GetValue(signal), parsed.GetValue(json));
+                for (var run = 1; run <= parsed.GetValue(runs); run++)
+                {
+                    foreach (var (program, gaps) in hosts)
+                    {
+                        gaps.Add(await MeasureNewClusterAsync(program, run));
+                        if (!parsed.GetValue(json))
+                            Console.WriteLine(string.Create(CultureInfo.InvariantCulture,
+                                $"run {run}, {program}: writes {gaps[^1].Write:F1} ms, reads {gaps[^1].Read:F1} ms"));
+                    }
+                }
+
+                foreach (var (program, gaps) in hosts)
+                    Report(program, gaps, hosts[0].Gaps, parsed.GetValue(signal), parsed.GetValue(json));
                 return 0;
             }
             catch (Exception e) when (e is InvalidOperationException or TimeoutException)
@@ -57,23 +74,37 @@ public static class FailoverCommand
             }
             finally
             {
-                foreach (var each in servers)
-                    each.Dispose();
                 if (!keepsData)
                     Directory.Delete(directory, recursive: true);
+            }
+
+            async Task<Gaps> MeasureNewClusterAsync(string program, int run)
+            {
+                var data = Path.Combine(directory, "run");
+                if (Directory.Exists(data))
+                    Directory.Delete(data, recursive: true);
+                var servers = RaftKvServer.Cluster(program, 3, Directory.CreateDirectory(data).FullName, parsed.GetValue(arguments)!);
+                try
+                {
+                    return await MeasureAsync(servers, parsed.GetValue(signal), run, parsed.GetValue(connections),
+                        TimeSpan.FromSeconds(parsed.GetValue(warmUp)), cancellation);
+                }
+                finally
+                {
+                    foreach (var each in servers)
+                        each.Dispose();
+                }
             }
         });
         return command;
     }
 
-    private static async Task<List<Gaps>> MeasureAsync(IReadOnlyList<RaftKvServer> servers, ProcessSignal signal, int runs, int connections,
-        TimeSpan warmUp, bool quiet, CancellationToken cancellation)
+    private static async Task<Gaps> MeasureAsync(IReadOnlyList<RaftKvServer> servers, ProcessSignal signal, int run, int connections,
+        TimeSpan warmUp, CancellationToken cancellation)
     {
         var processes = servers.Select(server => server.Process).ToList();
         processes.ForEach(process => process.Start());
-        var gaps = new List<Gaps>();
-        var repeats = 0;
-        for (var run = 1; run <= runs; run++)
+        for (var attempt = 0; attempt < MaxAttempts; attempt++)
         {
             foreach (var server in servers)
                 await ServerProcess.UntilAsync($"{server.Id} is ready", () => server.IsReadyAsync(cancellation), processes, cancellation);
@@ -91,12 +122,7 @@ public static class FailoverCommand
             }
 
             if (await LeaderAsync() != victim)
-            {
-                if (++repeats > runs + 5)
-                    throw new InvalidOperationException("the leader changes again and again without a fault");
-                run--;
                 continue;
-            }
 
             var began = Stopwatch.GetTimestamp();
             victim.Process.Send(signal);
@@ -105,21 +131,10 @@ public static class FailoverCommand
                     () => Task.FromResult(Math.Min(writer.LastAnswered, reader.LastAnswered) > began + (Stopwatch.Frequency / 2)), [survivor.Process],
                     cancellation);
             await Task.Delay(Settle, cancellation);
-            gaps.Add(new Gaps(writer.LongestGap(began), reader.LongestGap(began)));
-            if (!quiet)
-                Console.WriteLine(string.Create(CultureInfo.InvariantCulture,
-                    $"run {run}: {signal} to {victim.Id}, clients at {survivor.Id}: writes {gaps[^1].Write:F1} ms, reads {gaps[^1].Read:F1} ms"));
-            if (signal == ProcessSignal.Pause)
-            {
-                victim.Process.Send(ProcessSignal.Continue);
-                continue;
-            }
-
-            victim.Process.End(signal);
-            victim.Process.Start();
+            return new Gaps(writer.LongestGap(began), reader.LongestGap(began));
         }
 
-        return gaps;
+        throw new InvalidOperationException("the leader changes again and again without a fault");
 
         async Task<RaftKvServer> LeaderAsync()
         {
@@ -130,16 +145,22 @@ public static class FailoverCommand
         }
     }
 
-    private static void Report(List<Gaps> gaps, ProcessSignal signal, bool json)
+    private static void Report(string server, List<Gaps> gaps, List<Gaps> ofFirst, ProcessSignal signal, bool json)
     {
-        foreach (var (what, times) in new[] { ("write", gaps.ConvertAll(gap => gap.Write)), ("read", gaps.ConvertAll(gap => gap.Read)) })
+        Print("write", gap => gap.Write);
+        Print("read", gap => gap.Read);
+
+        void Print(string what, Func<Gaps, double> timeOf)
         {
+            var times = gaps.Select(timeOf).ToList();
             var (median, min, max) = (Median.Of(times), times.Min(), times.Max());
+            var ratio = gaps == ofFirst ? ""
+                : string.Create(CultureInfo.InvariantCulture, $", {median / Median.Of(ofFirst.Select(timeOf)):F2} times the first host");
             Console.WriteLine(json
                 ? JsonSerializer.Serialize(
-                    new { signal = signal.ToString(), what, runs = times.Count, medianMs = median, minMs = min, maxMs = max, gapsMs = times })
+                    new { server, signal = signal.ToString(), what, runs = times.Count, medianMs = median, minMs = min, maxMs = max, gapsMs = times })
                 : string.Create(CultureInfo.InvariantCulture,
-                    $"{signal}: longest time without a {what}: median {median:F1} ms ({min:F1}-{max:F1}), {times.Count} runs"));
+                    $"{server}, {signal}: longest time without a {what}: median {median:F1} ms ({min:F1}-{max:F1}), {times.Count} runs{ratio}"));
         }
     }
 

@@ -6,22 +6,24 @@ using RaftKv.Bench.Processes;
 namespace RaftKv.Bench.Start;
 
 /// <summary>
-/// The life of three new instances of <c>bench/Service</c>. Each writes from the moment when all are ready, and at the end the leader is
-/// killed.
+/// The first seconds of a restarted instance of <c>bench/Service</c>, beside two warm ones. Each instance writes from the moment when it is
+/// ready, and at the end the leader is killed.
 /// </summary>
 /// <param name="Duration">Time from the first write until the kill.</param>
-/// <param name="Ready">Time from the start of the processes until all were ready.</param>
-/// <param name="Writes">The writes of the two other instances.</param>
+/// <param name="Ready">Time from the start of the restarted process until it was ready.</param>
+/// <param name="Writes">The writes of the restarted instance.</param>
 /// <param name="KilledAt">Timestamp of the kill.</param>
 internal sealed record ServiceRun(TimeSpan Duration, TimeSpan Ready, IReadOnlyList<ServiceRun.Write> Writes, long KilledAt)
 {
+    private const int MaxAttempts = 5;
     private static readonly TimeSpan AfterKill = TimeSpan.FromSeconds(1);
 
     /// <summary>The longest write that ended after the kill, in milliseconds.</summary>
     public double Gap => Writes.Where(write => write.End > KilledAt).Max(write => write.Time.TotalMilliseconds);
 
     /// <summary>Runs the instances with their data in a new directory, and deletes it.</summary>
-    public static async Task<ServiceRun> RunAsync(string program, TimeSpan duration, string directory, CancellationToken cancellation)
+    public static async Task<ServiceRun> RunAsync(
+        string program, TimeSpan warmUp, TimeSpan duration, string directory, CancellationToken cancellation)
     {
         string[] names = ["n1", "n2", "n3"];
         var members = string.Join(' ', names.Zip(LoopbackPorts.Free(names.Length), (name, port) => $"{name}=127.0.0.1:{port}"));
@@ -29,20 +31,29 @@ internal sealed record ServiceRun(TimeSpan Duration, TimeSpan Ready, IReadOnlyLi
         List<WorkerProcess> instances = [.. names.Select(name => new WorkerProcess(name, $"{name} \"{directory}/{name}\" {members}", program))];
         try
         {
-            var began = Stopwatch.GetTimestamp();
-            await Task.WhenAll(instances.Select(instance => instance.StartAsync())).WaitAsync(cancellation);
-            await AskAsync(instances, "leader");
-            var ready = Stopwatch.GetElapsedTime(began);
-            await AskAsync(instances, "write");
-            await Task.Delay(duration, cancellation);
+            await Task.WhenAll(instances.Select(StartAsync));
+            for (var attempt = 0; attempt < MaxAttempts; attempt++)
+            {
+                await Task.Delay(warmUp, cancellation);
+                var leader = await FindLeaderAsync();
+                var restarted = instances.Last(instance => instance != leader);
+                await AskAsync(restarted, "stop");
+                await restarted.StopAsync().WaitAsync(cancellation);
+                var ready = await StartAsync(restarted);
+                await Task.Delay(duration, cancellation);
 
-            var leader = (await AskAsync(instances[..1], "leader"))[0];
-            var killedAt = Stopwatch.GetTimestamp();
-            instances.First(instance => instance.Name == leader).Kill();
-            await Task.Delay(AfterKill, cancellation);
-            var answers = await AskAsync(instances.Where(instance => instance.Name != leader), "stop");
-            List<Write> writes = [.. answers.SelectMany(answer => MemoryMarshal.Cast<byte, Write>(Convert.FromBase64String(answer)).ToArray())];
-            return new ServiceRun(duration, ready, writes, killedAt);
+                // The restarted instance has to survive.
+                leader = await FindLeaderAsync();
+                if (leader == restarted)
+                    continue;
+                var killedAt = Stopwatch.GetTimestamp();
+                leader.Kill();
+                await Task.Delay(AfterKill, cancellation);
+                var writes = Convert.FromBase64String(await AskAsync(restarted, "stop"));
+                return new ServiceRun(duration, ready, MemoryMarshal.Cast<byte, Write>(writes).ToArray(), killedAt);
+            }
+
+            throw new InvalidOperationException("the restarted instance becomes the leader again and again");
         }
         finally
         {
@@ -50,8 +61,19 @@ internal sealed record ServiceRun(TimeSpan Duration, TimeSpan Ready, IReadOnlyLi
             Directory.Delete(directory, recursive: true);
         }
 
-        Task<string[]> AskAsync(IEnumerable<WorkerProcess> asked, string command) =>
-            Task.WhenAll(asked.Select(instance => instance.AskAsync(command))).WaitAsync(cancellation);
+        Task<string> AskAsync(WorkerProcess instance, string command) => instance.AskAsync(command).WaitAsync(cancellation);
+
+        async Task<WorkerProcess> FindLeaderAsync() => instances[Array.IndexOf(names, await AskAsync(instances[0], "leader"))];
+
+        async Task<TimeSpan> StartAsync(WorkerProcess instance)
+        {
+            var began = Stopwatch.GetTimestamp();
+            await instance.StartAsync().WaitAsync(cancellation);
+            await AskAsync(instance, "leader");
+            var ready = Stopwatch.GetElapsedTime(began);
+            await AskAsync(instance, "write");
+            return ready;
+        }
     }
 
     /// <summary>Returns the latencies of the writes that began between two times after the first, and ended before the kill.</summary>

@@ -7,7 +7,7 @@ using Spectre.Console;
 
 namespace RaftKv.Bench.Start;
 
-/// <summary>Command <c>start</c>: measures latency and failover in the first seconds of a service that embeds a node.</summary>
+/// <summary>Command <c>start</c>: measures latency and failover in the first seconds of a restarted instance of a service.</summary>
 public static class StartCommand
 {
     /// <summary>Creates the command.</summary>
@@ -17,8 +17,12 @@ public static class StartCommand
         services.AcceptExistingOnly();
         var seconds = new Option<string>("--seconds") { Description = "N,... ages at which a run ends", DefaultValueFactory = _ => "1,10,30,60" };
         var rounds = new Option<int>("--rounds") { Description = "runs of each build and age", DefaultValueFactory = _ => 3 };
+        var warmUp = new Option<uint>("--warm-up") { Description = "seconds of writes before the restart", DefaultValueFactory = _ => 20 };
         var sync = DataDisk.CreateOption();
-        var command = new Command("start", "measure the first seconds of services that embed a node, in turns") { services, seconds, rounds, sync };
+        var command = new Command("start", "measure a restarted instance of a service beside two warm ones; several builds in turns")
+        {
+            services, seconds, rounds, warmUp, sync,
+        };
         command.SetAction(async (parsed, cancellation) =>
         {
             List<int> ages = [.. parsed.GetValue(seconds)!.Split(',')
@@ -52,7 +56,8 @@ public static class StartCommand
                 foreach (var (round, age, program) in steps)
                 {
                     onStep($"round {round}: {age} s of {Markup.Escape(program)}");
-                    runs[program].Add(await ServiceRun.RunAsync(program, TimeSpan.FromSeconds(age), Path.Combine(directory, "run"), stop));
+                    runs[program].Add(await ServiceRun.RunAsync(
+                        program, TimeSpan.FromSeconds(parsed.GetValue(warmUp)), TimeSpan.FromSeconds(age), Path.Combine(directory, "run"), stop));
                 }
             }
         });
