@@ -4,6 +4,7 @@ using RaftKv.Consensus.Groups.Status;
 using RaftKv.Consensus.Raft;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Locks;
+using RaftKv.Hosting.Node;
 using RaftKv.Hosting.Remote;
 using RaftKv.Hosting.Requests;
 using RaftKv.Testing.Machines;

@@ -14,7 +14,7 @@ public readonly record struct FollowerStatus(ulong MatchIndex, bool? CanLead, bo
     /// <summary>Latest <see cref="OwnerState.StateRequest"/> of the follower.</summary>
     public StateRequest StateRequest { get; init; }
 
-    /// <summary>Number of voters that the follower is not connected to, as it last reported.</summary>
+    /// <summary>Latest <see cref="HeartbeatAcknowledged.LostVoters"/> of the follower.</summary>
     public int LostVoters { get; init; }
 
     /// <summary>

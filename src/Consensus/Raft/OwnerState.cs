@@ -20,6 +20,12 @@ public sealed class OwnerState
     public bool CanLead { get; set; } = true;
 
     /// <summary>
+    /// True while this node would be a slow leader, because its code is not compiled yet. Heartbeat responses tell the leader. The replica
+    /// still campaigns and accepts transfers. Set by <see cref="RaftCore.SetWarmingUp"/>.
+    /// </summary>
+    public bool IsWarmingUp { get; internal set; }
+
+    /// <summary>
     /// True while this node's disk has space for removals only. Heartbeat responses tell the leader. The group does not become quiescent
     /// meanwhile, so the leader also learns of the end.
     /// </summary>

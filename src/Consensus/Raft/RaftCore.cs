@@ -260,6 +260,16 @@ public sealed class RaftCore
             _state.Follower.ReportToLeader();
     }
 
+    /// <summary>Sets <see cref="OwnerState.IsWarmingUp"/>. Reports a change to the leader at once: an idle group has no heartbeats.</summary>
+    public void SetWarmingUp(bool isWarmingUp)
+    {
+        if (Owner.IsWarmingUp == isWarmingUp)
+            return;
+        Owner.IsWarmingUp = isWarmingUp;
+        if (_state.Role == RaftRole.Follower && !_state.IsWithdrawn)
+            _state.Follower.ReportToLeader();
+    }
+
     /// <summary>The connection to a node is lost. If the leader is on that node, this replica campaigns at once.</summary>
     public void OnPeerDisconnected(ulong node, long now)
     {

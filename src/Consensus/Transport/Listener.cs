@@ -309,16 +309,18 @@ internal sealed class Listener : IAsyncDisposable
     /// Attaches a liveness connection to the connection with its number. A client that does not know the number has
     /// no effect.
     /// </summary>
-    private async Task AttachLivenessConnectionAsync(Connection connection, PooledBuffer? payload)
+    private Task AttachLivenessConnectionAsync(Connection connection, PooledBuffer? payload)
     {
         using (payload)
         {
+            // Not awaited: the runtime would compile the continuation in the first failover, because the warm-up has no listener.
             if (payload?.Length == LivenessConnection.Bytes && LivenessConnection.Read(payload.Span) is var (number, sender)
                 && _findPeer(sender) is { } peer)
-                await peer.WatchLivenessConnectionAsync(connection, number);
+                return peer.WatchLivenessConnectionAsync(connection, number);
         }
 
         connection.Dispose();
+        return Task.CompletedTask;
     }
 
     private async Task AnswerJoinAsync(Connection connection, PooledBuffer? request, CancellationToken cancellation)

@@ -191,10 +191,11 @@ internal sealed partial class Peer : IAsyncDisposable
         refusal.Sender == Number && !_own.Current.IsFinal ? ReportRefusalAsync(refusal, remote) : Task.CompletedTask;
 
     /// <summary>
-    /// Uses a connection as the liveness connection of the one with this number, which is closed when it ends.
+    /// Uses a connection as the liveness connection of the one with this number, which is closed when it ends. Takes ownership of it.
     /// </summary>
     public async Task WatchLivenessConnectionAsync(Connection livenessConnection, ulong number)
     {
+        using var owned = livenessConnection;
         if (_active is not { } connection || connection.Number != number || !connection.TryAttachLivenessConnection(livenessConnection))
             return;
         livenessConnection.ContinueOnReactor();

@@ -49,7 +49,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
     /// <param name="node">The parts that exist before the start.</param>
     /// <param name="open">The open parts. This object closes them.</param>
     /// <param name="loggers">Creates the loggers.</param>
-    /// <param name="isInMemory">True for a node of a test cluster, which has no real disk to scrub.</param>
+    /// <param name="isInMemory">True for a node of a test cluster, which has no real disk to scrub, and needs no warm-up.</param>
     /// <param name="firstReady">Completed when the node is ready for the first time.</param>
     /// <param name="stopping">Ends the keepers and the archive. It must have fired before <see cref="DisposeAsync"/>.</param>
     public RunningNode(
@@ -67,7 +67,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
         _timer = new RoundTimer(node.Clock, RunKeepers);
         _membership = new MembershipKeeper(node.Members, open, node.Options, _logger);
         _refusedTenants = new RefusedTenants(node.Catalogue, Runtime);
-        _keepers = new KeeperLoop(CreateKeepers(firstReady), CreateLeaderKeepers, Task.Run, LogDefect, stopping);
+        _keepers = new KeeperLoop(CreateKeepers(firstReady, isInMemory), CreateLeaderKeepers, Task.Run, LogDefect, stopping);
         Clients = new ClientPort(Runtime, node.Tenants, node.Audit)
         {
             Identity = () => open.Own.Current,
@@ -255,7 +255,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
         _node.Members.Admission.AnswerAsync(request, names, cancellationToken);
 
     /// <summary>Creates the keepers that run on every node.</summary>
-    private IKeeper[] CreateKeepers(TaskCompletionSource firstReady)
+    private IKeeper[] CreateKeepers(TaskCompletionSource firstReady, bool isInMemory)
     {
         var options = _node.Options;
         var absences = new AbsenceKeeper(Runtime);
@@ -274,6 +274,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
             new CommandsKeeper(options.Commands, _node.Commands, Open, _node.Catalogue),
             new DamagedStores(Open, _node.Files, _logger),
             new DirectoryKeeper(Open),
+            new WarmUpKeeper(Runtime, isInMemory ? null : WarmUp.OfProcess, firstReady.Task, _node.Clock, _logger),
             new ReadinessKeeper(Open, () => DescribeReadiness().Explain(Describe()), _timer, firstReady, _logger),
         ];
     }

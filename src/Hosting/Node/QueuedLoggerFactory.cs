@@ -71,8 +71,9 @@ internal sealed partial class QueuedLoggerFactory : ILoggerFactory
 
             void Write(object? _)
             {
+                // With a boxed state, the runtime compiles the application's loggers once, and not for each new kind of message in a failover.
                 if (inner.IsEnabled(logLevel))
-                    inner.Log(logLevel, eventId, state, exception, formatter);
+                    inner.Log<object?>(logLevel, eventId, state, exception, (boxed, failure) => formatter((TState)boxed!, failure));
                 else
                     Volatile.Write(ref _disabledUntil[(int)logLevel], Environment.TickCount64 + DisabledTime);
             }

@@ -156,6 +156,8 @@ internal static class LayerRules
         ("src/Hosting/Node/Discovery", [.. Client, $"{Hosting}/Catalogue", $"{Hosting}/Node"]),
         ("src/Hosting/Node/Repair", [.. Client, $"{Hosting}/Node"]),
         ("src/Hosting/Node/Start", [.. Client, $"{Hosting}/Node*"]),
+        ("src/Hosting/Node/InMemory", [$"{Engine}*", $"{Consensus}*"]),
+        ("src/Hosting/Node/WarmUp", [.. Client, $"{Hosting}/Node*"]),
         ("src/Hosting/Commands/Announcements", [.. Client, $"{Hosting}/Commands", $"{Hosting}/Catalogue", $"{Hosting}/Node"]),
         ("src/Hosting/Tenants", [.. Client, $"{Hosting}/Watches", $"{Hosting}/Catalogue", $"{Hosting}/Audit", $"{Hosting}/Node"]),
         ("src/Hosting/Cluster", [.. Client, $"{Hosting}/Catalogue", $"{Hosting}/Audit", $"{Hosting}/Node*", $"{Hosting}/Tenants",

@@ -7,7 +7,6 @@ using RaftKv.Engine.Store;
 using RaftKv.Engine.Store.Checkpoints;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Node;
-using RaftKv.Testing.Machines;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Unit.Groups;
 using Xunit;

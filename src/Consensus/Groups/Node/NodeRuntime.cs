@@ -306,6 +306,13 @@ public sealed class NodeRuntime : IOperationExecutor, IAsyncDisposable
             shard.Inbox.Post(shard.Context.Replicas.ScheduleAll);
     }
 
+    /// <summary>Sets whether the node is warming up. Balancing gives it no leadership meanwhile.</summary>
+    internal void SetWarmingUp(bool isWarmingUp)
+    {
+        foreach (var shard in _shards)
+            shard.Inbox.Post(() => shard.Balancer.SetWarmingUp(isWarmingUp));
+    }
+
     /// <summary>
     /// Accepts only nodes whose programs know a feature level. Nodes with an earlier program are disconnected before
     /// this method returns.

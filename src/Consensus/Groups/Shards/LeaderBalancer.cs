@@ -16,6 +16,7 @@ namespace RaftKv.Consensus.Groups.Shards;
 /// Invariant: a leadership is transferred to a preferred node only if that node reaches as many voters as this one. Two nodes can refuse each
 /// other while both reach a third one. If one of them led, the requests of the other would arrive through the third one, and the leadership
 /// would follow them there (CutLinkTests).
+/// Invariant: a node that is warming up gets a leadership only from a node that must not lead (LeadershipTests).
 /// Invariant: a change of load moves a leadership only after it has lasted for a while (GroupTests).
 /// </remarks>
 internal sealed class LeaderBalancer(ReplicaContext context)
@@ -50,6 +51,7 @@ internal sealed class LeaderBalancer(ReplicaContext context)
     private readonly Func<ulong, long> _reachable = replica => ReplicaId.NodeOf(replica) is var node
         && (node == context.Configuration.Self || context.IsConnected(node)) ? 1 : 0;
     private int _nextSuccessor;
+    private bool _isWarmingUp;
     private volatile bool _hasToTransfer;
 
     public long NextDeadline { get; private set; } = long.MinValue;
@@ -79,6 +81,20 @@ internal sealed class LeaderBalancer(ReplicaContext context)
 
         _candidates.Remove(node);
     }
+
+    /// <summary>Tells the leaders of the shard's groups whether this node is warming up.</summary>
+    public void SetWarmingUp(bool isWarmingUp)
+    {
+        _isWarmingUp = isWarmingUp;
+        foreach (var replica in context.Replicas)
+        {
+            replica.Core.SetWarmingUp(isWarmingUp);
+            replica.Schedule();
+        }
+    }
+
+    /// <summary>Called when the shard gets a replica.</summary>
+    public void OnAdded(Replica replica) => replica.Core.SetWarmingUp(_isWarmingUp);
 
     /// <summary>Forgets a group that has left this node.</summary>
     public void OnGroupRemoved(uint group)
@@ -151,6 +167,7 @@ internal sealed class LeaderBalancer(ReplicaContext context)
             var status = core.StatusOf(preferred);
             if (status.CanLead == false)
                 candidate.SteadySince = now;
+            // A node that is warming up reports more lost voters than any other.
             if (status is not { CanLead: true, IsCaughtUp: true } || status.LostVoters > core.LostVoters)
                 continue;
             var steady = context.Configuration.SteadyBeforeLeading;

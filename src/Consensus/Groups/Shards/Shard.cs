@@ -183,6 +183,7 @@ internal sealed partial class Shard : IWalCompletion
         if (Remotes.Remove(replica.Group) is { } remote)
             replica.AdoptRequests(remote);
         _peers.OnAdded(replica);
+        Balancer.OnAdded(replica);
         replica.UpdateAcceptsLeadership();
         replica.Publish();
         replica.Schedule();

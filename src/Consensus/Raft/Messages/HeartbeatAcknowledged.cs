@@ -7,6 +7,12 @@ public sealed record HeartbeatAcknowledged : Message
     /// <summary>Feature level from which on followers set <see cref="IsShortOfSpace"/>.</summary>
     public const int SpaceLevel = 4;
 
+    /// <summary>
+    /// Value of <see cref="LostVoters"/> from a node that is warming up. A leader prefers no follower that reaches fewer voters than itself,
+    /// so leaders of earlier versions wait for the warm-up too.
+    /// </summary>
+    public const byte WarmingUp = byte.MaxValue;
+
     /// <summary>SentAt of the heartbeat; <see cref="long.MinValue"/> if this response grants no lease.</summary>
     public required long SentAtEcho { get; set; }
 
@@ -24,7 +30,7 @@ public sealed record HeartbeatAcknowledged : Message
     /// <summary>See <see cref="OwnerState.StateRequest"/>.</summary>
     public StateRequest StateRequest { get; set; }
 
-    /// <summary>Number of voters that the follower is not connected to, up to 255. 0 at feature level 0.</summary>
+    /// <summary>Number of voters that the follower is not connected to, or <see cref="WarmingUp"/>. 0 at feature level 0.</summary>
     public byte LostVoters { get; set; }
 
     /// <summary>See <see cref="OwnerState.IsShortOfSpace"/>.</summary>

@@ -178,7 +178,9 @@ internal sealed class Follower(RaftState state)
         response.IsShortOfSpace = state.Owner.IsShortOfSpace;
         response.StateMark = state.Owner.StateMark;
         response.StateRequest = state.Owner.IsLeaderUpgraded ? state.Owner.StateRequest : StateRequest.None;
-        response.LostVoters = state.Owner.IsLeaderUpgraded ? (byte)Math.Min(state.LostVoters, byte.MaxValue) : (byte)0;
+        response.LostVoters = !state.Owner.IsLeaderUpgraded ? (byte)0
+            : state.Owner.IsWarmingUp ? HeartbeatAcknowledged.WarmingUp
+            : (byte)Math.Min(state.LostVoters, byte.MaxValue);
         state.SendInTerm(response);
     }
 

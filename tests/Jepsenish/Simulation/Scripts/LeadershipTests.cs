@@ -24,6 +24,45 @@ public sealed class LeadershipTests
         Stage.Assert(stage.Now - begun < Stage.ElectionTimeout, $"it leads after {Show(stage.Now - begun)}");
     });
 
+    /// <summary>The group is idle when the warm-up ends, so no heartbeat asks the node.</summary>
+    [Fact]
+    public void A_restarted_node_gets_its_leadership_back_when_it_is_warm() =>
+    Stage.Play(Stage.Nodes(3) with { SteadyBeforeLeading = Second }, stage =>
+    {
+        stage.Pass(3 * Second);
+        var preferred = stage.AwaitLeader();
+        stage.Kill(preferred);
+        var leader = stage.AwaitLeader(otherThan: preferred);
+        stage.Start(preferred);
+        stage.Until(() => preferred.Process is { IsAlive: true }, "it runs again");
+        preferred.Process!.Node.Runtime.SetWarmingUp(true);
+        // A new leader keeps a group for about ten seconds in any case.
+        stage.Pass(20 * Second);
+        Stage.Assert(stage.AwaitLeader() == leader, "the node leads while it warms up");
+        preferred.Process.Node.Runtime.SetWarmingUp(false);
+        stage.Until(() => preferred.Process.Leads(1), "the warm node leads", 2 * Second);
+    });
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void A_node_that_warms_up_replaces_a_leader_that_is_killed_or_stops(bool isKilled) => Stage.Play(Stage.Nodes(3), stage =>
+    {
+        var leader = stage.AwaitLeader();
+        foreach (var other in stage.Others(leader))
+            other.Process!.Node.Runtime.SetWarmingUp(true);
+        stage.Pass(Second);
+        if (!isKilled)
+        {
+            leader.Process!.Node.Runtime.Shutdown.PrepareStop();
+            stage.AwaitLeader(otherThan: leader);
+        }
+
+        stage.Kill(leader);
+        stage.AwaitLeader(otherThan: leader);
+        stage.Start(leader);
+    });
+
     /// <summary>Otherwise the node would start the log time without the wall clocks of nodes that start together with it.</summary>
     [Fact]
     public void The_only_voter_of_a_group_leaves_the_other_nodes_time_to_start() => Stage.Play(Stage.Nodes(2), stage =>

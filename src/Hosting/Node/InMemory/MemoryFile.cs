@@ -1,6 +1,6 @@
 using RaftKv.Engine.Io;
 
-namespace RaftKv.Testing.Machines;
+namespace RaftKv.Hosting.Node;
 
 /// <summary>A file of a <see cref="MemoryDisk"/>. All users of the file share this object. Thread-safe.</summary>
 internal sealed class MemoryFile : IFile

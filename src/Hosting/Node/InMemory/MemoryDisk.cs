@@ -1,7 +1,7 @@
 using RaftKv.Consensus.Groups.Node;
 using RaftKv.Engine.Io;
 
-namespace RaftKv.Testing.Machines;
+namespace RaftKv.Hosting.Node;
 
 /// <summary>
 /// A disk in memory. It keeps everything that was written, like a real one whose machine goes on when a process is killed. Thread-safe.

@@ -1,9 +1,9 @@
 using RaftKv.Consensus.Transport.Introductions;
 
-namespace RaftKv.Testing.Machines;
+namespace RaftKv.Hosting.Node;
 
 /// <summary>
-/// Connects the nodes of a test cluster without sockets. Nodes introduce themselves by the same rules as over TCP. A connection stands at
+/// Connects the nodes of one process without sockets. Nodes introduce themselves by the same rules as over TCP. A connection stands at
 /// once, and both ends learn of its end at once. Thread-safe.
 /// </summary>
 internal sealed class MemoryNetwork

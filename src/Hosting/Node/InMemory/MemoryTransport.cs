@@ -3,7 +3,7 @@ using RaftKv.Consensus.Transport;
 using RaftKv.Consensus.Transport.Introductions;
 using RaftKv.Engine.Buffers;
 
-namespace RaftKv.Testing.Machines;
+namespace RaftKv.Hosting.Node;
 
 /// <summary>A node's end of a <see cref="MemoryNetwork"/>. The sender's thread puts a frame into the receiver's inbox. Thread-safe.</summary>
 internal sealed class MemoryTransport(MemoryNetwork network, HandshakeRules rules, ITransportHandler handler) : ITransport
