@@ -23,6 +23,7 @@ internal sealed class StoredQueue
 
     private readonly byte[] _prefix;
     private readonly byte[] _keys;
+    private readonly int _hash;
 
     // Also has the keys to which messages move. Null for dead letters, which stay where they are.
     private readonly byte[]? _keysWithDeadLetters;
@@ -31,6 +32,7 @@ internal sealed class StoredQueue
     {
         (Client, Prefix, Options, _prefix) = (client, prefix, options, Encoding.UTF8.GetBytes(prefix));
         (DueKey, _keys) = (QueueKeys.DueOf(_prefix), QueueKeys.Encode(_prefix));
+        _hash = HashCode.Combine(client.Name, prefix);
         _keysWithDeadLetters = prefix.EndsWith(DeadPrefixOf(""), StringComparison.Ordinal)
             ? null : QueueKeys.Encode(_prefix, QueueKeys.DeadOf(_prefix));
     }
@@ -233,7 +235,7 @@ internal sealed class StoredQueue
     public override bool Equals(object? obj) => obj is StoredQueue other && HasSameKeys(other)
         && (Options.MaxAttempts, Options.LeaseTime) == (other.Options.MaxAttempts, other.Options.LeaseTime);
 
-    public override int GetHashCode() => HashCode.Combine(Client.Name, Prefix);
+    public override int GetHashCode() => _hash;
 
     private static string DeadPrefixOf(string prefix) => Encoding.UTF8.GetString(QueueKeys.DeadOf(Encoding.UTF8.GetBytes(prefix)));
 

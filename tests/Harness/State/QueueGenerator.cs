@@ -14,7 +14,18 @@ internal static class QueueGenerator
             case 0:
                 QueuePeekCommand.Encode(into, random.Next(2) == 0 ? key() : QueueKeys.DueOf("q"u8));
                 break;
-            case 1 or 2:
+            case 1:
+                using (PooledBuffer take = new(), add = new(), messages = new())
+                {
+                    QueueTakeCommand.Encode(take, Keys(hasTarget: true), random.Next(3), random.Next(1, 4), random.Next(3), random.Next(1, 9));
+                    QueueAddCommand.Encode(add, QueueKeys.Encode("q"u8), value, random.Next(2), random.Next(2) == 0 ? [] : "id"u8);
+                    for (var i = random.Next(3); i > 0; i--)
+                        QueueExchangeCommand.AddMessage(messages, add.Span);
+                    QueueExchangeCommand.Encode(into, take.Span, [], messages.Span);
+                }
+
+                break;
+            case 2:
                 QueueTakeCommand.Encode(into, Keys(hasTarget: true), random.Next(1, 3), random.Next(1, 4), random.Next(3), random.Next(1, 9), "e"u8);
                 break;
             case 3:

@@ -12,8 +12,8 @@ public sealed class QueueStepTests
     private static readonly string Value = new('v', 100);
 
     [Theory]
-    [InlineData(3, 86, 22, 54, 11_500)]
-    [InlineData(4, 45, 15, 30, 2_500)]
+    [InlineData(3, 12, 22, 20, 11_500)]
+    [InlineData(4, 6, 15, 7, 2_500)]
     public void A_message_with_three_commands_of_its_own_takes_bounded_steps(int level, double reads, double writes, double descents, double bytes)
     {
         using var counter = CreateBacklog(level);
@@ -26,8 +26,8 @@ public sealed class QueueStepTests
     }
 
     [Theory]
-    [InlineData(1, 24, 8, 18, 1_100)]
-    [InlineData(64, 5.2, 2.1, 4.1, 200)]
+    [InlineData(1, 6, 8, 7, 1_100)]
+    [InlineData(64, 5, 2.1, 2.2, 130)]
     public void Messages_that_share_a_command_take_few_steps(int size, double reads, double writes, double descents, double bytes)
     {
         using var counter = CreateBacklog(4);

@@ -132,6 +132,7 @@ public readonly ref struct QueueExchangeCommand : ICommand<QueueExchangeCommand>
     private long EstimateCost(StoredRecords records)
     {
         var steps = Take.Count == 0 ? 0 : Take.Steps;
-        return QueueKeys.EstimateCost(records, Take.Keys, Math.Max(steps, Math.Max(MessageCount, DeliveryCount)), steps);
+        new ByteReader(Take.Keys).TryReadBytes(out var first);
+        return QueueKeys.EstimateCost(records, Take.Keys, 1, steps) + records.GetChangeCost(first, steps + MessageCount + DeliveryCount);
     }
 }
