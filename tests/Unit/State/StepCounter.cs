@@ -18,7 +18,7 @@ internal sealed class StepCounter : IDisposable
         new(StoreFixture.Small with { PageBytes = 16 << 20, MemoryBytes = 64 << 20, SegmentBytes = 16 << 20, CompactionFloor = 1 << 30 });
 
     private readonly PooledBuffer _command = new();
-    private readonly PooledBuffer _result = new();
+    private readonly PooledBuffer _result = new(64 << 10);
     private long _allocated;
 
     public StepCounter(int level = FeatureLevel.Current)
