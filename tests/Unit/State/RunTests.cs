@@ -3,9 +3,11 @@ using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Lists;
+using RaftKv.Engine.State.Commands.Streams;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
 using RaftKv.Engine.State.Partitions;
+using RaftKv.Engine.State.Streams;
 using RaftKv.Engine.Store;
 using RaftKv.Tests.Harness.State;
 using Xunit;
@@ -49,6 +51,38 @@ public sealed class RunTests : IDisposable
             _group.Apply(Push(end, i % 2 == 0 ? 1 : otherLength));
         _group.Run(into => ListRemoveCommand.Encode(into, "l"u8, end, long.MaxValue, new byte[otherLength]));
         Assert.InRange(_group.State.DataBytes(Elements) / 1_000, 11, 32);
+    }
+
+    [Fact]
+    public void A_run_loses_its_zeros_when_it_is_no_longer_the_first()
+    {
+        _group.Apply(Push(ListEnd.First, 2_000));
+        for (var i = 0; i < 200; i++)
+        {
+            _group.Apply(Push(ListEnd.First, 1));
+            _group.Apply(Push(ListEnd.First, 500));
+            _group.Apply(into => ListPopCommand.Encode(into, "l"u8, ListEnd.First));
+            _group.Apply(into => ListSetCommand.Encode(into, "l"u8, 0, "ab"u8));
+        }
+
+        Assert.Equal(1, _group.Run(into => ListRemoveCommand.Encode(into, "l"u8, ListEnd.Last, 1, new byte[2_000])).Number);
+        Assert.InRange(_group.State.DataBytes(Elements) / 200, 12, 40);
+    }
+
+    [Fact]
+    public void An_entry_is_charged_once_for_each_run_that_it_writes()
+    {
+        _group.AddEntries("s", 1_000, bytes: 170);
+        _group.Apply(CollectionCommands.PushValues("l", 20_000, 0));
+        var runs = Enumerable.Range(0, 190).ToList();
+        _group.Run(into => StreamRemoveCommand.EncodeDelete(into, "s"u8, [.. runs.Select(i => new StreamId((5 * (ulong)i) + 1, 0))]));
+        Assert.InRange(_group.Machine.TouchedBytes, 170_000, 210_000);
+        _group.Run(StreamDriver.Batch(runs.Select(i => Set(103 * i))));
+        Assert.InRange(_group.Machine.TouchedBytes, 170_000, 210_000);
+        _group.Run(StreamDriver.Batch(runs.Select(Set)));
+        Assert.InRange(_group.Machine.TouchedBytes, 1, 20_000);
+
+        static Action<PooledBuffer> Set(int index) => into => ListSetCommand.Encode(into, "l"u8, index, []);
     }
 
     [Fact]

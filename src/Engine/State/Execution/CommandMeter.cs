@@ -6,7 +6,11 @@ namespace RaftKv.Engine.State.Execution;
 /// </summary>
 internal sealed class CommandMeter(SlicedState work)
 {
+    /// <summary>Bytes of runs that have no cost. The few runs at the ends of a list or stream are mostly overwritten in place.</summary>
+    private const int FreeRunBytes = 4 << 10;
+
     private int _accesses;
+    private long _runBytes;
 
     /// <summary>Bytes read so far. Scans use it to stop before they reach a ceiling.</summary>
     public long ReadBytes { get; private set; }
@@ -14,7 +18,7 @@ internal sealed class CommandMeter(SlicedState work)
     public long WrittenBytes { get; private set; }
 
     /// <summary>Bytes read and written so far. This is the command's cost, however short its encoding is.</summary>
-    public long TouchedBytes => ReadBytes + WrittenBytes;
+    public long TouchedBytes => ReadBytes + Math.Max(WrittenBytes, _runBytes - FreeRunBytes);
 
     /// <summary>True once the command would exceed a ceiling. It has no effect from then on.</summary>
     public bool IsExceeded { get; private set; }
@@ -27,7 +31,7 @@ internal sealed class CommandMeter(SlicedState work)
 
     public int AccessesLeft => CommandLimits.AccessCeiling - _accesses;
 
-    public void Reset() => (ReadBytes, WrittenBytes, _accesses, IsExceeded) = (0, 0, 0, false);
+    public void Reset() => (ReadBytes, WrittenBytes, _runBytes, _accesses, IsExceeded) = (0, 0, 0, 0, false);
 
     public void Exceed(CeilingKind ceiling)
     {
@@ -56,6 +60,9 @@ internal sealed class CommandMeter(SlicedState work)
             Exceed(CeilingKind.Reads);
         return !IsExceeded;
     }
+
+    /// <summary>Counts a written run with its unchanged elements. They have a cost, but count against no ceiling.</summary>
+    public void CountRun(int bytes) => _runBytes += bytes;
 
     /// <summary>Counts bytes to write. Returns false if there are too many.</summary>
     public bool CountWritten(long bytes)

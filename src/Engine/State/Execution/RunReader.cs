@@ -49,6 +49,9 @@ internal sealed class RunReader(StagedState state) : IDisposable
     /// <summary>Length of the current run's value, with its zeros.</summary>
     public int RunLength => _run.Length;
 
+    /// <summary>Revision of the current run.</summary>
+    public ulong RunRevision { get; private set; }
+
     /// <summary>True if the current record is a run that a query has not fetched yet.</summary>
     public bool IsPlaceholder { get; private set; }
 
@@ -210,7 +213,8 @@ internal sealed class RunReader(StagedState state) : IDisposable
         Count = Math.Min(_key.Length, 1);
         if (Count == 0 || listed.Kind != ValueKind.Run)
             return Count > 0;
-        state.Read(_space, Key, _run, out _);
+        state.Read(_space, Key, _run, out var header);
+        RunRevision = header.Revision;
         IsPlaceholder = !RunHead.TryRead(ValueKind.Run, _run.Span, _run.Length, out var head);
         Count = IsPlaceholder ? FillPlaceholder() : head.Count;
         var run = _run.Span;

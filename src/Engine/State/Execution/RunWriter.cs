@@ -64,6 +64,8 @@ internal sealed class RunWriter(CommandContext context, RunReader runs) : IDispo
             return first;
         }
 
+        if (runs.Count == 0)
+            ShrinkFirstRun();
         var end = first + 1;
         while (end < changes.Count && runs.Covers(changes.NameAt(end)) && runs.Reaches(KeyOf(changes.NameAt(end))))
             end++;
@@ -89,6 +91,15 @@ internal sealed class RunWriter(CommandContext context, RunReader runs) : IDispo
         _offsets.Dispose();
         _key.Dispose();
         _value.Dispose();
+    }
+
+    /// <summary>Applies rule 3 to the first run of a list, before which a new record is about to be written.</summary>
+    private void ShrinkFirstRun()
+    {
+        if (runs.TryGetKeyAt(0, _key) && runs.IsRun && runs.Slice(0, runs.Count) is var elements
+            && 2 * (RunHead.Size + elements.Length) < runs.RunLength)
+            WriteRun(runs.Key, elements, runs.Count, RunHead.Size + elements.Length);
+        runs.Forget();
     }
 
     private void BeginMerge(bool isPrepending)
@@ -168,13 +179,20 @@ internal sealed class RunWriter(CommandContext context, RunReader runs) : IDispo
         var fitsOld = used <= oldLength;
         var keepsLength = fitsOld && (2 * used >= oldLength || (isLast && elements.Length >= runs.Slice(0, runs.Count).Length));
         var length = keepsLength ? oldLength : !IsAtEnd(key, isLast) ? used : fitsOld ? oldLength : RunHead.MaxLength;
+        WriteRun(key, elements, count, length);
+        if (length != oldLength || runs.RunRevision != context.Revision)
+            context.Meter.CountRun(length);
+        Padding += length == oldLength ? 0 : length - used;
+        _isFirst = false;
+    }
+
+    private void WriteRun(ReadOnlySpan<byte> key, ReadOnlySpan<byte> elements, int count, int length)
+    {
         var value = _value.GetSpan(length)[..length];
         new RunHead(count, elements.Length - (count * ElementRun.LengthBytes)).Write(value);
         elements.CopyTo(value[RunHead.Size..]);
-        value[used..].Clear();
+        value[(RunHead.Size + elements.Length)..].Clear();
         Write(key, ValueKind.Run, value);
-        Padding += length == oldLength ? 0 : length - used;
-        _isFirst = false;
     }
 
     private bool IsAtEnd(ReadOnlySpan<byte> key, bool isLast) =>
