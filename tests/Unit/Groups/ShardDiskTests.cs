@@ -3,12 +3,15 @@ using RaftKv.Consensus.Raft;
 using RaftKv.Consensus.Raft.Messages;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Io;
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
 using RaftKv.Engine.Wal.Write;
 using RaftKv.Tests.Harness.Store;
+using RaftKv.Tests.Unit.State;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Groups;
@@ -217,6 +220,47 @@ public class ShardDiskTests
         var removed = node.Delete("k");
         node.Run(10);
         Assert.Equal(OperationStatus.Completed, removed.Status);
+    }
+
+    [Fact]
+    public void A_removal_is_refused_while_the_disk_has_no_room_for_its_runs()
+    {
+        using var node = new ShardFixture { FeatureLevel = FeatureLevel.Current };
+        node.Run(700);
+        node.Answer(StreamDriver.Create("s", 25_000, bytes: 170));
+        node.Store.DiskRoom = new DiskRoom(0, 4 << 20, 0, false);
+        var refused = node.Ask(StreamDriver.DeleteEveryFifth(5_000));
+        node.Run(10);
+        Assert.Contains("send fewer at once", refused.Reason, StringComparison.Ordinal);
+        Assert.Equal(2_000, new CommandResult(node.Answer(StreamDriver.DeleteEveryFifth(2_000))).Number);
+        node.Store.DiskRoom = new DiskRoom(0, 6 << 20, 0, false);
+        Assert.Equal(3_000, new CommandResult(node.Answer(StreamDriver.DeleteEveryFifth(5_000))).Number);
+    }
+
+    [Fact]
+    public void A_follower_stays_behind_while_its_disk_has_no_room_for_the_runs_of_a_removal()
+    {
+        using var node = new ShardFixture(members: 3, sliceWork: int.MaxValue);
+        Append(into => SetFeatureLevelCommand.Encode(into, FeatureLevel.Current));
+        Append(StreamDriver.Create("s", 25_000, bytes: 170));
+        node.Store.DiskRoom = new DiskRoom(0, 4 << 20, 0, false);
+        Assert.Equal(2UL, Append(StreamDriver.DeleteEveryFifth(5_000)));
+        node.Store.DiskRoom = new DiskRoom(0, 6 << 20, 0, false);
+        Assert.Equal(3UL, Append(StreamDriver.DeleteEveryFifth(5_000)));
+
+        ulong Append(Action<PooledBuffer> encode)
+        {
+            using var command = new PooledBuffer();
+            encode(command);
+            var last = node.Replica.Core.LastIndex;
+            node.Hear(new AppendEntries
+            {
+                From = 3, To = 1, Term = 1, PreviousIndex = last, PreviousTerm = Math.Min(last, 1), CommitIndex = last + 1,
+                Entries = [new LogEntry(last + 1, 1, EntryKind.Command, 1_000_000, command.Span.ToArray())],
+            });
+            node.Run(10);
+            return node.Replica.Core.LastIndex;
+        }
     }
 
     [Fact]

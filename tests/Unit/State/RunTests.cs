@@ -3,11 +3,11 @@ using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Lists;
-using RaftKv.Engine.State.Commands.Streams;
+using RaftKv.Engine.State.Commands.Transactions;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
 using RaftKv.Engine.State.Partitions;
-using RaftKv.Engine.State.Streams;
+using RaftKv.Engine.State.Transactions;
 using RaftKv.Engine.Store;
 using RaftKv.Tests.Harness.State;
 using Xunit;
@@ -75,7 +75,7 @@ public sealed class RunTests : IDisposable
         _group.AddEntries("s", 1_000, bytes: 170);
         _group.Apply(CollectionCommands.PushValues("l", 20_000, 0));
         var runs = Enumerable.Range(0, 190).ToList();
-        _group.Run(into => StreamRemoveCommand.EncodeDelete(into, "s"u8, [.. runs.Select(i => new StreamId((5 * (ulong)i) + 1, 0))]));
+        _group.Run(StreamDriver.DeleteEveryFifth(runs.Count));
         Assert.InRange(_group.Machine.TouchedBytes, 170_000, 210_000);
         _group.Run(StreamDriver.Batch(runs.Select(i => Set(103 * i))));
         Assert.InRange(_group.Machine.TouchedBytes, 170_000, 210_000);
@@ -83,6 +83,48 @@ public sealed class RunTests : IDisposable
         Assert.InRange(_group.Machine.TouchedBytes, 1, 20_000);
 
         static Action<PooledBuffer> Set(int index) => into => ListSetCommand.Encode(into, "l"u8, index, []);
+    }
+
+    [Theory]
+    [InlineData(TransactionEnding.Committed, false)]
+    [InlineData(TransactionEnding.Committed, true)]
+    [InlineData(TransactionEnding.Aborted, false)]
+    public void A_vote_keeps_many_runs_in_the_store_and_reads_them_again(TransactionEnding ending, bool restarts)
+    {
+        // The later commands change runs that are in the store already, and remove some of them.
+        Action<PooledBuffer>[] commands =
+            [StreamDriver.DeleteEveryFifth(5_000), .. Enumerable.Range(2, 4).Select(i => StreamDriver.DeleteEveryFifth(10 * i, 24_000 + (ulong)i))];
+        _group.AddEntries("s", 25_000, bytes: 170);
+        if (ending == TransactionEnding.Committed)
+            _group.Apply(StreamDriver.Batch(commands));
+        var expected = ReadStream();
+        _group.AddEntries("s", 25_000, bytes: 170);
+
+        Assert.Equal(ResultStatus.Ok, Vote(out var vote, commands));
+        Assert.Equal(0, _group.Machine.PreparedBytes);
+        if (restarts)
+            _group.Restart();
+        _group.Run(into =>
+        {
+            EndTransactionsCommand.Encode(into);
+            EndTransactionsCommand.Add(into, vote, ending);
+        });
+        Assert.Equal(expected, ReadStream());
+        Assert.Equal(0, _group.State.Count(Keyspace.Prepared));
+    }
+
+    [Fact]
+    public void A_vote_that_fails_leaves_no_runs_in_the_store()
+    {
+        _group.AddEntries("s", 25_000, bytes: 170);
+        var expected = ReadStream();
+        var delete = StreamDriver.DeleteEveryFifth(5_000);
+        Assert.Equal(ResultStatus.Ok, Vote(out _, Push(ListEnd.Last, 1)));
+        Assert.Equal(ResultStatus.Conflict, Vote(out _, delete, Push(ListEnd.Last, 1)));
+        Assert.Equal(ResultStatus.WrongKind, Vote(out _, delete, HashDriver.Put("s", "a=b")));
+        Assert.Equal(ResultStatus.LimitExceeded, Vote(out _, delete, StreamDriver.Spend(CommandLimits.AccessCeiling)));
+        Assert.Equal(0, _group.State.Count(Keyspace.Prepared));
+        Assert.Equal(expected, ReadStream());
     }
 
     [Fact]
@@ -137,6 +179,19 @@ public sealed class RunTests : IDisposable
     }
 
     private static Action<PooledBuffer> Push(ListEnd end, int length) => into => ListPushCommand.Encode(into, "l"u8, end, new byte[length]);
+
+    private byte[] ReadStream() => new CommandResult(_group.Query(into => GetAnyCommand.Encode(into, "s"u8))).Body.ToArray();
+
+    private ResultStatus Vote(out VoteId vote, params Action<PooledBuffer>[] commands)
+    {
+        using var batch = new PooledBuffer();
+        StreamDriver.Batch(commands)(batch);
+        vote = new VoteId(1, _group.OpenSession(), 1);
+        var home = vote with { Group = 2 };
+        return new CommandResult(_group.Apply(
+            into => PrepareTransactionCommand.Encode(into, home, [], false, 1_000, [(Elements.Partition, batch.Memory[CommandEnvelope.Size..])]),
+            vote.Session, vote.Sequence)).Status;
+    }
 
     private void SetQuota(PartitionQuota quota) => _group.Apply(into => SetPartitionCommand.Encode(into, quota));
 }

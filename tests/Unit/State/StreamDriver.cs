@@ -58,8 +58,15 @@ internal static class StreamDriver
         group.Apply(Deliver("stream", 100));
     }
 
+    /// <summary>Deletes entries of "s". If they have 170 bytes, each one is in another run.</summary>
+    public static Action<PooledBuffer> DeleteEveryFifth(int count, ulong first = 1) => into =>
+        StreamRemoveCommand.EncodeDelete(into, "s"u8, [.. Enumerable.Range(0, count).Select(i => new StreamId(first + (5 * (ulong)i), 0))]);
+
+    public static void AddEntries(this CommandDriver group, string key, int count, int bytes = 1) =>
+        Assert.Equal(ResultStatus.Ok, new CommandResult(group.Apply(Create(key, count, bytes))).Status);
+
     /// <summary>Creates a stream with the entries 1-0, 2-0 and so on, by one command.</summary>
-    public static void AddEntries(this CommandDriver group, string key, int count, int bytes = 1)
+    public static Action<PooledBuffer> Create(string key, int count, int bytes) => into =>
     {
         using PooledBuffer whole = new(), value = new();
         whole.WriteByte(CollectionHead.SmallForm);
@@ -69,9 +76,8 @@ internal static class StreamDriver
         ElementList.Write(value, "f"u8, new byte[bytes]);
         for (var date = 1UL; date <= (ulong)count; date++)
             ElementList.Write(whole, StreamNames.Of(StreamNames.Entries, new(date, 0)), value.Span);
-        var result = group.Apply(into => PutAnyCommand.Encode(into, Bytes(key), ValueKind.Stream, whole.Span));
-        Assert.Equal(ResultStatus.Ok, new CommandResult(result).Status);
-    }
+        PutAnyCommand.Encode(into, Bytes(key), ValueKind.Stream, whole.Span);
+    };
 
     public static StreamPage ReadStream(this CommandDriver group, string key, StreamRange range, uint maxBytes = StreamRangeCommand.Whole) =>
         new(new CommandResult(group.Query(into => StreamRangeCommand.Encode(into, Bytes(key), range, maxBytes))));

@@ -35,6 +35,26 @@ public sealed class OpenCommandTests : IDisposable
     }
 
     [Fact]
+    public void An_entry_copies_few_of_many_mutable_records_and_can_restore_all()
+    {
+        using var large = new StoreFixture(Options with { PageBytes = 4 << 20, MemoryBytes = 64 << 20, SegmentBytes = 8 << 20 });
+        var keys = Enumerable.Range(0, 4_000).ToList();
+        keys.ForEach(key => large.Put(key, StoreFixture.Value(key, 4_000)));
+        using var copy = new PooledBuffer();
+        var saved = new List<(CapturedRecord Record, byte[] Copy)>();
+        foreach (var key in keys)
+        {
+            copy.Clear();
+            saved.Add((large.Group.CaptureRecord(Keyspace.User, StoreFixture.Key(key), copy), copy.Span.ToArray()));
+            large.Group.Write(Keyspace.User, StoreFixture.Key(key), new RecordHeader(9_999, 0), new byte[4_000]);
+        }
+
+        Assert.InRange(saved.Sum(s => s.Copy.Length), 8 << 20, 9 << 20);
+        keys.ForEach(key => large.Group.RestoreRecord(Keyspace.User, StoreFixture.Key(key), saved[key].Record, saved[key].Copy));
+        Assert.All(keys, key => Assert.Equal(StoreFixture.Value(key, 4_000), large.Get(key)));
+    }
+
+    [Fact]
     public void A_cleared_space_can_be_restored_and_compaction_continues_afterwards()
     {
         _fixture.Put(1, Value);

@@ -27,6 +27,7 @@ internal sealed class AppendGate(Replica replica, ReplicaContext context)
 
     // The need of the committed entry that the follower has ignored.
     private Need _unmet;
+    private long _runBytes;
     private long _behindSince;
 
     // The entries up to this index have waited for other followers since that time.
@@ -39,6 +40,7 @@ internal sealed class AppendGate(Replica replica, ReplicaContext context)
         None,
         Tombstones,
         Data,
+        Runs,
     }
 
     /// <summary>True while the follower ignores all appends. Without answers, the leader sends hardly any entries.</summary>
@@ -58,7 +60,7 @@ internal sealed class AppendGate(Replica replica, ReplicaContext context)
             Open();
         if (message is not AppendEntries append)
             return true;
-        if (IsBehind || (context.Health.IsSpaceCritical && !AdmitsOnCriticalDisk(append)) || IsTooFarAhead(append))
+        if (IsBehind || !AdmitsEntries(append) || IsTooFarAhead(append))
             return false;
         // A full log has space for votes, and for the entry that begins a leader's term.
         return !(context.Health.IsLogFull && append.Entries.Count > 0 && append.Entries.All(static e => e.Kind == EntryKind.Command));
@@ -66,10 +68,11 @@ internal sealed class AppendGate(Replica replica, ReplicaContext context)
 
     public void Open() => _unmet = Need.None;
 
-    private bool AdmitsOnCriticalDisk(AppendEntries append)
+    private bool AdmitsEntries(AppendEntries append)
     {
-        foreach (var entry in append.Entries)
+        for (var i = 0; i < append.Entries.Count; i++)
         {
+            var entry = append.Entries[i];
             var need = NeedOf(entry);
             if (HasSpaceFor(need))
                 continue;
@@ -117,11 +120,13 @@ internal sealed class AppendGate(Replica replica, ReplicaContext context)
     /// <summary>The catalogue is small, and the node needs it to route requests and to give up replicas.</summary>
     private Need NeedOf(in LogEntry entry) =>
         entry.Kind != EntryKind.Command || entry.Index <= replica.Core.LastIndex || replica.Group == NodeConfiguration.MetaGroup ? Need.None
+        : (_runBytes = RunRoom.FindUnmetNeed(context, replica.Machine, entry.Payload.Span)) > 0 ? Need.Runs
+        : !context.Health.IsSpaceCritical ? Need.None
         : !DiskHealth.NeedsNoSpace(replica.Group, entry.Payload.Span) ? Need.Data
         : CommandTable.WritesTombstones(entry.Payload.Span) ? Need.Tombstones
         : Need.None;
 
     /// <summary>At earlier feature levels no snapshot would end the wait, so data waits for compaction only.</summary>
-    private bool HasSpaceFor(Need need) =>
-        need == Need.None || !(need == Need.Data && HasSpaceLevel ? context.Health.IsSpaceCritical : context.Health.IsCompactionBehind);
+    private bool HasSpaceFor(Need need) => need == Need.Runs ? context.Space.MeasureRoom().UntilFull >= _runBytes
+        : need == Need.None || !(need == Need.Data && HasSpaceLevel ? context.Health.IsSpaceCritical : context.Health.IsCompactionBehind);
 }

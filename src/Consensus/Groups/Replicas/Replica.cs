@@ -210,7 +210,10 @@ internal sealed class Replica : IReplicaAccess
     /// </summary>
     public string? RefusalOf(ReadOnlySpan<byte> command) =>
         IsSkip(command) ? null : (AwaitsState ? null : Halt?.Reason) ?? _context.Health.RefusalOf(Group, command)
-            ?? Proposals.RefusalByFollowers(command);
+            ?? Proposals.RefusalByFollowers(command) ?? (HasRoomForRuns(command) ? null : RunRoom.Refusal);
+
+    /// <inheritdoc/>
+    public bool HasRoomForRuns(ReadOnlySpan<byte> command) => RunRoom.FindUnmetNeed(_context, Machine, command) == 0;
 
     /// <summary>Compares the replicas' states at once, because one waits to be sent.</summary>
     public void RequestComparison(ulong index) => _stateComparer.Request(index);

@@ -350,7 +350,7 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
     private bool CanPropose(ulong peer, ulong request, ReadOnlySpan<byte> command) =>
         _core.Role == RaftRole.Leader && command.Length >= CommandEnvelope.Size && command.Length <= context.Outbox.LargestCommand
         && !replica.MustWaitForSpace(command) && CanAnswer(peer, command) && _proposals.RefusalOf(command) is null
-        && IsInOrder(peer, request, command);
+        && IsInOrder(peer, request, command) && replica.HasRoomForRuns(command);
 
     /// <summary>False while earlier answers wait for room. Internal commands have short results, and other requests may wait for them.</summary>
     private bool CanAnswer(ulong peer, ReadOnlySpan<byte> command) =>

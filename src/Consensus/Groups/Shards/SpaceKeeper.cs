@@ -44,7 +44,10 @@ internal sealed partial class SpaceKeeper(ReplicaTable replicas, ShardTime time,
     /// </summary>
     private const long Overhead = 1 << 20;
 
-    /// <summary>Maximum number of bytes that an entry writes, unless it ends transactions: its records, and their headers.</summary>
+    /// <summary>
+    /// Most room that an entry needs to begin, unless it ends transactions: its records, and their headers. An entry that changes many runs
+    /// writes more, and waits for that room between its slices (<see cref="LongCommands"/>).
+    /// </summary>
     private const long LargestEntry = CommandLimits.WriteCeiling + (12 << 20);
 
     /// <summary>Actions that wait for room in the store, and the bytes that they need.</summary>

@@ -25,6 +25,9 @@ internal sealed record CommandDefinition(CommandKind Kind, CommandTraits Traits,
     /// </summary>
     public EstimateCost? EstimateCost { get; init; }
 
+    /// <summary>Returns the most bytes of runs that a command writes. Null unless it changes runs anywhere in a list or stream.</summary>
+    public EstimateCost? EstimateRuns { get; init; }
+
     /// <summary>
     /// Returns the minimum of written bytes and accesses that a command needs, from its body alone. Null if this minimum never exceeds a ceiling.
     /// </summary>

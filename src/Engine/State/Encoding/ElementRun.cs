@@ -18,7 +18,10 @@ internal ref struct ElementRun(ReadOnlySpan<byte> record)
     /// <summary>Bytes before the name of each element.</summary>
     public const int LengthBytes = 2;
 
-    /// <summary>Maximum bytes of an element's name and value. At least five elements fit into a run; fewer would save no memory.</summary>
+    /// <summary>At least so many elements fit into a run. Fewer would save no memory.</summary>
+    public const int MinCapacity = RunHead.MaxLength / MaxElementBytes;
+
+    /// <summary>Maximum bytes of an element's name and value.</summary>
     private const int MaxElementBytes = 200;
 
     private ReadOnlySpan<byte> _rest = record[RunHead.Size..];

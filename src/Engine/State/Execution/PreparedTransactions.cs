@@ -157,14 +157,20 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
         Withdrawn.Clear();
     }
 
+    /// <summary>Saves a write of the vote that is being applied. Unless <see cref="Prepare"/> follows, the entry must be rolled back.</summary>
+    public void SaveStaged(PreparedChange change) => Save(context.Request, change, context.Records.Write);
+
+    /// <summary>Returns the value that <see cref="SaveStaged"/> has saved.</summary>
+    public byte[]? ReadStaged(PreparedChange change) => ReadChange(KeyOf(context.Request, change)).Value;
+
     /// <summary>Adds a transaction for which the group votes, with its writes.</summary>
     public void Prepare(PreparedTransaction transaction, IReadOnlyList<PreparedChange> changes)
     {
         var held = new StoredTransaction(transaction, context.Index) { Changes = changes, Bytes = changes.Sum(c => (long)c.Size) };
-        if (held.Bytes > MaxBytesInMemory || _bytes + held.Bytes > MaxTotalBytesInMemory)
+        if (held.Bytes > MaxBytesInMemory || _bytes + held.Bytes > MaxTotalBytesInMemory || changes.Any(c => c.SavedLength is not null))
         {
             Save(held, context.Records.Write);
-            (held.Changes, held.Bytes) = (null, 0);
+            held.Changes = null;
         }
         else if (_unsavedChanges + changes.Count > MaxUnsavedChanges)
         {
@@ -240,8 +246,8 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
             (long)l.Name.Length + PreparedChange.Overhead + state.GetValueLength(new Space(l.Partition, Keyspace.User), l.Name));
         if (!held.IsSaved)
             return cost;
-        if (held.Changes is { } changes)
-            return cost + changes.Sum(c => (2L * (VoteSize + (2 * sizeof(uint)) + c.Key.Length)) + PreparedChange.Overhead);
+        if (held.RemovalBytes is { } removal)
+            return cost + removal;
         for (_key.Clear(), _key.Write(KeyOf(vote));
             state.TryGetNextKey(Prepared, _key.Span.ToArray(), exclusive: true, _key) && IsOf(vote, _key.Span);)
             cost += (2 * _key.Length) + PreparedChange.Overhead + (isCommitted ? state.GetValueLength(Prepared, _key.Span) : 0);
@@ -290,7 +296,7 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
         table.Add(stored.Vote, stored);
         foreach (var queue in stored.Transaction.Queues)
             (CollectionsMarshal.GetValueRefOrAddDefault(_queueUses, queue.Hash, out _) ??= []).Add(stored.Index);
-        _bytes += stored.Bytes;
+        _bytes += stored.MemoryBytes;
         _unsavedChanges += stored.UnsavedChanges;
         if (table == _prepared)
             context.Holds.Add(stored.Transaction, stored.Index);
@@ -307,7 +313,7 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
                 _queueUses.Remove(queue.Hash);
         }
 
-        _bytes -= stored.Bytes;
+        _bytes -= stored.MemoryBytes;
         _unsavedChanges -= stored.UnsavedChanges;
         if (table == _prepared)
             context.Holds.Remove(stored.Transaction);
@@ -367,17 +373,20 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
     {
         var vote = held.Transaction.Vote;
         write(Prepared, KeyOf(vote), new RecordHeader(held.Index, 0), Encode(held.Transaction));
-        foreach (var change in held.Changes!)
-        {
-            _value.Clear();
-            _value.WriteByte(change.Value is null ? (byte)0 : (byte)1);
-            _value.WriteInt64(change.Header.ExpireAt);
-            _value.Write(change.Value);
-            // Only user records expire.
-            write(Prepared, KeyOf(vote, change), change.Header with { ExpireAt = 0 }, _value.Span);
-        }
-
+        foreach (var change in held.Changes!.Where(c => c.SavedLength is null))
+            Save(vote, change, write);
+        held.RemovalBytes = held.Changes!.Sum(c => (2L * (VoteSize + (2 * sizeof(uint)) + c.Key.Length)) + PreparedChange.Overhead);
         held.IsSaved = true;
+    }
+
+    private void Save(VoteId vote, PreparedChange change, WriteRecord write)
+    {
+        _value.Clear();
+        _value.WriteByte(change.Value is null ? (byte)0 : (byte)1);
+        _value.WriteInt64(change.Header.ExpireAt);
+        _value.Write(change.Value);
+        // Only user records expire.
+        write(Prepared, KeyOf(vote, change), change.Header with { ExpireAt = 0 }, _value.Span);
     }
 
     private void RemoveSaved(VoteId vote, bool writes)
@@ -458,8 +467,13 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
         /// <summary>Writes of the transaction; null if they are only in the state.</summary>
         public IReadOnlyList<PreparedChange>? Changes { get; set; }
 
-        /// <summary>Approximate size of <see cref="Changes"/> in bytes.</summary>
-        public long Bytes { get; set; }
+        /// <summary>Approximate size of the writes in bytes; 0 if the transaction was loaded from the state.</summary>
+        public long Bytes { get; init; }
+
+        public long MemoryBytes => Changes is null ? 0 : Bytes;
+
+        /// <summary>Approximate bytes of the tombstones for the saved writes; null if they are not saved, or were loaded from the state.</summary>
+        public long? RemovalBytes { get; set; }
 
         /// <summary>True if the state contains the transaction.</summary>
         public bool IsSaved { get; set; }

@@ -17,6 +17,9 @@ internal sealed class StagedState(SlicedState state) : IGroupState
     /// <summary>Each group keeps the memory for this many changes between two transactions.</summary>
     private const int KeptChanges = 1024;
 
+    /// <summary>Bytes of runs that a vote keeps in memory. No ceiling counts their unchanged elements, so further runs go to the store.</summary>
+    private const int MaxRunBytes = 4 << 20;
+
     private static readonly Comparer<byte[]> ByteOrder = Comparer<byte[]>.Create(static (a, b) => a.AsSpan().SequenceCompareTo(b));
 
     private readonly List<(PreparedChange Change, int Previous)> _changes = [];
@@ -27,6 +30,8 @@ internal sealed class StagedState(SlicedState state) : IGroupState
 
     // By partition.
     private readonly Dictionary<uint, StagedElements> _elements = [];
+    private PreparedTransactions? _prepared;
+    private long _runBytes;
 
     public bool IsActive { get; private set; }
 
@@ -44,11 +49,12 @@ internal sealed class StagedState(SlicedState state) : IGroupState
 
     public long EarliestExpiry => state.EarliestExpiry;
 
-    public void Begin() => IsActive = true;
+    /// <param name="prepared">Saves the runs beyond <see cref="MaxRunBytes"/>. Null for a preview, which changes only the runs at the ends.</param>
+    public void Begin(PreparedTransactions? prepared = null) => (IsActive, _prepared, _runBytes) = (true, prepared, 0);
 
     /// <summary>
     /// Ends staging. Returns the staged writes, each key once and in key order, and the growth of each partition. The state is as it was
-    /// before <see cref="Begin"/>.
+    /// before <see cref="Begin"/>, except for the records of changes with a <see cref="PreparedChange.SavedLength"/>.
     /// </summary>
     public (List<PreparedChange> Changes, List<PartitionGrowth> Growth) End()
     {
@@ -79,7 +85,7 @@ internal sealed class StagedState(SlicedState state) : IGroupState
         }
 
         header = change.Value is null ? default : change.Header;
-        value.Write(change.Value);
+        value.Write(change.SavedLength is null ? change.Value : _prepared!.ReadStaged(change));
         return change.Value is not null;
     }
 
@@ -116,7 +122,7 @@ internal sealed class StagedState(SlicedState state) : IGroupState
     public bool IsPlaceholder(Space space, ReadOnlySpan<byte> key) => Fetched is { HasMissing: true } && IsUnfetched(space, key);
 
     public int GetValueLength(Space space, ReadOnlySpan<byte> key) =>
-        FindStaged(space, key) is { } change ? change.Value?.Length ?? -1 : state.GetValueLength(space, key);
+        FindStaged(space, key) is { } change ? change.Length : state.GetValueLength(space, key);
 
     public bool Write(Space space, ReadOnlySpan<byte> key, RecordHeader header, ReadOnlySpan<byte> value)
     {
@@ -235,14 +241,39 @@ internal sealed class StagedState(SlicedState state) : IGroupState
         var hash = HeldKey.HashOf(space.Partition, key);
         var last = _last.GetValueOrDefault(hash, -1);
         var place = PlaceOf(last, space, key);
+        var old = place < 0 ? null : _changes[place].Change;
+        var change = old is null ? new PreparedChange(space.Partition, key.ToArray(), header, value) { IsElement = isElement }
+            : old with { Header = header, Value = value };
+        _runBytes += RunBytesOf(change) - RunBytesOf(old);
+        if (change.SavedLength is not null || (header.Kind == ValueKind.Run && _runBytes > MaxRunBytes && _prepared is not null))
+            change = Save(change);
         if (place >= 0)
         {
-            _changes[place] = (_changes[place].Change with { Header = header, Value = value }, _changes[place].Previous);
+            _changes[place] = (change, _changes[place].Previous);
             return;
         }
 
         _last[hash] = _changes.Count;
-        _changes.Add((new PreparedChange(space.Partition, key.ToArray(), header, value) { IsElement = isElement }, last));
+        _changes.Add((change, last));
+    }
+
+    private static int RunBytesOf(PreparedChange? change) => change is { Header.Kind: ValueKind.Run, Value: { } value } ? value.Length : 0;
+
+    /// <summary>Moves the value of a change to the store. That write is not staged, and a rollback of the entry undoes it.</summary>
+    private PreparedChange Save(PreparedChange change)
+    {
+        IsActive = false;
+        try
+        {
+            _prepared!.SaveStaged(change);
+        }
+        finally
+        {
+            IsActive = true;
+        }
+
+        _runBytes -= RunBytesOf(change);
+        return change with { Value = change.Value is null ? null : [], SavedLength = change.Value?.Length ?? 0 };
     }
 
     private PreparedChange? FindStaged(Space space, ReadOnlySpan<byte> key)

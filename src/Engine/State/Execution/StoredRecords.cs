@@ -44,6 +44,9 @@ internal readonly struct StoredRecords(IGroupState state, uint partition, bool i
     public long GetChangeCost(ReadOnlySpan<byte> key, long changes) =>
         GetLength(key) is var length ? length + (changes * changeCost) + (Math.Min(length / 2, CollectionWriter.MaxSmallCount) * ElementOverhead) : 0;
 
+    /// <summary>Returns the bytes of the runs that changes of elements write again, if each is in another run. Runs can be half empty.</summary>
+    public long GetRunBytes(ReadOnlySpan<byte> key, long changes) => Math.Min(changes * RunHead.MaxLength, 2 * (FindHead(key)?.Bytes ?? 0));
+
     /// <summary>Returns the bytes of a number of a collection's elements of average length, at most those of a result.</summary>
     public long GetAverageLength(ReadOnlySpan<byte> key, long elements) => (long)Math.Min(CommandLimits.ResultCeiling,
         FindHead(key) is { Count: > 0 } head ? elements * (((double)head.Bytes / head.Count) + 2) : (double)elements * GetLength(key));

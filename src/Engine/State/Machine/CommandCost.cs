@@ -14,11 +14,18 @@ public static class CommandCost
     /// <summary>Length from which a command can have so many operands that a look at each takes long.</summary>
     public const int LongBytes = 16 << 10;
 
+    /// <summary>Greatest result of <see cref="OfRuns"/>. A change of a run takes at least two accesses.</summary>
+    public const long MaxRunBytes = (long)CommandLimits.AccessCeiling * RunHead.MaxLength;
+
     private const int MaxLookups = 4096;
 
     /// <summary>True if the length of an encoded command is its cost.</summary>
     public static bool IsLength(ReadOnlySpan<byte> command) =>
         CommandTable.Find(CommandEnvelope.Kind(command)) is { EstimateCost: null, ReadBatches: null, Kind: not CommandKind.Batch };
+
+    /// <summary>False if <see cref="OfRuns"/> is 0 for every command of this kind.</summary>
+    public static bool MayChangeManyRuns(ReadOnlySpan<byte> command) =>
+        CommandTable.Find(CommandEnvelope.Kind(command)) is { EstimateRuns: not null } or { ReadBatches: not null } or { Kind: CommandKind.Batch };
 
     /// <summary>Estimates the cost of an encoded command in bytes. For the thread that applies.</summary>
     /// <param name="isWorstCase">True to assume the longest elements and ranges that a collection may have, instead of likely ones.</param>
@@ -52,6 +59,36 @@ public static class CommandCost
         {
             return CommandLimits.ReadCeiling;
         }
+    }
+
+    /// <summary>
+    /// Estimates the most bytes of runs that scattered changes of lists and streams write. Those of a batch count twice, because a commit or a
+    /// rollback writes them again.
+    /// </summary>
+    public static long OfRuns(ReadOnlySpan<byte> command, IGroupState state)
+    {
+        if (!CommandBatches.TryRead(command, out var batches))
+        {
+            return Math.Min(MaxRunBytes / 2,
+                OfRuns(CommandEnvelope.Kind(command), command[CommandEnvelope.Size..], state, CommandEnvelope.Partition(command)));
+        }
+
+        var bytes = 0L;
+        while (batches.TryReadNext(out var partition, out var batch))
+        {
+            for (var commands = batch.Commands; bytes < MaxRunBytes && BatchCommand.TryReadCommand(ref commands, out var kind, out var body);)
+                bytes += 2 * OfRuns(kind, body, state, partition);
+        }
+
+        return Math.Min(bytes, MaxRunBytes);
+    }
+
+    private static long OfRuns(CommandKind kind, ReadOnlySpan<byte> body, IGroupState state, uint partition)
+    {
+        RequiredCommand.Unwrap(ref kind, ref body);
+        return CommandTable.Find(kind)?.EstimateRuns is not { } estimate ? 0 : Math.Min(
+            estimate(new StoredRecords(state, partition), body),
+            state.CountOfKind(new Space(partition, Keyspace.Elements), ValueKind.Run) * RunHead.MaxLength);
     }
 
     private static long Of(in BatchCommand batch, StoredRecords records)

@@ -11,6 +11,12 @@ internal sealed record PreparedChange(uint Partition, byte[] Key, RecordHeader H
 
     public bool IsElement { get; init; }
 
+    /// <summary>Length of a value that is only in <see cref="Keyspace.Prepared"/>, while <see cref="Value"/> is empty; otherwise null.</summary>
+    public int? SavedLength { get; init; }
+
+    /// <summary>Length of the new value; -1 for a removal.</summary>
+    public int Length => Value is null ? -1 : SavedLength ?? Value.Length;
+
     /// <summary>
     /// Events of all commands that have changed the key, for the change history. They are not stored: null after a restart or a snapshot.
     /// </summary>
@@ -19,5 +25,5 @@ internal sealed record PreparedChange(uint Partition, byte[] Key, RecordHeader H
     public Space Space => new(Partition, IsElement ? Keyspace.Elements : Keyspace.User);
 
     /// <summary>Approximate size in bytes.</summary>
-    public int Size => Key.Length + (Value?.Length ?? 0) + Overhead;
+    public int Size => Key.Length + Math.Max(Length, 0) + Overhead;
 }

@@ -20,6 +20,9 @@ internal sealed class FasterGroupState : IGroupState, IDisposable
 {
     private const int WrittenSpaces = 8;
 
+    /// <summary>An entry that has copied so many bytes for its undo log makes the older records immutable, so that their addresses suffice.</summary>
+    private const int MaxCapturedBytes = 8 << 20;
+
     private readonly FasterStateStore _store;
     private readonly PublishedPosition _applied = new();
     private readonly PooledBuffer _scratch = new();
@@ -36,6 +39,7 @@ internal sealed class FasterGroupState : IGroupState, IDisposable
 
     // Null unless the present entry has removed a range.
     private RangeRemovals? _rangeRemovals;
+    private long _capturedBytes;
 
     public FasterGroupState(FasterStateStore store, uint group, AppliedPosition applied, IEnumerable<StoreSpace> spaces)
     {
@@ -204,8 +208,12 @@ internal sealed class FasterGroupState : IGroupState, IDisposable
         if (address == 0 || _store.IsImmutable(address))
             return new CapturedRecord(address != 0, default, address);
         var record = _store.Resident.At(address);
+        var header = record.Header;
         copy.Write(record.Value);
-        return new CapturedRecord(true, record.Header, 0);
+        _capturedBytes += record.Value.Length;
+        if (_capturedBytes > MaxCapturedBytes)
+            _store.MakeImmutable();
+        return new CapturedRecord(true, header, 0);
     }
 
     public void RestoreRecord(Space space, ReadOnlySpan<byte> key, in CapturedRecord captured, ReadOnlySpan<byte> copied)
@@ -232,6 +240,7 @@ internal sealed class FasterGroupState : IGroupState, IDisposable
         Invariant.That(position.Index > _applied.Value.Index, $"group {Group}: entry {position.Index} completed after {_applied.Value.Index}");
         _applied.Value = position;
         _rangeRemovals = null;
+        _capturedBytes = 0;
         _store.OnEntryApplied();
     }
 

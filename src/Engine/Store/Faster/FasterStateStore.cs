@@ -399,6 +399,9 @@ public sealed class FasterStateStore : IStateStore
     /// <summary>True if the record at an address cannot change any more.</summary>
     internal bool IsImmutable(long address) => address < _kv.Log.SafeReadOnlyAddress;
 
+    /// <summary>Makes all records immutable, except those in the last step of the log.</summary>
+    internal void MakeImmutable() => _window.MakeImmutable(TailAddress);
+
     /// <summary>
     /// Writes a record and updates the indexes of its space. An earlier expiry time of the key must be removed
     /// already; <paramref name="hadExpiry"/> tells whether there was one.

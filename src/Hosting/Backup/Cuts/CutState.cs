@@ -99,17 +99,25 @@ internal sealed class CutState(IOperationExecutor executor, IReadOnlyDictionary<
     }
 
     /// <summary>Returns all records of a space. Only for the group's own records, which are few.</summary>
+    /// <exception cref="CutException">Transactions have prepared more runs than fit into memory. A later cut will not have them.</exception>
     public async Task<List<(byte[] Key, RecordHeader Header, byte[] Value)>> ReadAllAsync(
         uint group, Space space, CancellationToken cancellationToken)
     {
         var found = new List<(byte[], RecordHeader, byte[])>();
+        var runBytes = 0L;
         for (byte[]? behind = null; ;)
         {
             using var buffer = new PooledBuffer();
             var page = await ReadAsync(group, space, behind, since: 0, 1 << 20, buffer, cancellationToken).ConfigureAwait(false);
             var records = new TransferredRecords(page.Records) { AllowsAnyLength = true };
             while (records.MoveNext())
+            {
                 found.Add((records.Key.ToArray(), records.Header, records.Value.ToArray()));
+                runBytes += records.Header.Kind == ValueKind.Run ? records.Value.Length : 0;
+            }
+
+            if (runBytes > CommandLimits.WriteCeiling)
+                throw new CutException($"Group {group} was in the middle of a very large transaction on lists or streams.");
             if (!records.AtEnd)
                 throw new CutException($"Group {group} has sent a malformed record of its cut.");
             if (!page.HasMore)

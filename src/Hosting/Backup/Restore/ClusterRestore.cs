@@ -213,10 +213,10 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
         {
             if (!sources.TryGetValue(backup.Partition, out var source))
                 continue;
-            if (executor.FeatureLevel < FeatureLevel.Current)
+            if (executor.FeatureLevel < FeatureLevel.Current && RestorePlan.FindNewestKind(backup.Records.Span) is var kind)
                 await RequireLevelAsync(
-                    RestorePlan.LevelOf(backup.Records.Span),
-                    $"Tenant {TenantDatabase.TenantOf(source.Load.Source.Name)} has collections such as hashes, which need",
+                    ValueKindTable.LevelOf(kind),
+                    $"Tenant {TenantDatabase.TenantOf(source.Load.Source.Name)} has {RestorePlan.Describe(kind)}, which need",
                     reporter,
                     cancellationToken).ConfigureAwait(false);
             if (backup.Partition != partition)

@@ -3,9 +3,9 @@ using System.Text.Json;
 using RaftKv.Consensus.Placement;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Engine;
-using RaftKv.Engine.State;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Locks;
+using RaftKv.Engine.Store;
 using RaftKv.Hosting.Tenants;
 
 namespace RaftKv.Hosting.Backup;
@@ -77,14 +77,22 @@ internal static class RestorePlan
         return guards;
     }
 
-    /// <summary>Returns the feature level that a cluster needs for the values of some <see cref="TransferredRecords"/>.</summary>
-    public static int LevelOf(ReadOnlySpan<byte> records)
+    /// <summary>Returns the kind that needs the highest feature level among some <see cref="TransferredRecords"/>.</summary>
+    public static ValueKind FindNewestKind(ReadOnlySpan<byte> records)
     {
-        var level = FeatureLevel.First;
+        var newest = ValueKind.Bytes;
         for (var read = new TransferredRecords(records); read.MoveNext();)
-            level = Math.Max(level, ValueKindTable.LevelOf(read.Header.Kind));
-        return level;
+            newest = ValueKindTable.LevelOf(read.Header.Kind) > ValueKindTable.LevelOf(newest) ? read.Header.Kind : newest;
+        return newest;
     }
+
+    /// <summary>Names the data of a kind above the first feature level.</summary>
+    public static string Describe(ValueKind kind) => kind switch
+    {
+        ValueKind.Run => "large lists or streams in a newer format",
+        ValueKind.Queue => "queues in a newer format",
+        _ => "collections such as hashes",
+    };
 
     /// <summary>Describes settings of a tenant that the cluster does not have in the same way.</summary>
     public static IEnumerable<string> FindMisfits(BackupTenant source, RestoredTenant target, int groups)

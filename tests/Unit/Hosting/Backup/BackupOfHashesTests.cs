@@ -5,6 +5,7 @@ using RaftKv.Consensus.Tenants;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Keys;
+using RaftKv.Engine.State.Commands.Lists;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Backup;
@@ -107,18 +108,65 @@ public sealed class BackupOfHashesTests
         var tenants = new TenantDirectory(groups, () => new HashRing([new(1)], virtualNodes: 16), new CommandLimits(), Patience);
         await new ClusterRestore(groups, tenants.Parts, Patience).RunAsync(merged, new RestoreOptions(), default);
         var restored = (await tenants.ReadLocalRecordAsync("shop", default))!.Partitions[0].Route;
-        Assert.Equal(await ReadAsync(node.Runtime, route), await ReadAsync(groups, restored));
+        Assert.Equal(await ReadAsync(node.Runtime, route, "s"), await ReadAsync(groups, restored, "s"));
         // The entries and the stream's head.
         Assert.Null(await RestoredHashes.CompareAsync(groups, tenants, "shop", [], elements: 101));
 
         async Task WriteAsync(Action<PooledBuffer> encode) => Assert.Equal(
             ResultStatus.Ok,
             await PendingOperation<ResultStatus>.SendAsync(node.Runtime, route, OperationKind.Write, Patience, encode, StatusOf, default));
-
-        static async Task<byte[]> ReadAsync(IOperationExecutor executor, PartitionRoute route) => await PendingOperation<byte[]>.SendAsync(
-            executor, route, OperationKind.Read, Patience, into => GetAnyCommand.Encode(into, "s"u8),
-            read => new CommandResult(read.Result.Span).Body.ToArray(), default);
     }
+
+    [Fact]
+    public async Task Increments_have_the_changed_runs_and_a_lower_level_refuses_them_by_name()
+    {
+        await using var cluster = await MemoryCluster.StartAsync(1);
+        var node = cluster.Nodes[0].Node;
+        await node.Tenants.CreateAsync("shop", new TenantSettings { Partitions = 1 });
+        var route = (await node.Tenants.ReadLocalRecordAsync("shop", default))!.Partitions[0].Route;
+        var moments = new List<byte[]>();
+        await ChangeAsync(StreamDriver.Create("s", 1_000, bytes: 170), CollectionCommands.PushValues("l", 2_000, 8));
+        // Both keys, the stream's head, and four runs that keep their keys and lengths.
+        Assert.Equal(7, await ChangeAsync(StreamDriver.DeleteEveryFifth(3, first: 501), Set(700, 7)));
+        // A long value divides a run, a trim removes a range of runs, and both ends of the list change.
+        await ChangeAsync(Set(900, 500), StreamDriver.Add("s", 2_000, new() { MaxLength = 602 }),
+            into => ListPopCommand.Encode(into, "l"u8, ListEnd.Last, 300), into => ListPushCommand.Encode(into, "l"u8, ListEnd.First, "new"u8));
+
+        var directory = await (await BackupDirectory.OpenAsync(_files, Home, default)).CompareAsync(null, default);
+        Assert.Equal(moments.Select(_ => default(string)), directory.Moments.Select(m => m.Problem));
+        for (var moment = 0; moment < moments.Count; moment++)
+            Assert.Equal(moments[moment], await RestoreAsync(moment, FeatureLevel.Current));
+        var refusal = await Assert.ThrowsAsync<RestoreException>(() => RestoreAsync(2, ElementRun.Level - 1));
+        Assert.Contains("lists or streams in a newer format, which need feature level 4", refusal.Message, StringComparison.Ordinal);
+
+        static Action<PooledBuffer> Set(int index, int length) => into => ListSetCommand.Encode(into, "l"u8, index, new byte[length]);
+
+        async Task<long> ChangeAsync(params Action<PooledBuffer>[] commands)
+        {
+            Assert.Equal(ResultStatus.Ok, await PendingOperation<ResultStatus>.SendAsync(
+                node.Runtime, route, OperationKind.Write, Patience, StreamDriver.Batch(commands), StatusOf, default));
+            moments.Add([.. await ReadAsync(node.Runtime, route, "s"), .. await ReadAsync(node.Runtime, route, "l")]);
+            return (await AddMomentAsync(node.Cuts)).Records;
+        }
+
+        async Task<byte[]> RestoreAsync(int moment, int level)
+        {
+            using var merged = new MemoryStream();
+            using (var chain = await directory.OpenAsync(directory.Moments[moment], null, default))
+                await chain.CopyToAsync(merged, ["shop"], null, default);
+            merged.Position = 0;
+            using var groups = new SeparateGroups(1);
+            groups[0].FeatureLevel = groups[1].FeatureLevel = level;
+            var tenants = new TenantDirectory(groups, () => new HashRing([new(1)], virtualNodes: 16), new CommandLimits(), Patience);
+            await new ClusterRestore(groups, tenants.Parts, Patience).RunAsync(merged, new RestoreOptions(), default);
+            var restored = (await tenants.ReadLocalRecordAsync("shop", default))!.Partitions[0].Route;
+            return [.. await ReadAsync(groups, restored, "s"), .. await ReadAsync(groups, restored, "l")];
+        }
+    }
+
+    private static async Task<byte[]> ReadAsync(IOperationExecutor executor, PartitionRoute route, string key) =>
+        await PendingOperation<byte[]>.SendAsync(executor, route, OperationKind.Read, Patience, into => GetAnyCommand.Encode(into, Bytes(key)),
+            read => new CommandResult(read.Result.Span).Body.ToArray(), default);
 
     private static ResultStatus StatusOf(Operation operation) => new CommandResult(operation.Result.Span).Status;
 

@@ -15,6 +15,8 @@ public readonly ref struct ListRemoveCommand : IRecordCommand<ListRemoveCommand>
         CommandKind.ListRemove, CommandTraits.InBatch | CommandTraits.ChangesSeveral | CommandTraits.NeedsNoSpace) with
     {
         EstimateCost = static (records, body) => TryRead(body, out var command) ? records.GetListCost(command.Key, long.MaxValue) : 0,
+        EstimateRuns = static (records, body) => TryRead(body, out var command)
+            ? records.GetRunBytes(command.Key, Math.Min(command.MaxCount, CommandLimits.AccessCeiling / ElementRun.MinCapacity)) : 0,
     };
 
     public ReadOnlySpan<byte> Key { get; private init; }

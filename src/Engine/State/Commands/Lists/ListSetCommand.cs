@@ -15,6 +15,7 @@ public readonly ref struct ListSetCommand : IRecordCommand<ListSetCommand>
         CommandKind.ListSet, CommandTraits.InBatch | CommandTraits.ChangesSeveral) with
     {
         EstimateCost = static (records, body) => TryRead(body, out var command) ? records.GetChangeCost(command.Key, 1) : 0,
+        EstimateRuns = static (records, body) => TryRead(body, out var command) ? records.GetRunBytes(command.Key, 1) : 0,
     };
 
     public ReadOnlySpan<byte> Key { get; private init; }

@@ -1,6 +1,5 @@
 using RaftKv.Engine.State.Execution;
 using RaftKv.Engine.State.Streams;
-using RaftKv.Engine.Store;
 
 namespace RaftKv.Engine.State.Commands.Streams;
 
@@ -31,10 +30,6 @@ internal static class StreamCost
     /// <summary>Returns the cost of changing a number of pending entries. Each has two elements, which repeat the names.</summary>
     public static long OfPending(this StoredRecords records, ReadOnlySpan<byte> key, long count, int namesLength) =>
         records.OfChanges(key, 2 * count) + Math.Min(CommandLimits.WriteCeiling, 2 * count * (PendingBytes + namesLength));
-
-    /// <summary>Returns the bytes of the runs that a deletion of entries writes again, if each is in another one.</summary>
-    public static long OfRuns(this StoredRecords records, ReadOnlySpan<byte> key, long entries) =>
-        Math.Min(entries * RunHead.MaxLength, records.FindHead(key)?.Bytes ?? 0);
 
     public static long OfTrim(this StoredRecords records, ReadOnlySpan<byte> key, StreamTrim trim) => records.OfChanges(key, 1 + trim.Count(
         trim is { MaxLength: null, MinId: (0, 0) } ? 0 : records.CountElements(key, StreamNames.Entries, StreamNames.Groups),

@@ -16,7 +16,8 @@ public readonly ref struct StreamRemoveCommand : IRecordCommand<StreamRemoveComm
         CommandKind.StreamRemove, CommandTraits.InBatch | CommandTraits.ChangesSeveral | CommandTraits.NeedsNoSpace) with
     {
         EstimateCost = static (records, body) => TryRead(body, out var command) && command.Ids.Length / StreamId.Size is var count
-            ? records.OfPending(command.Key, count, command.Group.Length) + (command.ArePending ? 0 : records.OfRuns(command.Key, count)) : 0,
+            ? records.OfPending(command.Key, count, command.Group.Length) + command.EstimateRuns(records) : 0,
+        EstimateRuns = static (records, body) => TryRead(body, out var command) ? command.EstimateRuns(records) : 0,
     };
 
     public ReadOnlySpan<byte> Key { get; private init; }
@@ -65,6 +66,8 @@ public readonly ref struct StreamRemoveCommand : IRecordCommand<StreamRemoveComm
         if (changes.Save())
             context.Reply.WriteNumber(context.CollectionWriter.Removed / (ArePending ? 2 : 1));
     }
+
+    private long EstimateRuns(StoredRecords records) => ArePending ? 0 : records.GetRunBytes(Key, Ids.Length / StreamId.Size);
 
     private static void Encode(PooledBuffer into, bool arePending, ReadOnlySpan<byte> key, ReadOnlySpan<byte> group, ReadOnlySpan<StreamId> ids)
     {

@@ -84,10 +84,13 @@ public readonly ref struct PrepareTransactionCommand
         if (!TryRead(body, out var command) || !PartitionBatches.TryRead(command.Batches, out var batches) || context.Request.Session == 0)
             return false;
         context.Tracker.Begin();
-        context.Staged.Begin();
+        context.Staged.Begin(context.Prepared);
         var hasSucceeded = batches.TryRun(context);
         context.Tracker.End();
         var (changes, growth) = context.Staged.End();
+        var isRefused = context.Tracker.ConflictingKey is not null || context.Tracker.IsPartitionWide;
+        if (isRefused && changes.Exists(c => c.SavedLength is not null))
+            context.Records.RollBack();
         // Must follow the batches: a batch that fails undoes all earlier changes of the entry.
         context.Prepared.ForgetBelow(context.Request.Session, context.AcknowledgedBelow);
         // The names of the locks are part of the transaction's record, which must fit a page of the store.
@@ -95,7 +98,7 @@ public readonly ref struct PrepareTransactionCommand
             context.Meter.Exceed(CeilingKind.LockNames);
         if (context.Meter.IsExceeded)
             return true;
-        if (context.Tracker.ConflictingKey is not null || context.Tracker.IsPartitionWide)
+        if (isRefused)
         {
             context.Reply.Buffer.Clear();
             if (context.Tracker.ConflictingKey is { } key)
