@@ -34,7 +34,7 @@ internal static class RestoredHashes
                 return $"hash {name} has other fields";
         }
 
-        var stored = routes.Sum(r => groups[r.Group].Count(new Space(r.Partition, Keyspace.Elements)));
+        var stored = routes.Sum(r => groups[r.Group].State.CountElements(new Space(r.Partition, Keyspace.Elements)));
         return stored == elements ? null : $"the tenant has {stored} elements instead of {elements}";
     }
 
