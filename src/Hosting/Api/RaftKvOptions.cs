@@ -223,9 +223,11 @@ public sealed class RaftKvOptions
     [Setting("PEM file with the key of the certificate for .NET clients", Key = "clientKey", Placeholder = "FILE", HasVariable = false)]
     public string? ClientKeyFile { get; set => field = PathOrNull(value); }
 
-    /// <summary>File with a token that makes a .NET client an administrator, or two during a rotation. Defaults to none.</summary>
-    /// <remarks>The tokens that the cluster has created work without it. The node reads the file again every ten seconds.</remarks>
-    [Setting("File with a token that makes a .NET client an administrator, or two during a rotation", Placeholder = "FILE", HasVariable = false)]
+    /// <summary>File with an access token that makes a .NET client an administrator, or two during a rotation. Defaults to none.</summary>
+    /// <remarks>The access tokens that the cluster has created work without it. The node reads the file again every ten seconds.</remarks>
+    [Setting(
+        "File with an access token that makes a .NET client an administrator, or two during a rotation",
+        Placeholder = "FILE", HasVariable = false)]
     public string? ClientTokenFile { get; set => field = PathOrNull(value); }
 
     /// <summary>Maximum number of .NET clients that are connected to this node. Defaults to 1000. Allowed: 1 to 100000.</summary>
@@ -362,23 +364,23 @@ public sealed class RaftKvOptions
         Minimum = 128 << 20, Maximum = 1L << 40, Unit = SettingUnit.Bytes, Default = "256 MiB, 128 MiB below 1 GiB of memory")]
     public long StoreMemoryBytes { get; set => field = InRange(value); } = MemoryDefaults.StoreBytes(MemoryDefaults.Available);
 
-    /// <summary>Size of a segment of the write-ahead log. Defaults to 8 to 64 MiB, by the size of the log. Allowed: 1 MiB to 1 GiB.</summary>
+    /// <summary>Size of a segment of the write-ahead log. Defaults to 8 to 64 MiB, larger for a longer log. Allowed: 1 MiB to 1 GiB.</summary>
     [Setting(
         "Size of a segment of the write-ahead log",
-        Minimum = 1 << 20, Maximum = 1 << 30, Unit = SettingUnit.Bytes, Default = "8 to 64 MiB, by the size of the log")]
+        Minimum = 1 << 20, Maximum = 1 << 30, Unit = SettingUnit.Bytes, Default = "8 to 64 MiB, larger for a longer log")]
     public long LogSegmentBytes { get => _logSegmentBytes.Read(); set => _logSegmentBytes.Assign(InRange(value)); }
 
     /// <summary>
-    /// Log bytes that are applied between two checkpoints. Defaults to at most 256 MiB, by the cost of a restart. Allowed: 1 MiB or more.
+    /// Log bytes that are applied between two checkpoints. Defaults to 256 MiB, less for a small unreplicated store. Allowed: 1 MiB or more.
     /// </summary>
     /// <remarks>A restart replays at most about this many bytes.</remarks>
     [Setting(
         "Log bytes that are applied between two checkpoints",
-        Minimum = 1 << 20, Unit = SettingUnit.Bytes, Default = "at most 256 MiB, by the cost of a restart")]
+        Minimum = 1 << 20, Unit = SettingUnit.Bytes, Default = "256 MiB, less for a small unreplicated store")]
     public long CheckpointBytes { get => _checkpointBytes.Read(); set => _checkpointBytes.Assign(InRange(value)); }
 
     /// <summary>
-    /// Log bytes that each group keeps after a checkpoint, for followers that were away. Defaults to at most 64 MiB, by the size of the group.
+    /// Log bytes that each group keeps after a checkpoint, for followers that were away. Defaults to 64 MiB, less for a group with little data.
     /// Allowed: 0 or more.
     /// </summary>
     /// <remarks>
@@ -386,7 +388,7 @@ public sealed class RaftKvOptions
     /// </remarks>
     [Setting(
         "Log bytes that each group keeps after a checkpoint, for followers that were away",
-        Minimum = 0, Unit = SettingUnit.Bytes, Default = "at most 64 MiB, by the size of the group")]
+        Minimum = 0, Unit = SettingUnit.Bytes, Default = "64 MiB, less for a group with little data")]
     public long RetainedLogBytes { get => _retainedLogBytes.Read(); set => _retainedLogBytes.Assign(InRange(value)); }
 
     /// <summary><see cref="LogSegmentBytes"/> if it was set; null if the node chooses.</summary>

@@ -45,7 +45,7 @@ internal sealed class HostSettings
     public string TlsKey { get; set; } = "";
 
     [Setting(
-        "Requires a token from every client: its tenant's token, or the administrator's token for administration over HTTP",
+        "Requires an access token from every client: that of its tenant, or that of an administrator to manage the cluster",
         HasVariable = false)]
     public bool RequireToken { get; set; }
 
