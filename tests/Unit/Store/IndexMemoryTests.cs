@@ -58,6 +58,42 @@ public sealed class IndexMemoryTests
         Assert.InRange(index.FreezeRoot().FrozenBytes, 1, Elements * bytes);
     }
 
+    /// <summary>Each four keys arrive in reverse. Some numbers of other keys nearly fill the leaf towards which they move.</summary>
+    [Theory]
+    [InlineData(4, 1)]
+    [InlineData(8, -1)]
+    [InlineData(60, -1)]
+    public void Keys_that_arrive_almost_in_order_leave_no_tiny_leaves(int length, int step)
+    {
+        for (var others = 3_600 / (length + 12); others < 4_200 / (length + 10); others++)
+        {
+            var index = new KeyIndex();
+            for (var i = 0; i < others; i++)
+                index.Set(KeyOf(step > 0 ? int.MaxValue - i : i, length), new IndexEntry(8, 1), out _);
+            for (var i = 0; i < 3_000; i++)
+                index.Set(KeyOf((1 << 24) + (step > 0 ? i ^ 3 : 9_999 - (i ^ 3)), length), new IndexEntry(8, 1), out _);
+            Assert.InRange(index.FreezeRoot().FrozenBytes, 1, index.Count * StoreSpace.IndexSize(length, hasExpiry: false) * 5 / 4);
+        }
+    }
+
+    [Theory]
+    [InlineData(1, 200)]
+    [InlineData(-1, 200)]
+    [InlineData(30_011, 200)]
+    [InlineData(1, 3)]
+    [InlineData(-1, 3)]
+    [InlineData(30_011, 4)]
+    public void Removals_in_any_order_free_their_memory(int step, int keptEach)
+    {
+        const int All = 60_000;
+        var index = new KeyIndex();
+        for (var i = 0; i < All; i++)
+            index.Set(KeyOf(i, 16), new IndexEntry(8, 1), out _);
+        foreach (var number in Enumerable.Range(0, All).Select(i => (All + (i * step)) % All).Where(number => number % keptEach != 0))
+            index.Remove(KeyOf(number, 16), out _);
+        Assert.InRange(index.FreezeRoot().FrozenBytes, 1, index.Count * StoreSpace.IndexSize(16, hasExpiry: false) * 2);
+    }
+
     [Fact]
     public void A_removed_long_key_frees_its_memory()
     {

@@ -47,6 +47,9 @@ internal sealed class IndexLeaf(int generation) : IndexNode(generation)
     private int _cellBytes;
     private int _lastInserted;
 
+    // Insertions since the last split, counted up to the number of keys.
+    private int _insertions;
+
     /// <summary>Creates an empty leaf of the first generation in an array, for <see cref="TryAppend"/>.</summary>
     public IndexLeaf(byte[] slab)
         : this(0) => _slab = slab;
@@ -186,9 +189,11 @@ internal sealed class IndexLeaf(int generation) : IndexNode(generation)
     /// Moves the upper keys to a new leaf, so that a key fits at its position. Keys that arrive in ascending or descending order divide the
     /// leaf there, and so leave full leaves behind. Other keys halve it. Returns the shortest possible separator.
     /// </summary>
+    /// <remarks>A leaf that is full again soon after a split is halved. Otherwise each few keys could get a leaf of their own.</remarks>
     public IndexLeaf Split(int position, ReadOnlySpan<byte> key, bool isNew, out byte[] separator)
     {
-        var isInOrder = isNew && (position == 0 || position == Count || position - _lastInserted is 0 or 1);
+        var isInOrder = isNew && _insertions >= Count / 4 && (position == 0 || position == Count || position - _lastInserted is 0 or 1);
+        _insertions = 0;
         var keep = Count == 1 ? position : Math.Clamp(isInOrder ? position : FindMiddle(), 1, Count - 1);
         byte[]? buffer = null;
         var above = keep == Count ? key : KeyAt(keep, ref buffer);
@@ -207,7 +212,12 @@ internal sealed class IndexLeaf(int generation) : IndexNode(generation)
     public byte[] SeparatorAfter(int position, ReadOnlySpan<byte> above) =>
         above[..(KeyAt(position, ref s_key).CommonPrefixLength(above) + 1)].ToArray();
 
-    public override IndexNode Clone(int generation) => Copy(generation, 0, Count, _prefix);
+    public override IndexNode Clone(int generation)
+    {
+        var clone = Copy(generation, 0, Count, _prefix);
+        (clone._lastInserted, clone._insertions) = (_lastInserted, _insertions);
+        return clone;
+    }
 
     public override bool CanMerge(IndexNode right) => BytesWith((IndexLeaf)right, out _) <= MaxSlab * 3 / 4;
 
@@ -284,6 +294,7 @@ internal sealed class IndexLeaf(int generation) : IndexNode(generation)
 
         Insert(position, key[prefix..], entry);
         _lastInserted = position;
+        _insertions = Math.Min(_insertions + 1, Count);
         Surplus += entry.Elements - 1;
         return true;
     }

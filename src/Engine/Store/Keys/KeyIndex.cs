@@ -402,14 +402,17 @@ internal sealed class KeyIndex
         return bytes;
     }
 
-    /// <summary>Merges a child with a neighbour if both fit into one node.</summary>
+    /// <summary>Merges a child with its left or else its right neighbour, if both fit into one node.</summary>
     private void MergeWithNeighbour(IndexInner parent, int index)
     {
-        var left = index > 0 ? index - 1 : index;
-        if (left + 1 >= parent.Count || !parent.Children[left]!.CanMerge(parent.Children[left + 1]!))
+        for (var left = Math.Max(index - 1, 0); left <= index && left + 1 < parent.Count; left++)
+        {
+            if (!parent.Children[left]!.CanMerge(parent.Children[left + 1]!))
+                continue;
+            WritableChild(parent, left).Merge(parent.Separators[left]!, parent.Children[left + 1]!);
+            parent.RemoveChild(left + 1);
             return;
-        WritableChild(parent, left).Merge(parent.Separators[left]!, parent.Children[left + 1]!);
-        parent.RemoveChild(left + 1);
+        }
     }
 
     /// <summary>A position in the index. In a tree that is not frozen, it is valid until the next change.</summary>
