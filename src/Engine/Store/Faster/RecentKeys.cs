@@ -9,7 +9,7 @@ namespace RaftKv.Engine.Store.Faster;
 /// The addresses of the keys that the shard's thread has used last; 0 for an absent key. So a command searches once for a record that it
 /// reads, captures and writes, and commands on one collection share the search for its head. Each key has one place, chosen by its hash.
 /// </summary>
-/// <remarks>Invariant: each write and each tombstone of FASTER is reported to <see cref="Set"/> (StoreEquivalenceProperties).</remarks>
+/// <remarks>Invariant: each write and each tombstone of FASTER is reported to <see cref="Set"/> (ResidentRecordsTests).</remarks>
 internal sealed class RecentKeys
 {
     private const int Places = 128, MaxKeyBytes = 112;

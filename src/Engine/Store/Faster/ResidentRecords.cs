@@ -10,7 +10,8 @@ namespace RaftKv.Engine.Store.Faster;
 /// </summary>
 /// <remarks>
 /// Invariant: a search finds the same record as a read by FASTER (StoreEquivalenceProperties).
-/// Invariant: a reader on another thread never sees a part of an overwritten record (FasterStateStoreTests).
+/// Invariant: a reader on another thread never sees a part of an overwritten record (ResidentRecordsTests).
+/// Invariant: an overwrite changes no record of a snapshot or a checkpoint (ResidentRecordsTests).
 /// </remarks>
 internal sealed unsafe class ResidentRecords(LogAccessor<SpanByte, SpanByte> log, HashIndex index, LogMemory memory)
 {
