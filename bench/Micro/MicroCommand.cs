@@ -1,4 +1,5 @@
 using System.CommandLine;
+using BenchmarkDotNet.Configs;
 using BenchmarkDotNet.Running;
 
 namespace RaftKv.Bench.Micro;
@@ -15,8 +16,10 @@ public static class MicroCommand
         var command = new Command("micro", "measure single parts with BenchmarkDotNet") { TreatUnmatchedTokensAsErrors = false };
         command.SetAction(parsed =>
         {
-            BenchmarkSwitcher.FromAssembly(typeof(MicroCommand).Assembly).Run([.. parsed.UnmatchedTokens]);
-            return 0;
+            // BenchmarkDotNet builds the product again, which can exceed its two minutes.
+            var config = ManualConfig.Create(DefaultConfig.Instance).WithBuildTimeout(TimeSpan.FromMinutes(15));
+            var summaries = BenchmarkSwitcher.FromAssembly(typeof(MicroCommand).Assembly).Run([.. parsed.UnmatchedTokens], config);
+            return summaries.Any(summary => summary.HasCriticalValidationErrors || summary.Reports.Any(report => !report.Success)) ? 1 : 0;
         });
         return command;
     }
