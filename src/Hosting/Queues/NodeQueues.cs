@@ -108,7 +108,7 @@ internal sealed class NodeQueues(ClientContext context)
     {
         while (true)
         {
-            channel = _channels.GetOrAdd(queue, static (key, all) => new QueueChannel(() => all.TryRemove(key, out _)), _channels);
+            channel = _channels.GetOrAdd(queue, static (key, all) => new QueueChannel(key.Client.Order, () => all.TryRemove(key, out _)), _channels);
             var scope = channel.Gate.EnterScope();
             if (!channel.IsClosed)
                 return scope;

@@ -9,15 +9,17 @@ namespace RaftKv.Hosting.Collections;
 /// come meanwhile. Callers hold <see cref="Gate"/>.
 /// </summary>
 /// <remarks>
-/// Invariant: new messages take effect in the order of their calls (<c>QueueChannelTests</c>).
+/// Invariant: new messages take effect in the order of their calls, and before later writes of the tenant (<c>QueueChannelTests</c>).
 /// Invariant: the parts of a refused command are sent again one by one, and those of an unanswered one are not (<c>QueueChannelTests</c>).
 /// </remarks>
+/// <param name="order">The order of the tenant's writes.</param>
 /// <param name="unregister">Called under the gate when the channel has no work and no receiver left.</param>
-internal sealed class QueueChannel(Action unregister)
+internal sealed class QueueChannel(WriteOrder order, Action unregister) : WriteOrder.ICollector
 {
-    private const int MaxCommandBytes = 256 << 10;
+    /// <summary>The id of a message is stored twice.</summary>
+    private const int MaxCommandBytes = QueueExchangeCommand.RoomBytes / 2;
 
-    /// <summary>Beyond this, the items go alone and at once, so that they count in the node's memory budget.</summary>
+    /// <summary>Beyond this, the items are sent at once, so that they count in the node's memory budget.</summary>
     private const int MaxWaitingBytes = 1 << 20;
 
     /// <summary>Time for which the next command waits for the callers that the last one has answered.</summary>
@@ -29,16 +31,20 @@ internal sealed class QueueChannel(Action unregister)
     private int _expectedCalls;
     private bool _isRunning;
 
-    // New messages that wait, or are in the command under way.
+    // New messages that wait.
     private int _additions;
 
-    // True if later items have been sent since the command under way.
-    private bool _isOvertaken;
+    // Number of full commands for which the quota had room at the last answer, and of the commands under way.
+    private int _room;
+    private int _unanswered;
+
+    // Rises with each write that follows the commands under way. Their messages cannot be sent again behind it.
+    private long _turn;
 
     // After a refusal a take goes alone, so that refused messages cannot keep the workers from making room.
     private bool _wasRefused;
 
-    public Lock Gate { get; } = new();
+    public Lock Gate => order.Gate;
 
     public bool IsClosed { get; private set; }
 
@@ -48,7 +54,10 @@ internal sealed class QueueChannel(Action unregister)
     {
         // A trace and a blocked thread follow only a command of their own.
         var prefersOwn = !item.CanShare || BlockedCaller.Current is not null || Activity.Current is { Recorded: true };
-        if (cancellationToken.IsCancellationRequested || !item.Queue.CanExchange || (prefersOwn && (item.Addition is null || _additions == 0)))
+        var goesAlone = prefersOwn || cancellationToken.IsCancellationRequested || !item.Queue.CanExchange;
+        if (item.Addition is not null)
+            order.SwitchTo(goesAlone ? null : this);
+        if (goesAlone)
         {
             CloseIfIdle();
             return item.SendAsync(cancellationToken);
@@ -58,15 +67,22 @@ internal sealed class QueueChannel(Action unregister)
         _waitingBytes += item.Bytes;
         _additions += item.Addition is null ? 0 : 1;
         if (_waitingBytes > MaxWaitingBytes)
-        {
-            _isOvertaken = true;
-            while (_items.Count > 0)
-                SendAlone(Dequeue());
-        }
+            Flush();
 
         // A completion waits a moment for the take of its worker.
         OnCall(sendsAtOnce: item.Addition is not null);
         return new(item.Task.WaitAsync(cancellationToken));
+    }
+
+    public void Flush()
+    {
+        while (_additions > 0)
+        {
+            if (DequeueShared() is [_, ..] items)
+                _ = ExchangeAsync(items, null);
+        }
+
+        _turn++;
     }
 
     /// <summary>Returns the receiver for the options of a handle. Give a new one a waiter or a user before the gate is left.</summary>
@@ -126,7 +142,7 @@ internal sealed class QueueChannel(Action unregister)
             // A take costs little in a command that is sent anyway, but it counts for a quota of operations.
             if (items.Count > 0)
                 receiver ??= _receivers.Find(static r => r.Wanted > 0 && !r.Queue.IsLimited);
-            (_isOvertaken, _wasRefused, _isRunning) = (false, false, receiver is not null || items.Count > 0);
+            (_wasRefused, _isRunning) = (false, receiver is not null || items.Count > 0);
             if (receiver is not null && _receivers.Remove(receiver))
                 _receivers.Add(receiver);
             foreach (var other in _receivers)
@@ -136,6 +152,7 @@ internal sealed class QueueChannel(Action unregister)
             }
 
             CloseIfIdle();
+            _expectedCalls = items.Count(static item => item.Addition is not null);
             return _isRunning ? ExchangeAsync(items, receiver) : null;
         }
     }
@@ -146,7 +163,10 @@ internal sealed class QueueChannel(Action unregister)
         while (items.Count < QueueExchangeCommand.MaxItems && bytes < MaxCommandBytes && _items.TryPeek(out var item))
         {
             bytes += items.Count == 0 ? 0 : item.Bytes;
-            if (item.CanShare)
+            // Near a quota each message needs its own answer. Only the last one goes into the command, whose answer tells the room again.
+            if (item.Addition is not null && _additions > 1 && _unanswered >= _room)
+                SendAlone(Dequeue());
+            else if (item.CanShare)
                 items.Add(Dequeue());
             else if (items.Count == 0)
                 SendAlone(Dequeue());
@@ -160,13 +180,15 @@ internal sealed class QueueChannel(Action unregister)
     private async Task ExchangeAsync(List<QueueItem> items, QueueReceiver? receiver)
     {
         var wasDue = receiver?.IsDue == true;
-        var added = _expectedCalls = items.Count(static item => item.Addition is not null);
+        var turn = items.Exists(static item => item.Addition is not null) ? ++_turn : _turn;
+        _unanswered++;
         try
         {
-            var answer = await (receiver?.Queue ?? items[0].Queue).ExchangeAsync(receiver?.BeginTake() ?? 0, items).ConfigureAwait(false);
+            var (answer, room) = await (receiver?.Queue ?? items[0].Queue).ExchangeAsync(receiver?.BeginTake() ?? 0, items).ConfigureAwait(false);
             lock (Gate)
             {
-                _additions -= added;
+                _unanswered--;
+                _room = room ?? _room;
                 // A quick worker completes its message, and asks for the next one.
                 _expectedCalls = Math.Max(_expectedCalls, 0) + (2 * answer.Deliveries.Count);
                 receiver?.EndTake(answer);
@@ -177,41 +199,39 @@ internal sealed class QueueChannel(Action unregister)
 #pragma warning restore CA1031
         {
             lock (Gate)
-                OnFailure(e, items, receiver, wasDue);
+                OnFailure(e, items, receiver, wasDue, isOvertaken: turn != _turn);
         }
     }
 
-    private void OnFailure(Exception error, List<QueueItem> items, QueueReceiver? receiver, bool wasDue)
+    private void OnFailure(Exception error, List<QueueItem> items, QueueReceiver? receiver, bool wasDue, bool isOvertaken)
     {
-        _expectedCalls = 0;
-        _wasRefused = items.Count > 0 && error.IsObstacle() && error is not OutcomeUnknownException;
+        _unanswered--;
+        (_expectedCalls, _room) = (0, 0);
+        _wasRefused = items.Count > 0 && (error.IsObstacle() || error is TooLongException) && error is not OutcomeUnknownException;
         if (_wasRefused)
             receiver?.CancelTake(wasDue);
         else
             receiver?.FailTake(error);
         foreach (var item in items)
         {
-            var mayRepeat = item.Addition is null || !(_isOvertaken || (items.Count == 1 && receiver is null));
+            var mayRepeat = item.Addition is null || !(isOvertaken || (items.Count == 1 && receiver is null));
             if (_wasRefused && mayRepeat && item.HasTime)
-            {
                 SendAlone(item);
-                continue;
-            }
-
-            _additions -= item.Addition is null ? 0 : 1;
-            item.TrySetException(error);
+            else
+                item.TrySetException(error);
         }
     }
 
     private QueueItem Dequeue()
     {
         _waitingBytes -= _items.Peek().Bytes;
+        _additions -= _items.Peek().Addition is null ? 0 : 1;
         return _items.Dequeue();
     }
 
     private void SendAlone(QueueItem item)
     {
-        _additions -= item.Addition is null ? 0 : 1;
+        _turn += item.Addition is null ? 0 : 1;
         item.SendAlone();
     }
 
@@ -220,6 +240,7 @@ internal sealed class QueueChannel(Action unregister)
         if (_isRunning || _receivers.Count > 0 || IsClosed)
             return;
         IsClosed = true;
+        order.Remove(this);
         unregister();
     }
 }

@@ -81,13 +81,15 @@ internal sealed class QueueDelivery
     }
 
     /// <summary>Ends the delivery. Returns false if it has ended in another way. After an exception the node goes on renewing it.</summary>
-    public async ValueTask<bool> SettleAsync(Settlement settlement, TimeSpan delay, string? error, CancellationToken cancellationToken)
+    /// <remarks>Later writes can pass a completion with <paramref name="mayShare"/>, so a call of the application does not set it.</remarks>
+    public async ValueTask<bool> SettleAsync(
+        Settlement settlement, TimeSpan delay, string? error, bool mayShare, CancellationToken cancellationToken)
     {
         if (_hasEnded)
             return _isCompleted && settlement == Settlement.Complete;
         _isSettling = true;
         IsCompleting = settlement == Settlement.Complete;
-        var isValid = await (settlement == Settlement.Complete
+        var isValid = await (settlement == Settlement.Complete && mayShare
             ? Queue.Node.SendAsync(new QueueItem(Queue) { Completed = this }, cancellationToken)
             : Queue.TrySettleAsync(Queue.EncodeSettle(settlement, delay, error, this), null, cancellationToken)).ConfigureAwait(false);
         if (!isValid)
@@ -108,7 +110,8 @@ internal sealed class QueueDelivery
         {
             try
             {
-                if (!await SettleAsync(settlement, delay, error, CancellationToken.None).ConfigureAwait(false) && settlement == Settlement.Complete)
+                if (!await SettleAsync(settlement, delay, error, mayShare: true, CancellationToken.None).ConfigureAwait(false)
+                    && settlement == Settlement.Complete)
                     QueueLog.NotSettled(this, "Another worker has got it, or an unanswered request has completed it.");
             }
             catch (Exception e) when (e.IsObstacle() || e is ObjectDisposedException)

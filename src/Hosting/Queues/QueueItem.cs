@@ -6,9 +6,6 @@ namespace RaftKv.Hosting.Collections;
 /// <summary>A new message or a completion in a <see cref="QueueChannel"/>. The result is false for an id in use, and for a lost message.</summary>
 internal sealed class QueueItem(StoredQueue queue) : TaskCompletionSource<bool>(TaskCreationOptions.RunContinuationsAsynchronously)
 {
-    /// <summary>A longer message gains nothing from a shared command.</summary>
-    private const int MaxSharedBytes = 16 << 10;
-
     private const int Overhead = 256;
 
     private readonly long _calledAt = queue.Client.Executor.Now;
@@ -24,7 +21,8 @@ internal sealed class QueueItem(StoredQueue queue) : TaskCompletionSource<bool>(
     public int Bytes => Overhead + (Addition?.Length ?? 0);
 
     /// <summary>A shared command has the whole timeout, so an item that has waited long goes alone with the rest of its own.</summary>
-    public bool CanShare => Waited < queue.Client.Timeout / 16 && (Addition is null || (Addition.Length <= MaxSharedBytes && !queue.IsLimited));
+    public bool CanShare => Waited < queue.Client.Timeout / 16
+        && (Addition is null || (Addition.Length <= QueueExchangeCommand.MaxSharedValue && !queue.IsLimited));
 
     public bool HasTime => Waited < queue.Client.Timeout;
 

@@ -65,7 +65,7 @@ public sealed class QueueMessage<T> : IAsyncDisposable
     /// <summary>Removes the message. Returns false if another worker has got it, or it was returned to the queue.</summary>
     /// <remarks>After an <see cref="OutcomeUnknownException"/>, false can also mean that the earlier call has removed it.</remarks>
     public ValueTask<bool> CompleteAsync(CancellationToken cancellationToken = default) =>
-        Delivery.SettleAsync(Settlement.Complete, TimeSpan.Zero, null, cancellationToken);
+        Delivery.SettleAsync(Settlement.Complete, TimeSpan.Zero, null, mayShare: false, cancellationToken);
 
     /// <summary>
     /// Removes the message together with the writes of a transaction. The transaction ends with a <see cref="MessageLostException"/> if another
@@ -84,7 +84,7 @@ public sealed class QueueMessage<T> : IAsyncDisposable
     public ValueTask RetryAsync(TimeSpan after, string? error = null, CancellationToken cancellationToken = default)
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(after, TimeSpan.Zero);
-        return new(Delivery.SettleAsync(Delivery.AfterFailure, after, error, cancellationToken).AsTask());
+        return new(Delivery.SettleAsync(Delivery.AfterFailure, after, error, mayShare: false, cancellationToken).AsTask());
     }
 
     /// <summary>

@@ -138,15 +138,18 @@ internal sealed class StoredQueue
     }
 
     /// <summary>Takes messages, and has the node renew them. It cannot be cancelled, because taken messages would wait for their leases.</summary>
-    public Task<(long Wait, ulong Revision, List<QueueDelivery> Deliveries)> TakeAsync(int count) => ExchangeAsync(count, []);
+    public async Task<(long Wait, ulong Revision, List<QueueDelivery> Deliveries)> TakeAsync(int count) =>
+        (await ExchangeAsync(count, []).ConfigureAwait(false)).Take;
 
     /// <summary>Like <see cref="TakeAsync"/>, in one command with some items. They get their results unless it throws.</summary>
-    public async Task<(long Wait, ulong Revision, List<QueueDelivery> Deliveries)> ExchangeAsync(int count, List<QueueItem> items)
+    /// <returns>The room is that of <see cref="QueueExchangeCommand.ReadRoom"/>; null without items.</returns>
+    public async Task<((long Wait, ulong Revision, List<QueueDelivery> Deliveries) Take, int? Room)> ExchangeAsync(int count, List<QueueItem> items)
     {
         var askedAt = Node.Time.GetTimestamp();
         var result = new CommandResult(await SendAsync(EncodeExchange(count, items), null, CancellationToken.None).ConfigureAwait(false));
         var (revision, answers) = (result.Revision, Array.Empty<byte>());
         var (wait, moved, messages) = items.Count == 0 ? QueueTakeCommand.ReadResult(result) : QueueExchangeCommand.ReadResult(result, out answers);
+        int? room = items.Count == 0 ? null : QueueExchangeCommand.ReadRoom(result);
         var (completion, addition) = (0, items.Count(static item => item.Addition is null));
         foreach (var item in items)
             item.SetResult(answers[item.Addition is null ? completion++ : addition++] != 0);
@@ -156,12 +159,12 @@ internal sealed class StoredQueue
         {
             // The answer came after the lease, so another worker may have the messages.
             await QueueDelivery.ReleaseAsync(deliveries).ConfigureAwait(false);
-            return (0, revision, []);
+            return ((0, revision, []), room);
         }
 
         if (deliveries.Count > 0)
             Node.Renew(this, deliveries);
-        return (wait, revision, deliveries);
+        return ((wait, revision, deliveries), room);
     }
 
     /// <summary>Moves dead letters that are due into this queue. Returns their number, and whether more are due.</summary>

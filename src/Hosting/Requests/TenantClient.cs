@@ -49,6 +49,8 @@ internal sealed class TenantClient(
 
     public LevelGate? Level => Context.Level;
 
+    public WriteOrder Order => field ??= WriteOrder.Of(keys);
+
     /// <inheritdoc cref="WallTime.Of"/>
     public long WallNow => WallTime.Of(_executor);
 
@@ -116,6 +118,8 @@ internal sealed class TenantClient(
     /// <summary>Returns an operation that is neither counted nor measured, because the library decides how often it is sent.</summary>
     public PendingOperation<T> RentWithoutQuota<T>(OperationKind kind, TimeSpan? ownTimeout = null)
     {
+        if (kind == OperationKind.Write)
+            Order.BeforeWrite();
         var operation = PendingOperation<T>.Rent();
         operation.Client = this;
         operation.IsFollowUp = true;

@@ -64,6 +64,16 @@ internal sealed class QuotaCheck(StagedState state, KeyHolds holds, LargeCollect
         return Math.Min(wanted, room - garbage.CountLiveElements(partition.Number, enough: room - wanted));
     }
 
+    /// <summary>Returns how many of the wanted commands would fit, if each adds these bytes and elements to the same new keys.</summary>
+    public long CountFitting(Partition partition, int keys, long bytes, long elements, int valueLength, long wanted)
+    {
+        var quota = partition.Quota;
+        if (!Fits(quota.MaxValueBytes, 0, valueLength) || (quota.MaxKeys != 0 && UsedKeysOf(partition) + keys > quota.MaxKeys))
+            return 0;
+        var count = quota.MaxBytes == 0 ? wanted : Math.Clamp((quota.MaxBytes - UsedBytesOf(partition)) / bytes, 0, wanted);
+        return Math.Max(RoomForElements(partition, count * elements) / elements, 0);
+    }
+
     /// <summary>Counts a record of this size as removed, because the command removes it after its write.</summary>
     public void WillRemove(long bytes) => _freed = bytes;
 

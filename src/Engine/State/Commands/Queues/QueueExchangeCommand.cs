@@ -5,9 +5,9 @@ using RaftKv.Engine.State.Execution;
 namespace RaftKv.Engine.State.Commands.Queues;
 
 /// <summary>
-/// Completes deliveries, adds messages, and then takes messages. A refusal of one part refuses all of them.
-/// Result: Ok, one field (length, bytes) with a byte for each delivery and each new message, and the body of a <see cref="QueueTakeCommand"/>'s
-/// result. The byte is 0 for a delivery that is not valid, and for a message whose id is in use.
+/// Completes deliveries, adds messages, and then takes messages. A refusal of one part refuses all, because they share one outcome in the session.
+/// Result: Ok, <see cref="ReadRoom"/> (1), one field (length, bytes) with a byte for each delivery and each new message, and the body of a
+/// <see cref="QueueTakeCommand"/>'s result. The byte is 0 for a delivery that is not valid, and for a message whose id is in use.
 /// Body: three fields (each length, bytes).
 /// 1. The body of a <see cref="QueueTakeCommand"/>, which may ask for no messages.
 /// 2. For each delivery: token (8), number (length, bytes).
@@ -28,6 +28,12 @@ public readonly ref struct QueueExchangeCommand : ICommand<QueueExchangeCommand>
 
     /// <summary>Maximum number of deliveries, and of new messages.</summary>
     public const int MaxItems = 256;
+
+    /// <summary>Bytes that a full command stores, and of its longest message, for <see cref="ReadRoom"/>. Constants of the format.</summary>
+    public const int RoomBytes = 512 << 10, MaxSharedValue = 16 << 10;
+
+    /// <summary>A delayed message with an id has four elements in two keys.</summary>
+    private const int RoomElements = 4 * MaxItems, RoomKeys = 2;
 
     public QueueTakeCommand Take { get; private init; }
 
@@ -73,12 +79,15 @@ public readonly ref struct QueueExchangeCommand : ICommand<QueueExchangeCommand>
         return messages.TryReadInt64(out delay) && messages.TryReadBytes(out id) && messages.TryReadBytes(out value);
     }
 
+    /// <summary>Returns the number of further full commands that the quota would admit, from a result that is Ok.</summary>
+    public static int ReadRoom(CommandResult result) => result.Body[0];
+
     /// <summary>Reads a result that is Ok.</summary>
     /// <exception cref="InvalidDataException">It is no such result.</exception>
     public static (long Wait, int Moved, List<TakenMessage> Messages) ReadResult(CommandResult result, out byte[] answers)
     {
         var reader = new ByteReader(result.Body);
-        answers = reader.TryReadBytes(out var field) ? field.ToArray() : throw CommandResult.InvalidResult();
+        answers = reader.TryReadByte(out _) && reader.TryReadBytes(out var field) ? field.ToArray() : throw CommandResult.InvalidResult();
         return QueueTakeCommand.ReadResult(reader);
     }
 
@@ -110,6 +119,7 @@ public readonly ref struct QueueExchangeCommand : ICommand<QueueExchangeCommand>
         using var queue = WorkQueue.TryOpen(context, Take.Keys);
         if (queue is null)
             return;
+        var room = context.Quota.CountFitting(context.Partition, RoomKeys, RoomBytes, RoomElements, MaxSharedValue, byte.MaxValue);
         Span<byte> answers = stackalloc byte[DeliveryCount + MessageCount];
         var next = 0;
         for (var deliveries = Deliveries; deliveries.TryReadUInt64(out var token) && deliveries.TryReadBytes(out var number);)
@@ -125,6 +135,7 @@ public readonly ref struct QueueExchangeCommand : ICommand<QueueExchangeCommand>
         if ((answers[DeliveryCount..].Contains((byte)1) && !queue.Reserve()) || !taking.TryOpenTarget())
             return;
         context.Reply.Write(ResultStatus.Ok);
+        context.Reply.Buffer.WriteByte((byte)Math.Max(room - 1, 0));
         context.Reply.Buffer.WriteBytes(answers);
         taking.Run();
     }
