@@ -1,5 +1,3 @@
-using RaftKv.Engine.State.Commands.Queues;
-
 namespace RaftKv.Hosting.Transactions;
 
 /// <content>What work queues need of a transaction. Their commands need no reads, and no reads see them.</content>
@@ -33,15 +31,6 @@ public sealed partial class TenantTransaction
             return;
         foreach (var (key, command, _) in _queueCommands.OrderBy(static queued => queued.OnCompleted is null))
             batch.AddForCollection(key, into => into.Write(command), isWrite: true);
-    }
-
-    /// <summary>Makes the completions hold their whole queues. Returns false if none is left to change.</summary>
-    internal bool TryHoldQueues()
-    {
-        var isChanged = false;
-        foreach (var (_, command, _) in _queueCommands ?? [])
-            isChanged |= QueueCompleteCommand.TryHoldQueue(command);
-        return isChanged;
     }
 
     internal void OnCommitted() => _queueCommands?.ForEach(static queued => queued.OnCompleted?.Invoke());

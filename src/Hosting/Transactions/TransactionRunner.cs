@@ -192,11 +192,6 @@ internal static class TransactionRunner
             transaction.OnCommitted();
             return null;
         }
-        catch (QuotaExceededException e) when (e.Quota != TenantQuota.Operations && transaction.TryHoldQueues())
-        {
-            // Over several groups, the writes get the room of a completed message only if the transaction holds its queue.
-            return await client.CommitAsync(transaction, options, retry, cancellationToken).ConfigureAwait(false);
-        }
         catch (WrongValueException) when (transaction.ReadCount > 0)
         {
             // One partition can refuse a write while a condition fails in another. The write then came from outdated reads.

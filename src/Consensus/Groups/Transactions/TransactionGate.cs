@@ -117,6 +117,7 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
         // Read-only transactions share the lock on a key. A waiting writer blocks new readers, so readers cannot starve it.
         var mustWait = isHeld || (isTransaction
             && (IsReserved(_reservedKeys, _scope.Keys, since)
+                || IsReserved(_reservedKeys, _scope.Completions, since)
                 || IsReserved(_reservedPartitions, _scope.BatchPartitions, since)
                 || (_scope.IsReadOnly && _scope.Keys.Exists(_waitingWriteKeys.Contains))));
         if (isTransaction && !PrepareTransactionCommand.CanWait(command))
@@ -128,6 +129,8 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
         // so they are reserved.
         if (isTransaction || _scope.Keys.Count > 1)
             Reserve(_reservedKeys, _scope.Keys, since);
+        // The completions of a busy queue overlap without a pause.
+        Reserve(_reservedKeys, _scope.AwaitedCompletions, since);
         if (isTransaction)
         {
             WaitingVotes.Add(new VoteId(group, CommandEnvelope.Session(command), CommandEnvelope.Sequence(command)), _scope.Keys);
@@ -174,9 +177,8 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
             return false;
         _scope.Read(read.Command.Span);
         var isFirstCheck = read.WaitsSinceIndex == 0;
-        // A transaction that completes a message does not hold its queue, but may have committed. A worker's peek is only a hint.
-        var awaitsQueue = CommandEnvelope.Kind(read.Command.Span) != CommandKind.QueuePeek
-            && machine.IsQueueInTransaction(_scope, isFirstCheck ? ulong.MaxValue : read.WaitsSinceIndex);
+        // A transaction that completes a message does not hold its queue, but may have committed.
+        var awaitsQueue = machine.IsQueueInTransaction(_scope, isFirstCheck ? ulong.MaxValue : read.WaitsSinceIndex);
         if (!awaitsQueue && !machine.ShouldDelayQuery(_scope))
             return false;
         if (isFirstCheck)
@@ -214,6 +216,8 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
         _scope.Read(command);
         foreach (var key in _scope.Keys)
             _preparingKeys[key] = index;
+        foreach (var queue in _scope.Completions)
+            _preparingKeys[queue] = index;
         foreach (var partition in _scope.BatchPartitions)
             _preparingPartitions[partition] = index;
         _lastPreparing = index;
@@ -325,7 +329,8 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
     private bool IsPreparing()
     {
         var applied = machine.Applied.Index;
-        return _scope.Keys.Exists(key => _preparingKeys.GetValueOrDefault(key) > applied)
+        Predicate<ulong> isPreparing = key => _preparingKeys.GetValueOrDefault(key) > applied;
+        return _scope.Keys.Exists(isPreparing) || _scope.AwaitedCompletions.Exists(isPreparing)
             || _scope.Partitions.Exists(partition => _preparingPartitions.GetValueOrDefault(partition) > applied);
     }
 

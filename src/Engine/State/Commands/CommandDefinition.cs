@@ -20,6 +20,9 @@ internal sealed record CommandDefinition(CommandKind Kind, CommandTraits Traits,
     /// <summary>Returns the keys that the vote of a transaction holds for the command. Null if these are all its keys.</summary>
     public ReadKeys? ReadVoteKeys { get; init; }
 
+    /// <summary>True for the work on a queue, which goes on while transactions complete some of its messages.</summary>
+    public bool PassesCompletions { get; init; }
+
     /// <summary>
     /// Returns the bytes that a command makes each replica read or write beside its own length. Null if its length is its cost.
     /// </summary>

@@ -70,9 +70,18 @@ internal sealed class KeyTracker(KeyHolds holds)
 
     /// <summary>Records a key that a command reads or writes.</summary>
     /// <param name="isExclusive">True if no other request may read the key until the transaction ends.</param>
-    public void NoteKey(uint partition, ReadOnlySpan<byte> key, bool isExclusive)
+    public void NoteKey(uint partition, ReadOnlySpan<byte> key, bool isExclusive) => NoteHash(HeldKey.HashOf(partition, key), isExclusive);
+
+    /// <summary>Records a read of a queue's first key. Only the queue's own commands know that other transactions hold some messages.</summary>
+    public void NoteQueueRead(uint partition, ReadOnlySpan<byte> key)
     {
-        var hash = HeldKey.HashOf(partition, key);
+        if (HeldKey.HashOf(partition, key) is var hash && !_queues.ContainsKey((partition, hash)))
+            NoteHash(UsedQueue.CompletionsOf(hash), isExclusive: true);
+    }
+
+    /// <inheritdoc cref="NoteKey"/>
+    public void NoteHash(ulong hash, bool isExclusive)
+    {
         if (isExclusive ? holds.IsHeld(hash) : holds.IsHidden(hash))
             ConflictingKey ??= hash;
         CollectionsMarshal.GetValueRefOrAddDefault(_keys, hash, out _) |= isExclusive;

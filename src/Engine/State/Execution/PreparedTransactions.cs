@@ -57,7 +57,7 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
     private readonly List<(Dictionary<(ulong Session, ulong Sequence), StoredTransaction> Table, StoredTransaction Stored,
         bool IsAdded)> _changes = [];
 
-    // By the hash of a queue's key: the entries that have prepared transactions with it.
+    // By UsedQueue.Completions: the entries that have prepared transactions with it.
     private readonly Dictionary<ulong, List<ulong>> _queueUses = [];
 
     // Elements that the present commit has written, by partition.
@@ -218,10 +218,10 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
     /// <summary>Returns a prepared transaction that has not ended, or null.</summary>
     public PreparedTransaction? FindPrepared(VoteId vote) => _prepared.GetValueOrDefault((vote.Session, vote.Sequence))?.Transaction;
 
-    /// <summary>True if a transaction that an entry up to <paramref name="index"/> has prepared uses a queue under one of the keys.</summary>
-    public bool UsesQueue(List<ulong> keys, ulong index)
+    /// <summary>True if a transaction that an entry up to <paramref name="index"/> has prepared uses one of the queues.</summary>
+    public bool UsesQueue(List<ulong> completions, ulong index)
     {
-        foreach (var key in keys)
+        foreach (var key in completions)
         {
             if (_queueUses.TryGetValue(key, out var indexes) && indexes.Min() <= index)
                 return true;
@@ -295,7 +295,7 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
     {
         table.Add(stored.Vote, stored);
         foreach (var queue in stored.Transaction.Queues)
-            (CollectionsMarshal.GetValueRefOrAddDefault(_queueUses, queue.Hash, out _) ??= []).Add(stored.Index);
+            (CollectionsMarshal.GetValueRefOrAddDefault(_queueUses, queue.Completions, out _) ??= []).Add(stored.Index);
         _bytes += stored.MemoryBytes;
         _unsavedChanges += stored.UnsavedChanges;
         if (table == _prepared)
@@ -309,8 +309,8 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
         table.Remove(stored.Vote);
         foreach (var queue in stored.Transaction.Queues)
         {
-            if (_queueUses[queue.Hash] is var uses && uses.Remove(stored.Index) && uses.Count == 0)
-                _queueUses.Remove(queue.Hash);
+            if (_queueUses[queue.Completions] is var uses && uses.Remove(stored.Index) && uses.Count == 0)
+                _queueUses.Remove(queue.Completions);
         }
 
         _bytes -= stored.MemoryBytes;

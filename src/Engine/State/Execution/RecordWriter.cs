@@ -111,7 +111,7 @@ internal sealed class RecordWriter(StagedState state, PartitionTable partitions,
             WrittenHash += HashOf(space, key, XxHash3.HashToUInt64(value, header.ExpireAt ^ (long)header.Revision ^ ((long)header.Kind << 60)));
         // Set after the write: a store that throws has rejected the record and changed nothing.
         HasIrreversibleChange |= _undo is null;
-        if (!IsUserChange(space) || header.Kind == ValueKind.Lock)
+        if (!IsUserChange(space) || header.Kind == ValueKind.Lock || (value.IsEmpty && UsedQueue.IsReceipt(key)))
             return;
         var events = Cause.OfWrite(isNew, hasExpired);
         if (state.IsActive)
@@ -138,7 +138,8 @@ internal sealed class RecordWriter(StagedState state, PartitionTable partitions,
             Remember(space, key, revision);
         // Thousands of keys can expire at once, so this does not read their records from disk.
         var listed = default(ListedKey);
-        var isReported = IsUserChange(space) && state.TryGetListed(space, key, out listed) && !listed.IsLock;
+        var isReported = IsUserChange(space) && state.TryGetListed(space, key, out listed) && !listed.IsLock
+            && !(UsedQueue.IsReceipt(key) && state.GetValueLength(space, key) == 0);
         state.Remove(space, key);
         if (IsSameEverywhere(space))
             WrittenHash += HashOf(space, key, 0);

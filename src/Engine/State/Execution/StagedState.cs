@@ -172,6 +172,9 @@ internal sealed class StagedState(SlicedState state) : IGroupState
     /// <summary>Returns the number of elements that the staged keys of a partition have gained.</summary>
     public long AddedElements(uint partition) => _growth.Count > 0 && PlaceOfGrowth(partition) is var place and >= 0 ? _growth[place].Elements : 0;
 
+    /// <summary>Counts data as removed that the commit removes without a staged write.</summary>
+    public void WillRemove(uint partition, int keys, long bytes, long elements) => AddGrowth(partition, -keys, -bytes, -elements);
+
     public CapturedRecord CaptureRecord(Space space, ReadOnlySpan<byte> key, PooledBuffer copy) => state.CaptureRecord(space, key, copy);
 
     public void RestoreRecord(Space space, ReadOnlySpan<byte> key, in CapturedRecord captured, ReadOnlySpan<byte> copied) =>
@@ -295,6 +298,11 @@ internal sealed class StagedState(SlicedState state) : IGroupState
     {
         var keys = (after >= 0 ? 1 : 0) - (before >= 0 ? 1 : 0);
         var bytes = ((long)keys * keyLength) + Math.Max(0, after) - Math.Max(0, before);
+        AddGrowth(partition, keys, bytes, elements);
+    }
+
+    private void AddGrowth(uint partition, int keys, long bytes, long elements)
+    {
         var place = PlaceOfGrowth(partition);
         if (place < 0)
             _growth.Add(new PartitionGrowth(partition, keys, bytes, elements));

@@ -234,6 +234,8 @@ internal sealed class UserKeys(CommandContext context, StagedState state, Comman
         context.Tracker.NoteKey(_users.Partition, key, isExclusive: context.MayWrite && listed.ExpireAt != 0);
         if (listed.IsLock)
             context.Tracker.NoteLock(_users.Partition, key);
+        if (listed.Kind == ValueKind.Queue)
+            context.Tracker.NoteQueueRead(_users.Partition, key);
         if (listed.ExpireAt != 0)
             context.Tracker.NoteExpiry(listed.ExpireAt, context.Time);
     }

@@ -21,6 +21,15 @@ public sealed class CommandScope
     /// <summary>Keys, by <see cref="HeldKey.HashOf"/>.</summary>
     public List<ulong> Keys { get; } = [];
 
+    /// <summary>
+    /// <see cref="UsedQueue.CompletionsOf"/> for each key, because any of them may be a queue. The work on a queue adds none: it need not wait
+    /// for transactions that complete messages.
+    /// </summary>
+    public List<ulong> AwaitedCompletions { get; } = [];
+
+    /// <summary><see cref="UsedQueue.CompletionsOf"/> for the queues of which a vote completes a message.</summary>
+    public List<ulong> Completions { get; } = [];
+
     /// <summary>Partitions of which the command uses all keys.</summary>
     public List<uint> Partitions { get; } = [];
 
@@ -40,6 +49,8 @@ public sealed class CommandScope
     public void Read(ReadOnlySpan<byte> command)
     {
         Keys.Clear();
+        AwaitedCompletions.Clear();
+        Completions.Clear();
         Partitions.Clear();
         BatchPartitions.Clear();
         IsReadOnly = true;
@@ -59,10 +70,12 @@ public sealed class CommandScope
         }
     }
 
-    private void Add(uint partition, ReadOnlySpan<byte> key)
+    private void Add(uint partition, ReadOnlySpan<byte> key, bool passesCompletions = false)
     {
         var hash = HeldKey.HashOf(partition, key);
         Keys.Add(hash);
+        if (!passesCompletions)
+            AwaitedCompletions.Add(UsedQueue.CompletionsOf(hash));
         if (hash == SearchedHash)
             FoundKey = key.ToArray();
     }
@@ -88,10 +101,18 @@ public sealed class CommandScope
         if (kind.Has(CommandTraits.IgnoresTransactions))
             return;
         RequiredCommand.Unwrap(ref kind, ref body);
-        var keys = _isVote && CommandTable.Find(kind)?.ReadVoteKeys is { } read ? read(body) : CommandTable.ReadKeys(kind, body);
+        var definition = CommandTable.Find(kind);
+        var keys = CommandTable.ReadKeys(kind, body);
+        if (_isVote && definition?.ReadVoteKeys is { } read)
+        {
+            if (keys.GetEnumerator() is var queue && queue.MoveNext())
+                Completions.Add(UsedQueue.CompletionsOf(HeldKey.HashOf(partition, queue.Current)));
+            keys = read(body);
+        }
+
         if (keys.IsEmpty)
             Partitions.Add(partition);
         foreach (var key in keys)
-            Add(partition, key);
+            Add(partition, key, definition?.PassesCompletions == true);
     }
 }

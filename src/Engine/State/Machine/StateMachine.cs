@@ -165,7 +165,7 @@ public sealed partial class StateMachine : IDisposable
     public bool ShouldDelayQuerySince(CommandScope scope, ulong index) => scope.Keys.Exists(key => _context.Holds.IsHiddenSince(key, index));
 
     /// <inheritdoc cref="PreparedTransactions.UsesQueue"/>
-    public bool IsQueueInTransaction(CommandScope scope, ulong index) => _context.Prepared.UsesQueue(scope.Keys, index);
+    public bool IsQueueInTransaction(CommandScope scope, ulong index) => _context.Prepared.UsesQueue(scope.AwaitedCompletions, index);
 
     /// <summary>
     /// True if a command must wait: a prepared transaction has read a key that the command changes, or writes a key that the
@@ -182,7 +182,13 @@ public sealed partial class StateMachine : IDisposable
                 return true;
         }
 
-        return scope.Partitions.Exists(holds.IsAnyHeld);
+        foreach (var queue in scope.AwaitedCompletions)
+        {
+            if (holds.CountHolders(queue) is > 0 and var holders && holders > ending.GetValueOrDefault(queue))
+                return true;
+        }
+
+        return (scope.Completions.Count > 0 && scope.Completions.Exists(holds.IsHidden)) || scope.Partitions.Exists(holds.IsAnyHeld);
     }
 
     public int SessionCount => _sessions.Count;

@@ -14,6 +14,7 @@ public readonly ref struct QueueAddCommand : ICommand<QueueAddCommand>
     internal static CommandDefinition Definition { get; } =
         CommandDefinition.For<QueueAddCommand>(CommandKind.QueueAdd, CommandTraits.InBatch | CommandTraits.ChangesSeveral) with
         {
+            PassesCompletions = true,
             ReadKeys = QueueKeys.Of,
             EstimateCost = static (records, body) => TryRead(body, out var command) ? QueueKeys.EstimateCost(records, command.Keys, 1, 0) : 0,
         };

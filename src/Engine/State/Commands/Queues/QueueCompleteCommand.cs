@@ -1,24 +1,25 @@
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
+using RaftKv.Engine.State.Transactions;
 using RaftKv.Engine.Store;
 
 namespace RaftKv.Engine.State.Commands.Queues;
 
 /// <summary>
-/// Completes a message in a transaction. A vote only writes the message's receipt (<see cref="QueueReceipts"/>), unless it is told to hold the
-/// queue. No quota refuses the command.
+/// Completes a message in a transaction. A vote only writes the message's receipt (<see cref="QueueReceipts"/>).
+/// No quota refuses the command.
 /// Result: Ok, or MessageLost.
-/// Body: the three <see cref="QueueKeys"/> and the receipt as one field (length, bytes), token (8), whether a vote holds the queue (1).
+/// Body: the three <see cref="QueueKeys"/> and the receipt as one field (length, bytes), token (8).
 /// </summary>
 public readonly ref struct QueueCompleteCommand : ICommand<QueueCompleteCommand>
 {
     internal static CommandDefinition Definition { get; } = CommandDefinition.For<QueueCompleteCommand>(
         CommandKind.QueueComplete, CommandTraits.InBatch | CommandTraits.ChangesSeveral | CommandTraits.NeedsNoSpace) with
     {
+        PassesCompletions = true,
         ReadKeys = static body => TryRead(body, out var command) ? new CommandKeys(new ByteReader(command.AllKeys)) : default,
-        ReadVoteKeys = static body => !TryRead(body, out var command) ? default
-            : command.HoldsQueue ? new CommandKeys(new ByteReader(command.AllKeys)) : new CommandKeys(command.Receipt),
+        ReadVoteKeys = static body => TryRead(body, out var command) ? new CommandKeys(command.Receipt) : default,
         EstimateCost = static (records, body) => TryRead(body, out var command) ? QueueKeys.EstimateCost(records, command.Keys, 1, 0) : 0,
     };
 
@@ -36,8 +37,6 @@ public readonly ref struct QueueCompleteCommand : ICommand<QueueCompleteCommand>
 
     private ulong Token { get; init; }
 
-    private bool HoldsQueue { get; init; }
-
     /// <summary>True if the receipt of a message is a valid key.</summary>
     public static bool CanEncode(ReadOnlySpan<byte> due, ReadOnlySpan<byte> number, int maxKeyBytes) =>
         QueueNames.IsNumber(number) && QueueReceipts.KeyOf(due, number).Length <= maxKeyBytes;
@@ -51,23 +50,13 @@ public readonly ref struct QueueCompleteCommand : ICommand<QueueCompleteCommand>
         into.WriteEnvelope(CommandKind.QueueComplete);
         into.WriteBytes(all.Span);
         into.WriteUInt64(token);
-        into.WriteByte(0);
-    }
-
-    /// <summary>Makes the vote of an encoded command remove the message, so that later writes get its room. False if nothing changes.</summary>
-    public static bool TryHoldQueue(Span<byte> command)
-    {
-        if (CommandEnvelope.Kind(command) != CommandKind.QueueComplete || command[^1] != 0)
-            return false;
-        command[^1] = 1;
-        return true;
     }
 
     public static bool TryRead(ReadOnlySpan<byte> body, out QueueCompleteCommand command)
     {
         command = default;
         var reader = new ByteReader(body);
-        if (!reader.TryReadBytes(out var all) || !reader.TryReadUInt64(out var token) || token == 0 || reader.Rest is not [<= 1 and var holds])
+        if (!reader.TryReadBytes(out var all) || !reader.TryReadUInt64(out var token) || token == 0 || !reader.AtEnd)
             return false;
         var list = new ByteReader(all);
         if (!list.TryReadBytes(out var due) || !list.TryReadBytes(out _) || !list.TryReadBytes(out _))
@@ -75,7 +64,7 @@ public readonly ref struct QueueCompleteCommand : ICommand<QueueCompleteCommand>
         var keys = all[..^list.Rest.Length];
         if (!list.TryReadBytes(out var receipt) || !list.AtEnd || receipt.Length is < QueueNames.NumberDigits or > CommandLimits.KeyCeiling)
             return false;
-        command = new QueueCompleteCommand { AllKeys = all, Keys = keys, Receipt = receipt, Token = token, HoldsQueue = holds == 1 };
+        command = new QueueCompleteCommand { AllKeys = all, Keys = keys, Receipt = receipt, Token = token };
         return QueueNames.IsNumber(command.Number) && receipt.SequenceEqual(QueueReceipts.KeyOf(due, command.Number));
     }
 
@@ -88,7 +77,7 @@ public readonly ref struct QueueCompleteCommand : ICommand<QueueCompleteCommand>
         {
             context.Reply.Write(ResultStatus.MessageLost);
         }
-        else if (isVote && !HoldsQueue)
+        else if (isVote)
         {
             WriteReceipt(context);
         }
@@ -117,11 +106,14 @@ public readonly ref struct QueueCompleteCommand : ICommand<QueueCompleteCommand>
         // The vote need not hold what it reads here: from now on the receipt keeps the message from other workers.
         context.Tracker.End();
         using var queue = WorkQueue.TryOpen(context, Keys);
-        var isValid = queue?.IsDelivered(Number, Token);
+        var room = queue?.MeasureCompletion(Number, Token);
         context.Tracker.Resume();
-        if (isValid is null || !context.Reply.Write(isValid.Value ? ResultStatus.Ok : ResultStatus.MessageLost) || !isValid.Value)
+        if (queue is null || !context.Reply.Write(room is null ? ResultStatus.MessageLost : ResultStatus.Ok) || room is not { } freed)
             return;
         QueueReceipts.RedeemAfterVote(context, Keys);
+        context.Tracker.NoteHash(UsedQueue.CompletionsOf(HeldKey.HashOf(context.PartitionNumber, queue.Elements.Key)), isExclusive: false);
+        // The commit removes the receipt and the message, so the other writes of the transaction get their room.
+        context.Staged.WillRemove(context.PartitionNumber, freed.Keys + 1, freed.Bytes + Receipt.Length, freed.Elements);
         context.Quota.Waive();
         context.Cause.Set(KeyEvent.Set);
         context.Keys.Write(Receipt, ValueKind.Bytes, Expiry.None, default, []);

@@ -21,6 +21,8 @@ internal sealed class QueueElements : IDisposable
     private Dictionary<byte[], byte[]?>? _unsaved;
     private long _addedBytes;
     private int _added;
+    private long _removedBytes;
+    private int _removed;
 
     // Bytes of a key that counts as absent and that Save removes; otherwise 0.
     private long _discardedBytes;
@@ -43,6 +45,9 @@ internal sealed class QueueElements : IDisposable
 
     public bool HasUnsavedSets => _unsaved is not null;
 
+    /// <summary>True if removals look up their elements, for <see cref="GetFreed"/>.</summary>
+    public bool MeasuresRemovals { get; set; }
+
     /// <summary>Milliseconds by which log time is ahead of the times in these elements.</summary>
     public long Shift => QueueClock.ShiftOf(Reader.Header);
 
@@ -54,6 +59,10 @@ internal sealed class QueueElements : IDisposable
 
     /// <summary>Returns false if the command ends here; its result is written then.</summary>
     public bool TryOpen(ValueKind kind) => _writer.TryOpen(Key, kind);
+
+    /// <summary>Returns the room that the measured removals free. The elements of a small collection count for no quota.</summary>
+    public (int Keys, long Bytes, long Elements) GetFreed(bool isEmpty) => isEmpty || _removed == Reader.Count
+        ? (1, Key.Length + Reader.Bytes, Reader.Head?.Count ?? 0) : (0, _removedBytes, Reader.Head is null ? 0 : _removed);
 
     /// <summary>Makes the key appear absent, until <see cref="Save"/> removes it.</summary>
     public void Discard()
@@ -95,6 +104,8 @@ internal sealed class QueueElements : IDisposable
 
     public void Remove(ReadOnlySpan<byte> name)
     {
+        if (MeasuresRemovals && Reader.GetLength(name) is >= 0 and var length)
+            (_removed, _removedBytes) = (_removed + 1, _removedBytes + name.Length + length);
         _writer.Remove(name);
         IsChanged = true;
     }

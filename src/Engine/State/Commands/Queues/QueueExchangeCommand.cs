@@ -18,6 +18,7 @@ public readonly ref struct QueueExchangeCommand : ICommand<QueueExchangeCommand>
     internal static CommandDefinition Definition { get; } =
         CommandDefinition.For<QueueExchangeCommand>(CommandKind.QueueExchange, CommandTraits.InBatch | CommandTraits.ChangesSeveral) with
         {
+            PassesCompletions = true,
             ReadKeys = static body => new ByteReader(body).TryReadBytes(out var take) ? QueueKeys.Of(take) : default,
             EstimateCost = static (records, body) => TryRead(body, out var command) ? command.EstimateCost(records) : 0,
         };

@@ -2,6 +2,7 @@ using System.Buffers;
 using System.Buffers.Binary;
 using System.Globalization;
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Transactions;
 
 namespace RaftKv.Engine.State.Commands.Queues;
 
@@ -20,8 +21,7 @@ internal static class QueueNames
 {
     public const byte State = SortedSetFormat.ByMember, Due = SortedSetFormat.ByScore, Head = 2, Lease = 3, LeaseEnd = 4, Value = 5, Log = 6;
 
-    /// <summary>Length of a message's number: hexadecimal digits of a revision (16) and a counter (5).</summary>
-    public const int NumberDigits = 21;
+    public const int NumberDigits = UsedQueue.NumberDigits;
 
     /// <summary>Room for the names that <see cref="Of"/> writes.</summary>
     public const int MaxFixed = 1 + (3 * sizeof(ulong));

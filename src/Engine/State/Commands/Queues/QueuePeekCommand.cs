@@ -14,7 +14,8 @@ namespace RaftKv.Engine.State.Commands.Queues;
 public readonly ref struct QueuePeekCommand : IRecordCommand<QueuePeekCommand>
 {
     internal static CommandDefinition Definition { get; } =
-        CommandDefinition.ForRecord<QueuePeekCommand>(CommandKind.QueuePeek, CommandTraits.ReadOnly | CommandTraits.Query | CommandTraits.InBatch);
+        CommandDefinition.ForRecord<QueuePeekCommand>(CommandKind.QueuePeek, CommandTraits.ReadOnly | CommandTraits.Query | CommandTraits.InBatch)
+            with { PassesCompletions = true };
 
     public ReadOnlySpan<byte> Key { get; private init; }
 

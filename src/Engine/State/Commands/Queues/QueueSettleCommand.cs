@@ -35,6 +35,7 @@ public readonly ref struct QueueSettleCommand : ICommand<QueueSettleCommand>
     internal static CommandDefinition Definition { get; } = CommandDefinition.For<QueueSettleCommand>(
         CommandKind.QueueSettle, CommandTraits.InBatch | CommandTraits.ChangesSeveral | CommandTraits.NeedsNoSpace) with
     {
+        PassesCompletions = true,
         ReadKeys = QueueKeys.Of,
         EstimateCost = static (records, body) => TryRead(body, out var command)
             ? QueueKeys.EstimateCost(records, command.Keys, command.Count, command.Settlement == Settlement.DeadLetter ? 1 : 0) : 0,

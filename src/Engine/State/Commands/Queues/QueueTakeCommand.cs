@@ -19,6 +19,7 @@ public readonly ref struct QueueTakeCommand : ICommand<QueueTakeCommand>
     internal static CommandDefinition Definition { get; } = CommandDefinition.For<QueueTakeCommand>(
         CommandKind.QueueTake, CommandTraits.InBatch | CommandTraits.ChangesSeveral | CommandTraits.NeedsNoMemory) with
     {
+        PassesCompletions = true,
         ReadKeys = QueueKeys.Of,
         EstimateCost = static (records, body) =>
             TryRead(body, out var command) ? QueueKeys.EstimateCost(records, command.Keys, command.Steps, command.Steps) : 0,

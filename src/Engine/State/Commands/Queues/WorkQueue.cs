@@ -124,8 +124,18 @@ internal sealed class WorkQueue : IDisposable
         return found is null || QueueLease.PrecedesRestore(token, _context.Revision) ? null : Log.FindLease(sequence, token);
     }
 
-    public bool IsDelivered(ReadOnlySpan<byte> number, ulong token) =>
-        FindLease(number, token, out _) is not null || Timed.Find(number, out _)?.Token == token;
+    /// <summary>Returns the room that <see cref="Complete"/> would free; null for an invalid delivery. Do not save the queue afterwards.</summary>
+    public (int Keys, long Bytes, long Elements)? MeasureCompletion(ReadOnlySpan<byte> number, ulong token)
+    {
+        var old = Head.Timed > 0 ? _storage.OldMessages : null;
+        Elements.MeasuresRemovals = true;
+        old?.MeasuresRemovals = true;
+        if (!Complete(number, token))
+            return null;
+        Log.WriteLeases();
+        var (own, other) = (Elements.GetFreed(isEmpty: Head.Count <= 0), old?.GetFreed(isEmpty: false) ?? default);
+        return (own.Keys + other.Keys, own.Bytes + other.Bytes, own.Elements + other.Elements);
+    }
 
     /// <summary>Removes a message if the delivery is valid, and returns whether it is.</summary>
     public bool Complete(ReadOnlySpan<byte> number, ulong token)
