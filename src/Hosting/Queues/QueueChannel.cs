@@ -54,7 +54,8 @@ internal sealed class QueueChannel(WriteOrder order, Action unregister) : WriteO
     {
         // A trace and a blocked thread follow only a command of their own.
         var prefersOwn = !item.CanShare || BlockedCaller.Current is not null || Activity.Current is { Recorded: true };
-        var goesAlone = prefersOwn || cancellationToken.IsCancellationRequested || !item.Queue.CanExchange;
+        var goesAlone = cancellationToken.IsCancellationRequested || !item.Queue.CanExchange
+            || (prefersOwn && (item.Addition is null || _additions == 0));
         if (item.Addition is not null)
             order.SwitchTo(goesAlone ? null : this);
         if (goesAlone)

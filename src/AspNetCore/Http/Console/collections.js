@@ -12,7 +12,6 @@ const collectionKinds = {
   set: { one: 'member', many: 'members', hasNames: true, columns: { Member: namePart } },
   zset: { one: 'member', many: 'members', hasNames: true, columns: { Rank: indexPart, Member: namePart, Score: e => [e.score] } },
   stream: { one: 'entry', many: 'entries', columns: { ID: namePart, 'Time (UTC)': timePart, Fields: fieldsPart } },
-  queue: { one: 'message', many: 'messages', hint: 'The list of queues shows these messages.', columns: { Message: namePart } },
 }
 
 const isCollection = ({ kind }) => kind !== undefined && kind !== 'string'
@@ -81,7 +80,7 @@ function showElements({ page, place } = {}) {
     editor.find.value = ''
     return
   }
-  const { one, many, hasNames, hint, columns } = collectionKinds[page.kind]
+  const { one, many, hasNames, columns } = collectionKinds[page.kind]
   editor.find.hidden = !hasNames
   editor.find.ariaLabel = `Find ${many}`
   editor.find.placeholder = `Find ${many} by prefix`
@@ -89,7 +88,7 @@ function showElements({ page, place } = {}) {
   const rows = page.elements.map(element => make('tr', {}, ...titles.map(title => make('td', {}, ...columns[title](element)))))
   if (rows.length === 0) {
     const text = place.afters.length ? `No more ${many}.` : place.prefix ? `No ${one} has this prefix.` : `No ${many}.`
-    rows.push(make('tr', {}, make('td', { className: 'soft', colSpan: titles.length }, hint ?? text)))
+    rows.push(make('tr', {}, make('td', { className: 'soft', colSpan: titles.length }, text)))
   }
   show($('elements').querySelector('thead tr'), ...titles.map(title => make('th', { className: title.split(' ')[0].toLowerCase() }, title)))
   show($('elements').querySelector('tbody'), ...rows)

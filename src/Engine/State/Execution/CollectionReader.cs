@@ -24,6 +24,7 @@ internal sealed class CollectionReader(CommandContext context, StagedState state
     private PooledBuffer _key = new();
     private PooledBuffer _next = new();
     private long? _first;
+    private IElementView? _view;
 
     // Position of the element in _key, if it was found by its position.
     private long _position;
@@ -34,10 +35,10 @@ internal sealed class CollectionReader(CommandContext context, StagedState state
     /// <summary>Null for a small collection.</summary>
     public CollectionHead? Head { get; private set; }
 
-    public long Count => Head?.Count ?? CountSmall();
+    public long Count => Head?.Count ?? _view?.Count ?? CountSmall();
 
     /// <summary>Bytes that the value of the key counts against a quota.</summary>
-    public long Bytes => _record.Length + (Head?.Bytes ?? 0);
+    public long Bytes => _record.Length + (Head?.Bytes ?? _view?.Bytes ?? 0);
 
     /// <summary>The value of the key, for <see cref="Open"/>.</summary>
     public ReadOnlySpan<byte> Record => _record.Span;
@@ -77,13 +78,20 @@ internal sealed class CollectionReader(CommandContext context, StagedState state
         Begin(header);
     }
 
+    /// <summary>Opens computed elements, which can only be read. The reader disposes the view.</summary>
+    public void OpenView(in RecordHeader header, IElementView view)
+    {
+        Open(header, []);
+        _view = view;
+    }
+
     /// <summary>Begins an Ok result: <see cref="CollectionResult"/>. Returns the position of its body.</summary>
     /// <param name="count">Number of elements as users count them, if that is not <see cref="Count"/>.</param>
     public int WriteResult(long? count = null)
     {
         context.Reply.Write(ResultStatus.Ok, Header.Revision);
         var body = context.Reply.Buffer.Length;
-        CollectionResult.WriteHead(context.Reply.Buffer, Header.Kind, Head is not null, Header.ExpireAt, count ?? Count, Bytes);
+        CollectionResult.WriteHead(context.Reply.Buffer, Header.Kind, Head is not null || _view is not null, Header.ExpireAt, count ?? Count, Bytes);
         return body;
     }
 
@@ -108,6 +116,8 @@ internal sealed class CollectionReader(CommandContext context, StagedState state
         var fromPrefix = page.From.SequenceCompareTo(page.Prefix) < 0;
         var from = fromPrefix ? page.Prefix : page.From;
         var exclusive = page.Exclusive && !fromPrefix;
+        if (_view is not null)
+            return WriteViewPage(page, CountBelow(exclusive ? [.. from, 0] : from), into);
         if (Head is not { } head)
         {
             for (var small = Small; small.MoveNext();)
@@ -145,6 +155,8 @@ internal sealed class CollectionReader(CommandContext context, StagedState state
             return count - First;
         }
 
+        if (_view is not null)
+            return _view.CountBelow(name);
         for (var small = Small; small.MoveNext() && small.Name.SequenceCompareTo(name) < 0;)
             count++;
         return count;
@@ -220,12 +232,14 @@ internal sealed class CollectionReader(CommandContext context, StagedState state
     /// <summary>Returns a large buffer to the pool.</summary>
     public void Trim()
     {
+        CloseView();
         if (_value.Capacity > 1 << 20)
             _value.Dispose();
     }
 
     public void Dispose()
     {
+        CloseView();
         _record.Dispose();
         _value.Dispose();
         _key.Dispose();
@@ -233,8 +247,28 @@ internal sealed class CollectionReader(CommandContext context, StagedState state
         Runs.Dispose();
     }
 
+    private void CloseView()
+    {
+        _view?.Dispose();
+        _view = null;
+    }
+
+    private bool WriteViewPage(in ElementPage page, long first, PooledBuffer into)
+    {
+        var start = into.Length;
+        for (var at = first; TryGetAt(at, page.NamesOnly, out var name, out var value) && name.StartsWith(page.Prefix); at++)
+        {
+            if (at > first && (at - first >= page.MaxCount || into.Length - start >= page.MaxBytes))
+                return true;
+            ElementList.Write(into, name, value);
+        }
+
+        return false;
+    }
+
     private void Begin(in RecordHeader header)
     {
+        CloseView();
         (Header, Head) = (header, CollectionHead.TryRead(header.Kind, _record.Span, out var head) ? head : null);
         (_first, _position) = (null, NoPosition);
         Runs.Open(Elements, header.Kind, Head, context.Level);
@@ -250,6 +284,12 @@ internal sealed class CollectionReader(CommandContext context, StagedState state
 
     private bool TryFindSmall(scoped ReadOnlySpan<byte> name, out ReadOnlySpan<byte> value)
     {
+        if (_view?.Find(name) is { } computed)
+        {
+            value = computed;
+            return true;
+        }
+
         for (var small = Small; small.MoveNext();)
         {
             value = small.Value;
@@ -320,7 +360,12 @@ internal sealed class CollectionReader(CommandContext context, StagedState state
         name = value = default;
         if (position < 0 || !meter.CountAccess())
             return false;
-        if (Head is null)
+        if (_view?.GetNameAt(position) is { } computed)
+        {
+            name = computed;
+            value = namesOnly ? [] : _view.Find(computed);
+        }
+        else if (Head is null)
         {
             var small = Small;
             for (var i = 0L; i <= position; i++)

@@ -37,7 +37,6 @@ internal static class KeyDescription
         ValueKind.List => "quicklist"u8,
         ValueKind.Set => "hashtable"u8,
         ValueKind.Stream => "stream"u8,
-        ValueKind.Queue => "queue"u8,
         _ when !collection.IsLarge => "listpack"u8,
         ValueKind.SortedSet => "skiplist"u8,
         _ => "hashtable"u8,

@@ -21,8 +21,6 @@ internal static class CollectionPrinter
             var answer = await NodeClient.SendAsync(endpoint, HttpMethod.Get, $"{path}?limit={KeyApi.MaxLimit}{after}", null, cancellation);
             Terminal.RequireReader();
             var page = NodeClient.Print<ElementResponse>(endpoint, answer, isJson, Print);
-            if (page.Kind == "queue")
-                await Console.Error.WriteLineAsync("raftkv: the key holds a work queue; raftkv queue shows its messages");
             revision ??= page.Revision;
             if (page.Revision != revision && !isWarned)
             {

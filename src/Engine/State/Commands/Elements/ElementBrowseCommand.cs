@@ -72,16 +72,9 @@ public readonly ref struct ElementBrowseCommand : IRecordCommand<ElementBrowseCo
     void ICommand<ElementBrowseCommand>.Apply(CommandContext context)
     {
         var (collection, result) = (context.Collection, context.Reply.Buffer);
-        if (context.Reply.RefusesSize(Math.Max(Page.Prefix.Length, Page.From.Length), 0) || !collection.TryOpen(Key, Kind))
+        if (context.Reply.RefusesSize(Math.Max(Page.Prefix.Length, Page.From.Length), 0) || !QueueMembers.TryOpen(context, Key, Kind))
             return;
         var kind = collection.Header.Kind;
-        // QueueBrowseCommand lists the messages of a queue.
-        if (kind == ValueKind.Queue)
-        {
-            collection.WriteResult(QueueHead.Read(collection).Count);
-            return;
-        }
-
         var (first, count) = FindShown(collection);
         var body = collection.WriteResult(count);
         var prefix = StoredPrefixOf(kind);

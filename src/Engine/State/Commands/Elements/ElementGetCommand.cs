@@ -1,4 +1,5 @@
 using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State.Commands.Queues;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
 using RaftKv.Engine.Store;
@@ -70,7 +71,7 @@ public readonly ref struct ElementGetCommand : IRecordCommand<ElementGetCommand>
     void ICommand<ElementGetCommand>.Apply(CommandContext context)
     {
         var (collection, result) = (context.Collection, context.Reply.Buffer);
-        if (!collection.TryOpen(Key, Kind))
+        if (!QueueMembers.TryOpen(context, Key, Kind))
             return;
         collection.WriteResult();
         for (var elements = Elements; !context.Meter.IsExceeded && elements.TryReadBytes(out var name);)

@@ -1,5 +1,6 @@
 using System.Security.Cryptography;
 using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State.Commands.Queues;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
 using RaftKv.Engine.Store;
@@ -63,7 +64,7 @@ public readonly ref struct ElementRequireCommand : IRecordCommand<ElementRequire
             return;
         if (context.Keys.TryGetHeader(Key, out var header) && header.Kind != Kind)
             context.Reply.Write(ResultStatus.ConditionFailed);
-        else if (context.Collection.TryOpen(Key, Kind))
+        else if (QueueMembers.TryOpen(context, Key, Kind))
             context.Reply.Write(IsMet(context.Collection) ? ResultStatus.Ok : ResultStatus.ConditionFailed);
     }
 

@@ -1,4 +1,5 @@
 using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State.Commands.Queues;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
 using RaftKv.Engine.Store;
@@ -65,7 +66,7 @@ public readonly ref struct ElementScanCommand : IRecordCommand<ElementScanComman
     void ICommand<ElementScanCommand>.Apply(CommandContext context)
     {
         var collection = context.Collection;
-        if (context.Reply.RefusesSize(Math.Max(Page.Prefix.Length, Page.From.Length), 0) || !collection.TryOpen(Key, Kind))
+        if (context.Reply.RefusesSize(Math.Max(Page.Prefix.Length, Page.From.Length), 0) || !QueueMembers.TryOpen(context, Key, Kind))
             return;
         var body = collection.WriteResult();
         // A command for all of a collection that is too large is refused before it has delayed the group.

@@ -10,8 +10,11 @@ internal static class QueueOwnership
     /// <summary>Number of the ids that are checked. A constant of the format.</summary>
     private const int MaxInspected = 256;
 
-    public static bool OwnsSortedSet(QueueElements due, QueueElements messages) => OwnsEnds(due, [SortedSetFormat.ByScore],
-        name => QueueNames.IsNumber(SortedSetFormat.MemberOf(name)) || messages.GetLength(ValueName(SortedSetFormat.MemberOf(name))) >= 0);
+    /// <summary>A sorted set that a queue has written stays the queue's if a client adds members. A take drops those, as at level 3.</summary>
+    public static bool OwnsSortedSet(QueueElements due, QueueElements messages) => QueueClock.IsSet(due.Reader.Header)
+        || (messages.Exists && OwnsMessages(messages))
+        || OwnsEnds(due, [SortedSetFormat.ByScore],
+            name => QueueNames.IsNumber(SortedSetFormat.MemberOf(name)) || messages.GetLength(ValueName(SortedSetFormat.MemberOf(name))) >= 0);
 
     public static bool OwnsMessages(QueueElements messages) => OwnsEnds(messages, ValueName([]),
         static name => (name.StartsWith(ValueName([])) || name.StartsWith(StateName([])))

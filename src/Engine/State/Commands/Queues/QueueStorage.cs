@@ -87,7 +87,7 @@ internal sealed class QueueStorage(CommandContext context, ReadOnlyMemory<byte> 
     {
         var isSearched = (_searchedKeys & (1 << key)) != 0;
         _searchedKeys |= 1 << key;
-        if (isSearched || KeyAt(key).Length > CommandLimits.KeyCeiling || !context.Keys.TryGetHeader(KeyAt(key).Span, out var header)
+        if (isSearched || KeyAt(key).Length is 0 or > CommandLimits.KeyCeiling || !context.Keys.TryGetHeader(KeyAt(key).Span, out var header)
             || header.Kind != ValueKind.Hash)
             return null;
         var hash = new QueueElements(context, KeyAt(key));

@@ -70,7 +70,7 @@ internal sealed class WorkQueue : IDisposable
         return TryOpen(context, keys.ToArray(), 0, clears);
     }
 
-    /// <summary>Opens a queue for which <see cref="IsAt"/> is true, in order to read it.</summary>
+    /// <summary>Opens a queue for which <see cref="IsAt"/> is true, without the keys that are not given.</summary>
     public static WorkQueue Read(CommandContext context, ReadOnlySpan<byte> due, ReadOnlySpan<byte> messages = default)
     {
         context.Scratch.Clear();

@@ -1,3 +1,4 @@
+using RaftKv.Engine.State.Commands.Queues;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
 using RaftKv.Engine.Store;
@@ -34,7 +35,7 @@ internal sealed class Combiner
             if (context.Reply.RefusesSize(key.Length, 0))
                 return null;
             var isSet = context.Keys.TryGetHeader(key, out var header) && header.Kind == ValueKind.Set;
-            if (!context.Collection.TryOpen(key, isSet ? ValueKind.Set : ValueKind.SortedSet))
+            if (!QueueMembers.TryOpen(context, key, isSet ? ValueKind.Set : ValueKind.SortedSet))
                 return null;
             var count = isSet ? context.Collection.Count : new SortedSetReader(context).Count;
             size.AddSource(count);
@@ -143,7 +144,8 @@ internal sealed class Combiner
         return members;
     }
 
-    private bool TryOpen(Source source) => !IsExceeded && _context.Collection.TryOpen(source.Key, source.IsSet ? ValueKind.Set : ValueKind.SortedSet);
+    private bool TryOpen(Source source) =>
+        !IsExceeded && QueueMembers.TryOpen(_context, source.Key, source.IsSet ? ValueKind.Set : ValueKind.SortedSet);
 
     private bool Contains(Source opened, byte[] member) => _context.Meter.CountAccess() && _context.Meter.CountRead(member.Length)
         && _context.Collection.GetLength(opened.IsSet ? member : SortedSetFormat.NameOf(member, _context.Scratch)) >= 0;

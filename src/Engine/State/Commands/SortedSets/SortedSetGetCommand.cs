@@ -2,7 +2,6 @@ using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Commands.Queues;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
-using RaftKv.Engine.Store;
 
 namespace RaftKv.Engine.State.Commands.SortedSets;
 
@@ -71,15 +70,7 @@ public readonly ref struct SortedSetGetCommand : IRecordCommand<SortedSetGetComm
 
     void ICommand<SortedSetGetCommand>.Apply(CommandContext context)
     {
-        // Monitoring counts the messages of a queue with ZCARD, as at feature level 3.
-        if (Members.AtEnd && WorkQueue.IsAt(context, Key))
-        {
-            if (context.Collection.TryOpen(Key, ValueKind.Queue))
-                context.Collection.WriteResult(QueueHead.Read(context.Collection).Count);
-            return;
-        }
-
-        if (!context.Collection.TryOpen(Key, ValueKind.SortedSet))
+        if (!QueueMembers.TryOpen(context, Key))
             return;
         var (set, result, descending) = (new SortedSetReader(context), context.Reply.Buffer, Order == PlaceOrder.Descending);
         context.Collection.WriteResult(set.Count);

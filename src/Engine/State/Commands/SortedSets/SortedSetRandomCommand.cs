@@ -1,7 +1,7 @@
 using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State.Commands.Queues;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
-using RaftKv.Engine.Store;
 
 namespace RaftKv.Engine.State.Commands.SortedSets;
 
@@ -45,7 +45,7 @@ public readonly ref struct SortedSetRandomCommand : IRecordCommand<SortedSetRand
 
     void ICommand<SortedSetRandomCommand>.Apply(CommandContext context)
     {
-        if (!context.Collection.TryOpen(Key, ValueKind.SortedSet))
+        if (!QueueMembers.TryOpen(context, Key))
             return;
         var set = new SortedSetReader(context);
         var draws = set.Count == 0 ? 0 : CountDraws(set.Count);

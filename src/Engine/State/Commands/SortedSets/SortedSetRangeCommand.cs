@@ -1,7 +1,7 @@
 using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State.Commands.Queues;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
-using RaftKv.Engine.Store;
 
 namespace RaftKv.Engine.State.Commands.SortedSets;
 
@@ -59,7 +59,7 @@ public readonly ref struct SortedSetRangeCommand : IRecordCommand<SortedSetRange
 
     void ICommand<SortedSetRangeCommand>.Apply(CommandContext context)
     {
-        if (!context.Collection.TryOpen(Key, ValueKind.SortedSet))
+        if (!QueueMembers.TryOpen(context, Key))
             return;
         var (set, result) = (new SortedSetReader(context), context.Reply.Buffer);
         var (first, matches) = set.Find(Range);

@@ -1,4 +1,5 @@
 using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State.Commands.Queues;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
 using RaftKv.Engine.Store;
@@ -52,7 +53,12 @@ public readonly ref struct SortedSetRemoveCommand : IRecordCommand<SortedSetRemo
         context.Cause.Set(KeyEvent.ZRem);
         var writer = context.CollectionWriter;
         if (!writer.TryOpen(Key, ValueKind.SortedSet))
+        {
+            if (QueueMembers.TryAccept(context, Key))
+                QueueMembers.Remove(context, Key, Members);
             return;
+        }
+
         var set = new SortedSetReader(context);
         for (var members = Members; !context.Meter.IsExceeded && members.TryReadBytes(out var member);)
         {

@@ -1,7 +1,7 @@
 using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State.Commands.Queues;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
-using RaftKv.Engine.Store;
 
 namespace RaftKv.Engine.State.Commands.SortedSets;
 
@@ -46,7 +46,7 @@ public readonly ref struct SortedSetStoreRangeCommand : ICommand<SortedSetStoreR
     void ICommand<SortedSetStoreRangeCommand>.Apply(CommandContext context)
     {
         context.Cause.Set(KeyEvent.ZRangeStore);
-        if (!context.Collection.TryOpen(From, ValueKind.SortedSet))
+        if (!QueueMembers.TryOpen(context, From))
             return;
         var set = new SortedSetReader(context);
         var (first, count) = set.Find(Range);
