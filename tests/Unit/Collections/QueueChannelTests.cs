@@ -44,6 +44,68 @@ public sealed class QueueChannelTests : IAsyncLifetime
         Assert.Equal(values, await queue.PeekAsync().Select(m => m.Value).Where(value => value != "first").ToListAsync());
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task No_later_write_passes_a_call_that_is_not_awaited(bool isRemote)
+    {
+        await _cluster.Nodes[0].Node.Tenants.CreateAsync("shop");
+        using var client = _cluster.CreateClient(o => o.RequestTimeout = Patience);
+        var (shop, other) = (Open(), Open());
+        await shop.PutAsync("ready", "");
+        for (var round = 0; round < 10; round++)
+        {
+            var queue = shop.Queue($"q{round}");
+            var calls = Enumerable.Range(0, 50).Select(_ => queue.EnqueueAsync("v").AsTask()).ToList();
+            var later = round % 2 == 0 ? (Task)other.PutAsync("{put}:due", "").AsTask() : other.Queue("next").EnqueueAsync("v").AsTask();
+            await Task.WhenAll([.. calls, later]);
+            var revisions = await shop.ScanAsync("{", new ScanOptions { IncludeCollections = true })
+                .ToDictionaryAsync(e => e.Name, e => e.Entry.Revision);
+            Assert.True(revisions[$"{{q{round}}}:due"] < revisions[round % 2 == 0 ? "{put}:due" : "{next}:due"]);
+            var message = await queue.DequeueAsync();
+            var completion = message.CompleteAsync();
+            await message.DisposeAsync();
+            Assert.True(await completion);
+        }
+
+        Tenant Open() => isRemote ? client.Tenants.Open("shop") : _cluster.Nodes[0].Node.Tenants.Open("shop");
+    }
+
+    [Theory]
+    [InlineData(9_000, 0, false)]
+    [InlineData(9_000, 0, true)]
+    [InlineData(0, 9_000, false)]
+    public async Task A_quota_refuses_only_its_message_also_before_a_later_write_and_beside_workers(long maxBytes, int maxValue, bool isRemote)
+    {
+        var shop = await _cluster.Nodes[0].Node.Tenants.CreateAsync("shop", new TenantSettings { MaxBytes = maxBytes, MaxValueBytes = maxValue });
+        using var client = _cluster.CreateClient(o => o.RequestTimeout = Patience);
+        shop = isRemote ? client.Tenants.Open("shop") : shop;
+        var (queue, handled) = (shop.Queue("q"), new ConcurrentQueue<(string, int)>());
+        using var stop = new CancellationTokenSource(Patience);
+        var workers = queue.ProcessAsync((m, token) => Task.Run(() => handled.Enqueue((m.Value, m.Attempt)), token), 1, stop.Token);
+        for (var i = 0; i < 40; i += 2)
+        {
+            Task[] calls = [.. new[] { $"{i}", new string('v', 10_000), $"{i + 1}" }.Select(value => queue.EnqueueAsync(value).AsTask())];
+            await shop.PutAsync("later", "");
+            await Assert.ThrowsAsync<QuotaExceededException>(() => calls[1]);
+            await Task.WhenAll(calls[0], calls[2]);
+        }
+
+        while (await queue.CountAsync(stop.Token) > 0)
+            Assert.False(workers.IsCompleted);
+        await stop.CancelAsync();
+        await workers;
+        Assert.Equal(Enumerable.Range(0, 40).Select(i => ($"{i}", 1)), handled);
+    }
+
+    [Fact]
+    public async Task Messages_of_a_command_without_effect_are_sent_again_in_their_order()
+    {
+        var queue = await OpenAsync(new TenantSettings(), failed: 2, OperationStatus.Unavailable);
+        await Task.WhenAll(await EnqueueAsync(queue, ["a", "b"]));
+        Assert.Equal(["first", "a", "b"], await queue.PeekAsync().Select(m => m.Value).ToListAsync());
+    }
+
     [Fact]
     public async Task A_refused_message_fails_no_other_of_its_command()
     {
@@ -57,7 +119,7 @@ public sealed class QueueChannelTests : IAsyncLifetime
     [Fact]
     public async Task Messages_of_an_unanswered_command_are_not_sent_again()
     {
-        var queue = await OpenAsync(new TenantSettings(), unanswered: 2);
+        var queue = await OpenAsync(new TenantSettings(), failed: 2);
         foreach (var call in await EnqueueAsync(queue, ["a", "b"]))
             await Assert.ThrowsAsync<OutcomeUnknownException>(() => call);
         Assert.Equal(1, await queue.CountAsync());
@@ -80,7 +142,7 @@ public sealed class QueueChannelTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_completion_over_several_groups_is_counted_at_once_and_makes_room_for_its_writes()
+    public async Task A_completion_over_several_groups_is_counted_at_once_makes_room_and_shows_no_receipt()
     {
         var shop = await _cluster.Nodes[0].Node.Tenants.CreateAsync("shop", new TenantSettings { Partitions = 2, MaxBytes = 20_000 });
         foreach (var partition in new[] { 0, 1 })
@@ -94,6 +156,8 @@ public sealed class QueueChannelTests : IAsyncLifetime
             while (count < 99 && await queue.EnqueueAsync(value))
                 count++;
         });
+        await using var watch = shop.WatchAsync("{q}:due:").GetAsyncEnumerator();
+        await watch.MoveNextAsync();
         while (await queue.TryDequeueAsync() is { } message)
         {
             await shop.TransactAsync(tx =>
@@ -107,9 +171,14 @@ public sealed class QueueChannelTests : IAsyncLifetime
         }
 
         Assert.Equal(0, count);
+        await shop.PutAsync("{q}:due:end", "");
+        while (watch.Current.Changes.Count == 0)
+            Assert.True(await watch.MoveNextAsync());
+        Assert.Equal("{q}:due:end", watch.Current.Changes[0].Name);
     }
 
-    private async Task<TenantQueue<string>> OpenAsync(TenantSettings settings, int unanswered = 0)
+    private async Task<TenantQueue<string>> OpenAsync(
+        TenantSettings settings, int failed = 0, OperationStatus status = OperationStatus.OutcomeUnknown)
     {
         var shop = await _cluster.Nodes[0].Node.Tenants.CreateAsync("shop", settings);
         await shop.PutAsync("ready", "");
@@ -120,10 +189,10 @@ public sealed class QueueChannelTests : IAsyncLifetime
         Func<Task>? Hold(Operation operation)
         {
             _sent.Enqueue(CommandEnvelope.Kind(operation.Command.Span));
-            if (_sent.Count != unanswered)
+            if (_sent.Count != failed)
                 return _first.TrySetResult() ? () => _release.Task : null;
             operation.Begin();
-            operation.Complete(OperationStatus.OutcomeUnknown, "no answer");
+            operation.Complete(status, "no answer");
             return static () => new TaskCompletionSource().Task;
         }
     }

@@ -86,6 +86,25 @@ public sealed class QueueStorageTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_split_keeps_messages_leases_and_ids()
+    {
+        var tenants = _cluster.Nodes[0].Node.Tenants;
+        var shop = await tenants.CreateAsync("shop");
+        var queues = Enumerable.Range(0, 4).Select(i => shop.Queue($"q{i}", Options)).ToList();
+        string[] values = [.. Enumerable.Range(0, 200).Select(i => $"{i}")];
+        await Task.WhenAll(queues.SelectMany(queue => values.Select(value => queue.EnqueueAsync(value, new() { Id = value }).AsTask())));
+        var taken = await Task.WhenAll(queues.Select(queue => queue.DequeueAsync()));
+        await tenants.AlterAsync("shop", settings => settings with { Partitions = 2 });
+        await Hosting.NodeWaits.UntilAsync(() => shop.Client.Keys.Layout?.Partitions.Count == 2);
+        foreach (var (queue, message) in queues.Zip(taken))
+        {
+            Assert.True(await message.CompleteAsync());
+            Assert.False(await queue.EnqueueAsync("twin", new() { Id = "7" }));
+            Assert.Equal(values[1..], await queue.PeekAsync().Select(m => m.Value).ToListAsync());
+        }
+    }
+
+    [Fact]
     public async Task Clearing_removes_all_messages_and_ids_but_no_dead_letters()
     {
         var queue = Tenant.Queue("q", Options);

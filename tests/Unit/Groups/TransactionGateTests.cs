@@ -4,11 +4,14 @@ using RaftKv.Engine.State.Commands.Batches;
 using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Locks;
+using RaftKv.Engine.State.Commands.Queues;
+using RaftKv.Engine.State.Commands.SortedSets;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Commands.Transactions;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Locks;
 using RaftKv.Engine.State.Transactions;
+using RaftKv.Tests.Unit.State;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Groups;
@@ -79,7 +82,39 @@ public sealed class TransactionGateTests : IDisposable
         Assert.True(both.CompletedAt < 0 && later.CompletedAt < 0 && other.CompletedAt >= 0);
     }
 
-    private Action<PooledBuffer> Prepare(Action<PooledBuffer> encode)
+    [Fact]
+    public void A_count_and_a_removal_of_a_queue_wait_for_earlier_completions_and_not_for_later_ones()
+    {
+        _node.FeatureLevel = FeatureLevel.Current;
+        _node.Answer(into => SetFeatureLevelCommand.Encode(into, FeatureLevel.Current));
+        var exchange = QueueDriver.Exchange(QueueDriver.Take(3), [], Enumerable.Repeat(QueueDriver.Add("v"), 3));
+        var completions = QueueExchangeCommand.ReadResult(new CommandResult(_node.Answer(exchange)), out _).Messages
+            .Select((m, i) => Prepare(QueueDriver.Complete(QueueDriver.Text(m.Number), m.State.Token), (ulong)i + 1)).ToList();
+        _node.Answer(completions[0]);
+        var (count, peek) = (_node.Query(into => SortedSetGetCommand.Encode(into, "q:due"u8)), _node.Query(QueueDriver.Peek));
+        _node.Run(5);
+        Assert.True(count.CompletedAt < 0 && peek.CompletedAt >= 0);
+        _node.Answer(completions[1]);
+        var clear = _node.Ask(QueueDriver.Clear);
+        Commit(1);
+        Assert.Equal(2, new CollectionResult(new CommandResult(count.Result.Span)).Count);
+        Assert.Equal(ResultStatus.Conflict, new CommandResult(_node.Answer(completions[2])).Status);
+        Assert.True(clear.CompletedAt < 0);
+        Commit(2);
+        Assert.Equal(ResultStatus.Ok, new CommandResult(clear.Result.Span).Status);
+
+        void Commit(ulong sequence)
+        {
+            _node.Ask(into =>
+            {
+                EndTransactionsCommand.Encode(into);
+                EndTransactionsCommand.Add(into, new VoteId(1, _session, sequence), TransactionEnding.Committed);
+            });
+            _node.Run(20);
+        }
+    }
+
+    private Action<PooledBuffer> Prepare(Action<PooledBuffer> encode, ulong sequence = 1)
     {
         using var command = new PooledBuffer();
         encode(command);
@@ -89,7 +124,7 @@ public sealed class TransactionGateTests : IDisposable
         return into =>
         {
             PrepareTransactionCommand.Encode(into, new VoteId(2, 3, 4), [], mayWait: false, 1_000, parts);
-            CommandEnvelope.SetIdentity(into.WritableSpan, _session, 1, 0);
+            CommandEnvelope.SetIdentity(into.WritableSpan, _session, sequence, 0);
         };
     }
 }

@@ -188,20 +188,65 @@ public sealed class QueueCommandTests : IDisposable
     }
 
     [Theory]
-    [InlineData(0)]
-    [InlineData(1e15)]
-    public void A_sorted_set_with_a_member_of_the_application_is_not_converted(double score)
+    [InlineData(0, 0)]
+    [InlineData(1e15, 1)]
+    public void A_queue_of_level_3_with_a_foreign_member_opens(double score, int left)
     {
         Begin(3);
         _group.Run(Add("a"));
-        _group.Run(AddBill);
+        _group.Run(into => SortedSetAddCommand.Encode(into, "q:due"u8, "bill"u8, score));
         SetLevel(4);
-        Assert.All([Add("b"), Take(1), Clear], command => Assert.Equal(ResultStatus.WrongKind, _group.Run(command).Status));
-        Assert.Equal(1, _group.Run(into => SortedSetRemoveCommand.Encode(into, "q:due"u8, "bill"u8)).Number);
-        Assert.Single(TakeNow(9));
-        Assert.Equal(ResultStatus.WrongKind, _group.Run(AddBill).Status);
+        _group.Run(Add("b"));
+        Assert.Equal(["a", "b"], TakeNow(9).Select(m => Text(m.Value)));
+        Assert.Equal(left, _group.Run(into => SortedSetRemoveCommand.Encode(into, "q:due"u8, "bill"u8)).Number);
+        Assert.Equal(2, _group.CountMessages("q"));
+    }
 
-        void AddBill(PooledBuffer into) => SortedSetAddCommand.Encode(into, "q:due"u8, "bill"u8, score);
+    [Fact]
+    public void A_removal_of_members_ends_messages_in_each_state()
+    {
+        _group.Run(Exchange(Take(1), [], [Add("leased"), Add(new string('v', 2_000), id: "id"), Add("late", delay: 5), Add("stays")]));
+        var numbers = _group.Browse("q").Where(m => Text(m.Value) != "stays").Select(m => m.Number).ToList();
+        Assert.Equal(3, _group.Run(into =>
+        {
+            SortedSetRemoveCommand.Encode(into, "q:due"u8, numbers[0]);
+            numbers.ForEach(number => SortedSetRemoveCommand.AddMember(into, number));
+        }).Number);
+        _group.Time += Hour;
+        _group.Run(Add("new", id: "id"));
+        Assert.Equal(["stays", "new"], TakeNow(9).Select(m => Text(m.Value)));
+    }
+
+    [Theory]
+    [InlineData(10_000, 100, 400_000)]
+    [InlineData(40, 300_000, 4_000_000)]
+    public void A_large_queue_of_level_3_drains_at_a_full_quota_in_bounded_entries(int count, int length, int touched)
+    {
+        Begin(3);
+        for (var i = 0; i < count; i++)
+            _group.Apply(Add($"{i}".PadRight(length), id: $"{i}"));
+        _group.Apply(into => SetPartitionCommand.Encode(into, new PartitionQuota(1, 1, MaxValueBytes: 1)));
+        SetLevel(4);
+        var (next, elements, taken) = (0, _group.CountElements(), new List<TakenMessage>());
+        do
+        {
+            var exchange = Exchange(Take(50), taken.Select(m => (Text(m.Number), m.State.Token)), []);
+            taken = QueueExchangeCommand.ReadResult(Apply(exchange), out _).Messages;
+            Assert.InRange(_group.Machine.TouchedBytes, 0, touched);
+            Assert.InRange(_group.CountElements(), 0, elements);
+            Assert.All(taken, m => Assert.Equal($"{next++}", Text(m.Value).TrimEnd()));
+        }
+        while (taken.Count > 0);
+        Assert.Equal((count, 0), (next, _group.Run(CountCommand.Encode).Number));
+    }
+
+    [Fact]
+    public void A_page_of_members_reads_little_of_a_long_queue()
+    {
+        for (var i = 0; i < 100; i++, _group.Time++)
+            _group.Apply(Exchange(Take(1), [], Enumerable.Range(0, 200).Select(n => Add("v", delay: n % 5 == 0 ? 9 : 0))));
+        Assert.Equal(10, _group.ReadMembers(MemberRange.All.Limit(12_345, 10)).Count);
+        Assert.InRange(_group.Machine.TouchedBytes, 1, 40_000);
     }
 
     [Theory]
@@ -407,6 +452,8 @@ public sealed class QueueCommandTests : IDisposable
             _group.Time += random.Next(2 * Lease);
             _group.Query(into => QueueBrowseCommand.Encode(into, "q"u8, 9, 9, []));
             _group.Query(into => QueueListCommand.Encode(into, 0, [], false, []));
+            _group.ReadMembers(MemberRange.AllByMember);
+            _group.ReadMembers(MemberRange.ByScore(0, _group.Time) with { Descending = true });
             Assert.All([Add("e"), Take(9, attempts: round % 3), Revive(9), Peek], command => Assert.Equal(ResultStatus.Ok, Apply(command).Status));
         }
 

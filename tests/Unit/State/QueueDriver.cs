@@ -61,6 +61,17 @@ internal static class QueueDriver
     public static int CountMessages(this CommandDriver group, string queue) =>
         (int)new CollectionResult(new CommandResult(group.Query(into => SortedSetGetCommand.Encode(into, Bytes($"{queue}:due"))))).Count;
 
+    public static List<(string Number, long Due)> ReadMembers(this CommandDriver group, MemberRange range)
+    {
+        using var query = new PooledBuffer();
+        SortedSetRangeCommand.Encode(query, "q:due"u8, range);
+        var page = new CollectionResult(new CommandResult(group.Query(into => into.Write(query.Span))));
+        var all = new List<(string, long)>();
+        for (var members = new MemberPage(page).Members; members.MoveNext();)
+            all.Add((Text(members.Member.ToArray()), (long)members.Score));
+        return all;
+    }
+
     public static List<BrowsedMessage> Browse(this CommandDriver group, string queue, int pageSize = 99)
     {
         var all = new List<BrowsedMessage>();

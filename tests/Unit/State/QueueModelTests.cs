@@ -3,6 +3,7 @@ using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Queues;
+using RaftKv.Engine.State.Commands.SortedSets;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Tests.Harness.State;
 using Xunit;
@@ -104,6 +105,12 @@ public sealed class QueueModelTests : IDisposable
                     .Select(b => (Text(b.Value), b.DueAt, b.State.Attempts, b.State.Token, Text(b.State.Error), b.State.Origin)));
         }
 
+        var members = _group.Browse("q").ConvertAll(b => (Number: Text(b.Number), Due: b.DueAt));
+        var (skipped, from) = (_random.Next(members.Count), _group.Time - _random.Next(99));
+        Assert.Equal(members[skipped..], _group.ReadMembers(MemberRange.All with { Start = skipped }));
+        Assert.Equal(Enumerable.Reverse(members), _group.ReadMembers(MemberRange.All with { Descending = true }));
+        Assert.Equal(members.OrderBy(m => m.Number, StringComparer.Ordinal), _group.ReadMembers(MemberRange.AllByMember));
+        Assert.Equal(members.Where(m => m.Due >= from && m.Due <= from + Lease), _group.ReadMembers(MemberRange.ByScore(from, from + Lease)));
         var (due, list) = (Due(isDead: false), _group.Query(into => QueueListCommand.Encode(into, 0, "q"u8, false, [])));
         var page = new CommandResult(list).Scan;
         Assert.Equal(

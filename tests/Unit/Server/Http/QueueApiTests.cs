@@ -143,6 +143,18 @@ public sealed class QueueApiTests : IAsyncLifetime
         Task<int> RunAsync(params string[] words) => CommandLineRoot.RunAsync(["queue", .. words, "..", .. at.Split(' ')], TextWriter.Null);
     }
 
+    [SkippableFact]
+    public async Task The_key_of_a_queue_shows_its_messages_as_members()
+    {
+        await Orders.Queue("q").EnqueueAsync("v");
+        var due = Orders.SortedSet("{q}:due");
+        var member = await due.ScanAsync().SingleAsync();
+        Assert.Equal(member.Score, (await Orders.TransactAsync(tx => due.In(tx).GetAsync(member.Member).AsTask()))?.Score);
+        var (exit, text) = await BuiltProgram.RunAsync($"$0 kv get '{{q}}:due' --tenant orders --endpoint 127.0.0.1:{_node.Port}");
+        Assert.Equal(ExitCode.Ok, exit);
+        Assert.Contains(member.Member, text, StringComparison.Ordinal);
+    }
+
     private async Task<List<QueueList>> ListAsync(int limit)
     {
         List<QueueList> pages = [await ReadAsync<QueueList>("GET", $"?limit={limit}")];
