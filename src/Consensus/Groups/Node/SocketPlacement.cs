@@ -19,7 +19,6 @@ internal sealed class SocketPlacement(IReadOnlyList<ShardThread> threads, Func<i
     /// </summary>
     private const int Frames = 64;
 
-    private readonly Lock _gate = new();
     private readonly long[] _countedFrames = new long[threads.Count];
     private readonly (long Running, long Waiting)[] _times = new (long, long)[threads.Count];
     private readonly ClientSpread[] _spreads = [.. threads.Select(_ => new ClientSpread())];
@@ -42,24 +41,23 @@ internal sealed class SocketPlacement(IReadOnlyList<ShardThread> threads, Func<i
     /// <param name="now">Monotonic nanoseconds.</param>
     public void OnTurn(int shard, long now)
     {
-        if (frames(shard) - Volatile.Read(ref _countedFrames[shard]) >= Frames)
+        if (NewFrames(shard) >= Frames)
             PlacePeers(shard);
         if (shard == 0 && now - _updatedAt >= Interval)
             PlaceClients(now);
     }
 
+    /// <summary>Two threads may do this at once. Any shard is a valid choice, and the next frames correct a poor one.</summary>
     private void PlacePeers(int busiest)
     {
-        lock (_gate)
-        {
-            var most = frames(busiest) - _countedFrames[busiest];
-            // Shards with a similar load do not take the connections from each other.
-            if (most >= Frames && most > 2 * (frames(_shardOfPeers) - _countedFrames[_shardOfPeers]))
-                _shardOfPeers = busiest;
-            for (var i = 0; i < threads.Count; i++)
-                Volatile.Write(ref _countedFrames[i], frames(i));
-        }
+        // Shards with a similar load do not take the connections from each other.
+        if (NewFrames(busiest) > 2 * NewFrames(_shardOfPeers))
+            _shardOfPeers = busiest;
+        for (var i = 0; i < threads.Count; i++)
+            Volatile.Write(ref _countedFrames[i], frames(i));
     }
+
+    private long NewFrames(int shard) => frames(shard) - Volatile.Read(ref _countedFrames[shard]);
 
     private void PlaceClients(long now)
     {
