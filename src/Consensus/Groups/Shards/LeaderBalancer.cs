@@ -255,7 +255,8 @@ internal sealed class LeaderBalancer(ReplicaContext context)
                 || !_candidates.TryGetValue(node, out var candidate))
                 continue;
             any |= candidate.Failures == 0;
-            var match = status.IsCaughtUp ? ulong.MaxValue : status.MatchIndex;
+            // Of complete logs, prefer that of a node that is warm and reaches most voters.
+            var match = status.IsCaughtUp ? ulong.MaxValue - (ulong)status.LostVoters : status.MatchIndex;
             if (status.CanLead is null || match < best
                 || !candidate.IsDue(now, context.Configuration.Raft.ElectionTimeout, MaxQuickPauseFactor))
                 continue;

@@ -63,6 +63,21 @@ public sealed class LeadershipTests
         stage.Start(leader);
     });
 
+    [Theory]
+    [InlineData(0)]
+    [InlineData(1)]
+    public void A_leader_that_stops_prefers_the_warm_node(int number) => Stage.Play(Stage.Nodes(3), stage =>
+    {
+        var leader = stage.AwaitLeader();
+        var cold = stage.Others(leader).ElementAt(number);
+        cold.Process!.Node.Runtime.SetWarmingUp(true);
+        stage.Pass(Second);
+        leader.Process!.Node.Runtime.Shutdown.PrepareStop();
+        Stage.Assert(stage.AwaitLeader(otherThan: leader) != cold, "the node leads while it warms up");
+        stage.Kill(leader);
+        stage.Start(leader);
+    });
+
     /// <summary>Otherwise the node would start the log time without the wall clocks of nodes that start together with it.</summary>
     [Fact]
     public void The_only_voter_of_a_group_leaves_the_other_nodes_time_to_start() => Stage.Play(Stage.Nodes(2), stage =>
