@@ -420,13 +420,21 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
                 _conflict = KeyConflict.Read(new CommandResult(against.Result.Span)) is { } held ? against.DescribeConflict(held) : null;
                 SplitByPartition();
                 break;
+            case ResultStatus.Cancelled when NoRoomResult.Matches(against.Result.Span) && isLate:
+                Finish(OperationStatus.Unavailable, "the deadline of the transaction passed while a group had no room to keep its result");
+                break;
+            case ResultStatus.Cancelled when NoRoomResult.Matches(against.Result.Span) && against.Vote.Session != 0:
+                if (OwnedSession.IsOwned(against.Vote.Session))
+                    node.Sessions.ConfirmReleased(against.Vote, caller.Deadline);
+                // Transactions that have not ended may hold the room.
+                _retryPause = Math.Clamp(2 * _retryPause, ShortestPause, LongestPause);
+                SplitByPartition();
+                break;
             // A recovery has ended a slow transaction, or the group has forgotten the session of an idle node.
             case ResultStatus.Cancelled or ResultStatus.UnknownSession when !isLate && against.Vote.Session != 0:
                 Sometimes.Reached(Sometimes.TransactionBegunAnew);
                 if (against.ReplyStatus == ResultStatus.UnknownSession)
                     node.Sessions.AbandonSession(against.Vote);
-                else if (OwnedSession.IsOwned(against.Vote.Session) && NoRoomResult.Matches(against.Result.Span))
-                    node.Sessions.ConfirmReleased(against.Vote, caller.Deadline);
                 SplitByPartition();
                 break;
             case ResultStatus.Conflict or ResultStatus.Moved or ResultStatus.Cancelled or ResultStatus.UnknownSession:
