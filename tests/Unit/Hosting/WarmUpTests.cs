@@ -24,7 +24,7 @@ public sealed class WarmUpTests(ITestOutputHelper output)
                 instruments++;
         };
         var before = GC.GetAllocatedBytesForCurrentThread();
-        WarmUp.Run();
+        WarmUp.Run(CancellationToken.None);
         var bytes = GC.GetAllocatedBytesForCurrentThread() - before;
         output.WriteLine($"{bytes} bytes");
         Assert.InRange(bytes, 0, WarmUp.MaxHeapBytes);
@@ -37,7 +37,10 @@ public sealed class WarmUpTests(ITestOutputHelper output)
         using var node = OpenNode(members: 2);
         var ready = new TaskCompletionSource();
         var warmUp = new Lazy<Task>(() => Task.FromException(new InvalidOperationException("planted")));
-        var keeper = new WarmUpKeeper(node.Runtime, warmUp, ready.Task, TimeProvider.System, NullLogger.Instance) { MaxWait = TimeSpan.FromDays(1) };
+        var keeper = new WarmUpKeeper(node.Runtime, _ => warmUp.Value, ready.Task, TimeProvider.System, NullLogger.Instance)
+        {
+            MaxWait = TimeSpan.FromDays(1),
+        };
         Assert.True(keeper.IsDue(default));
         var run = keeper.ReconcileAsync(default, CancellationToken.None);
         Assert.True(IsWarmingUp(node));
@@ -51,20 +54,35 @@ public sealed class WarmUpTests(ITestOutputHelper output)
     }
 
     [Fact]
-    public async Task A_node_that_is_never_ready_and_whose_warm_up_hangs_can_lead_in_the_end()
+    public void A_node_that_is_never_ready_and_whose_warm_up_hangs_can_lead_in_the_end()
     {
         using var node = OpenNode(members: 2);
         var never = new TaskCompletionSource().Task;
-        var keeper = new WarmUpKeeper(node.Runtime, new(() => never), never, TimeProvider.System, NullLogger.Instance) { MaxWait = TimeSpan.Zero };
-        await keeper.ReconcileAsync(default, CancellationToken.None);
+        var keeper = new WarmUpKeeper(node.Runtime, _ => never, never, TimeProvider.System, NullLogger.Instance) { MaxWait = TimeSpan.Zero };
+        Assert.False(keeper.ReconcileAsync(default, CancellationToken.None).IsCompleted);
         Assert.False(IsWarmingUp(node));
+    }
+
+    [Fact]
+    public async Task A_node_that_stops_ends_its_warm_up()
+    {
+        using var node = OpenNode(members: 2);
+        using var stop = new CancellationTokenSource();
+        var keeper = new WarmUpKeeper(node.Runtime, StopAndRunAsync, Task.CompletedTask, TimeProvider.System, NullLogger.Instance);
+        await Assert.ThrowsAsync<OperationCanceledException>(() => keeper.ReconcileAsync(default, stop.Token));
+
+        async Task StopAndRunAsync(CancellationToken cancellationToken)
+        {
+            await stop.CancelAsync();
+            WarmUp.Run(cancellationToken);
+        }
     }
 
     [Fact]
     public void A_single_node_does_not_warm_up()
     {
         using var node = OpenNode(members: 1);
-        var keeper = new WarmUpKeeper(node.Runtime, new(() => Task.CompletedTask), Task.CompletedTask, TimeProvider.System, NullLogger.Instance);
+        var keeper = new WarmUpKeeper(node.Runtime, _ => Task.CompletedTask, Task.CompletedTask, TimeProvider.System, NullLogger.Instance);
         Assert.False(keeper.IsDue(default));
     }
 

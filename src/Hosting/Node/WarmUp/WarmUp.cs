@@ -15,22 +15,41 @@ internal static class WarmUp
 
     private const string DisablingSwitch = "RaftKv.DisableWarmUp";
 
-    /// <summary>The one warm-up of this process, which runs on a thread of its own. Null under Native AOT, and if it is disabled.</summary>
-    public static Lazy<Task>? OfProcess { get; } =
-        RuntimeFeature.IsDynamicCodeCompiled && !(AppContext.TryGetSwitch(DisablingSwitch, out var isDisabled) && isDisabled)
-            ? new(() => Task.Factory.StartNew(Run, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default))
-            : null;
+    private static readonly SemaphoreSlim Gate = new(1);
+    private static bool _hasRun;
+
+    /// <summary>Warms this process up on a thread of its own, unless that is done. Null under Native AOT, and if it is disabled.</summary>
+    public static Func<CancellationToken, Task>? OfProcess { get; } =
+        RuntimeFeature.IsDynamicCodeCompiled && !(AppContext.TryGetSwitch(DisablingSwitch, out var isDisabled) && isDisabled) ? RunOnceAsync : null;
 
     /// <summary>Runs a warm-up on the caller's thread.</summary>
     /// <exception cref="TimeoutException">A step has not ended.</exception>
-    public static void Run()
+    public static void Run(CancellationToken cancellationToken)
     {
-        using var cluster = new WarmUpCluster();
+        using var cluster = new WarmUpCluster { Cancellation = cancellationToken };
         cluster.Start();
         cluster.FailOver();
         if (!Reactor.HasSockets)
             return;
-        using var connections = new WarmUpConnections(cluster.Rules);
+        using var connections = new WarmUpConnections(cluster.Rules, cancellationToken);
         connections.LosePeers();
+    }
+
+    /// <summary>If the node that runs the warm-up stops, another node of the process begins it again.</summary>
+    private static async Task RunOnceAsync(CancellationToken cancellationToken)
+    {
+        await Gate.WaitAsync(cancellationToken).ConfigureAwait(false);
+        try
+        {
+            if (_hasRun)
+                return;
+            await Task.Factory.StartNew(() => Run(cancellationToken), cancellationToken, TaskCreationOptions.LongRunning, TaskScheduler.Default)
+                .ConfigureAwait(false);
+        }
+        finally
+        {
+            _hasRun |= !cancellationToken.IsCancellationRequested;
+            Gate.Release();
+        }
     }
 }

@@ -20,6 +20,9 @@ internal sealed class WarmUpCluster : IClock, IDisposable
     private readonly MemoryNetwork _network = new();
     private readonly List<WarmUpNode> _nodes = [];
 
+    /// <summary>Ends the work before the next step.</summary>
+    public CancellationToken Cancellation { get; init; }
+
     public long Now { get; private set; } = 1_000 * Millisecond;
 
     public long UnixMilliseconds => 1_700_000_000_000 + (Now / Millisecond);
@@ -107,6 +110,7 @@ internal sealed class WarmUpCluster : IClock, IDisposable
     {
         for (var step = 0; step < steps; step++)
         {
+            Cancellation.ThrowIfCancellationRequested();
             Now += Millisecond;
             _nodes.ForEach(node => node.RunTurn());
         }

@@ -14,7 +14,8 @@ namespace RaftKv.Hosting.Node;
 /// The caller's thread serves them.
 /// </summary>
 /// <param name="rules">The identity of node 2 of a cluster.</param>
-internal sealed class WarmUpConnections(HandshakeRules rules) : ITransportHandler, IDisposable
+/// <param name="cancellation">Ends the waits.</param>
+internal sealed class WarmUpConnections(HandshakeRules rules, CancellationToken cancellation) : ITransportHandler, IDisposable
 {
     private const long PollInterval = 2_000_000;
     private const int MaxPolls = 10_000;
@@ -45,6 +46,8 @@ internal sealed class WarmUpConnections(HandshakeRules rules) : ITransportHandle
     {
         using var listener = Listener.Bind(new IPEndPoint(IPAddress.Loopback, 0));
         socket.Connect(listener.LocalEndPoint!);
+        if (!listener.Poll(TimeSpan.FromSeconds(1), SelectMode.SelectRead))
+            throw new TimeoutException("A connection of the warm-up has not arrived.");
         var accepted = listener.Accept();
         if (Equals(accepted.RemoteEndPoint, socket.LocalEndPoint))
             return accepted;
@@ -68,33 +71,35 @@ internal sealed class WarmUpConnections(HandshakeRules rules) : ITransportHandle
         {
             var connection = new Connection(CreateOtherEnd(remote), options);
             var served = peer.AdoptAsync(connection, new HandshakeResult(self, new NodeIdentity(self.Cluster, number, "peer", number)), before: null);
-            ServeUntil(() => remote.Available > 0);
+            ServeUntil(() => remote.Available > 0, cancellation);
             watching = peer.WatchLivenessConnectionAsync(new Connection(CreateOtherEnd(remoteLiveness), options), connection.Number);
             if (!isReset)
             {
                 remoteLiveness.Dispose();
-                ServeUntil(() => watching.IsCompleted);
+                ServeUntil(() => watching.IsCompleted, cancellation);
                 connection.Close("its process has ended");
             }
 
             remote.Close(timeout: 0);
             connection.Send(FrameType.KeepAlive, null);
-            ServeUntil(() => served.IsCompleted);
+            ServeUntil(() => served.IsCompleted, cancellation);
             peer.StartDialling();
             // The first pause comes before the third attempt.
-            ServeUntil(() => log.FailedDials >= 3);
+            ServeUntil(() => log.FailedDials >= 3, cancellation);
         }
         finally
         {
+            remoteLiveness.Dispose();
             var stopping = peer.DisposeAsync().AsTask();
-            ServeUntil(() => stopping.IsCompleted && watching.IsCompleted);
+            ServeUntil(() => stopping.IsCompleted && watching.IsCompleted, CancellationToken.None);
         }
     }
 
-    private void ServeUntil(Func<bool> isDone)
+    private void ServeUntil(Func<bool> isDone, CancellationToken cancellationToken)
     {
         for (var polls = 0; !isDone(); polls++)
         {
+            cancellationToken.ThrowIfCancellationRequested();
             if (polls == MaxPolls)
                 throw new TimeoutException("A connection of the warm-up has not ended.");
             _reactor.Wait(PollInterval, static () => true);

@@ -12,7 +12,8 @@ namespace RaftKv.Hosting.Node;
 /// <param name="firstReady">Completes when the node is ready for the first time.</param>
 /// <param name="clock">Limits the waits.</param>
 /// <param name="logger">Logs a failure.</param>
-internal sealed partial class WarmUpKeeper(NodeRuntime runtime, Lazy<Task>? warmUp, Task firstReady, TimeProvider clock, ILogger logger) : IKeeper
+internal sealed partial class WarmUpKeeper(NodeRuntime runtime, Func<CancellationToken, Task>? warmUp, Task firstReady, TimeProvider clock,
+    ILogger logger) : IKeeper
 {
     private bool _hasRun;
 
@@ -29,12 +30,15 @@ internal sealed partial class WarmUpKeeper(NodeRuntime runtime, Lazy<Task>? warm
         runtime.SetWarmingUp(true);
         try
         {
-            if (!warmUp!.IsValueCreated)
-                await firstReady.WaitAsync(MaxWait, clock, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await firstReady.WaitAsync(MaxWait, clock, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             if (cancellationToken.IsCancellationRequested || !HasRoom)
                 return;
             _hasRun = true;
-            await warmUp.Value.WaitAsync(MaxWait, clock, cancellationToken).ConfigureAwait(false);
+            var running = warmUp!(cancellationToken);
+            await running.WaitAsync(MaxWait, clock, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            runtime.SetWarmingUp(false);
+            // The warm-up does not outlive its node.
+            await running.ConfigureAwait(false);
         }
         catch (Exception e) when (!cancellationToken.IsCancellationRequested)
         {
