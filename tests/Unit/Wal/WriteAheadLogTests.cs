@@ -255,10 +255,18 @@ public class WriteAheadLogTests : WalFixture
 
             for (ulong i = 0; i < 40; i++)
                 Round(i);
-            var before = GC.GetAllocatedBytesForCurrentThread();
-            for (ulong i = 40; i < 140; i++)
+            for (ulong i = 40, measured = 0; measured < 100; i++)
+            {
+                var paused = GC.GetTotalPauseDuration();
+                var before = GC.GetAllocatedBytesForCurrentThread();
                 Round(i);
-            Assert.Equal(0, GC.GetAllocatedBytesForCurrentThread() - before);
+                var bytes = GC.GetAllocatedBytesForCurrentThread() - before;
+                // A collection for another test can count the unused rest of this thread's allocation buffer.
+                if (GC.GetTotalPauseDuration() != paused)
+                    continue;
+                Assert.Equal(0, bytes);
+                measured++;
+            }
         }
         finally
         {
