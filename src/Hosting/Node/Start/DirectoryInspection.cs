@@ -182,7 +182,7 @@ internal sealed class DirectoryInspection
         var directory = Path.Combine(_path, $"store-{number}");
         var remedy = !hasPeers ? FromBackup
             : log is null ? FromPeers
-            : "start the node while the other nodes run: it gets the data from them";
+            : "start the node while the other nodes run: it gets the data from them. If they are all damaged too, restore a backup";
         if (!_files.DirectoryExists(directory))
         {
             _report.Findings.Add(new($"the directory 'store-{number}' is missing", remedy));

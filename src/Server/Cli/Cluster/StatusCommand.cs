@@ -97,7 +97,10 @@ internal static class StatusCommand
         console.WriteTable(groups);
         if (cluster.Memory is { } memory)
             Show(memory, console);
-        if (cluster.Scrub is { } scrub)
+        // The check does not read a damaged store that was set aside.
+        if (cluster.Scrub is { DamagedParts: 0 } && GroupsOf(cluster).Any(group => group.IsBeingRepaired))
+            console.MarkupLine("[yellow]disk:[/] the node that answered is waiting for data from the other nodes");
+        else if (cluster.Scrub is { } scrub)
             console.MarkupLine($"{(scrub.DamagedParts > 0 ? "[red]disk:[/]" : "disk:")} {Markup.Escape(Describe(scrub))}");
         foreach (var node in cluster.Nodes.Where(n => n.Problem is not null))
             console.MarkupLine($"[yellow]{Markup.Escape(node.Name)}:[/] {Markup.Escape(PrintableText.Of(node.Problem!))}");
