@@ -89,9 +89,9 @@ internal sealed class QueueDelivery
             return _isCompleted && settlement == Settlement.Complete;
         _isSettling = true;
         IsCompleting = settlement == Settlement.Complete;
-        var isValid = await (settlement == Settlement.Complete && mayShare
-            ? Queue.Node.SendAsync(new QueueItem(Queue) { Completed = this }, cancellationToken)
-            : Queue.TrySettleAsync(Queue.EncodeSettle(settlement, delay, error, this), null, cancellationToken)).ConfigureAwait(false);
+        var isValid = settlement == Settlement.Complete && mayShare
+            ? await Queue.Node.SendAsync(new QueueItem(Queue) { Completed = this }, cancellationToken).ConfigureAwait(false)
+            : await Queue.TrySettleAsync(Queue.EncodeSettle(settlement, delay, error, this), null, cancellationToken).ConfigureAwait(false);
         if (!isValid)
             MarkLost();
         End(isValid && settlement == Settlement.Complete);

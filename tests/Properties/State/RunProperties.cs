@@ -100,7 +100,7 @@ public sealed class RunProperties
         private readonly int _shortLength = random.Below(100);
         private int _lastId;
 
-        public IEnumerable<byte[]> Writes() => random.Below(15) switch
+        public byte[][] Writes() => random.Below(15) switch
         {
             < 2 => Repeat(1, Push),
             2 => Repeat(30, into => ListPushCommand.Encode(into, "l"u8, End(), Value())),

@@ -15,7 +15,8 @@ public readonly ref struct QueuePeekCommand : IRecordCommand<QueuePeekCommand>
 {
     internal static CommandDefinition Definition { get; } =
         CommandDefinition.ForRecord<QueuePeekCommand>(CommandKind.QueuePeek, CommandTraits.ReadOnly | CommandTraits.Query | CommandTraits.InBatch)
-            with { PassesCompletions = true };
+            with
+        { PassesCompletions = true };
 
     public ReadOnlySpan<byte> Key { get; private init; }
 
