@@ -58,9 +58,9 @@ internal static class StreamDriver
         group.Apply(Deliver("stream", 100));
     }
 
-    /// <summary>Deletes entries of "s". If they have 170 bytes, each one is in another run.</summary>
-    public static Action<PooledBuffer> DeleteEveryFifth(int count, ulong first = 1) => into =>
-        StreamRemoveCommand.EncodeDelete(into, "s"u8, [.. Enumerable.Range(0, count).Select(i => new StreamId(first + (5 * (ulong)i), 0))]);
+    /// <summary>Deletes entries. If they have 170 bytes, each one is in another run.</summary>
+    public static Action<PooledBuffer> DeleteEveryFifth(int count, ulong first = 1, string key = "s") => into =>
+        StreamRemoveCommand.EncodeDelete(into, Bytes(key), [.. Enumerable.Range(0, count).Select(i => new StreamId(first + (5 * (ulong)i), 0))]);
 
     public static void AddEntries(this CommandDriver group, string key, int count, int bytes = 1) =>
         Assert.Equal(ResultStatus.Ok, new CommandResult(group.Apply(Create(key, count, bytes))).Status);

@@ -20,6 +20,9 @@ public sealed record TransactionRecord(
     /// <summary>True if <see cref="Key"/> is that of an element of a large collection.</summary>
     public bool IsElement { get; init; }
 
+    /// <summary>For a value that was left in the store: its length, and the stored key before its own. <see cref="Value"/> is empty then.</summary>
+    public (int Length, byte[]? Behind)? Unread { get; init; }
+
     /// <summary>Decodes a record.</summary>
     public static TransactionRecord Read(uint group, ReadOnlySpan<byte> key, RecordHeader header, ReadOnlySpan<byte> value)
     {

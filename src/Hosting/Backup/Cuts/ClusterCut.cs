@@ -71,11 +71,13 @@ internal sealed class ClusterCut : IClusterCut
             // Verification cannot find a misplaced record in a backup without digests.
             if (!page.IsInOrder(cursor.IsAtElements, cursor.Behind))
                 throw new CutException($"Group {group.Number} has sent malformed or misplaced records of partition {partition}.");
-            _transactions.Write(group.Number, space, page, cursor.Behind, group.LogTime, areChanges: cursor.Since is not null, into);
-            if (!page.HasMore && (cursor.IsAtElements || group.Level < ElementsLevel))
+            var (writes, last) = await _transactions.ReadWritesAsync(group.Number, space, page, cursor.Behind, maxBytes, cancellationToken)
+                .ConfigureAwait(false);
+            CutTransactions.Merge(page, writes, last, group.LogTime, areChanges: cursor.Since is not null, into);
+            if (last is null && (cursor.IsAtElements || group.Level < ElementsLevel))
                 return CutPage.Last;
-            cursor.IsAtElements |= !page.HasMore;
-            cursor.Behind = page.HasMore ? page.LastKey.ToArray() : null;
+            cursor.IsAtElements |= last is null;
+            cursor.Behind = last;
             if (into.Length > length)
                 return CutPage.More;
         }

@@ -43,8 +43,8 @@ internal sealed class CutCatalogue(IReadOnlyList<GroupAtCut> groups)
     public static async Task<CutCatalogue> LoadAsync(CutState cut, IReadOnlyList<GroupAtCut> groups, CancellationToken cancellationToken)
     {
         var loaded = new CutCatalogue(groups);
-        var records = (await cut.ReadAllAsync(NodeConfiguration.MetaGroup, Keyspace.User, cancellationToken).ConfigureAwait(false))
-            .ToDictionary(r => Encoding.UTF8.GetString(r.Key), r => r.Value);
+        var records = (await cut.ReadAllAsync(NodeConfiguration.MetaGroup, Keyspace.User,
+            static r => (Encoding.UTF8.GetString(r.Key), r.Value.ToArray()), cancellationToken).ConfigureAwait(false)).ToDictionary();
         if (records.TryGetValue(Encoding.UTF8.GetString(CatalogueKeys.Groups), out var map)
             && GroupMap.Read(map).Groups.FirstOrDefault(g => !cut.Groups.Contains(g.Number)) is { } added)
             throw new CutException($"group {added.Number} has been added meanwhile");

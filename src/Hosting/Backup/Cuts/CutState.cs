@@ -98,26 +98,18 @@ internal sealed class CutState(IOperationExecutor executor, IReadOnlyDictionary<
         return SummarizeCutCommand.ReadResult(answer.Result);
     }
 
-    /// <summary>Returns all records of a space. Only for the group's own records, which are few.</summary>
-    /// <exception cref="CutException">Transactions have prepared more runs than fit into memory. A later cut will not have them.</exception>
-    public async Task<List<(byte[] Key, RecordHeader Header, byte[] Value)>> ReadAllAsync(
-        uint group, Space space, CancellationToken cancellationToken)
+    /// <summary>Converts all records of a space, in the order of their keys. Only for the group's own records.</summary>
+    public async Task<List<T>> ReadAllAsync<T>(
+        uint group, Space space, Func<TransferredRecords, T> convert, CancellationToken cancellationToken)
     {
-        var found = new List<(byte[], RecordHeader, byte[])>();
-        var runBytes = 0L;
+        var found = new List<T>();
         for (byte[]? behind = null; ;)
         {
             using var buffer = new PooledBuffer();
             var page = await ReadAsync(group, space, behind, since: 0, 1 << 20, buffer, cancellationToken).ConfigureAwait(false);
             var records = new TransferredRecords(page.Records) { AllowsAnyLength = true };
             while (records.MoveNext())
-            {
-                found.Add((records.Key.ToArray(), records.Header, records.Value.ToArray()));
-                runBytes += records.Header.Kind == ValueKind.Run ? records.Value.Length : 0;
-            }
-
-            if (runBytes > CommandLimits.WriteCeiling)
-                throw new CutException($"Group {group} was in the middle of a very large transaction on lists or streams.");
+                found.Add(convert(records));
             if (!records.AtEnd)
                 throw new CutException($"Group {group} has sent a malformed record of its cut.");
             if (!page.HasMore)

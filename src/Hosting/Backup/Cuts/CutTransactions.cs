@@ -17,7 +17,7 @@ namespace RaftKv.Hosting.Backup;
 /// its coordinator missed an answer: no client has seen its writes then, so the outcome in the home's log decides.
 /// Invariant: a cut contains all writes of a transaction, or none (simulation: CutWorkload).
 /// </remarks>
-internal sealed class CutTransactions
+internal sealed class CutTransactions(CutState state)
 {
     private static readonly Comparer<byte[]> ByteOrder = Comparer<byte[]>.Create(static (a, b) => a.AsSpan().SequenceCompareTo(b));
 
@@ -44,7 +44,7 @@ internal sealed class CutTransactions
         }
 
         var homes = transactions.ToDictionary(t => t.Vote, t => t.Transaction);
-        var loaded = new CutTransactions();
+        var loaded = new CutTransactions(cut);
         foreach (var write in prepared.Where(r => r.Transaction is null && homes.TryGetValue(r.Vote, out var home) && committed.Contains(home)))
         {
             var place = (write.Vote.Group, new RecordName(write.Key, write.IsElement).SpaceIn(write.Partition));
@@ -57,22 +57,45 @@ internal sealed class CutTransactions
     }
 
     /// <summary>
-    /// Appends the records of a page that begins behind a key, with the writes of committed transactions in the place of earlier records. Pages
-    /// of changes include removed keys. <paramref name="time"/> is the group's log time at the cut.
+    /// Returns the committed writes for a page that begins behind a key, and the key at which it ends; null at the end of the space. It ends
+    /// early after <paramref name="maxBytes"/> of prepared runs.
     /// </summary>
-    public void Write(uint group, Space space, CutRecords page, byte[]? behind, long time, bool areChanges, PooledBuffer into)
+    public async Task<(List<TransactionRecord> Writes, byte[]? Last)> ReadWritesAsync(
+        uint group, Space space, CutRecords page, byte[]? behind, int maxBytes, CancellationToken cancellationToken)
     {
-        if (!_writes.TryGetValue((group, space), out var all))
+        var (writes, last, runBytes) = (new List<TransactionRecord>(), page.HasMore ? page.LastKey.ToArray() : null, 0L);
+        foreach (var write in WritesOf(group, space).SkipWhile(w => behind is not null && ByteOrder.Compare(w.Key, behind) <= 0))
+        {
+            if (last is not null && ByteOrder.Compare(write.Key, last) > 0)
+                break;
+            writes.Add(write);
+            if (write.Unread is { } run && (runBytes += run.Length) >= maxBytes)
+                last = write.Key;
+        }
+
+        for (var i = 0; i < writes.Count; i++)
+        {
+            if (writes[i].Unread is not null)
+                await ReadRunsAsync(writes, i, cancellationToken).ConfigureAwait(false);
+        }
+
+        return (writes, last);
+    }
+
+    /// <summary>
+    /// Appends the records of a page up to a key, with the writes of committed transactions in the place of earlier records. Pages of changes
+    /// include removed keys. <paramref name="time"/> is the group's log time at the cut.
+    /// </summary>
+    public static void Merge(CutRecords page, List<TransactionRecord> committed, byte[]? last, long time, bool areChanges, PooledBuffer into)
+    {
+        if (committed.Count == 0)
         {
             into.Write(page.Records);
             return;
         }
 
-        var last = page.HasMore ? page.LastKey.ToArray() : null;
-        var writes = new Queue<TransactionRecord>(all
-            .Where(w => (behind is null || ByteOrder.Compare(w.Key, behind) > 0) && (last is null || ByteOrder.Compare(w.Key, last) <= 0))
-            .Select(w => w.Value));
-        for (var records = new TransferredRecords(page.Records); records.MoveNext();)
+        var writes = new Queue<TransactionRecord>(committed);
+        for (var records = new TransferredRecords(page.Records); records.MoveNext() && (last is null || records.Key.SequenceCompareTo(last) <= 0);)
         {
             while (writes.TryPeek(out var earlier) && earlier.Key.AsSpan().SequenceCompareTo(records.Key) < 0)
                 Write(writes.Dequeue());
@@ -97,14 +120,35 @@ internal sealed class CutTransactions
     /// <summary>Returns the records of a partition that do not count in the group's state, and the digest of their committed writes.</summary>
     public (IReadOnlyList<RecordName> Keys, KeysDigest Digest) Summarize(uint group, uint partition, long time)
     {
-        TransactionRecord[] writes = [.. WritesOf(Keyspace.User), .. WritesOf(Keyspace.Elements)];
+        TransactionRecord[] writes = [.. WritesOf(group, new(partition, Keyspace.User)), .. WritesOf(group, new(partition, Keyspace.Elements))];
         var digest = default(KeysDigest);
         foreach (var write in writes.Where(w => w.Value is not null))
-            digest += KeysDigest.Of(write.Key, write.Header, write.Value!.Length, time, write.IsElement);
+            digest += KeysDigest.Of(write.Key, write.Header, write.Unread?.Length ?? write.Value!.Length, time, write.IsElement);
         return ([.. writes.Select(w => new RecordName(w.Key, w.IsElement))], digest);
+    }
 
-        IEnumerable<TransactionRecord> WritesOf(Keyspace keyspace) =>
-            _writes.GetValueOrDefault((group, new Space(partition, keyspace)))?.Values.AsEnumerable() ?? [];
+    private IEnumerable<TransactionRecord> WritesOf(uint group, Space space) =>
+        _writes.GetValueOrDefault((group, space))?.Values.AsEnumerable() ?? [];
+
+    /// <summary>Reads the value of one write, and of those that follow it in the same page of prepared records.</summary>
+    private async Task ReadRunsAsync(List<TransactionRecord> writes, int first, CancellationToken cancellationToken)
+    {
+        var (vote, behind) = (writes[first].Vote, writes[first].Unread?.Behind);
+        // Twice the values leaves room for keys and headers.
+        var bytes = 2 * writes.Skip(first).TakeWhile(w => w.Vote == vote).Sum(w => w.Unread?.Length ?? 0);
+        using var buffer = new PooledBuffer();
+        var page = await state.ReadAsync(vote.Group, Keyspace.Prepared, behind, since: 0, bytes, buffer, cancellationToken).ConfigureAwait(false);
+        var records = new TransferredRecords(page.Records) { AllowsAnyLength = true };
+        for (var i = first; i < writes.Count && records.MoveNext(); i++)
+        {
+            var read = TransactionRecord.Read(vote.Group, records.Key, records.Header, records.Value);
+            if (read.Vote != writes[i].Vote || read.Partition != writes[i].Partition || !read.Key.AsSpan().SequenceEqual(writes[i].Key))
+                break;
+            writes[i] = read;
+        }
+
+        if (writes[first].Unread is not null)
+            throw new CutException($"Group {vote.Group} has not sent a prepared record of its cut.");
     }
 
     private static async Task<(List<TransactionRecord> Prepared, List<TransactionRecord> Decisions)> ReadGroupAsync(
@@ -112,9 +156,19 @@ internal sealed class CutTransactions
         (await ReadSpaceAsync(cut, group, Keyspace.Prepared, cancellationToken).ConfigureAwait(false),
             await ReadSpaceAsync(cut, group, Keyspace.Decisions, cancellationToken).ConfigureAwait(false));
 
-    private static async Task<List<TransactionRecord>> ReadSpaceAsync(CutState cut, uint group, Space space, CancellationToken cancellationToken) =>
-        [.. (await cut.ReadAllAsync(group, space, cancellationToken).ConfigureAwait(false))
-            .Select(r => TransactionRecord.Read(group, r.Key, r.Header, r.Value))];
+    /// <summary>Leaves out the values of runs. No ceiling counts their unchanged elements, so they may not fit into memory.</summary>
+    private static Task<List<TransactionRecord>> ReadSpaceAsync(CutState cut, uint group, Space space, CancellationToken cancellationToken)
+    {
+        byte[]? previous = null;
+        return cut.ReadAllAsync(group, space, Decode, cancellationToken);
+
+        TransactionRecord Decode(TransferredRecords stored)
+        {
+            var (record, behind) = (TransactionRecord.Read(group, stored.Key, stored.Header, stored.Value), previous);
+            previous = stored.Key.ToArray();
+            return record is { Header.Kind: ValueKind.Run, Value: { } run } ? record with { Value = [], Unread = (run.Length, behind) } : record;
+        }
+    }
 
     /// <summary>Returns the final outcome in the log of the home group.</summary>
     private static async Task<bool> IsCommittedAsync(IOperationExecutor executor, VoteId vote, CancellationToken cancellationToken)

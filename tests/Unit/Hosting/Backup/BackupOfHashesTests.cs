@@ -1,3 +1,4 @@
+using System.IO.Hashing;
 using System.Text.Json;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Placement;
@@ -7,6 +8,7 @@ using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Lists;
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.Store;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Backup;
 using RaftKv.Hosting.Requests;
@@ -60,8 +62,8 @@ public sealed class BackupOfHashesTests
         await WriteAsync("{a}old", Rename("{a}old", "{a}new"));
         await WriteAsync("expired", into => ExpireCommand.Encode(into, "expired"u8, Expiry.After(1_000)));
         await cluster.Clock.AdvanceAsync(TimeSpan.FromSeconds(2));
-        await AddMomentDuringAsync(node, into => CommandSample.EncodeBatch(
-            into, Put("changed", "a=first", "f00299=last"), Remove("changed", "f00000"), Put(far, Numbered(73))));
+        await RunDuringAsync(node, into => CommandSample.EncodeBatch(
+            into, Put("changed", "a=first", "f00299=last"), Remove("changed", "f00000"), Put(far, Numbered(73))), AddMomentAsync);
         hashes = new()
         {
             ["changed"] = ["a=first", .. hashes["changed"][1..^1], "f00299=last"], ["small"] = Numbered(3), ["{a}new"] = Numbered(72),
@@ -164,6 +166,63 @@ public sealed class BackupOfHashesTests
         }
     }
 
+    [Fact]
+    public async Task A_cut_returns_the_runs_of_a_prepared_transaction_in_short_pages()
+    {
+        const int Runs = 1_500, PageBytes = 64 << 10;
+        await using var cluster = await MemoryCluster.StartAsync(1, o => o.Groups = 3);
+        var node = cluster.Nodes[0].Node;
+        await node.Tenants.CreateAsync("shop", new TenantSettings { Partitions = 4 });
+        var map = new TenantMap((await node.Tenants.ReadLocalRecordAsync("shop", default))!);
+        var route = RouteOf("{s}");
+        var far = Enumerable.Range(0, 100).Select(i => $"far {i}").First(key => RouteOf(key).Group != route.Group);
+        var keys = Enumerable.Range(0, Runs / 500).Select(i => $"{{s}}{i}").ToList();
+        foreach (var key in keys)
+        {
+            Assert.Equal(ResultStatus.Ok, await PendingOperation<ResultStatus>.SendAsync(
+                node.Runtime, route, OperationKind.Write, Patience, StreamDriver.Create(key, 2_500, bytes: 170), StatusOf, default));
+        }
+
+        EarlierCut earlier;
+        await using (var before = await node.Cuts.OpenAsync(default))
+        {
+            before.KeepKeys(instead: 0);
+            earlier = new(before);
+        }
+
+        var during = default((ulong, ulong, KeysDigest?));
+        await RunDuringAsync(node, StreamDriver.Batch([.. keys.Select(DeleteFromEachRun), Put(far, "a=b")]), async cuts =>
+        {
+            await using var cut = await cuts.OpenAsync(default);
+            during = await DescribeAsync(cut);
+        });
+        await using var after = await node.Cuts.OpenAsync(default);
+        Assert.Equal(await DescribeAsync(after), during);
+
+        PartitionRoute RouteOf(string key) => map.RouteOf(KeyPartitioner.HashOf(Bytes(key)));
+
+        static Action<PooledBuffer> DeleteFromEachRun(string key) => StreamDriver.DeleteEveryFifth(500, key: key);
+
+        async Task<(ulong, ulong, KeysDigest?)> DescribeAsync(IClusterCut cut) =>
+            (await HashAsync(cut, new()), await HashAsync(cut, new(earlier)), await cut.SummarizeAsync(route.Partition, default));
+
+        async Task<ulong> HashAsync(IClusterCut cut, CutCursor cursor)
+        {
+            var (hash, bytes) = (new XxHash3(), 0L);
+            using var page = new PooledBuffer();
+            for (var result = CutPage.More; result == CutPage.More; page.Clear())
+            {
+                result = await cut.ReadAsync(route.Partition, cursor, page, PageBytes, default);
+                Assert.InRange(page.Length, 0, 2 * PageBytes);
+                hash.Append(page.Span);
+                bytes += page.Length;
+            }
+
+            Assert.InRange(bytes, 700 * Runs, long.MaxValue);
+            return hash.GetCurrentHashAsUInt64();
+        }
+    }
+
     private static async Task<byte[]> ReadAsync(IOperationExecutor executor, PartitionRoute route, string key) =>
         await PendingOperation<byte[]>.SendAsync(executor, route, OperationKind.Read, Patience, into => GetAnyCommand.Encode(into, Bytes(key)),
             read => new CommandResult(read.Result.Span).Body.ToArray(), default);
@@ -207,8 +266,8 @@ public sealed class BackupOfHashesTests
         Assert.Null(await RestoredHashes.CompareAsync(groups, tenants, "shop", hashes, hashes.Where(h => h.Key != "small").Sum(h => h.Value.Length)));
     }
 
-    /// <summary>Adds a moment at which all groups of a transaction have voted for it, and none has learned the outcome.</summary>
-    private async Task AddMomentDuringAsync(RaftKvNode node, Action<PooledBuffer> batch)
+    /// <summary>Makes a cut when all groups of a transaction have voted for it, and none has learned the outcome.</summary>
+    private static async Task RunDuringAsync(RaftKvNode node, Action<PooledBuffer> batch, Func<IClusterCuts, Task> cut)
     {
         var (hasVoted, isCut) = (new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously), new TaskCompletionSource());
         var coordinator = new HeldUpExecutor(node.Runtime)
@@ -219,19 +278,25 @@ public sealed class BackupOfHashesTests
                 return isCut.Task;
             },
         };
-        var transaction = PendingOperation<ResultStatus>.Rent();
+        var transaction = PendingOperation<string?>.Rent();
         (transaction.Kind, transaction.Deadline) = (OperationKind.Write, node.Runtime.Now + (Patience.Ticks * TimeSpan.NanosecondsPerTick));
         batch(transaction.Command);
         transaction.AddressTransaction(new TenantRouters(coordinator, TimeProvider.System).Of("shop"));
-        var ended = transaction.RunAsync(coordinator, StatusOf, default).AsTask();
+        var ended = transaction.RunAsync(coordinator, o => o.Status == OperationStatus.Completed ? $"{StatusOf(o)}" : o.Reason, default).AsTask();
+        await Task.WhenAny(hasVoted.Task, ended);
+        if (ended.IsCompleted)
+            Assert.True(await ended == "Ok", await ended);
         await hasVoted.Task.WaitAsync(Patience);
         // The outcome is sent at the first read of the cut.
         var isResumed = false;
-        await AddMomentAsync(new InterposedCutNode(node, () => Task.FromResult(isResumed = true))
+        var interposed = new InterposedCutNode(node, () => Task.FromResult(isResumed = true))
         {
             BeforeRead = _ => Task.FromResult(isResumed && isCut.TrySetResult()),
-        }.CreateCuts());
-        Assert.Equal(ResultStatus.Ok, await ended);
+        };
+        await cut(interposed.CreateCuts());
+        // Only a slow group is a reason to repeat the cut.
+        Assert.Equal((interposed.FailedAttempts + 1) * (node.Runtime.Groups.Groups.Count + 1), interposed.Cuts);
+        Assert.Equal("Ok", await ended);
     }
 
     /// <summary>Writes a full backup, or the changes since the last one.</summary>
