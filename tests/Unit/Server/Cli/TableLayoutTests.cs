@@ -98,6 +98,20 @@ public class TableLayoutTests
         Assert.Equal(("3 1 2 5 7 8 3", "1-3 5 7-8"), (groups.Text, groups.Shown));
     }
 
+    [Theory]
+    [InlineData(false, "disk: no damage")]
+    [InlineData(true, "disk: the node that answered is waiting for data")]
+    public void Status_reports_no_sound_disk_during_a_repair(bool isBeingRepaired, string line)
+    {
+        var cluster = new ClusterDescription([new("n1", "a:1", true)], 1, [new(1, "n1", 3, 1, 1, ["n1"], []) { IsBeingRepaired = isBeingRepaired }])
+        {
+            Scrub = new() { CompletedAt = DateTimeOffset.UnixEpoch },
+        };
+        using var text = new StringWriter();
+        StatusCommand.Show(cluster, Console(text, 100));
+        Assert.Contains(line, text.ToString(), StringComparison.Ordinal);
+    }
+
     [Fact]
     public void Status_shows_problems_of_nodes_and_missing_leaders()
     {

@@ -13,10 +13,11 @@ namespace RaftKv.Engine.State.Commands.Queues;
 /// </summary>
 public readonly ref struct QueuePeekCommand : IRecordCommand<QueuePeekCommand>
 {
-    internal static CommandDefinition Definition { get; } =
-        CommandDefinition.ForRecord<QueuePeekCommand>(CommandKind.QueuePeek, CommandTraits.ReadOnly | CommandTraits.Query | CommandTraits.InBatch)
-            with
-        { PassesCompletions = true };
+    internal static CommandDefinition Definition { get; } = CommandDefinition.ForRecord<QueuePeekCommand>(
+        CommandKind.QueuePeek, CommandTraits.ReadOnly | CommandTraits.Query | CommandTraits.InBatch) with
+    {
+        PassesCompletions = true,
+    };
 
     public ReadOnlySpan<byte> Key { get; private init; }
 
