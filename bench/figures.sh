@@ -32,6 +32,7 @@ part_backup() { bench backup --megabytes 256 && bench cuts && bench restore --se
 
 part_failover() {
     bench failover --server "$native" --server "$server" --runs 15 &&
+        bench failover --server "$native" --server "$server" --runs 7 --warm-up 15 &&
         bench failover --server "$server" --runs 3 --signal Pause && bench failover --server "$server" --runs 3 --signal Terminate
 }
 
