@@ -46,6 +46,13 @@ internal sealed class Recovery(Cluster cluster, Action<long> runUntil)
                 + $"{string.Join("; ", Groups().Where(g => !HasLeader(g)).Select(Describe))}");
     }
 
+    /// <summary>With small messages, a group needs seconds to commit the writes that its callers have given up. Waits for that.</summary>
+    public void AwaitBacklog()
+    {
+        if (TimeToCatchUp > 0)
+            Await(() => !Groups().Any(HasBacklog), TimeToCatchUp, () => $"entries stay uncommitted: {Describe(Groups().First(HasBacklog))}");
+    }
+
     /// <summary>Waits until the groups are on the machines of the catalogue.</summary>
     public void AwaitPlacement() =>
         Await(() => cluster.Places.IsAtRest, TimeToMove,
@@ -95,6 +102,9 @@ internal sealed class Recovery(Cluster cluster, Action<long> runUntil)
         if (Groups().Where(HasWrongState).ToList() is { Count: > 0 } wrong)
             throw new SimulationViolationException($"a wrong state is not replaced in groups {string.Join(", ", wrong)}: {Describe(wrong[0])}");
     }
+
+    private bool HasBacklog(uint group) =>
+        cluster.Running.Any(p => p.Leads(group) && p.Replica(group).Core.CommitIndex < p.Replica(group).Core.LastIndex);
 
     private bool HasGarbage(uint group) => Members(group).Any(p => CollectionSafety.HasGarbage(p.Replica(group).Machine.State));
 

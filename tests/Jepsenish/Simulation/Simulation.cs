@@ -153,6 +153,8 @@ internal sealed class Simulation
         Await(() => _clientsRunning == 0, patience, () => $"{_clientsRunning} clients still wait for an answer");
         // Short-lived keys have expired by now, whatever the nodes' clocks showed.
         RunUntil(_cluster.StandsSince + ExpiryWorkload.LongestShortLife + (2 * Second));
+        if (options.Workloads.HasFlag(WorkloadKinds.Order))
+            new Recovery(_cluster, RunUntil).AwaitBacklog();
         ReadEverything();
         new Recovery(_cluster, RunUntil).AwaitNoGarbage();
         new Recovery(_cluster, RunUntil).AwaitEqualReplicas();

@@ -92,7 +92,7 @@ public sealed class SimulationTests(ITestOutputHelper output)
     [Fact]
     [Trait(Tier.Name, Tier.Gate)]
     public void Writes_keep_their_order_in_the_general_simulation() =>
-        RunAll([.. SeedRun.With(WorkloadKinds.Order, (ulong)Number("RAFTKV_SEED_FROM", 1), 5)]);
+        RunAll([.. SeedRun.With(WorkloadKinds.Order, (ulong)Number("RAFTKV_SEED_FROM", 1), 5), 11662674975307, 11662674975562]);
 
     [Fact]
     [Trait(Tier.Name, Tier.Gate)]

@@ -401,7 +401,8 @@ internal sealed class FaultDriver(Cluster cluster)
 
         if (random.Chance(500))
         {
-            var shortens = random.Chance(600);
+            // The order of writes relies on ITransport, which loses no frame unnoticed while its connection stays open.
+            var shortens = random.Chance(600) || (cluster.Options.Workloads & (WorkloadKinds.Order | WorkloadKinds.Pipelines)) != 0;
             Later(time - (10 * Millisecond), () => (cluster.Wire.LossPerMille, cluster.Wire.ShortenAppendsPerMille) = shortens ? (0, 800) : (300, 0));
             Later(time + (200 * Millisecond), () => cluster.Wire.LossPerMille = cluster.Wire.ShortenAppendsPerMille = 0);
         }
