@@ -416,6 +416,32 @@ public class ForwardedOperationTests
         Assert.Equal([(2UL, ForwardAnswer.Declined)], node.Answers());
     }
 
+    /// <summary>The peer sends the declined write again, which would then take effect after the later one.</summary>
+    [Fact]
+    public void A_relay_that_declines_a_write_does_not_send_the_later_ones()
+    {
+        using var node = Follower();
+        node.HearRequest(3, 1, isFirst: true, []);
+        node.Sent.Clear();
+        var (earlier, later) = (Stamped(session: 9, sequence: 4), Stamped(session: 9, sequence: 5));
+        node.HearRequest(3, 2, isFirst: true, earlier);
+        var heard = new List<(ulong Request, ForwardAnswer Answer)>();
+        for (var passed = 0; passed < 6_000; passed += 20)
+        {
+            if (passed == 3_000)
+                node.HearRequest(3, 3, isFirst: false, later);
+            heard.AddRange(node.Answers().Where(a => a.Request != 0));
+            var forwards = node.TakeForwards(Leader).ToList();
+            Assert.All(forwards.Take(1), first => Assert.Equal(earlier, first.Command));
+            foreach (var (request, _) in forwards)
+                node.HearAnswer(Leader, request, ForwardAnswer.Declined, []);
+            Lead(node, 20);
+        }
+
+        Assert.Equal([2UL, 3UL], heard.Select(a => a.Request));
+        Assert.Equal(0, node.Replica.PeerRequests.WaitingBytes);
+    }
+
     /// <summary>The sender no longer leads and does not know it yet. It would relay the request back.</summary>
     [Fact]
     public void A_follower_never_relays_a_request_to_its_sender()

@@ -383,6 +383,12 @@ internal sealed partial class ClientWrites : IProposer
     /// </summary>
     private bool Send(Operation operation, ulong target)
     {
+        if (operation is RelayedWrite { IsInOrder: false })
+        {
+            CompleteWithoutAnswer(operation, "an earlier write of its node was declined");
+            return true;
+        }
+
         // A write that needs space waits, and the writes behind it as well, to keep the order. After the grace period
         // it is refused, unless it may have been sent before.
         if (_group.IsStoreShort)

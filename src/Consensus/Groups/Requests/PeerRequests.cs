@@ -28,7 +28,7 @@ namespace RaftKv.Consensus.Groups.Requests;
 /// to the sender. So each leader that a request is sent to has a later term than the one before
 /// (ForwardedOperationTests).
 /// Invariant: a peer's writes are proposed in the order in which its callers made them. On a new connection, and after a
-/// write was declined or dropped, no later one is proposed until the peer sends one that is marked as the first
+/// write was declined or dropped, no later one is proposed or relayed until the peer sends one that is marked as the first
 /// (ForwardedOperationTests, NewLeaderTests, simulation).
 /// Invariant: a declined write costs no earlier one its place in a queue, see <see cref="WaitingPeerWrites"/> (UnconfirmedResultTests).
 /// Invariant: a write that arrives before the new leader may propose waits here. It is declined if another node becomes
@@ -357,7 +357,7 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
         !context.Outbox.HasWaitingAnswersFor(peer) || CommandEnvelope.Kind(command).IsInternal();
 
     /// <summary>False if the peer sends the write again, or an earlier one that has to come before it.</summary>
-    private bool IsInOrder(ulong peer, ulong request, ReadOnlySpan<byte> command) =>
+    public bool IsInOrder(ulong peer, ulong request, ReadOnlySpan<byte> command) =>
         !CommandEnvelope.Kind(command).IsOrdered() || IsInOrder(peer, request);
 
     private bool IsInOrder(ulong peer, ulong request) =>

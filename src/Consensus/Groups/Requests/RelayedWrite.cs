@@ -25,6 +25,9 @@ internal sealed class RelayedWrite : Operation
     /// <summary>The peer's number for the request.</summary>
     public ulong Number { get; }
 
+    /// <summary>False if the peer sends this write again, or an earlier one that it must not overtake.</summary>
+    public bool IsInOrder => _requests.IsInOrder(Peer, Number, Command.Span);
+
     internal override bool HasOwnIdentity => true;
 
     protected internal override void OnCompleted()
