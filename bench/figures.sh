@@ -14,7 +14,7 @@ part_build() {
         publish src/Server server && publish bench/Service service && publish src/Server native -p:PublishAot=true
 }
 
-part_peers() { bench peers --server "$server" --rounds 3 --seconds 1; }
+part_peers() { bench peers --server "$server" --rounds 5 --seconds 1.5; }
 part_collections() { bench peers --server "$server" --collections --only raftkv,redis; }
 part_queue() { bench queue --workers 1,64 --warm-up 20; }
 part_shards() { bench compare "$server" "$server" --seconds 1 --new-arguments "--shards 2"; }
