@@ -115,8 +115,11 @@ internal static partial class NodeLog
     [LoggerMessage(22, LogLevel.Warning, "the damaged files in {directory} could not be deleted: {reason}")]
     public static partial void DamagedStoreKept(ILogger logger, string directory, string reason);
 
-    [LoggerMessage(23, LogLevel.Error, "{damage}. The node restarts as soon as the other nodes can do without it, and gets the data from them")]
+    [LoggerMessage(23, LogLevel.Error, "{damage}. The node stops as soon as the others can do without it. Its next start gets the data from them")]
     public static partial void StoreDamaged(ILogger logger, string damage);
+
+    [LoggerMessage(546, LogLevel.Warning, "{directory}: {damage}. The node starts from an earlier checkpoint and its log")]
+    public static partial void CheckpointSkipped(ILogger logger, string directory, string damage);
 
     [LoggerMessage(24, LogLevel.Critical,
         "{damage}, and no other node has group {group}: make a backup now, and restore it on another disk. Keep the node running until then")]

@@ -375,7 +375,8 @@ public class FasterStateStoreTests
     [Fact]
     public void After_a_damaged_manifest_the_previous_one_is_used()
     {
-        using var fixture = new StoreFixture();
+        var skipped = new List<string>();
+        using var fixture = new StoreFixture(StoreFixture.Small with { OnCheckpointSkipped = skipped.Add });
         fixture.Put(1, [1]);
         fixture.Checkpoint();
         fixture.Put(1, [2]);
@@ -385,6 +386,7 @@ public class FasterStateStoreTests
         fixture.Restart();
         Assert.Equal([1], fixture.Get(1));
         Assert.Equal(1UL, fixture.Group.Applied.Index);
+        Assert.Equal(["manifest 2 is damaged"], skipped);
         fixture.Put(1, [3]);
         fixture.Checkpoint();
         fixture.Restart();

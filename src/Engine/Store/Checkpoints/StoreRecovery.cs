@@ -60,6 +60,8 @@ internal static class StoreRecovery
                     reasons.Add($"checkpoint {sequence} is older than the log");
                 else
                 {
+                    foreach (var reason in reasons)
+                        options.OnCheckpointSkipped?.Invoke(reason);
                     if (created is null)
                         UseManifest(files, directory, sequences, manifest, options.Keys);
                     start(store, manifest);

@@ -100,6 +100,9 @@ public sealed record FasterStoreOptions
     /// </summary>
     public Func<IReadOnlyDictionary<uint, ulong>, bool>? CanReplayFrom { get; init; }
 
+    /// <summary>Gets a description of the damage when an earlier checkpoint takes the place of a damaged one.</summary>
+    public Action<string>? OnCheckpointSkipped { get; init; }
+
     /// <summary>Disk space that parities never take. With less, the disk would soon be tight (<see cref="DiskSpaceMonitor"/>).</summary>
     internal long KeptFreeBytes => WritesParities ? 3 * (LogHeadroomBytes + ReserveBytes) : long.MaxValue;
 

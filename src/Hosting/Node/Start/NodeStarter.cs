@@ -121,6 +121,7 @@ internal static class NodeStarter
                 {
                     Keys = keys,
                     CanReplayFrom = applied => environment.Log.CanReplayFrom(path, applied),
+                    OnCheckpointSkipped = damage => NodeLog.CheckpointSkipped(NodeLog.Create(loggers), path, damage),
                 }),
                 cancellationToken),
             Bind = (own, registry, versions, starts, handler) =>
