@@ -417,16 +417,21 @@ public class ForwardedOperationTests
     }
 
     /// <summary>The peer sends the declined write again, which would then take effect after the later one.</summary>
-    [Fact]
-    public void A_relay_that_declines_a_write_does_not_send_the_later_ones()
+    [Theory]
+    [InlineData(1)]
+    [InlineData(3)]
+    [InlineData(20)]
+    public void A_relay_that_declines_a_write_does_not_send_the_later_ones(int step)
     {
         using var node = Follower();
         node.HearRequest(3, 1, isFirst: true, []);
+        // With small steps, writes are sent between the deadline and the next search for overdue ones.
+        Lead(node, step);
         node.Sent.Clear();
         var (earlier, later) = (Stamped(session: 9, sequence: 4), Stamped(session: 9, sequence: 5));
         node.HearRequest(3, 2, isFirst: true, earlier);
         var heard = new List<(ulong Request, ForwardAnswer Answer)>();
-        for (var passed = 0; passed < 6_000; passed += 20)
+        for (var passed = 0; passed < 6_000; passed += step)
         {
             if (passed == 3_000)
                 node.HearRequest(3, 3, isFirst: false, later);
@@ -435,7 +440,7 @@ public class ForwardedOperationTests
             Assert.All(forwards.Take(1), first => Assert.Equal(earlier, first.Command));
             foreach (var (request, _) in forwards)
                 node.HearAnswer(Leader, request, ForwardAnswer.Declined, []);
-            Lead(node, 20);
+            Lead(node, step);
         }
 
         Assert.Equal([2UL, 3UL], heard.Select(a => a.Request));

@@ -383,9 +383,10 @@ internal sealed partial class ClientWrites : IProposer
     /// </summary>
     private bool Send(Operation operation, ulong target)
     {
-        if (operation is RelayedWrite { IsInOrder: false })
+        // The peer sends an overdue write again, so later ones must not pass it.
+        if (operation is RelayedWrite relayed && (!relayed.IsInOrder || relayed.Deadline <= _group.Now))
         {
-            CompleteWithoutAnswer(operation, "an earlier write of its node was declined");
+            CompleteWithoutAnswer(operation, "the write could not be relayed in order");
             return true;
         }
 
