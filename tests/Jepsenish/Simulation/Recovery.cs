@@ -49,8 +49,13 @@ internal sealed class Recovery(Cluster cluster, Action<long> runUntil)
     /// <summary>With small messages, a group needs seconds to commit the writes that its callers have given up. Waits for that.</summary>
     public void AwaitBacklog()
     {
-        if (TimeToCatchUp > 0)
-            Await(() => !Groups().Any(HasBacklog), TimeToCatchUp, () => $"entries stay uncommitted: {Describe(Groups().First(HasBacklog))}");
+        for (var until = cluster.Scheduler.Now + TimeToCatchUp; cluster.Scheduler.Now < until && Groups().Any(HasBacklog);)
+        {
+            // No group may stand still for longer than the last write would have waited.
+            var before = Groups().Where(HasBacklog).ToDictionary(group => group, CommitIndex);
+            bool IsStalled(uint group) => HasBacklog(group) && CommitIndex(group) == before[group];
+            Await(() => !before.Keys.Any(IsStalled), 2 * Second, () => $"entries stay uncommitted: {Describe(before.Keys.First(IsStalled))}");
+        }
     }
 
     /// <summary>Waits until the groups are on the machines of the catalogue.</summary>
@@ -105,6 +110,8 @@ internal sealed class Recovery(Cluster cluster, Action<long> runUntil)
 
     private bool HasBacklog(uint group) =>
         cluster.Running.Any(p => p.Leads(group) && p.Replica(group).Core.CommitIndex < p.Replica(group).Core.LastIndex);
+
+    private ulong CommitIndex(uint group) => cluster.Running.Where(p => p.Leads(group)).Max(p => p.Replica(group).Core.CommitIndex);
 
     private bool HasGarbage(uint group) => Members(group).Any(p => CollectionSafety.HasGarbage(p.Replica(group).Machine.State));
 
