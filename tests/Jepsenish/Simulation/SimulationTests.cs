@@ -96,6 +96,10 @@ public sealed class SimulationTests(ITestOutputHelper output)
 
     [Fact]
     [Trait(Tier.Name, Tier.Gate)]
+    public void A_replica_that_gave_up_a_snapshot_catches_up_when_its_disk_has_room_again() => RunAll([60676423288980]);
+
+    [Fact]
+    [Trait(Tier.Name, Tier.Gate)]
     public void Every_promise_holds_for_clients_without_data()
     {
         var tally = RunAll([.. SeedRun.With(WorkloadKinds.Remote, (ulong)Number("RAFTKV_SEED_FROM", 1), 12)]);

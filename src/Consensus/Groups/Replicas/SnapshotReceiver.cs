@@ -28,7 +28,7 @@ namespace RaftKv.Consensus.Groups.Replicas;
 /// </remarks>
 internal sealed class SnapshotReceiver(Replica replica, ReplicaContext context)
 {
-    /// <summary>Nanoseconds for which no snapshot is accepted after one has used up the memory or the disk.</summary>
+    /// <summary>Nanoseconds for which no snapshot is accepted after one has used up the memory or the disk, unless room returns.</summary>
     private const long NoRoomPause = 30_000_000_000;
 
     /// <summary>Nanoseconds within which the shard measures its memory again.</summary>
@@ -37,6 +37,7 @@ internal sealed class SnapshotReceiver(Replica replica, ReplicaContext context)
     private readonly SnapshotRoom _room = new(replica, context);
     private ISnapshotWriter? _writer;
     private long _pausedUntil = long.MinValue;
+    private long _noRoomUntil = long.MinValue;
     private SnapshotChunk? _snapshot;
     private long _nextOffset;
     private long _snapshotLength;
@@ -52,7 +53,7 @@ internal sealed class SnapshotReceiver(Replica replica, ReplicaContext context)
         // The leader sends the chunk again later. Delayed acknowledgements usually keep memory free, but not for the first chunks.
         if (IsInstalling || context.Health.IsStoreFull || context.Space.WouldBlock(chunk.Data.Length))
             return;
-        if (context.Now < _pausedUntil)
+        if (context.Now < _pausedUntil || (context.Now < _noRoomUntil && !_room.HasAmpleRoomFor(chunk)))
             return;
         // Without a state, the first entry of the log has to follow the snapshot.
         if (chunk.SnapshotIndex <= replica.Machine.Applied.Index || chunk.SnapshotIndex < replica.Core.AppliedIndex)
@@ -194,7 +195,7 @@ internal sealed class SnapshotReceiver(Replica replica, ReplicaContext context)
             DropOldState();
         if (verdict == SnapshotRoom.Verdict.GiveUp)
         {
-            _pausedUntil = context.Now + NoRoomPause;
+            _noRoomUntil = context.Now + NoRoomPause;
             Refuse(chunk);
         }
 

@@ -78,6 +78,11 @@ internal sealed partial class SnapshotRoom(Replica replica, ReplicaContext conte
         return false;
     }
 
+    /// <summary>True if twice the snapshot's announced size fits beside the old state.</summary>
+    public bool HasAmpleRoomFor(SnapshotChunk chunk) =>
+        chunk.DiskBytes != 0 && !context.Health.IsSpaceCritical && chunk.DiskBytes <= context.Space.MeasureRoom().UntilCritical / 2
+        && chunk.IndexBytes <= (Memory.Budget.ShortAt - Memory.Budget.DataBytes) / 2;
+
     public void Release()
     {
         Memory.SnapshotRecords.Add(-_promised.DiskBytes);
