@@ -18,8 +18,8 @@ public sealed class InodeLock : IDisposable
 
     private const int MaxAttempts = 10;
 
-    private readonly SafeFileHandle? _directory;
     private readonly FileStream _file;
+    private SafeFileHandle? _directory;
 
     private InodeLock(SafeFileHandle? directory, FileStream file) => (_directory, _file) = (directory, file);
 
@@ -59,7 +59,7 @@ public sealed class InodeLock : IDisposable
             finally
             {
                 lockOfFile?.Dispose();
-                lockOfDirectory?.Dispose();
+                NativeMethods.UnlockAndClose(lockOfDirectory);
             }
         }
 
@@ -72,7 +72,8 @@ public sealed class InodeLock : IDisposable
         path = Path.GetFullPath(path);
         if (!OperatingSystem.IsWindows())
         {
-            using var directory = NativeMethods.TryLockDirectory(Path.GetDirectoryName(path)!, out var error);
+            var directory = NativeMethods.TryLockDirectory(Path.GetDirectoryName(path)!, out var error);
+            NativeMethods.UnlockAndClose(directory);
             if (directory is not null || error == 0)
                 return directory is null;
         }
@@ -91,7 +92,7 @@ public sealed class InodeLock : IDisposable
     public void Dispose()
     {
         _file.Dispose();
-        _directory?.Dispose();
+        NativeMethods.UnlockAndClose(Interlocked.Exchange(ref _directory, null));
     }
 
     private static bool IsLockConflict(Exception e) => e.HResult is WouldBlock or WouldBlockOnMac or SharingViolation;

@@ -22,7 +22,7 @@ internal static partial class NativeMethods
     private const int WouldBlock = 11;
     private const int WouldBlockOnMac = 35;
 
-    private const int LockExclusiveNonBlocking = 2 | 4, LockSharedNonBlocking = 1 | 4;
+    private const int LockExclusiveNonBlocking = 2 | 4, LockSharedNonBlocking = 1 | 4, LockRelease = 8;
 
     // struct statx of statx(2) has 256 bytes on all architectures.
     private const int StatxSize = 256, InodeAt = 32, DeviceAt = 136;
@@ -125,6 +125,18 @@ internal static partial class NativeMethods
         }
 
         return handle;
+    }
+
+    /// <summary>
+    /// Releases a lock of flock(2), and closes its handle. Closing alone would not release it while the application starts a process, which has
+    /// a copy of each descriptor until it runs its program.
+    /// </summary>
+    public static void UnlockAndClose(SafeFileHandle? handle)
+    {
+        if (handle is not { IsClosed: false })
+            return;
+        _ = flock((int)handle.DangerousGetHandle(), LockRelease);
+        handle.Dispose();
     }
 
     /// <summary>

@@ -1,5 +1,7 @@
+using System.Diagnostics;
 using System.Runtime.Versioning;
 using RaftKv.Engine.Io;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Io;
@@ -78,6 +80,29 @@ public sealed class PhysicalFileSystemTests : IDisposable
         Assert.Equal(UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute, File.GetUnixFileMode(PathOf("d")));
         InodeLock.TryAcquire(PathOf("d/lock"))!.Dispose();
         Assert.Equal(UnixFileMode.UserRead | UnixFileMode.UserWrite, File.GetUnixFileMode(PathOf("d/lock")));
+    }
+
+    [SkippableFact]
+    [SupportedOSPlatform("linux")]
+    [Trait(Tier.Name, Tier.Gate)]
+    public async Task A_released_lock_is_free_while_the_application_starts_processes()
+    {
+        var starting = Task.Run(() =>
+        {
+            for (var i = 0; i < 50; i++)
+            {
+                using var child = Process.Start("true");
+                child.WaitForExit();
+            }
+        });
+        while (!starting.IsCompleted)
+        {
+            Assert.False(InodeLock.IsHeld(PathOf("lock")));
+            using var held = InodeLock.TryAcquire(PathOf("lock"));
+            Assert.NotNull(held);
+        }
+
+        await starting;
     }
 
     /// <summary>Like a Kubernetes volume with fsGroup: another container of the group may have to read the files.</summary>
