@@ -55,6 +55,8 @@ internal sealed class SnapshotReceiver(Replica replica, ReplicaContext context)
             return;
         if (context.Now < _pausedUntil || (context.Now < _noRoomUntil && !_room.HasAmpleRoomFor(chunk)))
             return;
+        // The snapshot itself takes some of that room, so its later chunks must not be held to the same condition.
+        _noRoomUntil = long.MinValue;
         // Without a state, the first entry of the log has to follow the snapshot.
         if (chunk.SnapshotIndex <= replica.Machine.Applied.Index || chunk.SnapshotIndex < replica.Core.AppliedIndex)
         {
