@@ -447,6 +447,25 @@ public class ForwardedOperationTests
         Assert.Equal(0, node.Replica.PeerRequests.WaitingBytes);
     }
 
+    [Theory]
+    [InlineData(2, true)]
+    [InlineData(3, false)]
+    public void A_waiting_write_keeps_its_place_if_its_peer_does_not_send_it_again_before_a_first_one(int level, bool keepsPlace)
+    {
+        using var node = Follower();
+        node.PeerLevel = level;
+        node.HearRequest(3, 1, isFirst: true, []);
+        node.Sent.Clear();
+        var (earlier, later) = (Stamped(session: 9, sequence: 4), Stamped(session: 9, sequence: 5));
+        node.HearRequest(3, 2, isFirst: true, earlier);
+        node.HearAnswer(Leader, node.TakeForwards(Leader).Single().Request, ForwardAnswer.Declined, []);
+        node.HearRequest(3, 3, isFirst: true, later);
+        for (var passed = 0; passed < 400; passed += 20)
+            Lead(node, 20);
+
+        Assert.Equal(keepsPlace ? [earlier, later] : [later], node.TakeForwards(Leader).Select(forward => forward.Command));
+    }
+
     /// <summary>The sender no longer leads and does not know it yet. It would relay the request back.</summary>
     [Fact]
     public void A_follower_never_relays_a_request_to_its_sender()

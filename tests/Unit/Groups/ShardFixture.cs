@@ -92,6 +92,11 @@ internal sealed class ShardFixture : IShardHost, IClock, ITransport, IDisposable
     /// <summary>The cluster's groups.</summary>
     public GroupMap Groups { get; set; } = GroupMap.CreateFirst(1, 1);
 
+    /// <summary>The feature level that the programs of the other nodes know.</summary>
+    public int PeerLevel { get; set; } = RaftKv.Engine.State.FeatureLevel.Current;
+
+    int IShardHost.LevelOf(ulong node) => PeerLevel;
+
     void IShardHost.Submit(Operation operation)
     {
         operation.Begin();

@@ -48,7 +48,7 @@ internal sealed class ShardHost(NodeRuntime runtime, ulong self, WalWriter write
 
     public void OnQuestionAnswered(ulong peer, ulong id, ReadOnlySpan<byte> answer) => runtime.Messages.AnswerReceived?.Invoke(peer, id, answer);
 
-    public bool IsUpgraded(ulong node) => runtime.Versions.VersionOf(node) is not { Level: Engine.State.FeatureLevel.First };
+    public int LevelOf(ulong node) => runtime.Versions.VersionOf(node)?.Level ?? Engine.State.FeatureLevel.Current;
 
     public void OnGroupsRead(ulong peer, ulong version) => _groupsRead.AddOrUpdate(peer, version, (_, before) => Math.Max(before, version));
 

@@ -395,7 +395,8 @@ internal sealed class Replica : IReplicaAccess
                 Reads.OnReadState(state.Context, state.Index);
             _applier.ReportApplied(effects);
             Core.Owner.StateMark = Machine.StateMark;
-            Core.Owner.IsLeaderUpgraded = FeatureLevel > Engine.State.FeatureLevel.First || _context.Host.IsUpgraded(ReplicaId.NodeOf(Core.LeaderId));
+            Core.Owner.IsLeaderUpgraded = FeatureLevel > Engine.State.FeatureLevel.First
+                || _context.Host.LevelOf(ReplicaId.NodeOf(Core.LeaderId)) > Engine.State.FeatureLevel.First;
             PeerRequests.UpdateTerm();
             Transactions.RetryWaiting();
             Writes.SendWaiting();

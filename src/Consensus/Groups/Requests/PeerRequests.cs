@@ -54,6 +54,12 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
     /// </summary>
     private const int MaxReads = 1024;
 
+    /// <summary>
+    /// From this feature level on, a program that marks a write as the first sends all its unanswered writes again. An earlier one sends only
+    /// the declined writes, so those that wait here must keep their places.
+    /// </summary>
+    private const int ResendsAllLevel = 3;
+
     private readonly RaftCore _core = replica.Core;
     private readonly StateMachine _machine = replica.Machine;
     private readonly Proposals _proposals = replica.Proposals!;
@@ -136,7 +142,8 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
         _origins.CountForwarded(peer);
         if (isFirst)
         {
-            _numbersInOrder[peer] = (request, ulong.MaxValue);
+            var first = context.Host.LevelOf(peer) < ResendsAllLevel && _numbersInOrder.TryGetValue(peer, out var kept) ? kept.First : request;
+            _numbersInOrder[peer] = (first, ulong.MaxValue);
             Waiting.BeginSeries(peer, request);
         }
 

@@ -24,8 +24,8 @@ internal interface IShardHost
     /// </summary>
     int FeatureLevel => Engine.State.FeatureLevel.First;
 
-    /// <summary>False if another node runs the first released version. From any thread.</summary>
-    bool IsUpgraded(ulong node) => true;
+    /// <summary>Returns the highest feature level that the program of another node knows. From any thread.</summary>
+    int LevelOf(ulong node) => Engine.State.FeatureLevel.Current;
 
     /// <summary>The data groups of the cluster. Immutable: a change replaces the object.</summary>
     GroupMap Groups { get; }
