@@ -58,6 +58,18 @@ public sealed class RestoreTests : IDisposable
         Assert.Equal("d7", (await database.GetAsync("k7"))?.Text);
     }
 
+    [Theory]
+    [InlineData(true, 0, true)]
+    [InlineData(true, long.MaxValue, false)]
+    [InlineData(false, 0, false)]
+    public async Task A_restore_of_named_tenants_pauses_for_as_long_as_it_loads_and_compares_unless_it_has_a_rate(bool names, long rate, bool pauses)
+    {
+        var slow = new SlowImports(_groups);
+        await new ClusterRestore(slow, _tenants.Parts, TimeSpan.FromMinutes(2)).RunAsync(
+            new MemoryStream(await CreateBackup().WriteAsync()), new() { Tenants = names ? ["orders"] : [], MaxBytesPerSecond = rate }, default);
+        Assert.Matches(pauses ? "^(Import pause )+(Digest pause )+$" : "^(Import )+(Digest )+$", slow.Steps);
+    }
+
     /// <summary>The default tenant has one partition, which always exists.</summary>
     [Fact]
     public async Task The_default_tenant_can_get_another_name_and_another_tenant_can_become_the_default_one()

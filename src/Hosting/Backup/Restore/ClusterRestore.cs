@@ -89,7 +89,7 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
         var renewal = new RestoreRenewal(_parts.Records, restore, _clock, cancellationToken);
         await using var renewing = renewal.ConfigureAwait(false);
         using var buffers = new ImportBuffers(Memory);
-        var requests = new ImportRequests(executor, timeout, Patience, reporter);
+        var requests = new ImportRequests(executor, timeout, Patience, reporter) { SharesTime = options.SharesTime };
         var (loads, isCommitting, leftOut) = (new List<TenantLoad>(), false, (IReadOnlyList<string>)[]);
         var isCommitted = default(bool?);
         try
@@ -236,7 +236,8 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
         foreach (var import in imports)
             await import.CompleteAsync(cancellationToken).ConfigureAwait(false);
         Report(RestoreStep.Comparing);
-        await ForEachAsync(imports, import => import.VerifyAsync(Elapsed, cancellationToken)).ConfigureAwait(false);
+        await ForEachAsync(imports, import => import.VerifyAsync(Elapsed, cancellationToken), options.SharesTime ? 1 : PartitionsAtATime)
+            .ConfigureAwait(false);
         Report(RestoreStep.Completing);
 
         long Elapsed() => (long)_clock.GetElapsedTime(began).TotalMilliseconds;
@@ -289,10 +290,10 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
     }
 
     /// <summary>Runs an action for several partitions at a time. After a failure, no further one begins.</summary>
-    private static Task ForEachAsync<T>(IEnumerable<T> items, Func<T, Task> run)
+    private static Task ForEachAsync<T>(IEnumerable<T> items, Func<T, Task> run, int atATime = PartitionsAtATime)
     {
         var left = new ConcurrentQueue<T>(items);
-        return Task.WhenAll(Enumerable.Range(0, PartitionsAtATime).Select(async _ =>
+        return Task.WhenAll(Enumerable.Range(0, atATime).Select(async _ =>
         {
             while (left.TryDequeue(out var item))
             {

@@ -23,15 +23,25 @@ internal sealed class ImportRequests(IOperationExecutor executor, TimeSpan timeo
 
     private static readonly TimeSpan RetryInterval = TimeSpan.FromMilliseconds(100);
 
+    /// <summary>Timers are too coarse for a shorter pause.</summary>
+    private static readonly TimeSpan ShortestPause = TimeSpan.FromMilliseconds(5);
+
+    /// <summary>A command that took longer has probably waited for a leader, which costs other tenants nothing.</summary>
+    private static readonly TimeSpan LongestPause = TimeSpan.FromMilliseconds(250);
+
     private readonly GroupRequests _requests = new(executor, timeout);
     private readonly List<Task> _parts = [];
+    private TimeSpan _owedPause;
+
+    /// <summary>True to leave half of the time to other tenants: one command with records runs at a time, and a pause as long follows it.</summary>
+    public bool SharesTime { get; init; }
 
     /// <summary>
     /// Begins to send a part of the backup, when few enough are under way. Returns the task that sends it. The calls follow each other.
     /// </summary>
     public async Task<Task> BeginPartAsync(Func<Task> send)
     {
-        while (_parts.Count >= MaxParts)
+        while (_parts.Count >= (SharesTime ? 1 : MaxParts))
         {
             var ended = await Task.WhenAny(_parts).ConfigureAwait(false);
             _parts.Remove(ended);
@@ -41,6 +51,25 @@ internal sealed class ImportRequests(IOperationExecutor executor, TimeSpan timeo
         var part = send();
         _parts.Add(part);
         return part;
+    }
+
+    /// <summary>Sends a command that writes or reads many records. With <see cref="SharesTime"/>, the calls follow each other.</summary>
+    /// <exception cref="RestoreException">The group did not answer, or has ended the import.</exception>
+    public async Task<GroupAnswer> SendBulkAsync(
+        PartitionRoute route, OperationKind kind, Action<PooledBuffer> encode, CancellationToken cancellationToken)
+    {
+        var began = executor.Now;
+        var answer = await SendAsync(route, kind, encode, cancellationToken).ConfigureAwait(false);
+        if (!SharesTime)
+            return answer;
+        _owedPause += TimeSpan.FromTicks(Math.Min((executor.Now - began) / TimeSpan.NanosecondsPerTick, LongestPause.Ticks));
+        if (_owedPause >= ShortestPause)
+        {
+            await ClientClock.Of(executor).DelayAsync(_owedPause, cancellationToken).ConfigureAwait(false);
+            _owedPause = TimeSpan.Zero;
+        }
+
+        return answer;
     }
 
     /// <summary>Sends a command and returns its successful answer. Thread-safe.</summary>

@@ -157,7 +157,7 @@ internal sealed class PartitionImport(ImportRequests requests, PartitionRoute ro
     {
         using (records)
         {
-            await requests.SendAsync(
+            await requests.SendBulkAsync(
                 route,
                 OperationKind.Write,
                 into => ImportCommand.Encode(into, BeginImportCommand.Backup, number, part, records.Span),
@@ -171,7 +171,7 @@ internal sealed class PartitionImport(ImportRequests requests, PartitionRoute ro
         for (var hasMore = true; hasMore;)
         {
             var behind = lastKey;
-            var answer = await requests.SendAsync(
+            var answer = await requests.SendBulkAsync(
                 route,
                 OperationKind.Read,
                 into => DigestCommand.Encode(into, clock, shortLife, DigestPageBytes, behind),

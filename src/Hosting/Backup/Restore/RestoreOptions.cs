@@ -31,9 +31,12 @@ public sealed class RestoreOptions
     /// <summary>True if the commit of the restore also creates <c>InitialRestore</c>, which must be absent.</summary>
     internal bool IsInitial { get; init; }
 
+    /// <summary>True if other tenants are likely to be in service, and the caller has chosen no rate.</summary>
+    internal bool SharesTime => Tenants.Count > 0 && MaxBytesPerSecond == 0;
+
     /// <summary>
-    /// Maximum bytes of records that are loaded in a second, so that the restore leaves disks and processors to other tenants. Defaults to 0, no
-    /// limit. Allowed: 0, or 1 MB or more.
+    /// Maximum bytes of records that are loaded in a second, so that the restore leaves disks and processors to other tenants. Allowed: 0, or 1 MB
+    /// or more. Defaults to 0: a restore of named <see cref="Tenants"/> then pauses for half of the time, and any other runs at full speed.
     /// </summary>
     /// <exception cref="ArgumentOutOfRangeException">The value is lower.</exception>
     public long MaxBytesPerSecond { get; init => field = BackupOptions.CheckRate(value); }

@@ -47,7 +47,8 @@ internal static class RestoreCommand
             Description = "Replaces tenants that exist, the default one too. Their data serves until the restore is complete, and stays if it fails",
         };
         var yes = Confirmation.Option();
-        var rate = UnitOption.Bytes("--rate", "Maximum bytes that are loaded in a second, such as 50MB [default: no limit]");
+        var rate = UnitOption.Bytes(
+            "--rate", "Maximum bytes that are loaded in a second, such as 50MB [default: no limit; with --tenant, pauses for half of the time]");
         var key = BackupVerifyCommand.KeyFileOption();
         var (endpoint, json) = (NodeClient.EndpointOption(), NodeClient.JsonOption());
         var command = new Command("restore", """
