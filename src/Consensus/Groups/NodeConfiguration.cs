@@ -39,7 +39,7 @@ public sealed record NodeConfiguration
     /// <summary>
     /// If set, checkpoints follow the cost of a replay, for which entries and accesses to records count as bytes too. The interval is the size
     /// of the shard's state, from this value to <see cref="CheckpointBytes"/>. It is shorter for an idle shard.
-    /// For a busy shard whose groups have three replicas or more, the minimum is four times this value.
+    /// For a busy shard whose groups have three replicas or more, the interval is always <see cref="CheckpointBytes"/>.
     /// </summary>
     public long? MinCheckpointCost { get; init; }
 
