@@ -23,7 +23,7 @@ public sealed partial class SecretLine
     public bool IsAmbiguous { get; private init; }
 
     /// <summary>The line without a comment at its end.</summary>
-    public string WithoutComment => TrailingComment().Replace(Text, "").TrimEnd();
+    public string WithoutComment => IsPlain(Text) ? Text : RemoveComment(Text);
 
     /// <summary>The line without a comment at its end, <c>NAME=</c> and quotes.</summary>
     public string Value => Name().Replace(WithoutComment.TrimStart('\uFEFF'), "").Trim('"', '\'', '\u201C', '\u201D');
@@ -39,8 +39,8 @@ public sealed partial class SecretLine
             // Concatenated files have a byte order mark in the middle.
             if (lines[i].TrimStart('\uFEFF').TrimStart() is not { Length: > 0 } line)
                 continue;
-            var isComment = blockEnd is not null || (Comment().IsMatch(line) && !IsBase64(line));
-            var isAmbiguous = isComment && blockEnd is null && IsRandom(line) && !DisabledSecret().IsMatch(line);
+            var isComment = blockEnd is not null || (!IsPlain(line) && BeginsLikeComment(line) && !IsBase64(line));
+            var isAmbiguous = isComment && blockEnd is null && IsRandom(line) && !IsDisabledSecret(line);
             if (isComment && !isAmbiguous)
                 blockEnd ??= Array.Find(Blocks, block => line.StartsWith(block.Begin, StringComparison.Ordinal)).End;
             if (blockEnd is not null && line.Contains(blockEnd, StringComparison.Ordinal))
@@ -53,6 +53,17 @@ public sealed partial class SecretLine
             line.IsComment = candidates.Count > 1 && !IsPasswordInRotation(line.Text, candidates);
         return found;
     }
+
+    /// <summary>True for the usual generated secret, which can neither be a comment nor end with one.</summary>
+    private static bool IsPlain(string line) =>
+        line.Length >= 16 && char.IsAsciiLetterOrDigit(line[0]) && line.All(c => char.IsAsciiLetterOrDigit(c) || "+/=_-".Contains(c));
+
+    // Methods of their own, so that a process with a plain secret does not load the library of regular expressions.
+    private static bool BeginsLikeComment(string line) => Comment().IsMatch(line);
+
+    private static bool IsDisabledSecret(string line) => DisabledSecret().IsMatch(line);
+
+    private static string RemoveComment(string line) => TrailingComment().Replace(line, "").TrimEnd();
 
     /// <summary>
     /// Tells a password from a replaced one with a comment sign before it. People choose even lengths, or the same length for both passwords.

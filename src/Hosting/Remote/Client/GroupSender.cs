@@ -1,7 +1,7 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Transport;
+using RaftKv.Engine.State;
 using RaftKv.Engine.State.Encoding;
-using RaftKv.Engine.State.Machine;
 
 namespace RaftKv.Hosting.Remote;
 
@@ -39,7 +39,9 @@ internal sealed class GroupSender : IAnswerReceiver
 
     public void Add(RemoteRequest request)
     {
-        if (request.Operation is { Kind: OperationKind.Write } write and not NodeCall && !CommandEnvelope.Kind(write.Command.Span).IsInternal())
+        // Nodes accept only these two commands without a session. The table of commands would tell too, but loading it takes a megabyte.
+        if (request.Operation is { Kind: OperationKind.Write } write and not NodeCall
+            && CommandEnvelope.Kind(write.Command.Span) is not (CommandKind.OpenSession or CommandKind.ResolveOutcome))
         {
             _writes.Add(request);
             return;
