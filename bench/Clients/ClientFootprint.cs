@@ -62,7 +62,7 @@ internal static class ClientFootprint
     public static async Task ReportAsync(RaftKvClientOptions options, string certificate, CancellationToken cancellation)
     {
         List<(double Without, double With)> rounds = [];
-        while (rounds.Count < 3)
+        while (rounds.Count < 9)
             rounds.Add((await MeasureAsync(), await MeasureAsync(options.Addresses, options.TokenFile!, certificate)));
         Console.WriteLine(string.Create(CultureInfo.InvariantCulture,
             $"a client {(certificate is "" ? "without" : "with")} TLS adds {Median.Of(rounds.Select(r => r.With - r.Without)):F1} MB "

@@ -40,12 +40,12 @@ public sealed class LoadClient(LoadOptions options, int number) : IDisposable
     /// <summary>Writes every <paramref name="step"/>th key, starting with this client's number.</summary>
     public async Task PreloadAsync(IReadOnlyList<int> keys, int step, CancellationToken cancellation)
     {
-        const int Batch = 100;
+        var batch = Math.Clamp((256 << 10) / Math.Max(1, options.Size), 1, 100);
         for (var next = number; next < keys.Count;)
         {
             _requests.Clear();
             var replies = 0;
-            for (var i = 0; i < Batch && next < keys.Count; i++, next += step)
+            for (var i = 0; i < batch && next < keys.Count; i++, next += step)
                 replies += _encoder.AppendSet(_requests, keys[next]);
             await ExchangeAsync(replies, (_, _) => { }, cancellation);
         }
