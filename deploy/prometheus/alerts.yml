@@ -120,7 +120,7 @@ groups:
 
       # Errors of clients, such as a wrong type, do not count.
       - alert: RaftKvRequestsFail
-        expr: sum(rate(raftkv_request_duration_seconds_count{error_type=~"QUOTA|CLUSTERDOWN|TRYAGAIN|UNKNOWN|429|5.."}[5m])) / sum(rate(raftkv_request_duration_seconds_count[5m])) > 0.01
+        expr: sum(rate(raftkv_request_duration_seconds_count{error_type=~"QUOTA|OOM|CLUSTERDOWN|TRYAGAIN|UNKNOWN|429|5.."}[5m])) / sum(rate(raftkv_request_duration_seconds_count[5m])) > 0.01
         for: 5m
         labels: { severity: warning }
         annotations:
