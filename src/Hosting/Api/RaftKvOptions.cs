@@ -203,10 +203,10 @@ public sealed class RaftKvOptions
     public string PeerTls { get; set => field = Allowed.If(value is AllowPlainPeers or "require", value, PeerTlsRule); } = "require";
 
     /// <summary>
-    /// Lets a new cluster beyond this machine start without a secret or certificates. Defaults to false.
+    /// Lets a new cluster that other machines can reach start without a secret or certificates. Defaults to false.
     /// </summary>
     /// <remarks>Every program that reaches the port between nodes can then read and change all data.</remarks>
-    [Setting("Lets a new cluster beyond this machine start without a secret or certificates", HasVariable = false)]
+    [Setting("Lets a new cluster that other machines can reach start without a secret or certificates", HasVariable = false)]
     public bool InsecurePeers { get; set; }
 
     /// <summary>Address at which this node accepts .NET clients without data. Defaults to none.</summary>
@@ -249,7 +249,7 @@ public sealed class RaftKvOptions
 
     /// <summary>Number of nodes that hold each group in a new cluster. Defaults to 3. Allowed: 1, 3 or 5.</summary>
     /// <remarks>
-    /// 3 replicas survive the loss of one node, 5 the loss of two. A cluster with fewer nodes has a replica on each.
+    /// 3 replicas survive the loss of one node, 5 the loss of two. A cluster with fewer nodes has the greatest odd number that fits.
     /// <see cref="Cluster.GroupCatalogue.SetReplicationFactorAsync"/> changes the number of an existing cluster; this option does not.
     /// </remarks>
     [Setting("Number of nodes that hold each group in a new cluster", Allowed = "1, 3 or 5")]
@@ -356,11 +356,11 @@ public sealed class RaftKvOptions
     }
 
     /// <summary>
-    /// Memory of each shard for the latest part of its store. Defaults to 256 MiB, 128 MiB below 1 GiB of memory.
+    /// Memory in which each shard keeps its most recently written records. Defaults to 256 MiB, 128 MiB below 1 GiB of memory.
     /// Allowed: 128 MiB to 1 TiB.
     /// </summary>
     [Setting(
-        "Memory of each shard for the latest part of its store",
+        "Memory in which each shard keeps its most recently written records",
         Minimum = 128 << 20, Maximum = 1L << 40, Unit = SettingUnit.Bytes, Default = "256 MiB, 128 MiB below 1 GiB of memory")]
     public long StoreMemoryBytes { get; set => field = InRange(value); } = MemoryDefaults.StoreBytes(MemoryDefaults.Available);
 
@@ -507,8 +507,8 @@ public sealed class RaftKvOptions
     [Setting("Backup, directory or archive that a new cluster restores before its nodes serve", Placeholder = "DIR", HasVariable = false)]
     public string? RestoreFrom { get; set => field = value is null ? null : HomePath.Resolve(value, nameof(RestoreFrom)); }
 
-    /// <summary>Time whose last restore point a new cluster restores. Defaults to the newest one.</summary>
-    [Setting("Time whose last restore point a new cluster restores", Placeholder = "TIME", Default = "the newest one", HasVariable = false)]
+    /// <summary>A new cluster restores the last restore point up to this time. Defaults to the newest one.</summary>
+    [Setting("A new cluster restores the last restore point up to this time", Placeholder = "TIME", Default = "the newest one", HasVariable = false)]
     public DateTimeOffset? RestoreAt { get; set; }
 
     /// <summary>Cluster whose backup a new cluster restores, if the directory has those of several. Defaults to none.</summary>

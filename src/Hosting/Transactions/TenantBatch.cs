@@ -19,8 +19,8 @@ namespace RaftKv.Hosting;
 /// <remarks>
 /// A batch can be sent several times, changed between calls, or cleared and filled again.
 /// <para>Keys of one partition cost one log entry, like a single write. Keys with the same {tag} are always in one
-/// partition. Keys of several partitions cost one round for each partition and one more. Other requests for these keys
-/// wait for that time.</para>
+/// partition. Keys of several partitions can need a two-phase commit. Other requests for these keys
+/// wait until it has ended.</para>
 /// <para>An operation that would make the batch too long throws a <see cref="LimitExceededException"/> and leaves the
 /// batch unchanged. All methods throw an <see cref="ObjectDisposedException"/> after <see cref="Dispose"/>, and an
 /// <see cref="InvalidOperationException"/> if another thread uses the batch.</para>

@@ -9,7 +9,7 @@ namespace RaftKv.Server.Cli;
 /// <summary>raftkv group move and moves: partitions that move to other groups.</summary>
 internal static class MoveCommand
 {
-    /// <summary>Minimum rate of a move in bytes per second, see docs/guide/sizing.md.</summary>
+    /// <summary>Minimum rate of a move in bytes per second.</summary>
     private const long ExpectedRate = 20_000_000;
 
     public static long ExpectedSeconds(long bytes) => (bytes / ExpectedRate) + 1;

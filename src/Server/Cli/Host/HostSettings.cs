@@ -94,7 +94,7 @@ internal sealed class HostSettings
         }
     } = "";
 
-    [Setting("Enables Redis' keyspace events, with these flags at first", Placeholder = "FLAGS", Allowed = EventsRule)]
+    [Setting("Enables Redis' keyspace events, and gives their initial flags", Placeholder = "FLAGS", Allowed = EventsRule)]
     public string NotifyKeyspaceEvents
     {
         get;
