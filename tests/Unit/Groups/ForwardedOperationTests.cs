@@ -466,6 +466,29 @@ public class ForwardedOperationTests
         Assert.Equal(keepsPlace ? [earlier, later] : [later], node.TakeForwards(Leader).Select(forward => forward.Command));
     }
 
+    [Fact]
+    public void The_first_write_of_an_early_version_is_declined_until_its_later_one_has_stopped_waiting()
+    {
+        using var node = Follower();
+        node.PeerLevel = 2;
+        node.HearRequest(3, 1, isFirst: true, []);
+        var (earlier, later) = (Stamped(session: 9, sequence: 4), Stamped(session: 9, sequence: 5));
+        node.HearRequest(3, 2, isFirst: true, earlier);
+        node.HearRequest(3, 3, isFirst: false, later);
+        var forwards = node.TakeForwards(Leader).ToList();
+        var overdue = new RelayedWrite(node.Replica.PeerRequests, node.Replica.Group, 3, 2, earlier);
+        overdue.Begin();
+        overdue.Complete(OperationStatus.Unavailable, "its deadline has passed");
+        node.HearRequest(3, 4, isFirst: true, earlier);
+        Assert.Contains((4UL, ForwardAnswer.Declined), node.Answers());
+        forwards.ForEach(forward => node.HearAnswer(Leader, forward.Request, ForwardAnswer.Declined, []));
+        for (var passed = 0; passed < 400; passed += 20)
+            Lead(node, 20);
+        node.HearRequest(3, 5, isFirst: true, earlier);
+
+        Assert.Equal([earlier], node.TakeForwards(Leader).Select(forward => forward.Command));
+    }
+
     /// <summary>The sender no longer leads and does not know it yet. It would relay the request back.</summary>
     [Fact]
     public void A_follower_never_relays_a_request_to_its_sender()

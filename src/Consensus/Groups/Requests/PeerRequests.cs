@@ -56,7 +56,7 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
 
     /// <summary>
     /// From this feature level on, a program that marks a write as the first sends all its unanswered writes again. An earlier one sends only
-    /// the declined writes, so those that wait here must keep their places.
+    /// the declined writes, so its mark counts only when none of its writes waits here.
     /// </summary>
     private const int ResendsAllLevel = 3;
 
@@ -78,6 +78,9 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
     // accepted, exclusive. It sends all others again. A peer without an entry has to mark a write first.
     private readonly Dictionary<ulong, (ulong First, ulong End)> _numbersInOrder = [];
 
+    // For each peer, the number of its ordered writes among those of WaitingBytes.
+    private readonly Dictionary<ulong, int> _waitingCounts = [];
+
     // Forwarded reads that are not answered yet, by the number that all copies of a read have.
     private readonly HashSet<(ulong Peer, ulong Number)> _reads = [];
 
@@ -92,7 +95,7 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
     public long OldestHeldSince => _heldWrites.Count == 0 ? long.MaxValue : _heldWrites[0].WaitsSince;
 
     /// <summary>Memory of the forwarded writes that wait here: for their turn, for a transaction, or for the leader if they are relayed.</summary>
-    public long WaitingBytes { get; set; }
+    public long WaitingBytes { get; private set; }
 
     public WaitingPeerWrites Waiting { get; } = new();
 
@@ -140,10 +143,9 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
             return;
         _lastNumbers[peer] = request;
         _origins.CountForwarded(peer);
-        if (isFirst)
+        if (isFirst && CanBeginSeries(peer))
         {
-            var first = context.Host.LevelOf(peer) < ResendsAllLevel && _numbersInOrder.TryGetValue(peer, out var kept) ? kept.First : request;
-            _numbersInOrder[peer] = (first, ulong.MaxValue);
+            _numbersInOrder[peer] = (request, ulong.MaxValue);
             Waiting.BeginSeries(peer, request);
         }
 
@@ -159,6 +161,14 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
             DeclineWrite(peer, request, command);
         else if (!Waiting.TryTakePlace(peer, request, command))
             ProposeInTurn(peer, request, command, trace);
+    }
+
+    /// <summary>Counts a forwarded write that begins to wait here (1), or has stopped waiting (-1).</summary>
+    public void CountWaiting(ulong peer, Operation write, int change)
+    {
+        WaitingBytes += change * write.Command.Capacity;
+        if (CommandEnvelope.Kind(write.Command.Span).IsOrdered())
+            _waitingCounts[peer] = _waitingCounts.GetValueOrDefault(peer) + change;
     }
 
     /// <summary>Sends a hint to all members, see <see cref="SendHint"/>.</summary>
@@ -369,6 +379,9 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
 
     private bool IsInOrder(ulong peer, ulong request) =>
         _numbersInOrder.TryGetValue(peer, out var numbers) && request >= numbers.First && request < numbers.End;
+
+    private bool CanBeginSeries(ulong peer) =>
+        _waitingCounts.GetValueOrDefault(peer) == 0 || !_numbersInOrder.ContainsKey(peer) || context.Host.LevelOf(peer) >= ResendsAllLevel;
 
     /// <summary>A write was not accepted: the later ones of the peer are declined, too, until it marks one as the first.</summary>
     private void Interrupt(ulong peer, ulong request)
