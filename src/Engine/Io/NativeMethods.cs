@@ -23,6 +23,7 @@ internal static partial class NativeMethods
     private const int WouldBlockOnMac = 35;
 
     private const int LockExclusiveNonBlocking = 2 | 4, LockSharedNonBlocking = 1 | 4, LockRelease = 8;
+    private const int ReadOnlyCloseOnExecOnMac = 0x1000000;
 
     // struct statx of statx(2) has 256 bytes on all architectures.
     private const int StatxSize = 256, InodeAt = 32, DeviceAt = 136;
@@ -92,12 +93,14 @@ internal static partial class NativeMethods
     /// <summary>Syncs a directory. Returns 0 or the error number.</summary>
     public static int SyncDirectory(string path)
     {
-        var descriptor = open(path, OperatingSystem.IsLinux() ? ReadOnlyCloseOnExec : 0);
+        var descriptor = open(path, DirectoryFlags);
         if (descriptor < 0)
             return Marshal.GetLastPInvokeError();
         using var directory = new SafeFileHandle(descriptor, ownsHandle: true);
         return OperatingSystem.IsMacOS() ? SyncOnMac(directory) : Call(fsync, directory);
     }
+
+    private static int DirectoryFlags => OperatingSystem.IsLinux() ? ReadOnlyCloseOnExec : OperatingSystem.IsMacOS() ? ReadOnlyCloseOnExecOnMac : 0;
 
     /// <summary>
     /// Opens a directory and locks its inode with flock(2). Returns null if the lock is taken. If the directory cannot be opened or locked
@@ -106,7 +109,7 @@ internal static partial class NativeMethods
     public static SafeFileHandle? TryLockDirectory(string path, out int error)
     {
         error = 0;
-        var descriptor = open(path, OperatingSystem.IsLinux() ? ReadOnlyCloseOnExec : 0);
+        var descriptor = open(path, DirectoryFlags);
         if (descriptor < 0)
         {
             error = Marshal.GetLastPInvokeError();
