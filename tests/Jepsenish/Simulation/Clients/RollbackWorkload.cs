@@ -133,7 +133,7 @@ internal sealed class RollbackWorkload(Cluster cluster, FaultDriver faults) : IW
         {
             // The restore would draw a number that does not depend on the seed.
             await node.Catalogue.PutAsync(CatalogueKeys.BackupCluster, "1"u8.ToArray());
-            await node.RestoreAsync(bytes, new RestoreOptions { Replace = true });
+            await node.RestoreAsync(bytes, new RestoreOptions { Replace = true, Tenants = number % 2 == 0 ? [] : [tenant.Name] });
         });
         if (outcome == EventType.Ok)
             _ledger.OnRestored(number);
