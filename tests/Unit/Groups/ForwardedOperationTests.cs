@@ -459,6 +459,7 @@ public class ForwardedOperationTests
         var (earlier, later) = (Stamped(session: 9, sequence: 4), Stamped(session: 9, sequence: 5));
         node.HearRequest(3, 2, isFirst: true, earlier);
         node.HearAnswer(Leader, node.TakeForwards(Leader).Single().Request, ForwardAnswer.Declined, []);
+        node.Replica.PeerRequests.OnRequestsDropped(3);
         node.HearRequest(3, 3, isFirst: true, later);
         for (var passed = 0; passed < 400; passed += 20)
             Lead(node, 20);

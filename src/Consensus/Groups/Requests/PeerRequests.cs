@@ -56,7 +56,7 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
 
     /// <summary>
     /// From this feature level on, a program that marks a write as the first sends all its unanswered writes again. An earlier one sends only
-    /// the declined writes, so its mark counts only when none of its writes waits here.
+    /// the declined writes, so earlier ones that wait here must keep their places.
     /// </summary>
     private const int ResendsAllLevel = 3;
 
@@ -78,8 +78,8 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
     // accepted, exclusive. It sends all others again. A peer without an entry has to mark a write first.
     private readonly Dictionary<ulong, (ulong First, ulong End)> _numbersInOrder = [];
 
-    // For each peer, the number of its ordered writes among those of WaitingBytes.
-    private readonly Dictionary<ulong, int> _waitingCounts = [];
+    // For each peer, how many of its ordered writes wait here, and the highest number of those that have waited since there was none.
+    private readonly Dictionary<ulong, (int Count, ulong Last)> _waitingOrdered = [];
 
     // Forwarded reads that are not answered yet, by the number that all copies of a read have.
     private readonly HashSet<(ulong Peer, ulong Number)> _reads = [];
@@ -133,7 +133,13 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
     }
 
     /// <summary>The inbox has dropped requests of a peer. Its later writes must not overtake them.</summary>
-    public void OnRequestsDropped(ulong peer) => _numbersInOrder.Remove(peer);
+    public void OnRequestsDropped(ulong peer)
+    {
+        if (ResendsAll(peer))
+            _numbersInOrder.Remove(peer);
+        else
+            Interrupt(peer, _lastNumbers.GetValueOrDefault(peer) + 1);
+    }
 
     /// <summary>Handles a request that a peer has forwarded to this node as the leader.</summary>
     /// <param name="trace">The span of the request; default if it is not traced.</param>
@@ -143,12 +149,8 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
             return;
         _lastNumbers[peer] = request;
         _origins.CountForwarded(peer);
-        if (isFirst && CanBeginSeries(peer))
-        {
-            _numbersInOrder[peer] = (request, ulong.MaxValue);
-            Waiting.BeginSeries(peer, request);
-        }
-
+        if (isFirst)
+            OnMarkedFirst(peer, request);
         if (command.IsEmpty)
             Decline(peer, request);
         else if (CanRelay(peer, request, command))
@@ -164,11 +166,13 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
     }
 
     /// <summary>Counts a forwarded write that begins to wait here (1), or has stopped waiting (-1).</summary>
-    public void CountWaiting(ulong peer, Operation write, int change)
+    public void CountWaiting(ulong peer, ulong request, Operation write, int change)
     {
         WaitingBytes += change * write.Command.Capacity;
-        if (CommandEnvelope.Kind(write.Command.Span).IsOrdered())
-            _waitingCounts[peer] = _waitingCounts.GetValueOrDefault(peer) + change;
+        if (!CommandEnvelope.Kind(write.Command.Span).IsOrdered())
+            return;
+        var (count, last) = _waitingOrdered.GetValueOrDefault(peer);
+        _waitingOrdered[peer] = (count + change, count == 0 ? request : Math.Max(last, request));
     }
 
     /// <summary>Sends a hint to all members, see <see cref="SendHint"/>.</summary>
@@ -380,8 +384,22 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
     private bool IsInOrder(ulong peer, ulong request) =>
         _numbersInOrder.TryGetValue(peer, out var numbers) && request >= numbers.First && request < numbers.End;
 
-    private bool CanBeginSeries(ulong peer) =>
-        _waitingCounts.GetValueOrDefault(peer) == 0 || !_numbersInOrder.ContainsKey(peer) || context.Host.LevelOf(peer) >= ResendsAllLevel;
+    private bool ResendsAll(ulong peer) => context.Host.LevelOf(peer) >= ResendsAllLevel;
+
+    private void OnMarkedFirst(ulong peer, ulong request)
+    {
+        var waiting = _waitingOrdered.GetValueOrDefault(peer);
+        if (waiting.Count == 0 || ResendsAll(peer) || !_numbersInOrder.TryGetValue(peer, out var numbers))
+        {
+            _numbersInOrder[peer] = (request, ulong.MaxValue);
+            Waiting.BeginSeries(peer, request);
+        }
+        // A write that waits behind the declined one has to be declined first. Until then the mark is ignored, and the peer repeats it.
+        else if (waiting.Last < numbers.End)
+        {
+            _numbersInOrder[peer] = (numbers.First, ulong.MaxValue);
+        }
+    }
 
     /// <summary>A write was not accepted: the later ones of the peer are declined, too, until it marks one as the first.</summary>
     private void Interrupt(ulong peer, ulong request)
