@@ -467,6 +467,33 @@ public class ForwardedOperationTests
         Assert.Equal(keepsPlace ? [earlier, later] : [later], node.TakeForwards(Leader).Select(forward => forward.Command));
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void The_mark_of_an_early_version_counts_unless_it_may_have_crossed_the_decline_of_an_earlier_write(bool isEarlierDeclined)
+    {
+        using var node = Follower();
+        node.PeerLevel = 2;
+        node.HearRequest(3, 1, isFirst: true, []);
+        var (earlier, later) = (Stamped(session: 9, sequence: 4), Stamped(session: 9, sequence: 5));
+        var waiting = Wait(2, earlier);
+        Wait(3, later).Complete(OperationStatus.Unavailable, "its deadline has passed");
+        if (isEarlierDeclined)
+            waiting.Complete(OperationStatus.Unavailable, "its deadline has passed");
+        node.HearRequest(3, 4, isFirst: true, later);
+        if (isEarlierDeclined)
+            node.HearRequest(3, 5, isFirst: true, earlier);
+
+        Assert.Equal([isEarlierDeclined ? earlier : later], node.TakeForwards(Leader).Select(forward => forward.Command));
+
+        RelayedWrite Wait(ulong number, byte[] command)
+        {
+            var write = new RelayedWrite(node.Replica.PeerRequests, node.Replica.Group, 3, number, command);
+            write.Begin();
+            return write;
+        }
+    }
+
     [Fact]
     public void The_first_write_of_an_early_version_is_declined_until_its_later_one_has_stopped_waiting()
     {

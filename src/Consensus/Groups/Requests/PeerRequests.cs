@@ -78,8 +78,11 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
     // accepted, exclusive. It sends all others again. A peer without an entry has to mark a write first.
     private readonly Dictionary<ulong, (ulong First, ulong End)> _numbersInOrder = [];
 
-    // For each peer, how many of its ordered writes wait here, and the highest number of those that have waited since there was none.
-    private readonly Dictionary<ulong, (int Count, ulong Last)> _waitingOrdered = [];
+    // The ordered writes that wait here, of peers below ResendsAllLevel.
+    private readonly HashSet<Operation> _earlyWrites = [];
+
+    // Peers below ResendsAllLevel whose next mark may have left before they heard that a still earlier write was not accepted.
+    private readonly HashSet<ulong> _staleMarks = [];
 
     // Forwarded reads that are not answered yet, by the number that all copies of a read have.
     private readonly HashSet<(ulong Peer, ulong Number)> _reads = [];
@@ -113,6 +116,7 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
         _lastNumbers.Remove(peer);
         _sentLogTimes.Remove(peer);
         _hintedTerms.Remove(peer);
+        _staleMarks.Remove(peer);
         // 1. The peer loses the connection with write 1. 2. One of its shards has not noticed, and sends write 2 over the
         // new connection. 3. It then sends both again. Write 2 must not be accepted before write 1.
         _numbersInOrder.Remove(peer);
@@ -165,14 +169,17 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
             ProposeInTurn(peer, request, command, trace);
     }
 
-    /// <summary>Counts a forwarded write that begins to wait here (1), or has stopped waiting (-1).</summary>
-    public void CountWaiting(ulong peer, ulong request, Operation write, int change)
+    public void OnWaitBegun(ulong peer, Operation write)
     {
-        WaitingBytes += change * write.Command.Capacity;
-        if (!CommandEnvelope.Kind(write.Command.Span).IsOrdered())
-            return;
-        var (count, last) = _waitingOrdered.GetValueOrDefault(peer);
-        _waitingOrdered[peer] = (count + change, count == 0 ? request : Math.Max(last, request));
+        WaitingBytes += write.Command.Capacity;
+        if (!ResendsAll(peer) && CommandEnvelope.Kind(write.Command.Span).IsOrdered())
+            _earlyWrites.Add(write);
+    }
+
+    public void OnWaitEnded(Operation write)
+    {
+        WaitingBytes -= write.Command.Capacity;
+        _earlyWrites.Remove(write);
     }
 
     /// <summary>Sends a hint to all members, see <see cref="SendHint"/>.</summary>
@@ -388,24 +395,42 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
 
     private void OnMarkedFirst(ulong peer, ulong request)
     {
-        var waiting = _waitingOrdered.GetValueOrDefault(peer);
-        if (waiting.Count == 0 || ResendsAll(peer) || !_numbersInOrder.TryGetValue(peer, out var numbers))
+        if (_staleMarks.Remove(peer))
+            return;
+        var lastWaiting = ResendsAll(peer) ? 0 : LastWaitingOf(peer);
+        if (lastWaiting == 0 || !_numbersInOrder.TryGetValue(peer, out var numbers))
         {
             _numbersInOrder[peer] = (request, ulong.MaxValue);
             Waiting.BeginSeries(peer, request);
         }
-        // A write that waits behind the declined one has to be declined first. Until then the mark is ignored, and the peer repeats it.
-        else if (waiting.Last < numbers.End)
+        else if (lastWaiting < numbers.End)
         {
             _numbersInOrder[peer] = (numbers.First, ulong.MaxValue);
         }
+        else
+        {
+            // A write that waits behind the declined one has to be declined first. Until then the mark is ignored, and the peer repeats it.
+            _gate.OnWaitAbandoned();
+        }
     }
+
+    /// <summary>Returns the highest number of an early peer's ordered writes that wait here; 0 if there is none.</summary>
+    private ulong LastWaitingOf(ulong peer) => _earlyWrites.Select(write => write switch
+    {
+        PeerWrite held when held.Peer == peer => held.Number,
+        RelayedWrite relayed when relayed.Peer == peer => relayed.Number,
+        _ => 0UL,
+    }).DefaultIfEmpty().Max();
 
     /// <summary>A write was not accepted: the later ones of the peer are declined, too, until it marks one as the first.</summary>
     private void Interrupt(ulong peer, ulong request)
     {
-        if (IsInOrder(peer, request))
-            _numbersInOrder[peer] = (_numbersInOrder[peer].First, request);
+        if (!IsInOrder(peer, request))
+            return;
+        var (first, end) = _numbersInOrder[peer];
+        if (end != ulong.MaxValue && !ResendsAll(peer))
+            _staleMarks.Add(peer);
+        _numbersInOrder[peer] = (first, request);
     }
 
     private static bool IsVote(ReadOnlySpan<byte> command) => CommandEnvelope.Kind(command) == CommandKind.PrepareTransaction;

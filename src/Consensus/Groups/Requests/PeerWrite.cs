@@ -18,7 +18,7 @@ internal sealed class PeerWrite : Operation
         (Route, Kind) = (new PartitionRoute(group, CommandEnvelope.Partition(command)), OperationKind.Write);
         Command.Write(command);
         _requests = requests;
-        requests.CountWaiting(peer, number, this, 1);
+        requests.OnWaitBegun(peer, this);
         requests.Waiting.Add(this);
         // The vote of a transaction waits no longer than the transaction.
         if (CommandEnvelope.Kind(command) == CommandKind.PrepareTransaction)
@@ -36,7 +36,7 @@ internal sealed class PeerWrite : Operation
     /// <summary>Returns the memory of the command.</summary>
     public void Release()
     {
-        _requests.CountWaiting(Peer, Number, this, -1);
+        _requests.OnWaitEnded(this);
         _requests.Waiting.Remove(this);
         Command.Dispose();
     }

@@ -16,7 +16,7 @@ internal sealed class RelayedWrite : Operation
         (_requests, Peer, Number) = (requests, peer, number);
         (Route, Kind) = (new PartitionRoute(group, CommandEnvelope.Partition(command)), OperationKind.Write);
         Command.Write(command);
-        requests.CountWaiting(peer, number, this, 1);
+        requests.OnWaitBegun(peer, this);
     }
 
     /// <summary>The node that forwarded it.</summary>
@@ -33,7 +33,7 @@ internal sealed class RelayedWrite : Operation
     protected internal override void OnCompleted()
     {
         _requests.OnRelayed(this);
-        _requests.CountWaiting(Peer, Number, this, -1);
+        _requests.OnWaitEnded(this);
         Command.Dispose();
         Result.Dispose();
     }
