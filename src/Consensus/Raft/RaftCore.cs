@@ -95,6 +95,9 @@ public sealed class RaftCore
     /// </summary>
     public long QuorumContactAt => _state.Leadership?.QuorumContactAt ?? long.MinValue;
 
+    /// <summary>Nanoseconds of this term in which this leader had no quorum, and waited for busy followers; 0 if it does not lead.</summary>
+    internal long TimeWithoutQuorum => _state.Leadership?.TimeWithoutQuorum ?? 0;
+
     /// <summary>Time of the latest message from a leader, in any term. A long time ago if there was none.</summary>
     public long LeaderHeardAt => _state.Follower.HeardAt;
 
@@ -176,7 +179,7 @@ public sealed class RaftCore
         if (_state.Leadership is { } leadership)
             leadership.Tick();
         else
-            _state.Election.Campaign();
+            _state.Election.OnTimeout();
     }
 
     /// <summary>

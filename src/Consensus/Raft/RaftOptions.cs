@@ -20,6 +20,12 @@ public sealed record RaftOptions
     /// </summary>
     public long ElectionTimeout { get; init => field = Allowed.AtLeast(value, 1); } = 300_000_000;
 
+    /// <summary>
+    /// Time for which a silent replica counts as busy while its node is connected. Followers keep such a leader, and a leader counts such
+    /// followers for its quorum. Only for a transport that disconnects a failed node by itself. No effect up to <see cref="ElectionTimeout"/>.
+    /// </summary>
+    public long BusyTimeout { get; init => field = Allowed.AtLeast(value, 0); }
+
     /// <summary>Interval of the leader's heartbeats. Above 0.</summary>
     public long HeartbeatInterval { get; init => field = Allowed.AtLeast(value, 1); } = 25_000_000;
 

@@ -106,6 +106,6 @@ public sealed record SimulationOptions
         MaxInflightBytes = MaxInflightBytes, MaxInflightMessages = MaxInflightMessages, MaxAppendBytes = MaxAppendBytes,
         MaxUncommittedBytes = 4096, MaxCommittedBytes = 128,
         MaxCachedBytes = MaxCachedBytes, QuiesceAfter = QuiesceSoon ? 60 * Millisecond : 2_000 * Millisecond,
-        SpareDelay = SpareDelayMilliseconds * Millisecond,
+        SpareDelay = SpareDelayMilliseconds * Millisecond, BusyTimeout = Seed % 4 == 3 ? 700 * Millisecond : 0,
     };
 }

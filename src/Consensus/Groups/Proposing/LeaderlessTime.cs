@@ -13,7 +13,7 @@ namespace RaftKv.Consensus.Groups.Proposing;
 /// </summary>
 /// <remarks>
 /// A leader whose process stood still (SIGSTOP, a suspended machine) reports that time as well, and so does one whose group waited
-/// for a long command.
+/// for a long command or for busy followers.
 /// Invariant: in a group with locks, this entry is the first command of each term. If one leader could not report an
 /// outage, the next report includes it (LockOutageTests).
 /// Invariant: a leader reports as soon as it can, also in an idle group. The time until the report counts as time
@@ -38,6 +38,9 @@ internal sealed class LeaderlessTime(RaftCore core, StateMachine machine, Replic
 
     // Nanoseconds for which the group has waited for long commands since the last report.
     private long _waited;
+
+    // The part of this term's time without a quorum that is reported.
+    private long _reportedWithoutQuorum;
 
     /// <summary>Monotonic time of the leader's last sign before the present event.</summary>
     public long LeaderSeenAt { get; private set; } = long.MinValue;
@@ -83,15 +86,17 @@ internal sealed class LeaderlessTime(RaftCore core, StateMachine machine, Replic
     /// <summary>Proposes the report if one is due. Returns false if the core does not accept it now.</summary>
     public bool TryReport(long now, bool isHalted)
     {
-        if (_reportedInTerm == core.Term && _reportedStandstill == shardTime.StandstillTime && _waited == 0)
+        // A leader that stands still hears no quorum either, so the two times overlap.
+        var outage = Math.Max(shardTime.StandstillTime - _reportedStandstill + _waited, core.TimeWithoutQuorum - _reportedWithoutQuorum);
+        if (_reportedInTerm == core.Term && outage == 0)
             return true;
         // An entry of an earlier term may create a lock. A halted group must still accept an operator's command.
         if (!isHalted && core.AppliedIndex < core.LastIndex && core.TermOf(core.AppliedIndex + 1) < core.Term)
             return false;
-        var time = _reportedInTerm == core.Term ? (shardTime.StandstillTime - _reportedStandstill + _waited) / 1_000_000 : TimeWithoutLeader();
+        var time = _reportedInTerm == core.Term ? outage / 1_000_000 : TimeWithoutLeader();
         if (machine.LeaseClock is not null && !Propose(time, now))
             return false;
-        (_reportedInTerm, _reportedStandstill) = (core.Term, shardTime.StandstillTime);
+        (_reportedInTerm, _reportedStandstill, _reportedWithoutQuorum) = (core.Term, shardTime.StandstillTime, core.TimeWithoutQuorum);
         _waited = 0;
         return true;
     }

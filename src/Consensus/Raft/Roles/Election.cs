@@ -23,10 +23,34 @@ internal sealed class Election
     private readonly Func<ulong, bool?> _voteOf;
     private long _oldLeaseUntil;
 
+    // Silences of the leader, each named by its start: the one during which the leader was asked, and the one during which it has answered.
+    private long? _askedSilence;
+    private long? _answeredSilence;
+
     public Election(RaftState state)
     {
         _state = state;
         _voteOf = node => _votes.TryGetValue(node, out var granted) ? granted : null;
+    }
+
+    private bool MayLeaderBeBusy => _state.LeaderId != 0 && _state.IsConnected(_state.LeaderId) && _state.Timer.LostLeader == 0
+        && _state.Now - _state.Follower.HeardAt < _state.Options.BusyTimeout && _answeredSilence != _state.Follower.HeardAt;
+
+    /// <summary>
+    /// The election timer has expired. A connected leader may be busy, or may have stepped down. So it alone gets a pre-vote request first,
+    /// which it answers in the second case (BusyPeerTests).
+    /// </summary>
+    public void OnTimeout()
+    {
+        if (!MayLeaderBeBusy)
+        {
+            Campaign();
+            return;
+        }
+
+        _askedSilence = _state.Follower.HeardAt;
+        _state.Timer.OnPreVoteSent(_state.Now);
+        RequestPreVote(_state.LeaderId);
     }
 
     /// <summary>Starts a pre-vote, because the election timer has expired or the owner has requested an election.</summary>
@@ -43,13 +67,7 @@ internal sealed class Election
         _votes.Clear();
         _votes[_state.Self] = true;
         foreach (var voter in OtherVoters())
-        {
-            _state.Outbox.Send(new PreVoteRequest
-            {
-                From = _state.Self, To = voter, Term = _state.Term + 1, LastIndex = _state.Log.LastIndex, LastTerm = _state.Log.LastTerm,
-            });
-        }
-
+            RequestPreVote(voter);
         CountPreVotes();
     }
 
@@ -72,6 +90,14 @@ internal sealed class Election
 
     public void OnPreVoteResponse(PreVoteResponse response)
     {
+        if (response.From == _state.LeaderId && _askedSilence == _state.Follower.HeardAt)
+        {
+            // A leader refuses, and its next heartbeat ends the silence. A former leader refuses only if it has a longer log or a new leader.
+            _answeredSilence = _askedSilence;
+            if (response.IsGranted)
+                Campaign();
+        }
+
         if (_state.Role != RaftRole.PreCandidate || (response.IsGranted && response.Term != _state.Term + 1))
             return;
         _votes[response.From] = response.IsGranted;
@@ -103,6 +129,11 @@ internal sealed class Election
         _votes[_state.Self] = true;
         CountVotes();
     }
+
+    private void RequestPreVote(ulong voter) => _state.Outbox.Send(new PreVoteRequest
+    {
+        From = _state.Self, To = voter, Term = _state.Term + 1, LastIndex = _state.Log.LastIndex, LastTerm = _state.Log.LastTerm,
+    });
 
     private void CountPreVotes()
     {

@@ -31,7 +31,7 @@ internal sealed class Leader
     private readonly UncommittedLimit _uncommitted;
     private readonly Func<ulong, long> _matchOf;
     private readonly Func<ulong, long> _echoOf;
-    private readonly Func<ulong, long> _contactOf;
+    private readonly QuorumCheck _quorum;
     private readonly Func<ulong, long> _roundOf;
     private readonly Func<ulong, long> _selfOnly;
     private readonly Func<ulong, long> _spaceOf;
@@ -53,7 +53,7 @@ internal sealed class Leader
         FirstIndex = state.Log.LastIndex + 1;
         _matchOf = node => node == state.Self ? (long)Log.Disk.Index : (long)(Replicator.ProgressOf(node)?.MatchIndex ?? 0);
         _echoOf = node => node == state.Self ? state.Now : Replicator.ProgressOf(node)?.LastHeartbeatEcho ?? long.MinValue;
-        _contactOf = node => node == state.Self ? state.Now : Replicator.ProgressOf(node)?.LastContact ?? long.MinValue;
+        _quorum = new QuorumCheck(state, Replicator);
         _roundOf = node => node == state.Self ? (long)_reads.Round : (long)(Replicator.ProgressOf(node)?.ReadRound ?? 0);
         _selfOnly = node => node == state.Self ? 1 : 0;
         _spaceOf = node => node == state.Self || (state.IsConnected(node) && Replicator.ProgressOf(node) is { IsShortOfSpace: false }) ? 1 : 0;
@@ -69,6 +69,8 @@ internal sealed class Leader
     public long LeaseUntil => _lease.Until;
 
     public long QuorumContactAt => Quorums.HighestReached(_state.Configuration, _echoOf);
+
+    public long TimeWithoutQuorum => _quorum.TimeWithoutQuorum;
 
     /// <summary>See <see cref="RaftCore.IsQuorumShortOfSpace"/>.</summary>
     public bool IsQuorumShortOfSpace =>
@@ -319,8 +321,7 @@ internal sealed class Leader
 
         if (IsQuiescent || _state.Now < _heartbeatAt)
             return;
-        // CheckQuorum (thesis 6.2): a leader without a quorum steps down.
-        if (Quorums.HighestReached(_state.Configuration, _contactOf) + _state.Options.ElectionTimeout <= _state.Now)
+        if (!_quorum.Check())
         {
             Sometimes.Reached(Sometimes.LeaderWithoutQuorum);
             _state.BecomeFollower(_state.Term, 0);

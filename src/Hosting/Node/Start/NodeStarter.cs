@@ -50,6 +50,9 @@ internal static class NodeStarter
     /// </summary>
     private const long SpareDelay = 5_000_000;
 
+    /// <summary>Nanoseconds. A request with the default timeout outlasts a leader whose thread hangs.</summary>
+    private const long LongestBusyTimeout = 3_000_000_000;
+
     /// <summary>
     /// Opens and starts a node with real files, sockets and threads. With <paramref name="isAlone"/>, it runs without a network, as the
     /// only voter of all groups. With <paramref name="canMove"/>, it takes another port if its own one is in use. With a
@@ -345,6 +348,7 @@ internal static class NodeStarter
         {
             Self = directory.Identity.Number,
             ElectionTimeout = Nanoseconds(options.ElectionTimeout),
+            BusyTimeout = Math.Min(10 * Nanoseconds(options.ElectionTimeout), LongestBusyTimeout),
             HeartbeatInterval = Nanoseconds(options.HeartbeatInterval),
             LeaderLeaseDuration = Nanoseconds(options.LeaderLeaseDuration),
             CommitDelay = CommitDelay,

@@ -221,6 +221,27 @@ public sealed class LockOutageTests
         Acquire(stage, next, "b");
     });
 
+    /// <summary>The threads of the leader or of both followers are busy for two seconds, while the connections stay up.</summary>
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Busy_replicas_cost_neither_an_election_nor_a_lock(bool isLeaderBusy) => Stage.Play(Stage.Nodes(3) with { QuiesceAfter = 0 }, stage =>
+    {
+        stage.Pass(10 * Second);
+        var leader = stage.AwaitLeader();
+        var term = Stage.Replica(leader).Core.Term;
+        Acquire(stage, leader, "a", Rest);
+        var until = stage.Now + (2 * Second);
+        var busy = isLeaderBusy ? [leader] : stage.Others(leader);
+        foreach (var machine in busy)
+            Stage.StallTurn(machine, 2 * Second);
+        stage.Until(() => stage.Now >= until, "the threads run again");
+        Stage.Assert(stage.AskUntilDone(leader, "LOCK.ACQUIRE", "lock", "b", "1000").IsNil, "the lock was lost while nobody could renew it");
+        stage.Pass((Rest + Slack) * Millisecond);
+        Acquire(stage, leader, "b");
+        Stage.Assert(Stage.Replica(leader).Core.Term == term, "there was an election");
+    });
+
     private static ulong Acquire(Stage stage, Machine machine, string owner, int timeToLive = TimeToLive)
     {
         var reply = stage.AskUntilDone(machine, "LOCK.ACQUIRE", "lock", owner, timeToLive.ToString(CultureInfo.InvariantCulture));

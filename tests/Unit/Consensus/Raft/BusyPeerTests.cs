@@ -1,0 +1,99 @@
+using RaftKv.Consensus.Raft;
+using RaftKv.Consensus.Raft.Messages;
+using Xunit;
+
+namespace RaftKv.Tests.Unit.Consensus.Raft;
+
+/// <summary>Replicas that are silent while their nodes stay connected.</summary>
+public class BusyPeerTests() : CoreFixture(new RaftOptions { Self = 3, BusyTimeout = 3000 * Millisecond, QuiesceAfter = 0 })
+{
+    private const long Millisecond = 1_000_000;
+
+    private readonly HashSet<ulong> _asked = [];
+
+    [Fact]
+    public void A_follower_keeps_a_busy_leader_until_the_busy_timeout()
+    {
+        HearLeader();
+        Pass(2990);
+        Assert.Equal(RaftRole.Follower, Node.Role);
+        Assert.Equal([1UL], _asked);
+        Pass(610);
+        Assert.Equal(RaftRole.PreCandidate, Node.Role);
+    }
+
+    [Fact]
+    public void A_follower_campaigns_at_once_when_a_busy_leader_is_disconnected()
+    {
+        HearLeader();
+        Pass(600);
+        Node.OnPeerDisconnected(1, Now);
+        Tick(Now);
+        Assert.Equal(RaftRole.PreCandidate, Node.Role);
+    }
+
+    [Fact]
+    public void A_follower_campaigns_at_once_when_the_leader_grants_its_pre_vote()
+    {
+        HearLeader();
+        Pass(600);
+        Step(new PreVoteResponse { From = 1, To = 3, Term = 2, IsGranted = true });
+        Assert.Equal(RaftRole.Candidate, Node.Role);
+    }
+
+    [Theory]
+    [InlineData(false, false, RaftRole.PreCandidate)]
+    [InlineData(true, false, RaftRole.Follower)]
+    [InlineData(false, true, RaftRole.Follower)]
+    public void A_refusal_ends_the_wait_unless_a_heartbeat_comes_with_it(bool isHeardBefore, bool isHeardAfter, RaftRole expected)
+    {
+        HearLeader();
+        Pass(600);
+        if (isHeardBefore)
+            HearLeader();
+        Step(new PreVoteResponse { From = 1, To = 3, Term = 1, IsGranted = false });
+        if (isHeardAfter)
+            HearLeader();
+        Pass(600);
+        Assert.Equal(expected, Node.Role);
+    }
+
+    [Fact]
+    public void A_leader_waits_for_busy_followers_until_the_busy_timeout_and_counts_that_time()
+    {
+        BeElected(by: 1);
+        Pass(290);
+        Assert.Equal(0, Node.TimeWithoutQuorum);
+        Pass(2700);
+        Assert.Equal(RaftRole.Leader, Node.Role);
+        Assert.InRange(Node.TimeWithoutQuorum, Now - (25 * Millisecond), Now);
+        Pass(50);
+        Assert.Equal(RaftRole.Follower, Node.Role);
+    }
+
+    [Fact]
+    public void A_leader_does_not_wait_for_disconnected_followers()
+    {
+        BeElected(by: 1);
+        Node.OnPeerDisconnected(1, Now);
+        Pass(600);
+        Assert.Equal(RaftRole.Leader, Node.Role);
+        Node.OnPeerDisconnected(2, Now);
+        Pass(30);
+        Assert.NotEqual(RaftRole.Leader, Node.Role);
+    }
+
+    protected override void OnSent(Message message)
+    {
+        if (message is PreVoteRequest)
+            _asked.Add(message.To);
+    }
+
+    private void HearLeader() => Step(new Heartbeat { From = 1, To = 3, Term = 1, SentAt = Now });
+
+    private void Pass(int milliseconds)
+    {
+        for (var i = 0; i < milliseconds; i++)
+            Tick(Now + Millisecond);
+    }
+}
