@@ -245,6 +245,8 @@ public sealed class TestNode
                 Bind = (own, registry, versions, starts, handler) =>
                     transport = new MemoryTransport(_network, new HandshakeRules(own, registry, versions, starts), handler),
                 MakeDriver = shards => new ThreadedDriver(_clock, shards),
+                // The transport in memory does not disconnect a paused node.
+                Adjust = static configuration => configuration with { Raft = configuration.Raft with { BusyTimeout = 0 } },
                 AdjustLog = static options => options with { FirstSegmentSize = 64 << 10 },
             },
             loggers);

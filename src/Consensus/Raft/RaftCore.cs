@@ -98,6 +98,9 @@ public sealed class RaftCore
     /// <summary>Nanoseconds of this term in which this leader had no quorum, and waited for busy followers; 0 if it does not lead.</summary>
     internal long TimeWithoutQuorum => _state.Leadership?.TimeWithoutQuorum ?? 0;
 
+    /// <summary>True while this leader waits for busy followers.</summary>
+    internal bool IsQuorumSilent => _state.Leadership is { IsQuorumSilent: true };
+
     /// <summary>Time of the latest message from a leader, in any term. A long time ago if there was none.</summary>
     public long LeaderHeardAt => _state.Follower.HeardAt;
 

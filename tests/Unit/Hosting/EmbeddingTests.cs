@@ -70,6 +70,17 @@ public sealed class EmbeddingTests : IDisposable
     }
 
     [Fact]
+    public async Task A_node_whose_shard_has_failed_leaves_its_groups_to_the_others()
+    {
+        await using var cluster = new TestCluster(3);
+        await cluster.StartAllAsync();
+        await cluster[0].DefaultTenant.IncrementAsync("n");
+        cluster[0].Runtime.Shards[0].Inbox.Post(static () => throw new InvalidOperationException("a defect (injected)"));
+        await NodeWaits.UntilAsync(() => !cluster[1].Runtime.IsConnected(1));
+        Assert.Equal(2, await cluster[1].DefaultTenant.IncrementAsync("n"));
+    }
+
+    [Fact]
     public async Task A_draining_node_is_not_ready_but_still_serves()
     {
         var options = Options();

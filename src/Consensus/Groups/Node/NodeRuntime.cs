@@ -35,6 +35,8 @@ public sealed class NodeRuntime : IOperationExecutor, IAsyncDisposable
     private readonly NodeTransactions _transactions;
     private readonly WallClocks _wallClocks;
     private readonly ITransport _transport;
+    private readonly Lazy<Task> _transportClosed;
+    private readonly TaskCompletionSource _driverFailed = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly INodeDriver _driver;
     private readonly MemberList _memberList;
     private readonly ShardHost _host;
@@ -84,6 +86,7 @@ public sealed class NodeRuntime : IOperationExecutor, IAsyncDisposable
         _wallClocks = new WallClocks(configuration, _members, clock, logger, clocks.Last);
         _peerEvents = new PeerEvents(this, _shards, _wallClocks);
         _transport = transport(_peerEvents);
+        _transportClosed = new(() => _transport.DisposeAsync().AsTask());
         Messages = new PeerMessages(this, configuration.Self, _transport);
         // A frame must have room for several entries, and for a snapshot chunk, which may exceed its size by one record.
         var share = Math.Max(1, PeerOutbox.LargestCommandIn(_transport.MaxFrameBytes) / 4);
@@ -256,7 +259,18 @@ public sealed class NodeRuntime : IOperationExecutor, IAsyncDisposable
     internal IReadOnlyList<Shard> Shards => _shards;
 
     /// <summary>Starts the shards and the log. The creator of the transport starts it afterwards.</summary>
-    public void Start() => _driver.Start(_shards, _writer, Shutdown.Fail);
+    public void Start() => _driver.Start(_shards, _writer, failure =>
+    {
+        Shutdown.Fail(failure);
+        _driverFailed.TrySetResult();
+    });
+
+    /// <summary>Closes the started transport if a shard or the log fails. Peers would take a connected node for busy, and wait for it.</summary>
+    internal async Task DisconnectOnFailureAsync()
+    {
+        await _driverFailed.Task.ConfigureAwait(false);
+        await _transportClosed.Value.ConfigureAwait(false);
+    }
 
     public void Submit(Operation operation)
     {
@@ -468,7 +482,7 @@ public sealed class NodeRuntime : IOperationExecutor, IAsyncDisposable
     {
         if (!Shutdown.TryBeginClose())
             return;
-        await _transport.DisposeAsync().ConfigureAwait(false);
+        await _transportClosed.Value.ConfigureAwait(false);
         await _driver.StopAsync("the node stopped").ConfigureAwait(false);
         _writer.Dispose();
         foreach (var store in _stores)

@@ -86,6 +86,9 @@ internal sealed class LeaderlessTime(RaftCore core, StateMachine machine, Replic
     /// <summary>Proposes the report if one is due. Returns false if the core does not accept it now.</summary>
     public bool TryReport(long now, bool isHalted)
     {
+        // A report covers only the time since the previous entry, so nothing may be proposed during the wait.
+        if (core.IsQuorumSilent && machine.LeaseClock is not null)
+            return false;
         // A leader that stands still hears no quorum either, so the two times overlap.
         var outage = Math.Max(shardTime.StandstillTime - _reportedStandstill + _waited, core.TimeWithoutQuorum - _reportedWithoutQuorum);
         if (_reportedInTerm == core.Term && outage == 0)

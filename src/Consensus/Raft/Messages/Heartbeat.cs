@@ -25,7 +25,8 @@ public sealed record Heartbeat : Message
     public ulong LastIndex { get; set; }
 
     /// <summary>
-    /// Log time at the leader when it sent this message, in milliseconds since the Unix epoch; 0 if it is not known.
+    /// Log time at the leader when it sent this message, in milliseconds since the Unix epoch; 0 if it is not known,
+    /// or if the leader hears no quorum.
     /// </summary>
     public long LogTime { get; set; }
 }

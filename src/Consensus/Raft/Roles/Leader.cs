@@ -72,6 +72,8 @@ internal sealed class Leader
 
     public long TimeWithoutQuorum => _quorum.TimeWithoutQuorum;
 
+    public bool IsQuorumSilent => _quorum.IsSilent;
+
     /// <summary>See <see cref="RaftCore.IsQuorumShortOfSpace"/>.</summary>
     public bool IsQuorumShortOfSpace =>
         _wasAnyFollowerShort && Quorums.HighestReached(_state.Configuration, _spaceOf) == 0 && _quiescence.HasConnectedQuorum;
@@ -331,7 +333,7 @@ internal sealed class Leader
         ConfirmReads();
         _heartbeatAt = NextHeartbeat();
         SendDueHeartbeat();
-        if (_quiescence.TryQuiesce(_transfer.Target == 0 && _reads.IsEmpty))
+        if (!IsQuorumSilent && _quiescence.TryQuiesce(_transfer.Target == 0 && _reads.IsEmpty))
             _lease.Suspend();
         else
             RenewLease();

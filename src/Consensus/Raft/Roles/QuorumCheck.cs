@@ -21,11 +21,15 @@ internal sealed class QuorumCheck
     /// <summary>Sum of the quorum's silences that have reached an election timeout, in nanoseconds.</summary>
     public long TimeWithoutQuorum { get; private set; }
 
+    /// <summary>True if the latest check found the quorum silent for an election timeout.</summary>
+    public bool IsSilent { get; private set; }
+
     /// <summary>Returns false if the leader must step down.</summary>
     public bool Check()
     {
         var contact = Quorums.HighestReached(_state.Configuration, _contactOf);
-        if (_state.Now < contact + _state.Options.ElectionTimeout)
+        IsSilent = _state.Now >= contact + _state.Options.ElectionTimeout;
+        if (!IsSilent)
             return true;
         if (_state.Now >= Quorums.HighestReached(_state.Configuration, _deadlineOf))
             return false;

@@ -229,12 +229,16 @@ internal sealed class Replicator(RaftState state, ReadIndexRounds reads)
         foreach (var progress in _peers)
         {
             SendHeartbeat(progress);
-            if (state.Configuration.IsVoter(progress.Id) && state.IsConnected(progress.Id) && progress.MatchIndex > (best?.MatchIndex ?? 0))
+            if (state.Configuration.IsVoter(progress.Id) && state.IsConnected(progress.Id) && progress.MatchIndex > 0
+                && (best is null || RankOf(progress).CompareTo(RankOf(best)) > 0))
                 best = progress;
         }
 
         if (best is not null)
             state.SendInTerm(new TimeoutNow { From = state.Self, To = best.Id, Term = state.Term });
+
+        // If the successor refused, the others would take this replica for busy, and wait for it.
+        static (bool, ulong) RankOf(FollowerProgress follower) => (follower.CanLead != false, follower.MatchIndex);
     }
 
     /// <summary>True if enough other followers for a quorum answer in less than half the time of this one.</summary>
@@ -279,7 +283,9 @@ internal sealed class Replicator(RaftState state, ReadIndexRounds reads)
         var heartbeat = state.Outbox.Heartbeats.RentHeartbeat();
         (heartbeat.From, heartbeat.To, heartbeat.Term) = (state.Self, progress.Id, state.Term);
         (heartbeat.CommitIndex, heartbeat.LastIndex) = (progress.CommitSent, state.Log.LastIndex);
-        (heartbeat.SentAt, heartbeat.LeaseDuration, heartbeat.LogTime) = (state.Now, state.Options.LeaderLeaseDuration, state.LogTime);
+        (heartbeat.SentAt, heartbeat.LeaseDuration) = (state.Now, state.Options.LeaderLeaseDuration);
+        // The next leader takes this time as one at which locks could still be renewed.
+        heartbeat.LogTime = state.Leadership is { IsQuorumSilent: true } ? 0 : state.LogTime;
         (heartbeat.ReadRound, heartbeat.Quiesce) = (reads.Round, AnnounceQuiescence);
         state.SendInTerm(heartbeat);
     }

@@ -152,6 +152,7 @@ internal static class NodeStarter
             files.StopWaiting();
             node.Runtime.Start();
             transport?.Start();
+            _ = node.Runtime.DisconnectOnFailureAsync();
             return node;
         }
         catch when (node is not null)

@@ -223,9 +223,11 @@ public sealed class LockOutageTests
 
     /// <summary>The threads of the leader or of both followers are busy for two seconds, while the connections stay up.</summary>
     [Theory]
-    [InlineData(false)]
-    [InlineData(true)]
-    public void Busy_replicas_cost_neither_an_election_nor_a_lock(bool isLeaderBusy) => Stage.Play(Stage.Nodes(3) with { QuiesceAfter = 0 }, stage =>
+    [InlineData(false, false)]
+    [InlineData(false, true)]
+    [InlineData(true, false)]
+    public void Busy_replicas_cost_neither_an_election_nor_a_lock(bool isLeaderBusy, bool isLeaderKilled) =>
+    Stage.Play(Stage.Nodes(3) with { QuiesceAfter = 0 }, stage =>
     {
         stage.Pass(10 * Second);
         var leader = stage.AwaitLeader();
@@ -235,11 +237,22 @@ public sealed class LockOutageTests
         var busy = isLeaderBusy ? [leader] : stage.Others(leader);
         foreach (var machine in busy)
             Stage.StallTurn(machine, 2 * Second);
+        WriteAt(stage.Now);
+        if (isLeaderKilled)
+            stage.When(() => stage.Now >= until - (50 * Millisecond), "the followers are about to run", () => stage.Kill(leader));
         stage.Until(() => stage.Now >= until, "the threads run again");
+        leader = stage.AwaitLeader();
         Stage.Assert(stage.AskUntilDone(leader, "LOCK.ACQUIRE", "lock", "b", "1000").IsNil, "the lock was lost while nobody could renew it");
         stage.Pass((Rest + Slack) * Millisecond);
         Acquire(stage, leader, "b");
-        Stage.Assert(Stage.Replica(leader).Core.Term == term, "there was an election");
+        Stage.Assert(isLeaderKilled || Stage.Replica(leader).Core.Term == term, "there was an election");
+
+        void WriteAt(long time) => stage.When(() => stage.Now >= time, "a write is due", () =>
+        {
+            _ = stage.Write(leader, "k", "v");
+            if (time < until - (100 * Millisecond))
+                WriteAt(time + (2 * Millisecond));
+        });
     });
 
     private static ulong Acquire(Stage stage, Machine machine, string owner, int timeToLive = TimeToLive)

@@ -83,13 +83,29 @@ public class BusyPeerTests() : CoreFixture(new RaftOptions { Self = 3, BusyTimeo
         Assert.NotEqual(RaftRole.Leader, Node.Role);
     }
 
+    [Fact]
+    public void A_leader_that_withdraws_chooses_a_successor_that_can_lead()
+    {
+        BeElected(by: 1);
+        foreach (var follower in (ulong[])[1, 2])
+        {
+            Acknowledge(follower, 1);
+            Step(new HeartbeatAcknowledged { From = follower, To = 3, Term = 1, SentAtEcho = Now, CanLead = follower == 2 });
+        }
+
+        _asked.Clear();
+        Node.Withdraw(Now);
+        Pump();
+        Assert.Equal([2UL], _asked);
+    }
+
     protected override void OnSent(Message message)
     {
-        if (message is PreVoteRequest)
+        if (message is PreVoteRequest or TimeoutNow)
             _asked.Add(message.To);
     }
 
-    private void HearLeader() => Step(new Heartbeat { From = 1, To = 3, Term = 1, SentAt = Now });
+    private void HearLeader() => Step(new Heartbeat { From = 1, To = 3, Term = 1, CommitIndex = 0, SentAt = Now });
 
     private void Pass(int milliseconds)
     {
