@@ -42,6 +42,8 @@ internal static class HttpApi
             app.Use(tokens.RunAsync);
         app.Use(new ActionLog(log).RunAsync);
         app.Use(IgnoredInput.RunAsync);
+        if (node.Tenants is { } tenants)
+            app.Use((context, next) => OutcomeApi.AddReceiptAsync(context, next, tenants.Parts.Receipts));
         // Answers requests without a handler for the path or the method.
         app.UseStatusCodePages(answered => DescribeStatus(answered.HttpContext).WriteAsync(answered.HttpContext));
     }
@@ -74,6 +76,7 @@ internal static class HttpApi
             GuardApi.Map(keys, tenants);
             LeaseApi.Map(keys, tenants);
             TransactionApi.Map(keys, tenants);
+            OutcomeApi.Map(keys, tenants);
             WatchApi.Map(keys, tenants);
             TenantCookie.Map(keys, tenants);
         }

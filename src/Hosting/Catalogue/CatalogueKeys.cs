@@ -15,6 +15,9 @@ internal static class CatalogueKeys
     /// <summary>Key of the number by which backups know the cluster.</summary>
     public static readonly byte[] BackupCluster = "backup-cluster"u8.ToArray();
 
+    /// <summary>Key of the secret that signs the receipts of writes.</summary>
+    public static readonly byte[] ReceiptKey = "receipt-key"u8.ToArray();
+
     /// <summary>Key that exists once the cluster has committed the restore with which it starts, or has skipped it.</summary>
     public static readonly byte[] InitialRestore = "initial-restore"u8.ToArray();
 

@@ -18,6 +18,7 @@ internal sealed class TenantParts
         Records = new TenantRecords(catalogue, Partitions, Pending);
         Databases = new TenantDatabases(catalogue, clients.Routers, Partitions, Pending, Records);
         Tokens = new TenantTokens(catalogue, NamedTokens, Records, audit);
+        Receipts = new WriteReceipts(catalogue);
         Administration = new TenantAdministration(catalogue, clients, Pending, Records, Databases, audit);
         clients.Routers.OnMissing = Administration.OnMissingAsync;
         Descriptions = new TenantDescriptions(catalogue, Requests, NamedTokens);
@@ -44,6 +45,8 @@ internal sealed class TenantParts
     public TenantDatabases Databases { get; }
 
     public TenantTokens Tokens { get; }
+
+    public WriteReceipts Receipts { get; }
 
     public TenantAdministration Administration { get; }
 

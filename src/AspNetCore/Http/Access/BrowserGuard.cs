@@ -42,7 +42,7 @@ internal sealed class BrowserGuard(WebSettings settings, bool requiresToken)
         var answer = context.Response.Headers;
         answer.AccessControlAllowOrigin = origin;
         answer.AccessControlAllowCredentials = "true";
-        answer.AccessControlExposeHeaders = $"ETag, {KeyApi.ExpiryHeader}, {IgnoredInput.Header}";
+        answer.AccessControlExposeHeaders = $"ETag, {KeyApi.ExpiryHeader}, {IgnoredInput.Header}, {OutcomeApi.ReceiptHeader}";
         answer.Vary = "Origin";
         if (!HttpMethods.IsOptions(context.Request.Method))
             return next(context);

@@ -155,6 +155,8 @@ internal static class ApiResponse
         }
         catch (Exception e) when (e is RaftKvException or ArgumentException or JsonException or BadHttpRequestException)
         {
+            if (e is OutcomeUnknownException { Request.Session: not 0 } unknown)
+                RequestNotes.ReportUnknownWrite(context, unknown.Request);
             await Problem.Of(e).WriteAsync(context);
         }
     }

@@ -1,15 +1,26 @@
+using RaftKv.Consensus.Groups;
+
 namespace RaftKv.AspNetCore.Http;
 
-/// <summary>Keeps facts about a request until <see cref="ActionLog"/> logs it.</summary>
+/// <summary>Keeps facts about a request for its middleware, such as <see cref="ActionLog"/>.</summary>
 internal static class RequestNotes
 {
-    private static readonly object BodyKey = new(), ProblemKey = new();
+    private static readonly object BodyKey = new(), ProblemKey = new(), UnknownWriteKey = new();
 
     /// <summary>Stores the body of a request for the log. Requests of administrators contain no tokens.</summary>
     public static void SetBody(HttpContext context, byte[] body) => context.Items[BodyKey] = body;
 
     /// <summary>Stores the reason of a refusal for the log.</summary>
     public static void SetProblem(HttpContext context, string problem) => context.Items[ProblemKey] = problem;
+
+    /// <summary>Sets the handler that gets the id of a write with an unknown outcome, before the response begins.</summary>
+    public static void SetUnknownWriteHandler(HttpContext context, Action<RequestId> handler) => context.Items[UnknownWriteKey] = handler;
+
+    public static void ReportUnknownWrite(HttpContext context, RequestId id)
+    {
+        if (context.Items.TryGetValue(UnknownWriteKey, out var handler))
+            ((Action<RequestId>)handler!)(id);
+    }
 
     public static byte[]? FindBody(HttpContext context) => context.Items.TryGetValue(BodyKey, out var body) ? (byte[]?)body : null;
 

@@ -48,7 +48,7 @@ public sealed class RoleTests
         [RouteAccess.ReadTenant] =
         [
             "getKey", "getLock", "getMessageValue", "listElements", "listGuards", "listKeys", "listLocks", "listQueues", "peekMessages", "setCookie",
-            "watch",
+            "watch", "getTenantOutcome",
         ],
         [RouteAccess.WriteTenant] =
         [

@@ -137,6 +137,7 @@ public sealed class OpenApiDocumentTests : IAsyncLifetime
             ("POST", "/v1/restores", "/v1/restores?id=a", "no backup"),
             ("GET", "/v1/restores/{id}", "/v1/restores/a", null),
             ("GET", "/v1/transactions/{id}", "/v1/transactions/1-1-1", null),
+            ("GET", "/v1/tenants/{name}/transactions/{receipt}", "/v1/tenants/orders/transactions/1-1-1", null),
             ("GET", "/v1/access", "/v1/access", null),
             ("POST", "/v1/tokens", "/v1/tokens", """{"name":"web","role":"read-only","tenant":"orders","ttlMs":60000}"""),
             ("GET", "/v1/tokens", "/v1/tokens", null),
