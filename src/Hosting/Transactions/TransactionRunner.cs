@@ -112,9 +112,13 @@ internal static class TransactionRunner
 
         ReadOnlyMemory<byte>? Encoded(ReadOnlyMemory<byte>? value)
         {
-            next = update(value is { } bytes ? Encoding.UTF8.GetString(bytes.Span) : null);
+            var text = value is { } bytes ? Encoding.UTF8.GetString(bytes.Span) : null;
+            next = update(text);
             if (next is null)
                 return null;
+            // The text has U+FFFD in place of bytes that are not UTF-8.
+            if (next == text)
+                return value;
             return StrictText.Encode(next, "value");
         }
     }

@@ -221,6 +221,18 @@ public sealed class TenantTransactionTests : IDisposable
     }
 
     [ApiFact]
+    public async Task An_update_that_returns_the_same_text_keeps_bytes_that_are_not_UTF8()
+    {
+        var tenant = await CreateAsync();
+        byte[] value = [0x61, 0xFF, 0xC3];
+        await tenant.PutAsync("a"u8.ToArray(), value);
+        Assert.Equal("a\uFFFD\uFFFD", await tenant.UpdateAsync("a", a => new string(a.AsSpan())));
+        Assert.Equal(value, (await tenant.GetAsync("a"))?.Value.ToArray());
+        await tenant.UpdateAsync("a", _ => "text");
+        Assert.Equal("text"u8.ToArray(), (await tenant.GetAsync("a"))?.Value.ToArray());
+    }
+
+    [ApiFact]
     public async Task A_batch_returns_the_result_of_each_operation()
     {
         var tenant = await CreateAsync();
