@@ -10,6 +10,14 @@ namespace RaftKv.Tests.Unit.Hosting;
 /// <summary>The warm-up, and its effect on a node.</summary>
 public sealed class WarmUpTests(ITestOutputHelper output)
 {
+    [Fact]
+    public void The_logger_of_the_warm_up_ignores_a_provider()
+    {
+        using var loggers = new WarmUpLogger();
+        loggers.AddProvider(NullLoggerProvider.Instance);
+        Assert.Same(loggers, loggers.CreateLogger("any"));
+    }
+
     /// <summary>A node ignores a failure of the warm-up, so only this test shows one.</summary>
     [Fact]
     public void The_warm_up_runs_to_its_end_with_little_memory_and_no_metrics()

@@ -13,7 +13,10 @@ internal sealed class WarmUpLogger : ILoggerFactory, ILogger
 
     public ILogger CreateLogger(string categoryName) => this;
 
-    public void AddProvider(ILoggerProvider provider) => throw new NotSupportedException();
+    public void AddProvider(ILoggerProvider provider)
+    {
+        // Messages of the warm-up must reach no provider.
+    }
 
     public IDisposable? BeginScope<TState>(TState state)
         where TState : notnull => null;
