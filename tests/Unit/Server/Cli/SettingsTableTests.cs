@@ -52,7 +52,8 @@ public partial class SettingsTableTests
     private static string Row(Setting setting)
     {
         var option = IsOption(setting) ? $"`{setting.Property}`" : "";
-        var value = setting.Default ?? $"required; embedded: {setting.EmbeddedDefault}";
+        var need = setting.Property == nameof(RaftKvOptions.Members) ? "required without `join`" : "required";
+        var value = setting.Default ?? $"{need}; embedded: {setting.EmbeddedDefault}";
         return $"| `{setting.Key}` | {option} | {value} | {setting.Range} | {setting.Description} |\n";
     }
 
