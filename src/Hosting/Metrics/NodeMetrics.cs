@@ -89,8 +89,8 @@ internal sealed class NodeMetrics : IDisposable
             () => usage.Latest.Counts.Keys.Select(k => new Measurement<long>(k.Count, Tag("raftkv.kind", k.Kind))));
         Observe(
             "raftkv.elements", "{element}",
-            "Records of large collections in the groups that this node leads: one for each element, two for a member of a sorted set, and for a "
-            + "stream also its head, groups, consumers and pending entries. Those of a deleted key count until they are removed.",
+            "Elements of large collections in the groups that this node leads. A member of a sorted set counts twice, and a "
+            + "stream also counts its head, groups, consumers and pending entries. Those of a deleted key count until they are removed.",
             () => [new(usage.Latest.Counts.Elements)]);
         ObserveTenants("raftkv.tenant.keys", "{key}", "Keys of the tenant in the groups that this node leads.", t => [new(t.Keys, NameOf(t))]);
         ObserveTenants("raftkv.tenant.bytes", "By", "Bytes of its keys and values in these groups.", t => [new(t.Bytes, NameOf(t))]);
