@@ -37,7 +37,7 @@ internal static class MoveApi
             ],
             Parameters =
             [
-                new("group", typeof(uint), "Number of the group. Defaults to the one that the ring names."),
+                new("group", typeof(uint), "Number of the group. Without it, the cluster chooses the group."),
                 RouteParameter.DryRun,
             ],
         });

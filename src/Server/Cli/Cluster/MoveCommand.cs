@@ -21,7 +21,7 @@ internal static class MoveCommand
         var tenant = new Argument<string>("TENANT") { Description = "Name of the tenant", CompletionSources = { NameCompletion.Tenants } };
         var group = new Argument<uint?>("GROUP")
         {
-            Description = "The target group; without it, the group that the ring names",
+            Description = "The target group; without it, the cluster chooses the group",
             CompletionSources = { NameCompletion.Groups },
             Arity = ArgumentArity.ZeroOrOne,
         };
@@ -29,9 +29,9 @@ internal static class MoveCommand
         var dryRun = new Option<bool>("--dry-run") { Description = "Shows what would move, without moving it" };
         var endpoint = NodeClient.EndpointOption();
         var command = new Command("move", """
-            Moves a partition of a tenant to another group while clients use it, and keeps it there regardless of the ring.
+            Moves a partition of a tenant to another group while clients use it, and keeps it there whatever the groups' weights are.
             Requests wait for some milliseconds at the end.
-            Without a group it returns to the group that the ring names. The move continues if this command is interrupted.
+            Without a group, the cluster chooses the group again. The move continues if this command is interrupted.
             A partition that is already moving changes its target. With its present group as GROUP the move is cancelled,
             also a split that waits for a group without a leader.
 
