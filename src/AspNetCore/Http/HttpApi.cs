@@ -69,13 +69,14 @@ internal static class HttpApi
             MoveApi.Map(app, tenants);
             ConsoleApi.Map(app, tenants.Parts, TimeProvider.System);
             var keys = app.MapGroup("").WithMetadata(new RouteRights(RouteAccess.WriteTenant));
-            KeyApi.Map(keys, tenants);
+            var singleWrites = OutcomeApi.WithReceipts(keys);
+            KeyApi.Map(singleWrites, tenants);
             ElementApi.Map(keys, tenants);
             QueueApi.Map(keys, tenants);
             LockApi.Map(keys, tenants);
             GuardApi.Map(keys, tenants);
             LeaseApi.Map(keys, tenants);
-            TransactionApi.Map(keys, tenants);
+            TransactionApi.Map(singleWrites, tenants);
             OutcomeApi.Map(keys, tenants);
             WatchApi.Map(keys, tenants);
             TenantCookie.Map(keys, tenants);

@@ -19,6 +19,9 @@ public sealed class OutcomeUnknownException(string message, RequestId request) :
 {
     /// <summary>Id of the write, for <see cref="Tenant.GetOutcomeAsync"/> on any node.</summary>
     public RequestId Request { get; } = request;
+
+    /// <summary>True if the write is the second batch of a transaction whose conditions have failed.</summary>
+    internal bool IsFailureBranch { get; set; }
 }
 
 /// <summary>

@@ -15,15 +15,27 @@ internal sealed class WriteReceipts(Catalogue catalogue)
 {
     private const int KeyBytes = 32, SignatureBytes = 16;
 
+    private readonly Lock _gate = new();
     private volatile byte[]? _key;
+    private Task? _firstAttempt;
+    private Task _latestAttempt = Task.CompletedTask;
 
     /// <summary>Reads the id in a receipt, without a check of the signature. False if the text has none.</summary>
     public static bool TryReadId(string receipt, out RequestId id) => RequestId.TryParse(receipt.Split('.')[0], out id);
 
     /// <summary>Reads the cluster's key, unless this node has it. The first call in a cluster draws the key, which never changes.</summary>
-    /// <exception cref="RaftKvException">The meta group did not answer, or refused the new key.</exception>
-    public async ValueTask LoadKeyAsync(CancellationToken cancellationToken) =>
-        _key ??= (await catalogue.UpdateAsync(update => PrepareKeyAsync(update, cancellationToken), cancellationToken).ConfigureAwait(false)).Value;
+    /// <returns>The first attempt. Later ones run in the background, so a meta group that hangs delays writes once.</returns>
+    public Task LoadKeyAsync()
+    {
+        if (_key is not null)
+            return Task.CompletedTask;
+        lock (_gate)
+        {
+            if (_latestAttempt.IsCompleted)
+                _latestAttempt = TryLoadKeyAsync();
+            return _firstAttempt ??= _latestAttempt;
+        }
+    }
 
     /// <summary>Returns the receipt of a write; null if the key is not loaded.</summary>
     public string? Sign(uint tenant, RequestId id) => _key is { } key
@@ -38,6 +50,18 @@ internal sealed class WriteReceipts(Catalogue catalogue)
             _key = key;
         return TryReadId(receipt, out var id) && Sign(tenant, id) is { } expected
             && CryptographicOperations.FixedTimeEquals(Encoding.UTF8.GetBytes(expected), Encoding.UTF8.GetBytes(receipt));
+    }
+
+    private async Task TryLoadKeyAsync()
+    {
+        try
+        {
+            _key = (await catalogue.UpdateAsync(update => PrepareKeyAsync(update, default), default).ConfigureAwait(false)).Value;
+        }
+        catch (RaftKvException)
+        {
+            // Writes run without receipts. A full cluster can refuse the key, and must still accept deletions.
+        }
     }
 
     private async Task<byte[]?> ReadKeyAsync(CancellationToken cancellationToken) =>

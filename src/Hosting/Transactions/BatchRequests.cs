@@ -49,12 +49,25 @@ internal static class BatchRequests
             if (outcome.Succeeded || otherwise is null or { Count: 0 })
                 return new TransactionResult(outcome.Succeeded, outcome.FailedCondition, items);
             using var instead = otherwise.WhileFailing(batch, outcome.FailedCondition, outcome.Revision);
-            var (other, otherItems) = await SendBatchAsync(instead).ConfigureAwait(false);
+            var (other, otherItems) = await SendFailureBranchAsync(instead).ConfigureAwait(false);
             if (otherItems is null)
                 return null;
             if (other.Succeeded)
                 return new TransactionResult(false, outcome.FailedCondition, otherItems);
             await retry.PauseAsync(batch.ConditionAt(outcome.FailedCondition).Key, cancellationToken).ConfigureAwait(false);
+        }
+
+        async ValueTask<(BatchOutcome, TransactionItem[]?)> SendFailureBranchAsync(TenantBatch next)
+        {
+            try
+            {
+                return await SendBatchAsync(next).ConfigureAwait(false);
+            }
+            catch (OutcomeUnknownException unknown)
+            {
+                unknown.IsFailureBranch = true;
+                throw;
+            }
         }
 
         ValueTask<(BatchOutcome, TransactionItem[]?)> SendBatchAsync(TenantBatch next) => client.SendAsync<(BatchOutcome, TransactionItem[]?)>(

@@ -156,7 +156,7 @@ internal static class ApiResponse
         catch (Exception e) when (e is RaftKvException or ArgumentException or JsonException or BadHttpRequestException)
         {
             if (e is OutcomeUnknownException { Request.Session: not 0 } unknown)
-                RequestNotes.ReportUnknownWrite(context, unknown.Request);
+                RequestNotes.ReportUnknownWrite(context, unknown);
             await Problem.Of(e).WriteAsync(context);
         }
     }

@@ -40,6 +40,7 @@ namespace RaftKv.AspNetCore.Http;
 [JsonSerializable(typeof(LockState))]
 [JsonSerializable(typeof(LockRequest))]
 [JsonSerializable(typeof(List<GuardDescription>))]
+[JsonSerializable(typeof(OutcomeDescription))]
 [JsonSerializable(typeof(LeaseRequest))]
 [JsonSerializable(typeof(TransactionRequest))]
 [JsonSerializable(typeof(TransactionResponse))]

@@ -1,4 +1,4 @@
-using RaftKv.Consensus.Groups;
+using RaftKv.Hosting;
 
 namespace RaftKv.AspNetCore.Http;
 
@@ -13,13 +13,14 @@ internal static class RequestNotes
     /// <summary>Stores the reason of a refusal for the log.</summary>
     public static void SetProblem(HttpContext context, string problem) => context.Items[ProblemKey] = problem;
 
-    /// <summary>Sets the handler that gets the id of a write with an unknown outcome, before the response begins.</summary>
-    public static void SetUnknownWriteHandler(HttpContext context, Action<RequestId> handler) => context.Items[UnknownWriteKey] = handler;
+    /// <summary>Sets the handler that gets the error of a write with an unknown outcome, before the response begins.</summary>
+    public static void SetUnknownWriteHandler(HttpContext context, Action<OutcomeUnknownException> handler) =>
+        context.Items[UnknownWriteKey] = handler;
 
-    public static void ReportUnknownWrite(HttpContext context, RequestId id)
+    public static void ReportUnknownWrite(HttpContext context, OutcomeUnknownException error)
     {
         if (context.Items.TryGetValue(UnknownWriteKey, out var handler))
-            ((Action<RequestId>)handler!)(id);
+            ((Action<OutcomeUnknownException>)handler!)(error);
     }
 
     public static byte[]? FindBody(HttpContext context) => context.Items.TryGetValue(BodyKey, out var body) ? (byte[]?)body : null;

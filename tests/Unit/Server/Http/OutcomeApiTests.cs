@@ -50,6 +50,28 @@ public sealed class OutcomeApiTests
         Assert.Equal(HttpStatusCode.OK, await node.StatusAsync("GET", $"{Outcomes}/{await LoseWriteAsync(node)}"));
     }
 
+    [Theory]
+    [InlineData(1, "1-7-9")]
+    [InlineData(2, "1-7-9.failure")]
+    public async Task A_receipt_names_the_branch_of_a_transaction(int lostWrite, string receipt)
+    {
+        await using var node = await HttpNode.StartAsync();
+        node.Executor.Fault = o => o.Kind == OperationKind.Write && --lostWrite == 0 ? (OperationStatus.OutcomeUnknown, "a test stops it") : null;
+        using var client = new HttpClient(new SocketsHttpHandler { UseProxy = false });
+        using var body = new StringContent("""{"conditions":[{"key":"a","exists":true}],"success":[{"delete":"a"}],"failure":[{"delete":"a"}]}""");
+        using var answer = await client.PostAsync(new Uri(node.Address, "/v1/tenants/orders/txn"), body);
+        Assert.Equal([receipt], answer.Headers.GetValues(OutcomeApi.ReceiptHeader));
+    }
+
+    [Fact]
+    public async Task A_request_that_makes_several_writes_gets_no_receipt()
+    {
+        await using var node = await HttpNode.StartAsync();
+        node.Executor.Fault = o => o.Kind == OperationKind.Write ? (OperationStatus.OutcomeUnknown, "a test stops it") : null;
+        using var answer = await node.SendAsync("DELETE", "/v1/tenants/orders/guards?prefix=a");
+        Assert.Equal((HttpStatusCode.GatewayTimeout, false), (answer.StatusCode, answer.Headers.Contains(OutcomeApi.ReceiptHeader)));
+    }
+
     [Fact]
     public async Task A_write_runs_although_the_catalogue_refuses_the_key()
     {
@@ -70,14 +92,15 @@ public sealed class OutcomeApiTests
         var applied = await PendingOperation<RequestId>.SendAsync(first.Executor, PartitionRoute.Default, OperationKind.Write,
             TimeSpan.FromMinutes(1), into => PutCommand.Encode(into, "a"u8, "1"u8), operation => operation.Request, default);
         var receipts = first.Tenants.Parts.Receipts;
-        await receipts.LoadKeyAsync(default);
+        await receipts.LoadKeyAsync();
         await using var node = await HttpNode.StartAsync(view => view with { Administrators = Administrators, Tenants = second.Tenants });
-        foreach (var (id, status) in new[]
+        foreach (var (id, suffix, status) in new[]
         {
-            (applied, "committed"), (applied with { Sequence = applied.Sequence + 50 }, "aborted"), (applied with { Session = 9_999 }, "forgotten"),
+            (applied, "", "committed"), (applied, ".failure", "failure-committed"),
+            (applied with { Sequence = applied.Sequence + 50 }, "", "aborted"), (applied with { Session = 9_999 }, "", "forgotten"),
         })
         {
-            using var answer = await node.SendAsync("GET", $"/v1/tenants/default/transactions/{receipts.Sign(0, id)}", token);
+            using var answer = await node.SendAsync("GET", $"/v1/tenants/default/transactions/{receipts.Sign(0, id)}{suffix}", token);
             Assert.Contains($"\"status\":\"{status}\"", await answer.Content.ReadAsStringAsync(), StringComparison.Ordinal);
         }
     }
