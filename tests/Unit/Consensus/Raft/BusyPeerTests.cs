@@ -10,6 +10,7 @@ public class BusyPeerTests() : CoreFixture(new RaftOptions { Self = 3, BusyTimeo
     private const long Millisecond = 1_000_000;
 
     private readonly HashSet<ulong> _asked = [];
+    private long _sentLogTime;
 
     [Fact]
     public void A_follower_keeps_a_busy_leader_until_the_busy_timeout()
@@ -72,6 +73,20 @@ public class BusyPeerTests() : CoreFixture(new RaftOptions { Self = 3, BusyTimeo
     }
 
     [Fact]
+    public void A_leader_sends_no_log_time_while_it_waits()
+    {
+        Node.Owner.LogTimeOffset = 0;
+        BeElected(by: 1);
+        Pass(290);
+        Assert.InRange(_sentLogTime, 1, 290);
+        Pass(100);
+        Assert.Equal(0, _sentLogTime);
+        Acknowledge(1, 1);
+        Pass(50);
+        Assert.InRange(_sentLogTime, 390, 440);
+    }
+
+    [Fact]
     public void A_leader_does_not_wait_for_disconnected_followers()
     {
         BeElected(by: 1);
@@ -103,6 +118,8 @@ public class BusyPeerTests() : CoreFixture(new RaftOptions { Self = 3, BusyTimeo
     {
         if (message is PreVoteRequest or TimeoutNow)
             _asked.Add(message.To);
+        else if (message is Heartbeat heartbeat)
+            _sentLogTime = heartbeat.LogTime;
     }
 
     private void HearLeader() => Step(new Heartbeat { From = 1, To = 3, Term = 1, CommitIndex = 0, SentAt = Now });
