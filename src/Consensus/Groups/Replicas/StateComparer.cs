@@ -84,12 +84,14 @@ internal sealed class StateComparer(Replica replica) : IProposer
         using var command = new PooledBuffer();
         CompareStatesCommand.Encode(command, agreed ?? default);
         _isUnderWay = replica.Proposals.TryPropose(command.Span, this, default);
-        _proposedAt = now;
+        // No hashes will follow a refused entry, so the next step does not wait for them.
+        if (_isUnderWay)
+            _proposedAt = now;
     }
 
     void IProposer.OnApplied(in ProposalTag tag, ReadOnlySpan<byte> result) => _isUnderWay = false;
 
-    void IProposer.OnLost(in ProposalTag tag) => _isUnderWay = false;
+    void IProposer.OnLost(in ProposalTag tag) => (_isUnderWay, _proposedAt) = (false, -Patience);
 
     /// <summary>
     /// Returns the mark with the hash that a quorum has; null while there is none and a voter may still report. If all
