@@ -12,6 +12,12 @@ internal sealed class OrderWorkload(Cluster cluster) : IWorkload
 
     private readonly SortedDictionary<int, OrderCaller> _callers = [];
 
+    /// <summary>
+    /// True if writes are late although no fault lasts. Some seeds allow one entry for each round trip, which is less than the callers can send.
+    /// </summary>
+    private bool IsOverloaded => (cluster.Options.Faults.Count == 0 || cluster.Scheduler.Now > cluster.Options.Duration)
+        && _callers.Values.Any(caller => caller.Pending.Any(write => cluster.Scheduler.Now - write.SubmittedAt > Second / 2));
+
     /// <inheritdoc/>
     public async Task StepAsync(Client client)
     {
@@ -24,7 +30,7 @@ internal sealed class OrderWorkload(Cluster cluster) : IWorkload
         }
 
         caller.IsTenantReady = caller.HasAnswer;
-        for (var left = client.Random.Between(1, 10); left > 0 && caller.Pending.Count() < MostPending; left--)
+        for (var left = client.Random.Between(1, 10); left > 0 && caller.Pending.Count() < MostPending && !IsOverloaded; left--)
         {
             caller.Send();
             await client.Sleep(client.Random.Time(1, (10 * Millisecond) + (4 * cluster.Options.MaxDelay)));
