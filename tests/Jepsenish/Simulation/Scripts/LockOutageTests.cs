@@ -242,7 +242,7 @@ public sealed class LockOutageTests
             stage.When(() => stage.Now >= until - (50 * Millisecond), "the followers are about to run", () => stage.Kill(leader));
         stage.Until(() => stage.Now >= until, "the threads run again");
         leader = stage.AwaitLeader();
-        Stage.Assert(stage.AskUntilDone(leader, "LOCK.ACQUIRE", "lock", "b", "1000").IsNil, "the lock was lost while nobody could renew it");
+        Stage.Assert(stage.AskUntilDone(leader, "LOCK.ACQUIRE", "lock", "b", "1000").IsNil, "the lock was lost while its group was busy");
         stage.Pass((Rest + Slack) * Millisecond);
         Acquire(stage, leader, "b");
         Stage.Assert(isLeaderKilled || Stage.Replica(leader).Core.Term == term, "there was an election");
