@@ -95,7 +95,7 @@ public sealed class RaftCore
     /// </summary>
     public long QuorumContactAt => _state.Leadership?.QuorumContactAt ?? long.MinValue;
 
-    /// <summary>Nanoseconds of this term in which this leader had no quorum, and waited for busy followers; 0 if it does not lead.</summary>
+    /// <summary>Nanoseconds for which this leader has waited for busy followers since <see cref="OnWaitReported"/>; 0 if it does not lead.</summary>
     internal long TimeWithoutQuorum => _state.Leadership?.TimeWithoutQuorum ?? 0;
 
     /// <summary>True while this leader waits for busy followers.</summary>
@@ -170,6 +170,17 @@ public sealed class RaftCore
         // 2. Node 3 hears nothing from node 2 for an election timeout and campaigns. Node 1 votes for it.
         // 3. The balancer returns the leadership to node 2, and step 1 follows.
         if (hasWoken && message.From != _state.LeaderId)
+            _state.Follower.ReportToLeader();
+    }
+
+    /// <summary>The owner has proposed <see cref="TimeWithoutQuorum"/> as an outage, or has no locks that need it.</summary>
+    internal void OnWaitReported() => _state.Leadership?.OnWaitReported();
+
+    /// <summary>Starts the election timer of a quiescent follower that needs its leader, and makes that leader send heartbeats.</summary>
+    internal void WakeFollower(long now)
+    {
+        _state.AdvanceTime(now);
+        if (_state.Follower.Wake())
             _state.Follower.ReportToLeader();
     }
 

@@ -39,9 +39,6 @@ internal sealed class LeaderlessTime(RaftCore core, StateMachine machine, Replic
     // Nanoseconds for which the group has waited for long commands since the last report.
     private long _waited;
 
-    // The part of this term's time without a quorum that is reported.
-    private long _reportedWithoutQuorum;
-
     /// <summary>Monotonic time of the leader's last sign before the present event.</summary>
     public long LeaderSeenAt { get; private set; } = long.MinValue;
 
@@ -50,7 +47,7 @@ internal sealed class LeaderlessTime(RaftCore core, StateMachine machine, Replic
     {
         var answered = core.QuorumContactAt;
         LeaderSeenAt = Math.Max(LeaderSeenAt, Math.Max(answered, core.LeaderHeardAt));
-        if (answered != long.MinValue)
+        if (answered != long.MinValue && core.TimeWithoutQuorum == 0)
             RecordLed(core.Term, LogTimeAt(answered));
     }
 
@@ -90,7 +87,7 @@ internal sealed class LeaderlessTime(RaftCore core, StateMachine machine, Replic
         if (core.IsQuorumSilent && machine.LeaseClock is not null)
             return false;
         // A leader that stands still hears no quorum either, so the two times overlap.
-        var outage = Math.Max(shardTime.StandstillTime - _reportedStandstill + _waited, core.TimeWithoutQuorum - _reportedWithoutQuorum);
+        var outage = Math.Max(shardTime.StandstillTime - _reportedStandstill + _waited, core.TimeWithoutQuorum);
         if (_reportedInTerm == core.Term && outage == 0)
             return true;
         // An entry of an earlier term may create a lock. A halted group must still accept an operator's command.
@@ -99,7 +96,8 @@ internal sealed class LeaderlessTime(RaftCore core, StateMachine machine, Replic
         var time = _reportedInTerm == core.Term ? outage / 1_000_000 : TimeWithoutLeader();
         if (machine.LeaseClock is not null && !Propose(time, now))
             return false;
-        (_reportedInTerm, _reportedStandstill, _reportedWithoutQuorum) = (core.Term, shardTime.StandstillTime, core.TimeWithoutQuorum);
+        (_reportedInTerm, _reportedStandstill) = (core.Term, shardTime.StandstillTime);
+        core.OnWaitReported();
         _waited = 0;
         return true;
     }

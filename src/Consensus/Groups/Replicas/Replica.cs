@@ -301,6 +301,15 @@ internal sealed class Replica : IReplicaAccess
         }
     }
 
+    public void OnWriteForwarded()
+    {
+        if (!Core.IsQuiescent)
+            return;
+        _leaderlessTime.BeforeWake();
+        Core.WakeFollower(_context.Now);
+        Schedule();
+    }
+
     public void OnPeerConnected(ulong peer)
     {
         Halt?.OnPeerConnected(peer);

@@ -119,6 +119,14 @@ internal sealed class Leader
         Replicator.HasWork = true;
     }
 
+    public void OnWaitReported() => _quorum.OnReported();
+
+    /// <summary>
+    /// Returns 0 instead of a log time while a wait for busy followers is not reported. Replicas take the time of a heartbeat or an
+    /// entry as one until which locks could be renewed.
+    /// </summary>
+    public long WithholdUntilReport(long logTime) => TimeWithoutQuorum > 0 ? 0 : logTime;
+
     public void OnDeposed()
     {
         if (_transfer is { Target: not 0, IsTimeoutNowSent: true })
@@ -333,7 +341,7 @@ internal sealed class Leader
         ConfirmReads();
         _heartbeatAt = NextHeartbeat();
         SendDueHeartbeat();
-        if (!IsQuorumSilent && _quiescence.TryQuiesce(_transfer.Target == 0 && _reads.IsEmpty))
+        if (_quiescence.TryQuiesce(!IsQuorumSilent && _transfer.Target == 0 && _reads.IsEmpty))
             _lease.Suspend();
         else
             RenewLease();
@@ -465,7 +473,7 @@ internal sealed class Leader
 
     private ulong Reconfigure(Configuration next, long timestamp)
     {
-        var index = _state.AppendConfiguration(next, timestamp);
+        var index = _state.AppendConfiguration(next, WithholdUntilReport(timestamp));
         _uncommitted.Reserve(Log.PayloadBytes(index - 1, index));
         Replicator.Reconfigure(index);
         Replicator.HasWork = true;

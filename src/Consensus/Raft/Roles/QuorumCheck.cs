@@ -18,11 +18,13 @@ internal sealed class QuorumCheck
         _deadlineOf = node => _contactOf(node) + Math.Max(state.Options.ElectionTimeout, state.IsConnected(node) ? state.Options.BusyTimeout : 0);
     }
 
-    /// <summary>Sum of the quorum's silences that have reached an election timeout, in nanoseconds.</summary>
+    /// <summary>Sum of the quorum's silences that have reached an election timeout and are not reported yet, in nanoseconds.</summary>
     public long TimeWithoutQuorum { get; private set; }
 
     /// <summary>True if the latest check found the quorum silent for an election timeout.</summary>
     public bool IsSilent { get; private set; }
+
+    public void OnReported() => TimeWithoutQuorum = 0;
 
     /// <summary>Returns false if the leader must step down.</summary>
     public bool Check()

@@ -284,8 +284,7 @@ internal sealed class Replicator(RaftState state, ReadIndexRounds reads)
         (heartbeat.From, heartbeat.To, heartbeat.Term) = (state.Self, progress.Id, state.Term);
         (heartbeat.CommitIndex, heartbeat.LastIndex) = (progress.CommitSent, state.Log.LastIndex);
         (heartbeat.SentAt, heartbeat.LeaseDuration) = (state.Now, state.Options.LeaderLeaseDuration);
-        // The next leader takes this time as one at which locks could still be renewed.
-        heartbeat.LogTime = state.Leadership is { IsQuorumSilent: true } ? 0 : state.LogTime;
+        heartbeat.LogTime = state.Leadership?.WithholdUntilReport(state.LogTime) ?? state.LogTime;
         (heartbeat.ReadRound, heartbeat.Quiesce) = (reads.Round, AnnounceQuiescence);
         state.SendInTerm(heartbeat);
     }

@@ -1,4 +1,5 @@
 using System.Globalization;
+using RaftKv.Consensus.Raft;
 using RaftKv.Tests.Jepsenish.Simulation.Machines;
 using Xunit;
 using static RaftKv.Tests.Jepsenish.Simulation.SimulatedTime;
@@ -253,6 +254,22 @@ public sealed class LockOutageTests
             if (time < until - (100 * Millisecond))
                 WriteAt(time + (2 * Millisecond));
         });
+    });
+
+    [Fact]
+    public void A_write_replaces_the_hung_leader_of_a_quiescent_group() =>
+    Stage.Play(Stage.Nodes(3) with { QuiesceAfter = 300 * Millisecond }, stage =>
+    {
+        stage.Pass(10 * Second);
+        var leader = stage.AwaitLeader();
+        var others = stage.Others(leader);
+        Acquire(stage, others[0], "a", 60_000);
+        stage.Pass(2 * Second);
+        stage.Until(() => Stage.Replica(leader).Core.IsQuiescent, "the group is quiescent");
+        Stage.StallTurn(leader, 20 * Second);
+        _ = stage.Write(others[0], "k", "v");
+        stage.Pass(4500 * Millisecond);
+        Stage.Assert(others.Any(machine => Stage.Replica(machine).Core.Role == RaftRole.Leader), "the hung leader was not replaced");
     });
 
     private static ulong Acquire(Stage stage, Machine machine, string owner, int timeToLive = TimeToLive)

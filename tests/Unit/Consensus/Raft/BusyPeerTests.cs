@@ -5,7 +5,7 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Consensus.Raft;
 
 /// <summary>Replicas that are silent while their nodes stay connected.</summary>
-public class BusyPeerTests() : CoreFixture(new RaftOptions { Self = 3, BusyTimeout = 3000 * Millisecond, QuiesceAfter = 0 })
+public class BusyPeerTests() : CoreFixture(new RaftOptions { Self = 3, BusyTimeout = 3000 * Millisecond, QuiesceAfter = 100 * Millisecond })
 {
     private const long Millisecond = 1_000_000;
 
@@ -73,7 +73,7 @@ public class BusyPeerTests() : CoreFixture(new RaftOptions { Self = 3, BusyTimeo
     }
 
     [Fact]
-    public void A_leader_sends_no_log_time_while_it_waits()
+    public void A_leader_sends_no_log_time_until_its_wait_is_reported()
     {
         Node.Owner.LogTimeOffset = 0;
         BeElected(by: 1);
@@ -83,7 +83,35 @@ public class BusyPeerTests() : CoreFixture(new RaftOptions { Self = 3, BusyTimeo
         Assert.Equal(0, _sentLogTime);
         Acknowledge(1, 1);
         Pass(50);
-        Assert.InRange(_sentLogTime, 390, 440);
+        Assert.Equal(0, _sentLogTime);
+        Node.OnWaitReported();
+        Pass(50);
+        Assert.InRange(_sentLogTime, 440, 490);
+    }
+
+    [Fact]
+    public void A_change_of_replicas_during_the_wait_does_not_advance_the_log_time()
+    {
+        BeElected(by: 1);
+        Acknowledge(1, 1);
+        Pass(1000);
+        Assert.Equal(ProposeStatus.Accepted, Node.ProposeConfiguration(new([(ConfigurationStep.AddLearner, 4)]), timestamp: 1000, Now, out _));
+        Node.TakeEffects(Effects);
+        Assert.Equal(0, Assert.Single(Effects.Entries).Timestamp);
+    }
+
+    [Fact]
+    public void Late_confirmations_of_quiescence_end_the_wait()
+    {
+        BeElected(by: 1);
+        Acknowledge(1, 1);
+        Acknowledge(2, 1);
+        Pass(400);
+        Assert.True(Node.IsQuorumSilent);
+        foreach (var follower in (ulong[])[1, 2])
+            Step(new HeartbeatAcknowledged { From = follower, To = 3, Term = 1, SentAtEcho = 200 * Millisecond, IsQuiesced = true });
+        Pass(50);
+        Assert.False(Node.IsQuorumSilent);
     }
 
     [Fact]
