@@ -32,4 +32,22 @@ public sealed class ShortLogTests
         for (var i = 0; i < written; i++)
             Assert.Equal(i >= written - kept ? StoreFixture.Value(i, ValueBytes) : null, fixture.Get(i));
     }
+
+    [Fact]
+    public void Compaction_waits_after_a_start_but_frequent_starts_do_not_prevent_it()
+    {
+        using var fixture = new StoreFixture(StoreFixture.Small with { CompactionFloor = Floor });
+        var mostExcess = 0L;
+        for (var i = 1; i <= 8000; i++)
+        {
+            fixture.Put(i % 1000, StoreFixture.Value(i, ValueBytes));
+            mostExcess = Math.Max(mostExcess, fixture.Store.LogBytes - (2 * fixture.Store.LiveBytes));
+            if (i % 200 != 0)
+                continue;
+            fixture.Checkpoint();
+            fixture.Restart();
+        }
+
+        Assert.InRange(mostExcess, Floor / 2, Floor);
+    }
 }

@@ -46,6 +46,9 @@ internal sealed class HybridLogCompactor(
     // Bytes of records that are read at once. Few enough for the processor's cache and for reused buffers.
     private readonly int _readBytes = (int)Math.Min(512 << 10, store.Options.PageBytes / 4);
 
+    /// <summary>The entries that a start replays usually end below this address.</summary>
+    private readonly long _replayEnd = log.TailAddress + (store.Options.CompactionFloor / 4);
+
     private long _lastTail = log.TailAddress;
     private long _lastLive = store.LiveBytes;
     private long _sinceCheck;
@@ -97,6 +100,14 @@ internal sealed class HybridLogCompactor(
     /// <summary>True if copying the live records would free enough space.</summary>
     private bool IsWorthCopying => HasGarbage(tight: false) || (store.IsDiskTight && HasGarbage(tight: true));
 
+    /// <summary>
+    /// True if compaction should leave the time after a start to the replay, for which clients wait. The garbage may exceed its share only by a
+    /// fixed amount, however often the store starts.
+    /// </summary>
+    private bool CanWaitForReplay =>
+        log.TailAddress < _replayEnd && !IsUrgent
+        && store.LiveBytes > (store.LogBytes - (store.Options.CompactionFloor / 2)) * (1 - store.Options.MaxGarbage);
+
     /// <summary>Continues compaction after an entry, or starts it if necessary.</summary>
     public void StepAfterEntry()
     {
@@ -121,7 +132,7 @@ internal sealed class HybridLogCompactor(
         if (_end == 0)
         {
             TruncateIfCopied();
-            if (!isDue || !TryBegin())
+            if (!isDue || CanWaitForReplay || !TryBegin())
                 return;
         }
 
