@@ -11,6 +11,11 @@ groups=1
 ours() { "$bench" locks --endpoints "$ours" --seconds "$seconds" "$@"; }
 theirs() { "$directory/etcd-load" -endpoints "$theirs" -what lock -seconds "$seconds" "$@"; }
 
+# Not measured: .NET compiles the code of locks while it runs.
+seconds=10 ours --clients 64 >/dev/null
+seconds=10 ours --clients 1 >/dev/null
+theirs -clients 64 >/dev/null
+
 for round in $(seq "$rounds"); do
     echo "1 client:            RaftKv $(ours --clients 1)"
     echo "                     etcd   $(theirs -clients 1)"

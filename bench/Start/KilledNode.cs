@@ -36,6 +36,8 @@ internal sealed class KilledNode(string program, int keys, string directory) : I
         await LoadRun.PreloadAsync(load, overwritten, cancellation);
         RunningBytes = _server.Process.PeakResidentBytes;
         _server.Process.Kill();
+        if (Directory.Exists(Saved))
+            Directory.Delete(Saved, recursive: true);
         Directory.Move(Data, Saved);
     }
 

@@ -19,9 +19,10 @@ public static class RestartCommand
         var size = new Option<int?>("--size") { Description = "bytes of a value; by default 256, or 64 with more than a million keys" };
         var inOrder = new Option<bool>("--in-order") { Description = "create the keys in ascending instead of random order" };
         var rounds = new Option<int>("--rounds") { Description = "starts of each node", DefaultValueFactory = _ => 5 };
+        var reload = new Option<bool>("--reload") { Description = "load new nodes for each round, and kill them up to a tenth later" };
         var command = new Command("restart", "measure the start of a node after kill -9, in turns with an empty one and with another build")
         {
-            server, baseline, keys, overwrites, size, inOrder, rounds,
+            server, baseline, keys, overwrites, size, inOrder, rounds, reload,
         };
         command.SetAction(async (parsed, cancellation) =>
         {
@@ -35,7 +36,7 @@ public static class RestartCommand
             }
 
             var random = new Random(1);
-            int[] overwritten = [.. Enumerable.Range(0, further).Select(_ => random.Next(count))];
+            int[] overwritten = [.. Enumerable.Range(0, further + (further / 10)).Select(_ => random.Next(count))];
             int[] created = [.. Enumerable.Range(0, count)];
             if (!parsed.GetValue(inOrder))
                 random.Shuffle(created);
@@ -50,7 +51,7 @@ public static class RestartCommand
                     nodes.Add(new KilledNode(program.FullName, count, Path.Combine(directory, $"{nodes.Count}")));
                 }
 
-                await PeersConsole.ShowAsync(nodes.Count + parsed.GetValue(rounds), RunAsync, cancellation);
+                await PeersConsole.ShowAsync(parsed.GetValue(rounds), RunAsync, cancellation);
                 PeersConsole.For(Console.Out, Console.IsOutputRedirected).Write(TableOf(nodes));
                 return 0;
             }
@@ -62,15 +63,17 @@ public static class RestartCommand
 
             async Task RunAsync(Action<string> onStep, CancellationToken stop)
             {
-                foreach (var node in nodes)
-                {
-                    onStep($"writing {node.Keys} keys");
-                    await node.LoadAsync(node.Keys == 0 ? [] : created, node.Keys == 0 ? [] : overwritten, valueBytes, stop);
-                }
-
                 for (var round = 1; round <= parsed.GetValue(rounds); round++)
                 {
                     onStep($"round {round}");
+                    if (round == 1 || parsed.GetValue(reload))
+                    {
+                        // The moment of the kill decides how many entries are replayed, and how much garbage is read.
+                        var written = overwritten[..(round == 1 ? further : random.Next(further, overwritten.Length))];
+                        foreach (var node in nodes)
+                            await node.LoadAsync(node.Keys == 0 ? [] : created, node.Keys == 0 ? [] : written, valueBytes, stop);
+                    }
+
                     foreach (var node in nodes)
                         await node.RestartAsync(stop);
                 }
@@ -99,9 +102,12 @@ public static class RestartCommand
         return table;
     }
 
-    /// <summary>Returns the median of the ratios within each round.</summary>
-    private static string Ratio(KilledNode node, KilledNode other) =>
-        Figure(Median.Of(node.Restarts.Zip(other.Restarts, (one, two) => one.Seconds / two.Seconds)), "0.00");
+    /// <summary>Returns the median and the range of the ratios within each round.</summary>
+    private static string Ratio(KilledNode node, KilledNode other)
+    {
+        var ratios = node.Restarts.Zip(other.Restarts, (one, two) => one.Seconds / two.Seconds).ToList();
+        return string.Create(CultureInfo.InvariantCulture, $"{Median.Of(ratios):0.00} ({ratios.Min():0.00} to {ratios.Max():0.00})");
+    }
 
     private static string Figure(double figure, string format) => figure.ToString(format, CultureInfo.InvariantCulture);
 }
