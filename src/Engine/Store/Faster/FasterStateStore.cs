@@ -98,7 +98,20 @@ public sealed class FasterStateStore : IStateStore
         _memory = new LogMemory(_kv, _device, options);
         _window = new LogWindow(_kv.Log, _memory, _written, _device, options, _maintenance);
         _readBuffers = FasterInternals.Get(FasterInternals.Get(_kv, "hlog"), "bufferPool") as SectorAlignedBufferPool;
-        _session = manifest.Tail > 0 ? Recover(manifest) : _kv.For(new StoreFunctions()).NewSession<StoreFunctions>(SessionName);
+        try
+        {
+            _session = manifest.Tail > 0 ? Recover(manifest) : _kv.For(new StoreFunctions()).NewSession<StoreFunctions>(SessionName);
+        }
+        catch
+        {
+            // Running workers would keep the store's memory in the application that tries again.
+            _maintenance?.Dispose();
+            _writer?.Dispose();
+            _kv.Dispose();
+            _device.Dispose();
+            throw;
+        }
+
         _serial = manifest.Serial;
         _nextIncarnation = manifest.NextIncarnation;
         _evicted = new EvictedRecords(_device);
