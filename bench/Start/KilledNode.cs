@@ -18,8 +18,8 @@ internal sealed class KilledNode(string program, int keys, string directory) : I
 
     public int Keys => keys;
 
-    /// <summary>Peak resident memory before the kill.</summary>
-    public long RunningBytes { get; private set; }
+    /// <summary>Peak resident memory before each kill.</summary>
+    public List<double> RunningBytes { get; } = [];
 
     public List<(double Seconds, double ProcessorSeconds, double PeakBytes)> Restarts { get; } = [];
 
@@ -34,7 +34,7 @@ internal sealed class KilledNode(string program, int keys, string directory) : I
         var load = new LoadOptions { EndPoints = [new("127.0.0.1", _server.RespPort)], Size = size };
         await Task.WhenAll(Enumerable.Range(0, Clients).Select(client => CreateKeysAsync(load, created, client, cancellation)));
         await LoadRun.PreloadAsync(load, overwritten, cancellation);
-        RunningBytes = _server.Process.PeakResidentBytes;
+        RunningBytes.Add(_server.Process.PeakResidentBytes);
         _server.Process.Kill();
         if (Directory.Exists(Saved))
             Directory.Delete(Saved, recursive: true);

@@ -96,7 +96,7 @@ public static class RestartCommand
                 i + 2 < nodes.Count ? Ratio(node, nodes[i + 2]) : "",
                 Figure(Median.Of(node.Restarts.Select(restart => restart.ProcessorSeconds)), "0.00"),
                 Figure(Median.Of(node.Restarts.Select(restart => restart.PeakBytes)) / (1 << 20), "N0"),
-                Figure(node.RunningBytes >> 20, "N0"));
+                Figure(Median.Of(node.RunningBytes) / (1 << 20), "N0"));
         }
 
         return table;
