@@ -20,8 +20,8 @@ public sealed class OutcomeUnknownException(string message, RequestId request) :
     /// <summary>Id of the write, for <see cref="Tenant.GetOutcomeAsync"/> on any node.</summary>
     public RequestId Request { get; } = request;
 
-    /// <summary>True if the write is the second batch of a transaction whose conditions have failed.</summary>
-    internal bool IsFailureBranch { get; set; }
+    /// <summary>Meaning of the write for the request that sent it.</summary>
+    internal WriteRole Role { get; set; }
 }
 
 /// <summary>

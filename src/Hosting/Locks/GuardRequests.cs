@@ -35,11 +35,28 @@ internal static class GuardRequests
     {
         var keys = StrictText.Encode(prefix, nameof(prefix));
         client.CheckKey(keys);
-        // After a split, both halves of a partition have its guards.
+        // After a split, both halves of a partition have its guards. Only the guard in the partition with the keys has an effect.
+        var (hasKeys, isRemoved) = (false, false);
         var removal = new PartitionRequest<ResultStatus>(
-            client, OperationKind.Write, operation => SetGuardCommand.Encode(operation.Command, keys, [], isGuarded: false), ReadStatus);
-        var statuses = await removal.AskAllAsync(static (status, _) => status, cancellationToken).ConfigureAwait(false);
-        return statuses.Contains(ResultStatus.Ok);
+            client, OperationKind.Write, operation => SetGuardCommand.Encode(operation.Command, keys, [], isGuarded: false), ReadStatus)
+        {
+            BeforeStep = walk => hasKeys = walk.Covers(client.Keys.HashOf(keys)),
+        };
+        try
+        {
+            return (await removal.AskAllAsync(NoteRemoval, cancellationToken).ConfigureAwait(false)).Contains(ResultStatus.Ok);
+        }
+        catch (OutcomeUnknownException unknown)
+        {
+            unknown.Role = isRemoved ? WriteRole.Trailing : hasKeys ? WriteRole.Deciding : WriteRole.Incidental;
+            throw;
+        }
+
+        ResultStatus NoteRemoval(ResultStatus status, PartitionWalk _)
+        {
+            isRemoved |= hasKeys && status == ResultStatus.Ok;
+            return status;
+        }
     }
 
     public static async Task<IReadOnlyList<GuardDescription>> ListGuardsAsync(this TenantClient client, CancellationToken cancellationToken = default)

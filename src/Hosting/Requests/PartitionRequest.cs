@@ -22,6 +22,9 @@ internal sealed class PartitionRequest<T>(TenantClient client, OperationKind kin
     /// <summary>True for a query that carries the log time of its group. If another group answers, it is repeated as after a split.</summary>
     public bool HasLogTime { get; init; }
 
+    /// <summary>Called before <see cref="AskAllAsync"/> asks a partition, while the walk stands at that partition.</summary>
+    public Action<PartitionWalk>? BeforeStep { get; init; }
+
     /// <summary>Asks all partitions, one after the other.</summary>
     /// <param name="select">Converts an answer while the walk stands at its partition.</param>
     /// <param name="cancellationToken">Ends the walk.</param>
@@ -41,6 +44,7 @@ internal sealed class PartitionRequest<T>(TenantClient client, OperationKind kin
             // The walk begins again if the tenant was replaced.
             if (walk.Position.Start == 0)
                 items.Clear();
+            BeforeStep?.Invoke(walk);
             var (isSplit, answer) = await SendAsync(operation, walk.Layout, cancellationToken).ConfigureAwait(false);
             isRepeated = isSplit;
             if (isSplit)

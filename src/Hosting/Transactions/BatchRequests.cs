@@ -65,7 +65,7 @@ internal static class BatchRequests
             }
             catch (OutcomeUnknownException unknown)
             {
-                unknown.IsFailureBranch = true;
+                unknown.Role = WriteRole.Failure;
                 throw;
             }
         }

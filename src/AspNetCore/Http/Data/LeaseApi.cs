@@ -17,6 +17,8 @@ internal static class LeaseApi
         {
             var request = await ReadAsync(context);
             var options = new LockOptions { TimeToLive = LockRequest.ToTimeToLive(request.TtlMs), Wait = TimeSpan.Zero };
+            // LockAcquisition asks for the outcome itself, and follows it with other writes.
+            RequestNotes.SetWriteRole(context, WriteRole.None);
             var state = await tenants.Open(name)
                 .AcquireLockAsync(LockApi.NameOf(context), $"lease-{Guid.NewGuid():N}", options, context.RequestAborted);
             return state.IsHeld ? ApiResponse.Created(state)
@@ -32,8 +34,10 @@ internal static class LeaseApi
             if (request.Token == 0)
                 throw new ArgumentException("The body must contain the token of the lease: {\"token\":17}.");
             var (tenant, lease) = (tenants.Open(name), new LockToken(LockApi.NameOf(context), request.Token));
+            RequestNotes.SetWriteRole(context, WriteRole.Attempt);
             if (!await tenant.KeepLeaseAsync(lease, LockRequest.ToTimeToLive(request.TtlMs), context.RequestAborted))
                 throw HasEnded();
+            RequestNotes.SetWriteRole(context, WriteRole.Last);
             if (request.Key is { } key)
                 await tenant.PutAsync(key, request.Value, new WriteOptions { Lease = lease }, context.RequestAborted);
             return ApiResponse.NoContent;

@@ -1,5 +1,6 @@
 using System.Globalization;
 using Microsoft.AspNetCore.Http.Features;
+using RaftKv.Hosting;
 using RaftKv.Hosting.Locks;
 using RaftKv.Hosting.Tenants;
 
@@ -54,6 +55,8 @@ internal static class LockApi
                 IsShared = request.Shared,
                 Permits = request.Permits,
             };
+            // No write decides: another owner's release can grant the lock, and LockAcquisition releases a failed claim in the background.
+            RequestNotes.SetWriteRole(context, WriteRole.None);
             var state = await ApiResponse.WaitAsync(context,
                 cancellation => tenants.Open(name).AcquireLockAsync(@lock, request.Owner, options, cancellation));
             return state.IsHeld ? ApiResponse.Ok(state)
@@ -72,6 +75,7 @@ internal static class LockApi
         {
             var @lock = NameOf(context);
             var request = await ReadAsync(context);
+            RequestNotes.SetWriteRole(context, WriteRole.Attempt);
             var state = await tenants.Open(name).RenewLockAsync(@lock, request.Owner, request.TimeToLive, cancellationToken: context.RequestAborted);
             return state.IsHeld ? ApiResponse.Ok(state)
                 : throw new ProblemException(new(ProblemCode.LockLost, $"'{request.Owner}' no longer holds the lock.") { Lock = state });

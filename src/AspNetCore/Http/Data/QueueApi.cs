@@ -62,7 +62,8 @@ internal static class QueueApi
         {
             var query = new ByteQuery(context);
             var queue = Open(context, tenants.Open(name), query);
-            return ApiResponse.Ok(new RetryResponse(query.BytesOf(Id.Name) is null ? await RetryAllAsync(queue, context.RequestAborted)
+            RequestNotes.SetWriteRole(context, WriteRole.Attempt);
+            return ApiResponse.Ok(new RetryResponse(query.BytesOf(Id.Name) is null ? await RetryAllAsync(context, queue)
                 : await queue.RetryDeadLetterAsync(IdOf(query), context.RequestAborted) ? 1 : throw IsMissing(isDead: true)));
         })).WithMetadata(new RouteDescription(AuditTrail.RetryDeadLetters, "Puts dead letters back into their queue.", typeof(RetryResponse))
         {
@@ -71,6 +72,7 @@ internal static class QueueApi
         routes.MapPost("/v1/tenants/{name}/queues/{queue}/discard", (HttpContext context, string name) => ApiResponse.WriteAsync(context, async () =>
         {
             var query = new ByteQuery(context);
+            RequestNotes.SetWriteRole(context, WriteRole.Attempt);
             return await Open(context, tenants.Open(name), query).DeadLetters.RemoveAsync(IdOf(query), context.RequestAborted)
                 ? ApiResponse.NoContent : throw IsMissing(isDead: true);
         })).WithMetadata(new RouteDescription(AuditTrail.DiscardDeadLetter, "Deletes a dead letter.") { Parameters = [Id] });
@@ -101,13 +103,18 @@ internal static class QueueApi
     }
 
     /// <summary>A failure after the first step must not say that nothing was changed.</summary>
-    private static async Task<long> RetryAllAsync(TenantQueue<string> queue, CancellationToken cancellation)
+    private static async Task<long> RetryAllAsync(HttpContext context, TenantQueue<string> queue)
     {
         var retried = 0L;
         try
         {
             return await ApiResponse.LimitTimeAsync(
-                late => queue.RetryDeadLettersAsync(count => retried = count, late), "some dead letters are left", cancellation);
+                late => queue.RetryDeadLettersAsync(count => retried = count, late), "some dead letters are left", context.RequestAborted);
+        }
+        catch (OutcomeUnknownException) when (retried > 0)
+        {
+            RequestNotes.SetWriteRole(context, WriteRole.Middle);
+            throw;
         }
         catch (RaftKvException e) when (retried > 0 && Problem.Of(e).Outcome == ProblemOutcome.Refused)
         {

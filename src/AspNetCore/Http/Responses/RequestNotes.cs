@@ -5,7 +5,7 @@ namespace RaftKv.AspNetCore.Http;
 /// <summary>Keeps facts about a request for its middleware, such as <see cref="ActionLog"/>.</summary>
 internal static class RequestNotes
 {
-    private static readonly object BodyKey = new(), ProblemKey = new(), UnknownWriteKey = new();
+    private static readonly object BodyKey = new(), ProblemKey = new(), UnknownWriteKey = new(), WriteRoleKey = new();
 
     /// <summary>Stores the body of a request for the log. Requests of administrators contain no tokens.</summary>
     public static void SetBody(HttpContext context, byte[] body) => context.Items[BodyKey] = body;
@@ -22,6 +22,11 @@ internal static class RequestNotes
         if (context.Items.TryGetValue(UnknownWriteKey, out var handler))
             ((Action<OutcomeUnknownException>)handler!)(error);
     }
+
+    /// <summary>Sets the role of the request's next writes. It replaces <see cref="OutcomeUnknownException.Role"/>.</summary>
+    public static void SetWriteRole(HttpContext context, WriteRole role) => context.Items[WriteRoleKey] = role;
+
+    public static WriteRole? FindWriteRole(HttpContext context) => context.Items.TryGetValue(WriteRoleKey, out var role) ? (WriteRole?)role : null;
 
     public static byte[]? FindBody(HttpContext context) => context.Items.TryGetValue(BodyKey, out var body) ? (byte[]?)body : null;
 

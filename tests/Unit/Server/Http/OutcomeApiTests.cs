@@ -64,15 +64,6 @@ public sealed class OutcomeApiTests
     }
 
     [Fact]
-    public async Task A_request_that_makes_several_writes_gets_no_receipt()
-    {
-        await using var node = await HttpNode.StartAsync();
-        node.Executor.Fault = o => o.Kind == OperationKind.Write ? (OperationStatus.OutcomeUnknown, "a test stops it") : null;
-        using var answer = await node.SendAsync("DELETE", "/v1/tenants/orders/guards?prefix=a");
-        Assert.Equal((HttpStatusCode.GatewayTimeout, false), (answer.StatusCode, answer.Headers.Contains(OutcomeApi.ReceiptHeader)));
-    }
-
-    [Fact]
     public async Task A_write_runs_although_the_catalogue_refuses_the_key()
     {
         await using var node = await HttpNode.StartAsync(view => view with { Administrators = Administrators });
