@@ -101,6 +101,9 @@ public sealed class RaftCore
     /// <summary>True while this leader waits for busy followers.</summary>
     internal bool IsQuorumSilent => _state.Leadership is { IsQuorumSilent: true };
 
+    /// <inheritdoc cref="Leader.HasUnreportedWait"/>
+    internal bool HasUnreportedWait => _state.Leadership is { HasUnreportedWait: true };
+
     /// <summary>Time of the latest message from a leader, in any term. A long time ago if there was none.</summary>
     public long LeaderHeardAt => _state.Follower.HeardAt;
 

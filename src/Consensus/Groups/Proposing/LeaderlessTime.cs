@@ -47,7 +47,7 @@ internal sealed class LeaderlessTime(RaftCore core, StateMachine machine, Replic
     {
         var answered = core.QuorumContactAt;
         LeaderSeenAt = Math.Max(LeaderSeenAt, Math.Max(answered, core.LeaderHeardAt));
-        if (answered != long.MinValue && core.TimeWithoutQuorum == 0)
+        if (answered != long.MinValue && !core.HasUnreportedWait)
             RecordLed(core.Term, LogTimeAt(answered));
     }
 

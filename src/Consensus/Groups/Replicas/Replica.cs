@@ -301,7 +301,7 @@ internal sealed class Replica : IReplicaAccess
         }
     }
 
-    public void OnWriteForwarded()
+    public void WakeForRequest()
     {
         if (!Core.IsQuiescent)
             return;

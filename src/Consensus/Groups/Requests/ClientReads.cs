@@ -157,7 +157,7 @@ internal sealed class ClientReads
             Sometimes.Reached(Sometimes.LeaseRefusedBehindCommit);
         // The difference between two contexts tells the leader the number of reads (RequestOrigins).
         var context = _lastContext + (ulong)_newReads.Count;
-        if (_core.ReadIndex(context, now) != ReadIndexStatus.Pending)
+        if (!TryRequestReadIndex(context, now))
             return;
         _lastContext = context;
         // After a refusal the request leaves with the next message or sweep, because the node would refuse again at once.
@@ -681,20 +681,26 @@ internal sealed class ClientReads
         operations.Clear();
     }
 
+    private bool TryRequestReadIndex(ulong context, long now)
+    {
+        _replica.WakeForRequest();
+        return _core.ReadIndex(context, now) == ReadIndexStatus.Pending;
+    }
+
     /// <summary>Sends the read index request again, with the same context, so that a late answer still counts.</summary>
     private void RepeatReadIndexIfDue(ReadIndexRound round, long now)
     {
         if (now < round.ResendAt)
         {
             // A new leader is asked as soon as it can answer.
-            if (round.HasLostLeader && _core.ReadIndex(round.Context, now) == ReadIndexStatus.Pending)
+            if (round.HasLostLeader && TryRequestReadIndex(round.Context, now))
                 (round.HasLostLeader, HasLeftOver) = (false, true);
             return;
         }
 
         Sometimes.Reached(Sometimes.ReadAskedAgain);
         round.OnResent(now);
-        if (_core.ReadIndex(round.Context, now) == ReadIndexStatus.Pending)
+        if (TryRequestReadIndex(round.Context, now))
             (round.HasLostLeader, HasLeftOver) = (false, true);
         else
             round.IsRefused = true;

@@ -75,7 +75,7 @@ internal sealed class ForwardedWrites
         _requests.Add(operation.ForwardedAs, operation);
         var trace = group.FeatureLevel >= ForwardCodec.TraceLevel ? operation.Trace : default;
         group.Outbox.AddForward(leader, group.Group, operation.ForwardedAs, operation.Command.Span, isFirst, trace);
-        (group as IReplicaAccess)?.OnWriteForwarded();
+        (group as IReplicaAccess)?.WakeForRequest();
         return true;
     }
 

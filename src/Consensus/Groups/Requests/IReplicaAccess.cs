@@ -35,8 +35,8 @@ internal interface IReplicaAccess : IGroupAccess
     /// <summary>Runs a command in slices, and takes ownership of it. The replica must not be busy.</summary>
     void RunInSlices(LongCommand command);
 
-    /// <summary>Ends quiescence. Without its election timer, the replica would not replace a leader whose thread hangs.</summary>
-    void OnWriteForwarded();
+    /// <summary>Wakes a quiescent follower. Without its election timer, it would not replace a leader whose thread hangs.</summary>
+    void WakeForRequest();
 
     /// <summary>Makes the shard process the replica in the current turn.</summary>
     void Schedule();

@@ -155,6 +155,8 @@ internal sealed class PeerRequests(IReplicaAccess replica, ShardContext context)
         _origins.CountForwarded(peer);
         if (isFirst)
             OnMarkedFirst(peer, request);
+        // A node without a replica asks the followers when the leader does not answer.
+        replica.WakeForRequest();
         if (command.IsEmpty)
             Decline(peer, request);
         else if (CanRelay(peer, request, command))

@@ -37,7 +37,7 @@ internal sealed class Election
         && _state.Now - _state.Follower.HeardAt < _state.Options.BusyTimeout && _answeredSilence != _state.Follower.HeardAt;
 
     /// <summary>
-    /// The election timer has expired. A connected leader may be busy, or may have stepped down. So it alone gets a pre-vote request first,
+    /// The election timer has expired. A connected leader may be busy, or may have stepped down. So it gets a pre-vote request first,
     /// which it answers in the second case (BusyPeerTests).
     /// </summary>
     public void OnTimeout()
@@ -46,6 +46,13 @@ internal sealed class Election
         {
             Campaign();
             return;
+        }
+
+        // The first request also wakes quiescent voters, so that they notice the silence too. Their answers do not count.
+        foreach (var voter in OtherVoters())
+        {
+            if (voter != _state.LeaderId && _askedSilence != _state.Follower.HeardAt)
+                RequestPreVote(voter);
         }
 
         _askedSilence = _state.Follower.HeardAt;

@@ -39,6 +39,7 @@ internal sealed class Leader
     private long _heartbeatAt;
     private long _heartbeatToAllAt = long.MinValue;
     private long _oldLeaseUntil;
+    private ulong _reportIndex;
     private long _renewLeaseUntil = long.MinValue;
 
     public Leader(RaftState state, long oldLeaseUntil)
@@ -73,6 +74,9 @@ internal sealed class Leader
     public long TimeWithoutQuorum => _quorum.TimeWithoutQuorum;
 
     public bool IsQuorumSilent => _quorum.IsSilent;
+
+    /// <summary>True from a wait for busy followers until its report is committed. Before that, the report can be lost with this leader.</summary>
+    public bool HasUnreportedWait => TimeWithoutQuorum > 0 || Log.CommitIndex < _reportIndex;
 
     /// <summary>See <see cref="RaftCore.IsQuorumShortOfSpace"/>.</summary>
     public bool IsQuorumShortOfSpace =>
@@ -119,13 +123,18 @@ internal sealed class Leader
         Replicator.HasWork = true;
     }
 
-    public void OnWaitReported() => _quorum.OnReported();
+    public void OnWaitReported()
+    {
+        if (TimeWithoutQuorum > 0)
+            _reportIndex = Log.LastIndex;
+        _quorum.OnReported();
+    }
 
     /// <summary>
     /// Returns 0 instead of a log time while a wait for busy followers is not reported. Replicas take the time of a heartbeat or an
     /// entry as one until which locks could be renewed.
     /// </summary>
-    public long WithholdUntilReport(long logTime) => TimeWithoutQuorum > 0 ? 0 : logTime;
+    public long WithholdUntilReport(long logTime) => HasUnreportedWait ? 0 : logTime;
 
     public void OnDeposed()
     {

@@ -406,6 +406,19 @@ public sealed class GroupTests
     /// while the log time follows the wall clocks.
     /// </summary>
     [Fact]
+    public void A_node_without_a_replica_gets_the_hung_leader_of_a_quiescent_group_replaced() =>
+    Stage.Play(Stage.Nodes(4) with { QuiesceAfter = Second / 4 }, stage =>
+    {
+        var outside = HoldElsewhere(stage);
+        stage.AskUntilDone(outside, 2, "SET", "k", "1");
+        stage.Pass(10 * Second);
+        var began = stage.Now;
+        Stage.StallTurn(stage.AwaitLeader(2), 20 * Second);
+        stage.AskUntilDone(outside, 2, "SET", "k", "2");
+        Stage.Assert(stage.Now < began + (10 * Second), "the write waited for the hung leader");
+    });
+
+    [Fact]
     public void A_node_without_a_replica_never_tells_more_time_to_live_than_was_given() => Stage.Play(Stage.Nodes(4), stage =>
     {
         var outside = HoldElsewhere(stage);

@@ -268,8 +268,23 @@ public sealed class LockOutageTests
         stage.Until(() => Stage.Replica(leader).Core.IsQuiescent, "the group is quiescent");
         Stage.StallTurn(leader, 20 * Second);
         _ = stage.Write(others[0], "k", "v");
-        stage.Pass(4500 * Millisecond);
+        stage.Pass(3700 * Millisecond);
         Stage.Assert(others.Any(machine => Stage.Replica(machine).Core.Role == RaftRole.Leader), "the hung leader was not replaced");
+    });
+
+    [Fact]
+    public void A_read_at_a_hung_leader_does_not_turn_the_idle_time_into_an_outage() =>
+    Stage.Play(Stage.Nodes(3) with { QuiesceAfter = 300 * Millisecond }, stage =>
+    {
+        stage.Pass(10 * Second);
+        var leader = stage.AwaitLeader();
+        var reader = stage.Others(leader)[0];
+        Acquire(stage, leader, "a", 12_000);
+        stage.Pass(9 * Second);
+        Stage.StallTurn(leader, 30 * Second);
+        stage.AskUntilDone(reader, "GET", "k");
+        stage.Pass(4 * Second);
+        Acquire(stage, reader, "b");
     });
 
     private static ulong Acquire(Stage stage, Machine machine, string owner, int timeToLive = TimeToLive)

@@ -16,7 +16,11 @@ public class BusyPeerTests() : CoreFixture(new RaftOptions { Self = 3, BusyTimeo
     public void A_follower_keeps_a_busy_leader_until_the_busy_timeout()
     {
         HearLeader();
-        Pass(2990);
+        Pass(600);
+        Assert.Equal([1UL, 2UL], _asked.Order());
+        Step(new PreVoteResponse { From = 2, To = 3, Term = 2, IsGranted = true });
+        _asked.Clear();
+        Pass(2390);
         Assert.Equal(RaftRole.Follower, Node.Role);
         Assert.Equal([1UL], _asked);
         Pass(610);
@@ -84,9 +88,13 @@ public class BusyPeerTests() : CoreFixture(new RaftOptions { Self = 3, BusyTimeo
         Acknowledge(1, 1);
         Pass(50);
         Assert.Equal(0, _sentLogTime);
+        Propose([1], out var report);
         Node.OnWaitReported();
         Pass(50);
-        Assert.InRange(_sentLogTime, 440, 490);
+        Assert.Equal(0, _sentLogTime);
+        Acknowledge(1, report);
+        Pass(50);
+        Assert.InRange(_sentLogTime, 490, 540);
     }
 
     [Fact]
