@@ -9,7 +9,12 @@ public class RaftKvException(string message) : Exception(message);
 /// The request had no effect and never will have: no leader accepted it in time, the node is overloaded or stopping, or
 /// <see cref="Tenant.GetOutcomeAsync"/> cancelled it. The request can be repeated safely.
 /// </summary>
-public class UnavailableException(string message) : RaftKvException(message);
+/// <remarks>If the request was for a lock or lease, the cluster can still grant it. The node then releases it in the background.</remarks>
+public class UnavailableException(string message) : RaftKvException(message)
+{
+    /// <summary>True if the claim for a lock may exist until its release in the background, or until its time to live has passed.</summary>
+    internal bool MayLeaveClaim { get; set; }
+}
 
 /// <summary>
 /// The deadline passed after a leader may have received the write, so the write may have taken effect, or can still do

@@ -51,6 +51,10 @@ internal static class GuardRequests
             unknown.Role = isRemoved ? WriteRole.Trailing : hasKeys ? WriteRole.Deciding : WriteRole.Incidental;
             throw;
         }
+        catch (RaftKvException) when (isRemoved)
+        {
+            return true;
+        }
 
         ResultStatus NoteRemoval(ResultStatus status, PartitionWalk _)
         {

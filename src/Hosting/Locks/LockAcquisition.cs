@@ -87,9 +87,8 @@ internal sealed class LockAcquisition(ILockCommands commands, LockRenewer renewe
         }
         catch (Exception e) when (e is RaftKvException or OperationCanceledException)
         {
-            // Releases in the background: the cluster may not answer, and the caller has waited long enough.
             if (_answer.IsHeld || _answer.IsWaiting)
-                _ = ReleaseAsync();
+                Abandon(e);
             throw;
         }
 
@@ -142,7 +141,10 @@ internal sealed class LockAcquisition(ILockCommands commands, LockRenewer renewe
         {
             _ = ReleaseLateGrantAsync(answer);
             throw new UnavailableException(
-                $"The cluster did not answer the request for lock {name} within {time.TotalMilliseconds:0} ms; a late grant is released at once.");
+                $"The cluster did not answer the request for lock {name} within {time.TotalMilliseconds:0} ms; a late grant is released at once.")
+            {
+                MayLeaveClaim = true,
+            };
         }
         catch (OperationCanceledException) when (cancellationToken.IsCancellationRequested)
         {
@@ -169,9 +171,29 @@ internal sealed class LockAcquisition(ILockCommands commands, LockRenewer renewe
                 // A refused command is sent again, for its refusal. The owner can hold the lock from an earlier call,
                 // which this one must neither return nor release.
                 if (outcome.TookEffect || outcome.Kind == OutcomeKind.Unknown)
-                    return await commands.RenewAsync(default).ConfigureAwait(false);
+                    return await ReadLostAnswerAsync(outcome).ConfigureAwait(false);
             }
         }
+    }
+
+    private async Task<LockState> ReadLostAnswerAsync(Outcome outcome)
+    {
+        try
+        {
+            return await commands.RenewAsync(default).ConfigureAwait(false);
+        }
+        catch (RaftKvException e) when (outcome.TookEffect)
+        {
+            Abandon(e);
+            throw;
+        }
+    }
+
+    /// <summary>Releases the claim in the background: the cluster may not answer, and the caller has waited long enough.</summary>
+    private void Abandon(Exception cause)
+    {
+        (cause as UnavailableException)?.MayLeaveClaim = true;
+        _ = ReleaseAsync();
     }
 
     /// <summary>

@@ -38,8 +38,19 @@ internal static class LeaseApi
             if (!await tenant.KeepLeaseAsync(lease, LockRequest.ToTimeToLive(request.TtlMs), context.RequestAborted))
                 throw HasEnded();
             RequestNotes.SetWriteRole(context, WriteRole.Last);
-            if (request.Key is { } key)
-                await tenant.PutAsync(key, request.Value, new WriteOptions { Lease = lease }, context.RequestAborted);
+            try
+            {
+                if (request.Key is { } key)
+                    await tenant.PutAsync(key, request.Value, new WriteOptions { Lease = lease }, context.RequestAborted);
+            }
+            catch (Exception e) when (e is RaftKvException or ArgumentException && Problem.Of(e) is { Outcome: ProblemOutcome.Refused } refusal)
+            {
+                throw new ProblemException(refusal with
+                {
+                    Outcome = ProblemOutcome.Unknown, Detail = $"The lease was renewed, but the key was refused: {refusal.Detail}",
+                });
+            }
+
             return ApiResponse.NoContent;
         })).WithMetadata(new RouteDescription("keepLease", "Keeps a lease, and can write a key that ends with it.") { Body = typeof(LeaseRequest) });
         routes.MapDelete("/v1/tenants/{name}/leases/{lease}", (HttpContext context, string name) => ApiResponse.WriteAsync(context, async () =>

@@ -32,7 +32,7 @@ internal sealed record Problem(ProblemCode Code, string Detail)
     public int Status { get; init; } = StatusOf(Code);
 
     /// <summary>Whether the request changed something.</summary>
-    public ProblemOutcome Outcome => Code is ProblemCode.OutcomeUnknown or ProblemCode.NotFinished or ProblemCode.InternalError
+    public ProblemOutcome Outcome { get; init; } = Code is ProblemCode.OutcomeUnknown or ProblemCode.NotFinished or ProblemCode.InternalError
         ? ProblemOutcome.Unknown : ProblemOutcome.Refused;
 
     /// <summary>True if the same request may succeed later, and repeating it does no harm.</summary>
@@ -54,6 +54,8 @@ internal sealed record Problem(ProblemCode Code, string Detail)
         ProblemException e => e.Problem,
         JsonException e => new(ProblemCode.InvalidRequest, $"the body is invalid: {e.Message}"),
         OutcomeUnknownException e => new(ProblemCode.OutcomeUnknown, e.Message) { Request = e.Request.ToString() },
+        UnavailableException { MayLeaveClaim: true } => new(
+            ProblemCode.OutcomeUnknown, "The cluster has not confirmed the lock or lease. If it was granted, this node tries to release it."),
         BadHttpRequestException { StatusCode: StatusCodes.Status413PayloadTooLarge } => new(ProblemCode.TooLong, failure.Message),
         BadHttpRequestException e => new(ProblemCode.InvalidRequest, e.Message) { Status = e.StatusCode },
         _ => new(CodeOf(failure), failure.Message.Split(" (Parameter ")[0]),

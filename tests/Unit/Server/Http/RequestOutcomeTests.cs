@@ -134,6 +134,42 @@ public sealed class RequestOutcomeTests : IAsyncLifetime
         Assert.Equal((HttpStatusCode.GatewayTimeout, false), (answer.StatusCode, answer.Headers.Contains(OutcomeApi.ReceiptHeader)));
     }
 
+    [Fact]
+    public async Task A_grant_that_cannot_be_confirmed_is_unknown_and_is_released()
+    {
+        await LoseWriteAsync(1, isApplied: true);
+        var lose = _node.Executor.Fault!;
+        _node.Executor.Fault = o => CommandEnvelope.Kind(o.Command.Span) == CommandKind.RenewLock ? (OperationStatus.Unavailable, "no") : lose(o);
+        using var answer = await SendAsync("POST", "locks/a", """{"owner":"me","ttlMs":3600000}""");
+        Assert.Equal(HttpStatusCode.GatewayTimeout, answer.StatusCode);
+        Assert.True((await Orders.AcquireLockAsync("a", "other", new LockOptions { Wait = TimeSpan.FromSeconds(30) })).IsHeld);
+    }
+
+    [Fact]
+    public async Task The_removal_of_a_guard_is_refused_only_if_the_guard_stays()
+    {
+        foreach (var prefix in "abcdef".Select(tag => $"{{{tag}}}"))
+        {
+            using var added = await SendAsync("PUT", "guards", $$"""{"prefix":"{{prefix}}/","lock":"{{prefix}}lock"}""");
+            RefuseWrite(Partitions);
+            using var answer = await SendAsync("DELETE", $"guards?prefix={prefix}/", null);
+            Assert.NotEqual(answer.IsSuccessStatusCode, (await Orders.ListGuardsAsync()).Any(guard => guard.Prefix == $"{prefix}/"));
+        }
+    }
+
+    [Fact]
+    public async Task The_refusal_of_a_key_names_the_renewal_before_it()
+    {
+        var token = await AcquireAsync();
+        RefuseWrite(2);
+        using var answer = await SendAsync("PUT", "leases/a", $$"""{"token":{{token}},"key":"{a}k"}""");
+        Assert.Equal(HttpStatusCode.ServiceUnavailable, answer.StatusCode);
+        Assert.StartsWith("The lease was renewed", await answer.Content.ReadAsStringAsync(), StringComparison.Ordinal);
+    }
+
+    private void RefuseWrite(int write) => _node.Executor.Fault = o =>
+        o.Kind == OperationKind.Write && o.Route != PartitionRoute.Catalogue && --write == 0 ? (OperationStatus.Unavailable, "no") : null;
+
     private async Task<ulong> AcquireAsync() =>
         (await Orders.AcquireLockAsync("a", "me", new LockOptions { TimeToLive = TimeSpan.FromHours(1) })).FencingToken;
 
