@@ -16,13 +16,6 @@ internal static class CheckpointLoader
     /// <summary>Bytes of log for each record of a batch. So the batches of a short log take little memory.</summary>
     private const int LogBytesPerBatchRecord = 8 << 10;
 
-    /// <summary>The system provides about this much memory while FASTER recovers. More would delay the worker's first batch.</summary>
-    private const long MaxPreparedBytes = 64 << 20;
-
-    /// <summary>Lets the worker request memory that <see cref="LoadRecords"/> will fill, while it has nothing else to do.</summary>
-    public static void PreparePages(StoreManifest manifest, LogMemory memory, long bytes, WorkerThread? worker) =>
-        worker?.Post(() => memory.Populate(Math.Max(manifest.Begin, manifest.Tail - Math.Min(bytes, MaxPreparedBytes)), manifest.Tail));
-
     /// <summary>Lets FASTER recover from the manifest's metadata, without reading the log.</summary>
     public static unsafe void RecoverMetadata(FasterKV<SpanByte, SpanByte> kv, CheckpointMetadata metadata, StoreManifest manifest)
     {

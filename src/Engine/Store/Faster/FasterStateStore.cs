@@ -620,7 +620,6 @@ public sealed class FasterStateStore : IStateStore
     /// <summary>Lets FASTER continue at the manifest's tail, and verifies the result.</summary>
     private ClientSession<SpanByte, SpanByte, Empty, ReadResult, Empty, StoreFunctions> Recover(StoreManifest manifest)
     {
-        CheckpointLoader.PreparePages(manifest, _memory, Math.Min(_window.Limit, Options.MemoryBytes - Options.PageBytes), _maintenance);
         CheckpointLoader.RecoverMetadata(_kv, _metadata, manifest);
         var session = _kv.For(new StoreFunctions()).ResumeSession<StoreFunctions>(SessionName, out var commit);
         if (commit.UntilSerialNo != manifest.Serial || _kv.Log.TailAddress != manifest.Tail)

@@ -90,14 +90,8 @@ internal sealed unsafe class LogMemory : IObserver<IFasterScanIterator<SpanByte,
         var tail = _log.TailAddress;
         var nextPage = (tail & -_pageBytes) + _pageBytes;
         var start = tail + bytes <= nextPage ? tail : nextPage;
-        Populate(start & -_stepBytes, start + bytes + _stepBytes - 1);
-    }
-
-    /// <summary>Requests the memory of the whole steps between two addresses.</summary>
-    public void Populate(long from, long to)
-    {
         // In steps, because each call locks the address space of the process.
-        for (var step = (from + _stepBytes - 1) & -_stepBytes; step + _stepBytes <= to; step += _stepBytes)
+        for (var step = start & -_stepBytes; step < start + bytes; step += _stepBytes)
             MemoryAdvice.Populate(_ring.AddressOf(step % _ringBytes), _stepBytes);
     }
 
