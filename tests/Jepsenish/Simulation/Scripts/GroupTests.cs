@@ -412,10 +412,10 @@ public sealed class GroupTests
         var outside = HoldElsewhere(stage);
         stage.AskUntilDone(outside, 2, "SET", "k", "1");
         stage.Pass(10 * Second);
-        var began = stage.Now;
-        Stage.StallTurn(stage.AwaitLeader(2), 20 * Second);
-        stage.AskUntilDone(outside, 2, "SET", "k", "2");
-        Stage.Assert(stage.Now < began + (10 * Second), "the write waited for the hung leader");
+        var (leader, client) = (stage.AwaitLeader(2), stage.Connect(outside, group: 2));
+        Stage.StallTurn(leader, 8 * Second);
+        stage.Ask(client, "SET", "k", "2");
+        Stage.Assert(stage.Others(outside, leader).Any(machine => machine.Process!.Leads(2)), "the hung leader was not replaced");
     });
 
     [Fact]

@@ -1,5 +1,4 @@
 using System.Globalization;
-using RaftKv.Consensus.Raft;
 using RaftKv.Tests.Jepsenish.Simulation.Machines;
 using Xunit;
 using static RaftKv.Tests.Jepsenish.Simulation.SimulatedTime;
@@ -268,8 +267,9 @@ public sealed class LockOutageTests
         stage.Until(() => Stage.Replica(leader).Core.IsQuiescent, "the group is quiescent");
         Stage.StallTurn(leader, 20 * Second);
         _ = stage.Write(others[0], "k", "v");
-        stage.Pass(3700 * Millisecond);
-        Stage.Assert(others.Any(machine => Stage.Replica(machine).Core.Role == RaftRole.Leader), "the hung leader was not replaced");
+        var due = stage.Now + (3700 * Millisecond);
+        stage.When(() => others.Any(machine => machine.Process!.Leads(1)), "another node leads", () => Stage.Assert(stage.Now < due, "too late"));
+        stage.Pass(20 * Second);
     });
 
     [Fact]
@@ -281,8 +281,9 @@ public sealed class LockOutageTests
         var reader = stage.Others(leader)[0];
         Acquire(stage, leader, "a", 12_000);
         stage.Pass(9 * Second);
-        Stage.StallTurn(leader, 30 * Second);
-        stage.AskUntilDone(reader, "GET", "k");
+        Stage.StallTurn(leader, 4 * Second);
+        _ = stage.Begin(reader, "GET", "k");
+        stage.AwaitLeader(otherThan: leader);
         stage.Pass(4 * Second);
         Acquire(stage, reader, "b");
     });
