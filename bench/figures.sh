@@ -20,7 +20,7 @@ part_queue() { bench queue --workers 1,64 --warm-up 20; }
 part_shards() { bench compare "$server" "$server" --seconds 1 --new-arguments "--shards 2"; }
 part_elements() { bench elements --server "$server"; }
 part_memory() { bench memory --server "$server"; }
-part_restart() { bench restart --server "$server" --rounds 15 --reload; }
+part_restart() { bench restart --server "$server" --rounds 11 --reload; }
 part_neighbour() { bench neighbour --server "$server" --rounds 1 --seconds 6; }
 part_client() { bench client --server "$server" --rounds 40; }
 part_customers() { bench customers; }

@@ -42,14 +42,15 @@ internal sealed class KilledNode(string program, int keys, string directory) : I
     }
 
     /// <summary>Measures a start. It uses a copy, because a checkpoint of one start would shorten the next one.</summary>
-    public async Task RestartAsync(CancellationToken cancellation)
+    public async Task<(double Seconds, double ProcessorSeconds, double PeakBytes)> RestartAsync(CancellationToken cancellation)
     {
         Copy(new DirectoryInfo(Saved), Data);
         var began = Stopwatch.GetTimestamp();
         await StartAsync(keys, cancellation);
-        Restarts.Add((Stopwatch.GetElapsedTime(began).TotalSeconds, _server.Process.ProcessorSeconds, _server.Process.PeakResidentBytes));
+        var restart = (Stopwatch.GetElapsedTime(began).TotalSeconds, _server.Process.ProcessorSeconds, _server.Process.PeakResidentBytes);
         _server.Process.Kill();
         Directory.Delete(Data, recursive: true);
+        return restart;
     }
 
     public void Dispose() => _server.Dispose();

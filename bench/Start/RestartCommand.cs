@@ -72,10 +72,12 @@ public static class RestartCommand
                         var written = overwritten[..(round == 1 ? further : random.Next(further, overwritten.Length))];
                         foreach (var node in nodes)
                             await node.LoadAsync(node.Keys == 0 ? [] : created, node.Keys == 0 ? [] : written, valueBytes, stop);
+                        // Not counted: the first start after a load is slower, which would favour the loaded node against the empty one.
+                        await nodes[0].RestartAsync(stop);
                     }
 
                     foreach (var node in nodes)
-                        await node.RestartAsync(stop);
+                        node.Restarts.Add(await node.RestartAsync(stop));
                 }
             }
         });
