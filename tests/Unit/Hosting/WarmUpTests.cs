@@ -39,6 +39,10 @@ public sealed class WarmUpTests(ITestOutputHelper output)
         Assert.Equal(0, instruments);
     }
 
+    /// <summary>A server ignores a failure of this warm-up too.</summary>
+    [Fact]
+    public void The_warm_up_of_a_start_recovers_its_keys() => Assert.Equal(12, RecoveryWarmUp.Run());
+
     [Fact]
     public async Task A_node_warms_up_once_when_it_is_ready_and_outlives_a_failure()
     {

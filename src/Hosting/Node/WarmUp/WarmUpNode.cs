@@ -20,7 +20,7 @@ internal sealed class WarmUpNode : INodeDriver, IDisposable
 {
     private const int FileBytes = 64 << 10;
 
-    private static readonly FasterStoreOptions StoreOptions = new()
+    internal static readonly FasterStoreOptions StoreOptions = new()
     {
         PageBytes = FileBytes / 4,
         MemoryBytes = FileBytes,

@@ -39,7 +39,6 @@ internal sealed partial class HostRun(ClientEndpoints endpoints, IReadOnlyList<R
     public async Task<int> RunAsync(Func<RaftKvNode, ClientEndpoints, CancellationToken, Task> ready)
     {
         RefuseSharedPorts(endpoints, nodes);
-        NativeHeap.ReturnFreedBlocks();
         var certificate = OpenCertificate();
         using var signals = new TerminationSignals();
         while (true)
