@@ -20,8 +20,16 @@ internal static class RecoveryWarmUp
     /// <summary>Starts the warm-up if the process has a processor and memory to spare. If it fails, the start only takes longer.</summary>
     public static void Begin()
     {
-        if (WarmUp.OfProcess is not null && Environment.ProcessorCount > 1 && MemoryDefaults.Available >= 8 * WarmUp.MaxHeapBytes)
+        if (WarmUp.OfProcess is null || Environment.ProcessorCount == 1 || MemoryDefaults.Available < 8 * WarmUp.MaxHeapBytes)
+            return;
+        try
+        {
             _ = Task.Factory.StartNew(Run, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
+        }
+        catch (TaskSchedulerException)
+        {
+            // The process is at its limit of threads.
+        }
     }
 
     /// <summary>Runs the warm-up on the caller's thread. Returns the number of recovered keys.</summary>
