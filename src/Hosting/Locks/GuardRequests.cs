@@ -40,7 +40,8 @@ internal static class GuardRequests
         var removal = new PartitionRequest<ResultStatus>(
             client, OperationKind.Write, operation => SetGuardCommand.Encode(operation.Command, keys, [], isGuarded: false), ReadStatus)
         {
-            BeforeStep = walk => hasKeys = walk.Covers(client.Keys.HashOf(keys)),
+            // The walk begins again if the tenant was replaced.
+            BeforeStep = walk => (hasKeys, isRemoved) = (walk.Covers(client.Keys.HashOf(keys)), isRemoved && walk.Position.Start != 0),
         };
         try
         {

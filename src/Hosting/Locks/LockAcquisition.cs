@@ -88,7 +88,7 @@ internal sealed class LockAcquisition(ILockCommands commands, LockRenewer renewe
         catch (Exception e) when (e is RaftKvException or OperationCanceledException)
         {
             if (_answer.IsHeld || _answer.IsWaiting)
-                Abandon(e);
+                Abandon(e, hasClaim: true);
             throw;
         }
 
@@ -182,18 +182,20 @@ internal sealed class LockAcquisition(ILockCommands commands, LockRenewer renewe
         {
             return await commands.RenewAsync(default).ConfigureAwait(false);
         }
-        catch (RaftKvException e) when (outcome.TookEffect)
+        catch (RaftKvException e)
         {
-            Abandon(e);
+            // A command that does not wait can succeed without adding a claim. A release could then end another call's claim of the same owner.
+            Abandon(e, hasClaim: outcome.TookEffect && IsWaiting);
             throw;
         }
     }
 
     /// <summary>Releases the claim in the background: the cluster may not answer, and the caller has waited long enough.</summary>
-    private void Abandon(Exception cause)
+    private void Abandon(Exception cause, bool hasClaim)
     {
         (cause as UnavailableException)?.MayLeaveClaim = true;
-        _ = ReleaseAsync();
+        if (hasClaim)
+            _ = ReleaseAsync();
     }
 
     /// <summary>

@@ -55,7 +55,7 @@ internal sealed record Problem(ProblemCode Code, string Detail)
         JsonException e => new(ProblemCode.InvalidRequest, $"the body is invalid: {e.Message}"),
         OutcomeUnknownException e => new(ProblemCode.OutcomeUnknown, e.Message) { Request = e.Request.ToString() },
         UnavailableException { MayLeaveClaim: true } => new(
-            ProblemCode.OutcomeUnknown, "The cluster has not confirmed the lock or lease. If it was granted, this node tries to release it."),
+            ProblemCode.OutcomeUnknown, "The cluster has not confirmed the lock or lease. A grant ends with its time to live at the latest."),
         BadHttpRequestException { StatusCode: StatusCodes.Status413PayloadTooLarge } => new(ProblemCode.TooLong, failure.Message),
         BadHttpRequestException e => new(ProblemCode.InvalidRequest, e.Message) { Status = e.StatusCode },
         _ => new(CodeOf(failure), failure.Message.Split(" (Parameter ")[0]),

@@ -134,15 +134,18 @@ public sealed class RequestOutcomeTests : IAsyncLifetime
         Assert.Equal((HttpStatusCode.GatewayTimeout, false), (answer.StatusCode, answer.Headers.Contains(OutcomeApi.ReceiptHeader)));
     }
 
-    [Fact]
-    public async Task A_grant_that_cannot_be_confirmed_is_unknown_and_is_released()
+    [Theory]
+    [InlineData(0)]
+    [InlineData(30_000)]
+    public async Task A_grant_that_cannot_be_confirmed_is_unknown_and_is_released_only_if_the_claim_is_certain(int waitMs)
     {
         await LoseWriteAsync(1, isApplied: true);
         var lose = _node.Executor.Fault!;
         _node.Executor.Fault = o => CommandEnvelope.Kind(o.Command.Span) == CommandKind.RenewLock ? (OperationStatus.Unavailable, "no") : lose(o);
-        using var answer = await SendAsync("POST", "locks/a", """{"owner":"me","ttlMs":3600000}""");
+        using var answer = await SendAsync("POST", "locks/a", $$"""{"owner":"me","ttlMs":3600000,"waitMs":{{waitMs}}}""");
         Assert.Equal(HttpStatusCode.GatewayTimeout, answer.StatusCode);
-        Assert.True((await Orders.AcquireLockAsync("a", "other", new LockOptions { Wait = TimeSpan.FromSeconds(30) })).IsHeld);
+        _node.Executor.Fault = null;
+        Assert.Equal(waitMs > 0, (await Orders.AcquireLockAsync("a", "other", new LockOptions { Wait = TimeSpan.FromMilliseconds(waitMs) })).IsHeld);
     }
 
     [Fact]
