@@ -1,0 +1,16 @@
+using RaftKv.Hosting.Node;
+using RaftKv.Server.Cli.Processes;
+
+namespace RaftKv.Server.Cli;
+
+/// <summary>Prepares the process for its nodes before the command line is parsed, which takes a third of a start.</summary>
+internal static class HostProcess
+{
+    public static void Prepare(string[] arguments)
+    {
+        // First, because the warm-up compiles code.
+        NativeHeap.ReturnFreedBlocks();
+        if (arguments is ["serve", ..])
+            RecoveryWarmUp.Begin();
+    }
+}
