@@ -47,7 +47,8 @@ internal static class LeaseApi
             {
                 throw new ProblemException(refusal with
                 {
-                    Outcome = ProblemOutcome.Unknown, Detail = $"The lease was renewed, but the key was refused: {refusal.Detail}",
+                    Outcome = ProblemOutcome.Unknown,
+                    Detail = $"The lease was renewed, but the key was refused: {refusal.Detail}",
                 });
             }
 
