@@ -621,6 +621,22 @@ public class ForwardedOperationTests
     }
 
     [Fact]
+    public void A_slow_leader_opens_the_session_with_its_answer_to_the_first_copy()
+    {
+        using var node = Follower();
+        node.Write("a", "1");
+        node.Shard.RunTurn();
+        Lead(node, 1_000);
+        var copies = node.TakeForwards(Leader);
+        Assert.InRange(copies.Count, 3, 5);
+        foreach (var (i, copy) in copies.Index())
+            node.HearAnswer(Leader, copy.Request, ForwardAnswer.Done, Result(ResultStatus.Ok, 7 + (ulong)i));
+        node.Write("b", "1");
+        node.Shard.RunTurn();
+        Assert.Equal([(7UL, 1UL), (7UL, 2UL)], node.TakeForwards(Leader).Select(f => IdentityOf(f.Command)));
+    }
+
+    [Fact]
     public void A_node_with_a_full_store_forwards_reads_and_repeats_unanswered_ones()
     {
         using var node = Follower();

@@ -1,3 +1,4 @@
+using RaftKv.Consensus.Groups.Peers;
 using RaftKv.Engine;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Control;
@@ -19,6 +20,9 @@ internal sealed partial class ClientWrites
         /// </summary>
         private const long FirstResendAfter = 250_000_000, MaxResendAfter = 2_000_000_000;
 
+        private const int MaxOverdueRequests = 16;
+
+        private readonly Queue<ulong> _overdueRequests = [];
         private bool _isUnderWay;
         private long _resendAfter;
         private long _resendAt;
@@ -56,13 +60,26 @@ internal sealed partial class ClientWrites
                 return;
             _resendAfter = owner._group.Configuration.OverdueAfter(Math.Min(2 * _resendAfter, MaxResendAfter));
             _resendAt = now + _resendAfter;
-            if (ForwardedAs != 0)
-                owner.Requeue(this);
+            if (ForwardedAs == 0)
+                return;
+            if (_overdueRequests.Count == MaxOverdueRequests)
+                _overdueRequests.Dequeue();
+            _overdueRequests.Enqueue(ForwardedAs);
+            owner.Requeue(this);
+        }
+
+        /// <summary>Accepts the answer to an earlier copy. A slow leader may never answer the latest one before that is overdue too.</summary>
+        public void OnLateAnswer(ulong request, ForwardAnswer answer, ReadOnlySpan<byte> result)
+        {
+            // A proposal of this node has its own answer.
+            if (answer == ForwardAnswer.Done && SentTo != owner._group.Node && _overdueRequests.Contains(request))
+                owner.CompleteWithResult(this, result);
         }
 
         protected internal override void OnCompleted()
         {
             _isUnderWay = false;
+            _overdueRequests.Clear();
             if (Status != OperationStatus.Completed)
                 return;
             Invariant.That(Result.Span[0] == (byte)ResultStatus.Ok, "a session could not be opened");

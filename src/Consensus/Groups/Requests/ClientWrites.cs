@@ -243,7 +243,11 @@ internal sealed partial class ClientWrites : IProposer
     public void OnAnswer(ulong request, ForwardAnswer answer, ReadOnlySpan<byte> result)
     {
         if (_forwarded.GetWrite(request) is not { } operation)
+        {
+            _opening.OnLateAnswer(request, answer, result);
             return;
+        }
+
         var lacksResult = answer == ForwardAnswer.ResultDropped || (answer == ForwardAnswer.Done && result is [(byte)ResultStatus.Forgotten, ..]);
         if (lacksResult && _group is IReplicaAccess && operation.Sequence != 0 && TakenData.MayBeReturnedBy(operation.Command.Span))
         {
