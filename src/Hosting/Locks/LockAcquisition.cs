@@ -167,25 +167,35 @@ internal sealed class LockAcquisition(ILockCommands commands, LockRenewer renewe
             }
             catch (OutcomeUnknownException e)
             {
-                var outcome = await ResolveAsync(e.Request).ConfigureAwait(false);
-                // A refused command is sent again, for its refusal. The owner can hold the lock from an earlier call,
-                // which this one must neither return nor release.
-                if (outcome.TookEffect || outcome.Kind == OutcomeKind.Unknown)
-                    return await ReadLostAnswerAsync(outcome).ConfigureAwait(false);
+                if (await ReadLostAnswerAsync(e).ConfigureAwait(false) is { } answer)
+                    return answer;
             }
         }
     }
 
-    private async Task<LockState> ReadLostAnswerAsync(Outcome outcome)
+    /// <summary>
+    /// Returns null if the command had no effect. The owner can have a claim from another call, which this one must neither return nor release.
+    /// </summary>
+    private async Task<LockState?> ReadLostAnswerAsync(OutcomeUnknownException lost)
     {
+        var outcome = default(Outcome);
         try
         {
-            return await commands.RenewAsync(default).ConfigureAwait(false);
+            outcome = await ResolveAsync(lost.Request).ConfigureAwait(false);
+            if (!outcome.TookEffect && outcome.Kind != OutcomeKind.Unknown)
+                return null;
+            var claim = await commands.RenewAsync(default).ConfigureAwait(false);
+            // A command that does not wait gets the lock at its own revision or never, and a fencing token is the revision of its grant.
+            var isOfAnotherCall = !IsWaiting && (claim.IsWaiting || (outcome.TookEffect && claim.FencingToken > outcome.Revision));
+            return isOfAnotherCall ? claim with { IsHeld = false, IsWaiting = false, FencingToken = 0 } : claim;
         }
         catch (RaftKvException e)
         {
             // A command that does not wait can succeed without adding a claim. A release could then end another call's claim of the same owner.
             Abandon(e, hasClaim: outcome.TookEffect && IsWaiting);
+            // The outcome of a renewal or a question would say nothing about the grant.
+            if (e is OutcomeUnknownException)
+                throw lost;
             throw;
         }
     }

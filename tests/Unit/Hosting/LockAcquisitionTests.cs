@@ -58,6 +58,25 @@ public sealed class LockAcquisitionTests : IDisposable
     public async Task A_lost_answer_is_resolved_before_the_next_command(OutcomeKind kind, bool tookEffect, string sent) =>
         Assert.Equal((true, sent), await RunAsync(default, new OutcomeUnknownException("lost", default), new Outcome(kind, 3, tookEffect), Held));
 
+    [Theory]
+    [InlineData(false, 3, false)]
+    [InlineData(true, 6, false)]
+    [InlineData(true, 7, true)]
+    [InlineData(true, 8, true)]
+    public async Task An_attempt_with_a_lost_answer_leaves_the_claim_of_another_call_alone(bool isHeld, ulong revision, bool isOwn)
+    {
+        var (lost, outcome) = (new OutcomeUnknownException("lost", default), new Outcome(OutcomeKind.Committed, revision, true));
+        Assert.Equal((isOwn, "acquire outcome renew"), await RunAsync(new() { Wait = TimeSpan.Zero }, lost, outcome, isHeld ? Held : Queued));
+    }
+
+    [Fact]
+    public async Task Two_lost_answers_leave_the_caller_with_the_request_of_the_acquisition()
+    {
+        var lost = new OutcomeUnknownException("acquisition", default);
+        Assert.Same(lost, await Assert.ThrowsAsync<OutcomeUnknownException>(() =>
+            RunAsync(default, lost, new Outcome(OutcomeKind.Committed, 7, true), new OutcomeUnknownException("renewal", default))));
+    }
+
     private async Task<(bool IsHeld, string Sent)> RunAsync(LockOptions options, params object?[] answers)
     {
         var commands = new Script(answers);
