@@ -23,6 +23,45 @@ namespace RaftKv.Tests.Unit.Groups;
 /// </summary>
 public class ShardBacklogTests
 {
+    [Fact]
+    public void An_answer_of_the_log_that_waits_behind_other_events_costs_no_leadership()
+    {
+        using var node = new ShardFixture();
+        node.Run(1_000);
+        node.DiskHangs = true;
+        node.Write("k", "v");
+        node.Run(1);
+        for (var i = 0; i < 200; i++)
+            node.Shard.Inbox.Post(() => node.Pass(5));
+        node.DiskAnswers();
+        for (var i = 0; i < 200; i++)
+        {
+            node.Shard.RunTurn();
+            Assert.True(node.Replica.Core.Owner.CanLead);
+        }
+    }
+
+    [Theory]
+    [InlineData(8, 38, 41)]
+    [InlineData(500, 9, 11)]
+    public void Many_groups_send_fewer_heartbeats_while_the_inbox_has_a_backlog(uint groups, int least, int most)
+    {
+        using var node = new ShardFixture();
+        for (var group = 2U; group <= groups; group++)
+            node.AddGroup(group);
+        node.Run(1_000);
+        for (var i = 0; i <= 200; i++)
+            node.Shard.Inbox.Post(() => node.Pass(5));
+        HashSet<long> heartbeats = [];
+        for (var i = 0; i < 200; i++)
+        {
+            node.Shard.RunTurn();
+            heartbeats.Add(node.Replica.Core.NextDeadline);
+        }
+
+        Assert.InRange(heartbeats.Count, least, most);
+    }
+
     /// <summary>
     /// The limit counts written bytes as well as the length of entries. In the second case the commands have some forty
     /// bytes and write 1 MiB each.

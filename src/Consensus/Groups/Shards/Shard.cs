@@ -42,6 +42,12 @@ internal sealed partial class Shard : IWalCompletion
 
     private const long CheckpointPollInterval = 2_000_000;
 
+    /// <summary>
+    /// Nanoseconds for which each leader whose timer has run delays the next timers, while the inbox has a backlog. Hundreds of groups would
+    /// otherwise send heartbeats faster than the shard reads the answers (ShardBacklogTests).
+    /// </summary>
+    private const long BacklogPausePerLeader = 300_000;
+
     private readonly IClock _clock;
     private readonly ILogger _logger;
     private readonly LogQueue _log;
@@ -54,6 +60,7 @@ internal sealed partial class Shard : IWalCompletion
     private readonly DelayedOperations _delayed = new();
     private readonly RaftEffects _effects = new();
     private long _nextTick = long.MinValue;
+    private long _backlogPauseEnd = long.MinValue;
     private long _nextSweep = long.MaxValue;
     private long _notSweptBefore = long.MinValue;
     private long _lastTurn = long.MaxValue;
@@ -222,6 +229,7 @@ internal sealed partial class Shard : IWalCompletion
         BeginTurn();
         var hasEvents = !Inbox.IsEmpty;
         ReceiveEvents();
+        var hasBacklog = !Inbox.IsEmpty && Context.Budget.HasReceivedEnough;
         Context.Watch.Enter(TurnStep.RunningTimers);
         Context.Budget.BeginPhase();
         // The process may have stood still while events were received. A lease that ended meanwhile must not serve them.
@@ -231,7 +239,7 @@ internal sealed partial class Shard : IWalCompletion
         _memory.Update(_log);
         _log.CheckProgress();
         _storeReads.Update();
-        if (Now >= _nextTick)
+        if (Now >= _nextTick && (!hasBacklog || Now >= _backlogPauseEnd))
             Tick();
         if (Now >= _nextSweep)
             Sweep();
@@ -296,10 +304,17 @@ internal sealed partial class Shard : IWalCompletion
     /// <summary>Sends a message to all connected peers, in a turn.</summary>
     public void Broadcast(ReadOnlySpan<byte> message) => _peers.Broadcast(message);
 
-    void IWalCompletion.OnDurable(WalBatch batch) => Inbox.Post(new ShardEvent(ShardEventKind.LogDurable, null, 0));
+    void IWalCompletion.OnDurable(WalBatch batch)
+    {
+        _log.OnAnswered();
+        Inbox.Post(new ShardEvent(ShardEventKind.LogDurable, null, 0));
+    }
 
-    void IWalCompletion.OnFailed(WalBatch batch, Exception failure) =>
+    void IWalCompletion.OnFailed(WalBatch batch, Exception failure)
+    {
+        _log.OnAnswered();
         Inbox.Post(new ShardEvent(failure is DiskFullException ? ShardEventKind.LogFull : ShardEventKind.Failed, failure, 0));
+    }
 
     private void BeginTurn()
     {
@@ -374,6 +389,7 @@ internal sealed partial class Shard : IWalCompletion
                     break;
                 case ShardEventKind.PeerDisconnected:
                     _peers.OnDisconnected(@event.Peer);
+                    _backlogPauseEnd = long.MinValue;
                     break;
                 case ShardEventKind.Work:
                     ((Action)@event.Subject!)();
@@ -450,6 +466,7 @@ internal sealed partial class Shard : IWalCompletion
         Clocks.Tick(Now);
         _nextTick = Math.Min(Balancer.NextDeadline, Clocks.NextDeadline);
         Remotes.Tick();
+        var pause = 0L;
         foreach (var replica in Replicas)
         {
             var deadline = replica.NextDeadline;
@@ -461,7 +478,10 @@ internal sealed partial class Shard : IWalCompletion
 
             replica.Tick(Now);
             replica.Schedule();
+            pause += replica.Core.Role == RaftRole.Leader ? BacklogPausePerLeader : 0;
         }
+
+        _backlogPauseEnd = Math.Max(_backlogPauseEnd, Now + Math.Min(pause, Context.Configuration.Raft.ElectionTimeout / 3));
     }
 
     /// <summary>
