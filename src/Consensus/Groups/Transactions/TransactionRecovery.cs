@@ -18,8 +18,8 @@ namespace RaftKv.Consensus.Groups.Transactions;
 /// </remarks>
 internal sealed class TransactionRecovery : Operation
 {
-    /// <summary>Nanoseconds for one request.</summary>
-    private const long StepTimeout = 2_000_000_000;
+    /// <summary>Nanoseconds for one request. The time doubles after each expiry, because the group may be slow instead of unreachable.</summary>
+    private const long FirstStepTimeout = 2_000_000_000, LongestStepTimeout = 8_000_000_000;
 
     private readonly INodeAccess _node;
     private readonly PreparedTransaction _transaction;
@@ -27,6 +27,7 @@ internal sealed class TransactionRecovery : Operation
     private readonly IReadOnlyList<VoteId> _otherVotes;
     private readonly bool _isToForget;
     private Step _step;
+    private long _stepTimeout = FirstStepTimeout;
     private int _next;
     private bool _isCommitted;
 
@@ -58,7 +59,11 @@ internal sealed class TransactionRecovery : Operation
 
     protected internal override void OnCompleted()
     {
-        if (Status != OperationStatus.Completed || !TryAdvance())
+        if (Status == OperationStatus.OutcomeUnknown && _stepTimeout < LongestStepTimeout)
+        {
+            _stepTimeout *= 2;
+        }
+        else if (Status != OperationStatus.Completed || !TryAdvance())
         {
             Command.Dispose();
             Result.Dispose();
@@ -89,7 +94,7 @@ internal sealed class TransactionRecovery : Operation
 
         if (_step != Step.AskOutcome || !IsRemoved(vote.Group))
         {
-            (Kind, Route, Deadline) = (OperationKind.Write, new PartitionRoute(vote.Group, 0), _node.Now + StepTimeout);
+            (Kind, Route, Deadline) = (OperationKind.Write, new PartitionRoute(vote.Group, 0), _node.Now + _stepTimeout);
             _node.SubmitToNode(this);
             return;
         }
