@@ -334,7 +334,7 @@ internal static class NodeStarter
         Groups = directory.Identity.Groups,
         Shards = directory.Stores,
         CheckpointBytes = options.CheckpointBytes,
-        MinCheckpointCost = options.FixedCheckpointBytes is null ? 8 << 20 : null,
+        MinCheckpointCost = options.FixedCheckpointBytes is null ? 4 << 20 : null,
         MinRetainedLogBytes = options.FixedRetainedLogBytes is null ? ShareOf(4 << 20, directory.Identity.Groups) : null,
         RetainedLogBytes = ShareOf(options.RetainedLogBytes, directory.Identity.Groups),
         ChangeHistoryBytes = options.ChangeHistoryBytes,
