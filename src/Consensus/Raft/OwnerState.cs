@@ -65,4 +65,7 @@ public sealed class OwnerState
     /// carry log time and this term, so that a restarted node that wins an election continues from a voter's log time.
     /// </summary>
     public ulong LogTimeTerm { get; set; }
+
+    /// <summary>True from the moment at which a long command keeps locks from being renewed, until the owner proposes its report.</summary>
+    internal bool HasUnreportedWait { get; set; }
 }

@@ -301,7 +301,8 @@ public sealed class RaftCore
             return;
         }
 
-        var heard = _state.Follower.HeardFrom;
+        // The candidate for which this replica has voted counts as its leader. The wait for a slow one can be long.
+        var heard = _state.LeaderId == 0 && node == ReplicaId.NodeOf(_state.Vote) ? _state.Vote : _state.Follower.HeardFrom;
         if (node != ReplicaId.NodeOf(heard) || (_state.LeaderId != 0 && _state.LeaderId != heard))
             return;
         _state.Follower.Wake();

@@ -73,7 +73,7 @@ public sealed class LeadershipLogTests : IDisposable
         Assert.Empty(_lines.All);
         for (var ms = 10_000; ms < 60_000; ms += 100)
             _log.OnAnswer(isLate: true, ms * Millisecond);
-        Assert.Equal("Warning: the other nodes' answers arrive later than the election timeout of 300 ms, so no node can lead: "
+        Assert.Equal("Warning: the other nodes' answers arrive later than the election timeout of 300 ms, so elections are slow or fail: "
             + "raise electionTimeoutMs (ElectionTimeout) on all nodes to several times what an answer takes", Assert.Single(_lines.All));
     }
 

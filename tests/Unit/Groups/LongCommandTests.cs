@@ -206,8 +206,10 @@ public sealed class LongCommandTests : IDisposable
         _shard.Run(10);
         Assert.Equal(keys, KeysOf(Replica));
         Assert.True(_shard.Shard.NextDeadline > _shard.Now);
+        Assert.True(Replica.Core.HasUnreportedWait);
         _shard.Store.IsBehind = false;
         Await(batch, renewals, _shard.Ask(into => RenewLockCommand.Encode(into, "lock"u8, "owner"u8, 1_000)));
+        Assert.False(Replica.Core.HasUnreportedWait);
     }
 
     [Fact]

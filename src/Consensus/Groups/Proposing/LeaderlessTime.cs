@@ -43,8 +43,10 @@ internal sealed class LeaderlessTime(RaftCore core, StateMachine machine, Replic
     public long LeaderSeenAt { get; private set; } = long.MinValue;
 
     /// <summary>Records, while this node leads, that it led when it sent the last heartbeat that a quorum has answered.</summary>
-    public void Tick()
+    /// <param name="isGateClosed">True while a long command keeps renewals from being proposed.</param>
+    public void Tick(bool isGateClosed)
     {
+        core.Owner.HasUnreportedWait = (isGateClosed || (_waited > 0 && _reportedInTerm == core.Term)) && machine.LeaseClock is not null;
         var answered = core.QuorumContactAt;
         LeaderSeenAt = Math.Max(LeaderSeenAt, Math.Max(answered, core.LeaderHeardAt));
         if (answered != long.MinValue && !core.HasUnreportedWait)
@@ -98,7 +100,7 @@ internal sealed class LeaderlessTime(RaftCore core, StateMachine machine, Replic
             return false;
         (_reportedInTerm, _reportedStandstill) = (core.Term, shardTime.StandstillTime);
         core.OnWaitReported();
-        _waited = 0;
+        (_waited, core.Owner.HasUnreportedWait) = (0, false);
         return true;
     }
 

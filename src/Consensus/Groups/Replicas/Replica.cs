@@ -335,7 +335,7 @@ internal sealed class Replica : IReplicaAccess
         if (Core.Role == RaftRole.Leader && (View.ResetWasRead() || !Time.EnsureLeaderTime()))
             Core.OnLeaseRead(now);
         // First, because the core may step down in its tick.
-        _leaderlessTime.Tick();
+        _leaderlessTime.Tick(Gate.IsClosed);
         if (Core.NextDeadline <= now)
             Core.Tick(now);
         if (Time.EnsureLeaderTime())

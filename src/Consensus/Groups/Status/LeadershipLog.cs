@@ -227,7 +227,7 @@ internal sealed partial class LeadershipLog(ulong self, Func<ulong, string> name
     private partial void LogLeaderless(string groups, long milliseconds, string cause, string away);
 
     [LoggerMessage(12, LogLevel.Warning,
-        "the other nodes' answers arrive later than the election timeout of {milliseconds} ms, so no node can lead: raise "
+        "the other nodes' answers arrive later than the election timeout of {milliseconds} ms, so elections are slow or fail: raise "
             + "electionTimeoutMs (ElectionTimeout) on all nodes to several times what an answer takes")]
     private partial void LogLateAnswers(long milliseconds);
 

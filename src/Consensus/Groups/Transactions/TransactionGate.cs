@@ -95,7 +95,7 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
     public GateDecision Check(ReadOnlySpan<byte> command, long since)
     {
         ResetOnNewTerm();
-        if (time.Now >= _closesAt)
+        if (IsClosed)
             return GateDecision.Wait;
         if (_cut.IsActive && core.Role == RaftRole.Leader && CutPause.Concerns(command))
             return GateDecision.Wait;
@@ -257,10 +257,12 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
     /// <summary>Makes all commands wait from a time on, until <see cref="Open"/>.</summary>
     public void CloseAt(long at) => _closesAt = at;
 
+    public bool IsClosed => time.Now >= _closesAt;
+
     /// <summary>The waiting commands must be retried before the next one is checked.</summary>
     public void Open()
     {
-        ShouldRetryWaiting |= time.Now >= _closesAt;
+        ShouldRetryWaiting |= IsClosed;
         _closesAt = long.MaxValue;
     }
 

@@ -155,7 +155,7 @@ internal sealed class Election
         _state.BecomeCandidate();
         if (transfer)
             _state.TransferTerm = _state.Term;
-        _state.Timer.OnVoteStarted(_state.Now);
+        _state.Timer.OnVoteStarted(_state.Now, transfer);
         _votes.Clear();
         // A candidate votes for itself, so its own granted lease counts like that of another voter.
         _oldLeaseUntil = transfer ? long.MinValue : _state.GrantedLease.Until;

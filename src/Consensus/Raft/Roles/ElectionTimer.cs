@@ -30,6 +30,10 @@ internal sealed class ElectionTimer(RaftOptions options, SeededRandom random)
 
     public long Deadline => Math.Min(_timeoutAt, _retryAt);
 
+    private long LongestVote => Math.Max(options.ElectionTimeout, options.BusyTimeout / 2);
+
+    private long Backoff => (LostLeader == 0 ? options.ElectionTimeout : options.HeartbeatInterval) << Math.Min(_failedElections, 10);
+
     public void Restart(long now) => _timeoutAt = now + options.ElectionTimeout + random.Below(options.ElectionTimeout);
 
     /// <summary>A leader is alive. Ends the quick retries.</summary>
@@ -70,18 +74,22 @@ internal sealed class ElectionTimer(RaftOptions options, SeededRandom random)
 
     /// <summary>
     /// A vote is in progress, for this replica or for a candidate that it voted for. The wait grows with each
-    /// failure, because split votes repeat if all candidates retry at once.
+    /// failure: split votes repeat if all candidates retry at once, and busy voters need longer than an election timeout (BusyPeerTests).
     /// </summary>
-    public void OnVoteStarted(long now)
+    /// <param name="isTransfer">True for the target of a transfer and its voters. Such a vote does not split, so they wait longest.</param>
+    public void OnVoteStarted(long now, bool isTransfer)
     {
-        Restart(now);
-        if (LostLeader == 0)
-        {
-            _retryAt = long.MaxValue;
-            return;
-        }
+        AwaitElection(now, isTransfer ? LongestVote : Math.Min(Backoff, LongestVote));
+        _failedElections++;
+    }
 
-        var wait = Math.Min(options.HeartbeatInterval << Math.Min(_failedElections++, 10), options.ElectionTimeout);
-        _retryAt = now + wait + random.Below(wait);
+    /// <summary>This replica has ended its pre-vote in favour of another one.</summary>
+    public void OnGaveWay(long now) => AwaitElection(now, Math.Min(Backoff, options.ElectionTimeout));
+
+    private void AwaitElection(long now, long wait)
+    {
+        var timeout = Math.Max(wait, options.ElectionTimeout);
+        _timeoutAt = now + timeout + random.Below(timeout);
+        _retryAt = LostLeader == 0 ? long.MaxValue : now + wait + random.Below(wait);
     }
 }

@@ -75,8 +75,8 @@ internal sealed class Leader
 
     public bool IsQuorumSilent => _quorum.IsSilent;
 
-    /// <summary>True from a wait for busy followers until its report is committed. Before that, the report can be lost with this leader.</summary>
-    public bool HasUnreportedWait => TimeWithoutQuorum > 0 || Log.CommitIndex < _reportIndex;
+    /// <summary>True from a wait for busy followers or a long command until its report is committed, and can no longer be lost.</summary>
+    public bool HasUnreportedWait => TimeWithoutQuorum > 0 || _state.Owner.HasUnreportedWait || Log.CommitIndex < _reportIndex;
 
     /// <summary>See <see cref="RaftCore.IsQuorumShortOfSpace"/>.</summary>
     public bool IsQuorumShortOfSpace =>
@@ -125,13 +125,13 @@ internal sealed class Leader
 
     public void OnWaitReported()
     {
-        if (TimeWithoutQuorum > 0)
+        if (HasUnreportedWait)
             _reportIndex = Log.LastIndex;
         _quorum.OnReported();
     }
 
     /// <summary>
-    /// Returns 0 instead of a log time while a wait for busy followers is not reported. Replicas take the time of a heartbeat or an
+    /// Returns 0 instead of a log time while a wait is not reported. Replicas take the time of a heartbeat or an
     /// entry as one until which locks could be renewed.
     /// </summary>
     public long WithholdUntilReport(long logTime) => HasUnreportedWait ? 0 : logTime;
@@ -350,7 +350,7 @@ internal sealed class Leader
         ConfirmReads();
         _heartbeatAt = NextHeartbeat();
         SendDueHeartbeat();
-        if (_quiescence.TryQuiesce(!IsQuorumSilent && _transfer.Target == 0 && _reads.IsEmpty))
+        if (_quiescence.TryQuiesce(!IsQuorumSilent && !_state.Owner.HasUnreportedWait && _transfer.Target == 0 && _reads.IsEmpty))
             _lease.Suspend();
         else
             RenewLease();

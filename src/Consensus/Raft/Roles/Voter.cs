@@ -26,7 +26,7 @@ internal sealed class Voter(RaftState state)
             // A pre-candidate that votes for another candidate ends its own campaign.
             state.BecomeFollower(state.Term, 0);
             state.VoteFor(request.From);
-            state.Timer.OnVoteStarted(state.Now);
+            state.Timer.OnVoteStarted(state.Now, request.IsLeadershipTransfer);
         }
 
         // Log time that this replica computed from wall clocks, for the case of its own election, is not passed on.
@@ -55,7 +55,7 @@ internal sealed class Voter(RaftState state)
         {
             Sometimes.Reached(Sometimes.PreCandidateGaveWay);
             state.BecomeFollower(state.Term, 0);
-            state.Timer.OnVoteStarted(state.Now);
+            state.Timer.OnGaveWay(state.Now);
         }
     }
 

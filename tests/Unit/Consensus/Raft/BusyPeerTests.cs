@@ -134,6 +134,65 @@ public class BusyPeerTests() : CoreFixture(new RaftOptions { Self = 3, BusyTimeo
         Assert.NotEqual(RaftRole.Leader, Node.Role);
     }
 
+    [Theory]
+    [InlineData(false, 3)]
+    [InlineData(true, 7)]
+    public void A_candidate_waits_longer_after_each_failure_until_slow_votes_elect_it(bool isLeaderLost, int elections)
+    {
+        if (isLeaderLost)
+        {
+            HearLeader();
+            Node.OnPeerDisconnected(1, Now);
+        }
+
+        Pass(600);
+        for (var i = 0; i < elections && Node.Role != RaftRole.Leader; i++)
+        {
+            Step(new PreVoteResponse { From = 2, To = 3, Term = Node.Term + 1, IsGranted = true });
+            VoteSlowly();
+        }
+
+        Assert.Equal(RaftRole.Leader, Node.Role);
+    }
+
+    [Fact]
+    public void A_voter_waits_for_the_target_of_a_transfer_until_that_is_disconnected()
+    {
+        HearLeader();
+        Step(new VoteRequest { From = 2, To = 3, Term = 2, LastIndex = 0, LastTerm = 0, IsLeadershipTransfer = true });
+        Pass(1_100);
+        Assert.Equal(RaftRole.Follower, Node.Role);
+        Node.OnPeerDisconnected(2, Now);
+        Tick(Now);
+        Assert.Equal(RaftRole.PreCandidate, Node.Role);
+    }
+
+    [Fact]
+    public void The_target_of_a_transfer_waits_for_slow_votes()
+    {
+        HearLeader();
+        Step(new TimeoutNow { From = 1, To = 3, Term = 1 });
+        VoteSlowly();
+        Assert.Equal((RaftRole.Leader, 2UL), (Node.Role, Node.Term));
+    }
+
+    [Fact]
+    public void A_leader_sends_no_log_time_until_the_wait_for_its_owner_is_reported_and_committed()
+    {
+        Node.Owner.LogTimeOffset = 0;
+        BeElected(by: 1);
+        Node.Owner.HasUnreportedWait = true;
+        Pass(50);
+        Assert.Equal(0, _sentLogTime);
+        Node.OnWaitReported();
+        Node.Owner.HasUnreportedWait = false;
+        Pass(50);
+        Assert.Equal(0, _sentLogTime);
+        Acknowledge(1, 1);
+        Pass(50);
+        Assert.InRange(_sentLogTime, 100, 150);
+    }
+
     [Fact]
     public void A_leader_that_withdraws_chooses_a_successor_that_can_lead()
     {
@@ -159,6 +218,12 @@ public class BusyPeerTests() : CoreFixture(new RaftOptions { Self = 3, BusyTimeo
     }
 
     private void HearLeader() => Step(new Heartbeat { From = 1, To = 3, Term = 1, CommitIndex = 0, SentAt = Now });
+
+    private void VoteSlowly()
+    {
+        Pass(1_100);
+        Step(new VoteResponse { From = 2, To = 3, Term = Node.Term, IsGranted = true });
+    }
 
     private void Pass(int milliseconds)
     {
