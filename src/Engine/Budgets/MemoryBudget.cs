@@ -25,6 +25,9 @@ public sealed class MemoryBudget(Func<long> limit, int shards)
     /// <summary>Bytes of data above which the process is likely to end. Snapshots and long commands may exceed the budget up to here.</summary>
     public long Ceiling { get => Math.Max(field, Limit); init; }
 
+    /// <summary>Bytes for the data and the work of one entry. An entry cannot yield to an application, so it leaves half of the heap.</summary>
+    public long EntryCeiling => Heap is null ? Ceiling : Math.Max(Limit, Ceiling / 3 * 2);
+
     /// <summary>Bytes of data and waiting commands that an otherwise empty process can hold for the time of a burst.</summary>
     public long BurstCeiling { get => Math.Max(field, Ceiling); init; }
 

@@ -32,4 +32,7 @@ public enum CeilingKind : byte
 
     /// <summary><see cref="CommandLimits.AccessCeiling"/>, exceeded by storing a combination of sets. From feature level 4.</summary>
     CombinedMembers = 9,
+
+    /// <summary>The working memory for one command. Entries have this ceiling from feature level 4.</summary>
+    Memory = 10,
 }

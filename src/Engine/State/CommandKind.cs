@@ -141,6 +141,9 @@ public enum CommandKind : byte
     [SinceLevel(4)]
     ConfirmResults = 88,
 
+    [SinceLevel(4)]
+    SetMemoryCeiling = 89,
+
     SetGuard = 96,
     ListGuards = 97,
     RenewLocks = 98,

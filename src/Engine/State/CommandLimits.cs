@@ -93,6 +93,8 @@ public sealed class CommandLimits
         CeilingKind.CombinedMembers => Describe(CeilingKind.Accesses)
             + " Each member counts when it is read or looked up, and again when it is stored, twice in a sorted set."
             + " Build the result in parts: read with SSCAN or ZSCAN, add to a new key, and RENAME that key.",
+        CeilingKind.Memory =>
+            "The nodes do not have enough memory to work on so much data in one command. Send it in parts, or give their processes more memory.",
         CeilingKind.LockNames => $"The names of the transaction's locks are longer than the limit of {ValueCeiling} bytes.",
         CeilingKind.CopiedElements =>
             $"The collection has more than {CopiedElementsCeiling} elements, the limit for a copy or a move to another partition or database. "

@@ -73,6 +73,21 @@ public sealed class SmallMachineTests : IDisposable
     }
 
     [SkippableFact]
+    public async Task A_short_command_on_too_much_data_is_refused_and_one_long_element_still_moves()
+    {
+        using var process = Start(192);
+        Assert.NotNull(await process.Ready.WaitAsync(Patience));
+        await Bench.AwaitWritesAsync(_node);
+        using var client = await Bench.ConnectAsync(_node, Patience);
+        Assert.Equal("1", (await client.AskAsync("RPUSH", "jobs", new string('x', 8 << 20))).Text);
+        for (var i = 0; i < 30; i++)
+            Assert.Equal("100", (await client.AskAsync(["SADD", "set", .. Enumerable.Range(100 * i, 100).Select(n => $"{n,-7_000}")])).Text);
+        Assert.Contains("enough memory", (await client.AskAsync("SUNIONSTORE", "copy", "set")).Text, StringComparison.Ordinal);
+        Assert.Equal(8 << 20, (await client.AskAsync("LMOVE", "jobs", "taken", "LEFT", "LEFT")).Text?.Length);
+        Assert.Equal("1", (await client.AskAsync("DEL", "set", "copy")).Text);
+    }
+
+    [SkippableFact]
     public async Task A_new_node_with_too_little_memory_is_refused_in_one_sentence()
     {
         using var process = Start(160);

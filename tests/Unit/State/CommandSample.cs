@@ -168,6 +168,7 @@ internal sealed record CommandSample(Action<PooledBuffer> Encode)
         [CommandKind.SetGuard] = new(into => SetGuardCommand.Encode(into, "guarded/"u8, "lock"u8)),
         [CommandKind.ListGuards] = new(ListGuardsCommand.Encode),
         [CommandKind.OpenSession] = new(OpenSessionCommand.Encode) { Address = 0 },
+        [CommandKind.SetMemoryCeiling] = new(into => SetMemoryCeilingCommand.Encode(into, 64 << 20)) { Address = 0 },
         [CommandKind.ConfirmResults] = new(ConfirmResultsCommand.Encode) { Address = 0 },
         [CommandKind.ResolveOutcome] = new(into => ResolveOutcomeCommand.Encode(into, Session, 100)) { Address = 0 },
         [CommandKind.SkipEntry] = new(into => SkipEntryCommand.Encode(into, SkippedEntry)) { Address = 0 },

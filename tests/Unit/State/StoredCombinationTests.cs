@@ -33,6 +33,23 @@ public sealed class StoredCombinationTests : IDisposable
         Assert.InRange(_group.Machine.TouchedBytes, 0, 1_000);
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_combination_above_the_memory_ceiling_is_refused_also_after_a_restart(bool isSorted)
+    {
+        Fill(FeatureLevel.Current, 1);
+        _group.Apply(Add("s", [.. Enumerable.Range(0, 600).Select(i => $"{i,8_000}")]));
+        var store = Store(SetOperator.Union, isSorted, sources: 1);
+        _group.Apply(into => SetMemoryCeilingCommand.Encode(into, 32 << 20));
+        using (var restarted = new Engine.State.Machine.StateMachine(_group.Machine.State))
+            Assert.Equal(32 << 20, restarted.MemoryCeilingBytes);
+        var refusal = new CommandResult(_group.Apply(store));
+        Assert.Equal((ResultStatus.LimitExceeded, CeilingKind.Memory), (refusal.Status, refusal.Ceiling));
+        _group.Apply(into => SetMemoryCeilingCommand.Encode(into, 96 << 20));
+        Assert.Equal(ResultStatus.Ok, new CommandResult(_group.Apply(store)).Status);
+    }
+
     [Fact]
     public void Level_3_keeps_its_result()
     {

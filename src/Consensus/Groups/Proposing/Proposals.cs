@@ -28,6 +28,7 @@ internal sealed class Proposals(
     RaftCore core, StateMachine machine, ReplicaTime time, LeaderlessTime leaderlessTime, DiskHealth health, ShardContext context)
 {
     private readonly uint _group = machine.State.Group;
+    private readonly MemoryCeilingKeeper _memoryCeiling = new(core, machine, context.Configuration.Memory.Budget);
     private readonly ProposalSpans _spans = new(machine.State.Group, context.Configuration.Self, number => context.Members.NameOf(number));
 
     // Proposals that are not applied yet, in log order.
@@ -78,6 +79,8 @@ internal sealed class Proposals(
     {
         LoseIfTermEnded();
         if (!time.EnsureLeaderTime() || !leaderlessTime.TryReport(context.Now, isHalted: Halt is not null))
+            return false;
+        if (!_memoryCeiling.TryUpdate(CommandEnvelope.Kind(command), time.Now, context.Now))
             return false;
         command = LinkedReads.CancelIfSlow(command, context.ResultBuffer, context.Now);
         if (core.Propose(command, time.Now, context.Now, out var index) != ProposeStatus.Accepted)

@@ -122,6 +122,8 @@ internal sealed class CommandContext : IDisposable
 
     public GroupLevel GroupLevel { get; }
 
+    public MemoryCeiling MemoryCeiling { get; } = new();
+
     public ulong Term { get; set; }
 
     /// <summary>

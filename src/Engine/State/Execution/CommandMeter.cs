@@ -11,6 +11,8 @@ internal sealed class CommandMeter(SlicedState work)
 
     private int _accesses;
     private long _runBytes;
+    private long _longestRead;
+    private long _longestWrite;
 
     /// <summary>Bytes read so far. Scans use it to stop before they reach a ceiling.</summary>
     public long ReadBytes { get; private set; }
@@ -27,11 +29,25 @@ internal sealed class CommandMeter(SlicedState work)
 
     /// <summary>True while at least half of each ceiling is left. Commands that can continue in the next entry stop when it turns false.</summary>
     public bool HasRoom => _accesses < CommandLimits.AccessCeiling / 2 && ReadBytes < CommandLimits.ReadCeiling / 2
-        && WrittenBytes < CommandLimits.WriteCeiling / 2;
+        && WrittenBytes < CommandLimits.WriteCeiling / 2 && Memory < MaxMemory / 2;
 
     public int AccessesLeft => CommandLimits.AccessCeiling - _accesses;
 
-    public void Reset() => (ReadBytes, WrittenBytes, _runBytes, _accesses, IsExceeded) = (0, 0, 0, 0, false);
+    /// <summary>The command's <see cref="MemoryCeiling"/>, if it has one.</summary>
+    public long MaxMemory { get; set; } = long.MaxValue;
+
+    /// <summary>The longest value does not count. It cannot be sent in parts, and a refusal would keep it at the head of its list.</summary>
+    private long Memory => MemoryCeiling.Estimate(ReadBytes - _longestRead, WrittenBytes - _longestWrite, _accesses);
+
+    public void Reset()
+    {
+        (ReadBytes, WrittenBytes, _runBytes, _accesses, IsExceeded) = (0, 0, 0, 0, false);
+        (_longestRead, _longestWrite, MaxMemory) = (0, 0, long.MaxValue);
+    }
+
+    /// <summary>True if the memory ceiling allows so much further work.</summary>
+    public bool HasMemoryFor(long readBytes, long writtenBytes, long accesses) =>
+        Memory + MemoryCeiling.Estimate(readBytes, writtenBytes, accesses) <= MaxMemory;
 
     public void Exceed(CeilingKind ceiling)
     {
@@ -41,7 +57,7 @@ internal sealed class CommandMeter(SlicedState work)
     }
 
     /// <summary>If a ceiling is exceeded, reports a cause that tells the client more.</summary>
-    public void Blame(CeilingKind cause) => Exceeded = IsExceeded ? cause : Exceeded;
+    public void Blame(CeilingKind cause) => Exceeded = IsExceeded && Exceeded != CeilingKind.Memory ? cause : Exceeded;
 
     /// <summary>Counts accesses to records, or one command of a batch. Returns false if there are too many.</summary>
     public bool CountAccess(int accesses = 1)
@@ -50,15 +66,16 @@ internal sealed class CommandMeter(SlicedState work)
             Exceed(CeilingKind.Accesses);
         // Elements of small collections and staged records take time too, but never reach the store.
         work.Expect(_accesses + (TouchedBytes / SlicedState.BytesPerWork));
-        return !IsExceeded;
+        return Fits();
     }
 
     /// <summary>Counts bytes read. Returns false if there are too many.</summary>
     public bool CountRead(long bytes)
     {
+        _longestRead = Math.Max(_longestRead, bytes);
         if ((ReadBytes += bytes) > CommandLimits.ReadCeiling)
             Exceed(CeilingKind.Reads);
-        return !IsExceeded;
+        return Fits();
     }
 
     /// <summary>Counts a written run with its unchanged elements. They have a cost, but count against no ceiling.</summary>
@@ -67,8 +84,16 @@ internal sealed class CommandMeter(SlicedState work)
     /// <summary>Counts bytes to write. Returns false if there are too many.</summary>
     public bool CountWritten(long bytes)
     {
+        _longestWrite = Math.Max(_longestWrite, bytes);
         if ((WrittenBytes += bytes) > CommandLimits.WriteCeiling)
             Exceed(CeilingKind.Writes);
+        return Fits();
+    }
+
+    private bool Fits()
+    {
+        if (Memory > MaxMemory)
+            Exceed(CeilingKind.Memory);
         return !IsExceeded;
     }
 }

@@ -130,6 +130,7 @@ public static class CommandTable
         OpenSessionCommand.Definition,
         ResolveOutcomeCommand.Definition,
         ConfirmResultsCommand.Definition,
+        SetMemoryCeilingCommand.Definition,
         SkipEntryCommand.Definition,
         CompareStatesCommand.Definition,
         SetFeatureLevelCommand.Definition,

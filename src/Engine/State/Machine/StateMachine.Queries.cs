@@ -30,7 +30,7 @@ public sealed partial class StateMachine
         catch (OutOfMemoryException)
         {
             // The query is refused. The node continues, because a query changes nothing.
-            _context.Reply.WriteExceeded(CeilingKind.Result);
+            _context.Reply.WriteExceeded(CeilingKind.Memory);
         }
 
         _context.Trim();

@@ -90,6 +90,8 @@ public sealed partial class StateMachine : IDisposable
     /// </summary>
     public int Level => _context.Level;
 
+    public long MemoryCeilingBytes => _context.MemoryCeiling.Bytes;
+
     /// <summary>Cuts that this replica has open.</summary>
     public GroupCuts Cuts => _context.Cuts;
 
@@ -316,6 +318,7 @@ public sealed partial class StateMachine : IDisposable
     public void Reload()
     {
         _context.GroupLevel.Load();
+        _context.MemoryCeiling.Load(State);
         _context.Cuts.Load();
         _context.Hash.Load();
         _partitions.Load(State);
@@ -521,6 +524,8 @@ public sealed partial class StateMachine : IDisposable
     {
         if (kind.Has(CommandTraits.ChangesSeveral) || (maxResultBytes != 0 && !kind.IsReadOnly()))
             BeginSeveralChanges();
+        if (_context.MemoryCeiling.Bytes < MemoryCeiling.Highest && MemoryCeiling.AppliesTo(kind))
+            _context.Meter.MaxMemory = _context.MemoryCeiling.Bytes;
         CommandTable.Apply(_context, kind, body);
         if (!_context.Reply.CheckLength())
         {

@@ -28,6 +28,8 @@ internal sealed class SortedSetBuilder : IDisposable
         _count++;
         if (_whole.Length > CommandLimits.WriteCeiling)
             _context.Meter.Exceed(CeilingKind.Writes);
+        else if (!_context.Meter.HasMemoryFor(0, _whole.Length, 0))
+            _context.Meter.Exceed(CeilingKind.Memory);
         return !_context.Meter.IsExceeded;
     }
 

@@ -18,6 +18,9 @@ internal ref struct StreamChanges(CommandContext context, OpenStream stream)
     /// <summary>Upper limit for the accesses of a command beside its removals.</summary>
     private const int OtherAccesses = 64;
 
+    /// <summary>Bytes that suffice for the name of an entry, or of a pending entry in a group with a short name. A constant of the format.</summary>
+    private const int UsualNameBytes = 64;
+
     /// <summary>From this length on, a run has less than a tenth of a stream's entries. A constant of the format.</summary>
     private const int MinRoundedLength = 500;
 
@@ -98,10 +101,11 @@ internal ref struct StreamChanges(CommandContext context, OpenStream stream)
             return RemoveAsRanges(ranges, all);
         var kept = context.Collection.Count - all;
         var shouldCopy = context.Meter.HasRoom && (ShouldCopy(all, kept) || (all > MaxKept && kept <= MaxKept && HaveLongNames(ranges)));
+        shouldCopy &= !canUseRanges || context.Meter.HasMemoryFor(MaxKeptBytes, MaxKeptBytes, 3 * kept);
         if (shouldCopy && (_isRebuilt = TryPutOthers(ranges)))
             return all;
         // The move starts again, which is better only than a refusal.
-        if (canUseRanges && !mayStop && ((2 * all) + OtherAccesses > context.Meter.AccessesLeft || (all > MaxKept && HaveLongNames(ranges))))
+        if (canUseRanges && !mayStop && !CanRemoveEach(ranges, all))
             return RemoveAsRanges(ranges, all);
         if (!mayStop)
             ExpectRemovals(all, accesses: 2 * all);
@@ -156,6 +160,10 @@ internal ref struct StreamChanges(CommandContext context, OpenStream stream)
     private readonly bool MayKeepRun(StreamTrim trim, long count) =>
         trim is { MaxLength: >= MinRoundedLength, MinId: (0, 0), Limit: < long.MaxValue } && count < trim.Limit
         && context.Collection.Runs.IsActive && context.Partition.Quota is { MaxBytes: 0, MaxElements: 0 };
+
+    private readonly bool CanRemoveEach(scoped ReadOnlySpan<Positions> ranges, long count) =>
+        (2 * count) + OtherAccesses <= context.Meter.AccessesLeft && !(count > MaxKept && HaveLongNames(ranges))
+        && context.Meter.HasMemoryFor(count * UsualNameBytes, count * UsualNameBytes, (2 * count) + OtherAccesses);
 
     private readonly long RemoveAsRanges(scoped ReadOnlySpan<Positions> ranges, long count)
     {
