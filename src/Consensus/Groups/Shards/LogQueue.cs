@@ -26,7 +26,6 @@ internal sealed partial class LogQueue(ReplicaContext context, IWalCompletion co
     private readonly Stack<LogBatch> _spare = new();
     private LogBatch? _newest;
     private int _refusedCount;
-    private int _unseenAnswers;
     private long _checkedAt;
     private long _silentFor;
     private long _progress;
@@ -87,13 +86,9 @@ internal sealed partial class LogQueue(ReplicaContext context, IWalCompletion co
             context.Host.PostToLog(batch.Wal, completion);
     }
 
-    /// <summary>Counts an answer of the log, on the log's thread. The answer can wait long behind other events of the shard.</summary>
-    public void OnAnswered() => Interlocked.Increment(ref _unseenAnswers);
-
     /// <summary>The oldest batch is durable: runs its actions.</summary>
     public void OnDurable()
     {
-        Interlocked.Decrement(ref _unseenAnswers);
         if (context.Health.IsLogUnavailable)
         {
             context.Health.SetLog(null, hangs: false);
@@ -110,7 +105,6 @@ internal sealed partial class LogQueue(ReplicaContext context, IWalCompletion co
     /// <summary>The full log has refused a batch: keeps it for another attempt.</summary>
     public void OnFull(DiskFullException failure)
     {
-        Interlocked.Decrement(ref _unseenAnswers);
         _refusedCount++;
         _nextRetry = context.Now + RetryInterval;
         if (context.Health.IsLogFull)
@@ -131,7 +125,7 @@ internal sealed partial class LogQueue(ReplicaContext context, IWalCompletion co
         var pause = Math.Min(context.Now - _checkedAt, CheckInterval);
         _checkedAt = context.Now;
         var progress = context.Host.LogProgress;
-        var isDiskIdle = Volatile.Read(ref _unseenAnswers) == _inLog.Count;
+        var isDiskIdle = context.Inbox.LogAnswers == _inLog.Count;
         if (progress != _progress || isDiskIdle || _refusedCount > 0 || !_inLog.TryPeek(out var oldest))
         {
             (_progress, _silentFor) = (progress, 0);

@@ -304,17 +304,10 @@ internal sealed partial class Shard : IWalCompletion
     /// <summary>Sends a message to all connected peers, in a turn.</summary>
     public void Broadcast(ReadOnlySpan<byte> message) => _peers.Broadcast(message);
 
-    void IWalCompletion.OnDurable(WalBatch batch)
-    {
-        _log.OnAnswered();
-        Inbox.Post(new ShardEvent(ShardEventKind.LogDurable, null, 0));
-    }
+    void IWalCompletion.OnDurable(WalBatch batch) => Inbox.Post(new ShardEvent(ShardEventKind.LogDurable, null, 0));
 
-    void IWalCompletion.OnFailed(WalBatch batch, Exception failure)
-    {
-        _log.OnAnswered();
+    void IWalCompletion.OnFailed(WalBatch batch, Exception failure) =>
         Inbox.Post(new ShardEvent(failure is DiskFullException ? ShardEventKind.LogFull : ShardEventKind.Failed, failure, 0));
-    }
 
     private void BeginTurn()
     {

@@ -22,7 +22,10 @@ internal enum ShardEventKind : byte
 /// An Operation, a PooledBuffer with a frame, an Exception, an Action or null, depending on the kind.
 /// </param>
 /// <param name="Peer">The node that the event concerns, or 0.</param>
-internal readonly record struct ShardEvent(ShardEventKind Kind, object? Subject, ulong Peer);
+internal readonly record struct ShardEvent(ShardEventKind Kind, object? Subject, ulong Peer)
+{
+    public bool IsLogAnswer => Kind is ShardEventKind.LogDurable or ShardEventKind.LogFull;
+}
 
 /// <summary>
 /// Queue of events for a shard: many writers, one reader, in order for each writer. A writer wakes the shard only while
@@ -40,6 +43,7 @@ internal sealed class ShardInbox
     private volatile string? _closeReason;
     private long _frameBytes;
     private long _takenFrames;
+    private int _logAnswers;
     private int _asleep;
 
     /// <param name="wake">
@@ -55,6 +59,9 @@ internal sealed class ShardInbox
 
     /// <summary>Number of frames that the shard has taken. From any thread.</summary>
     public long TakenFrames => Volatile.Read(ref _takenFrames);
+
+    /// <summary>Number of the log's answers that wait. Behind a backlog, they can wait for longer than an election timeout.</summary>
+    public int LogAnswers => Volatile.Read(ref _logAnswers);
 
     /// <summary>Queues a request. Ends it at once if the inbox is closed.</summary>
     public void Post(Operation operation)
@@ -101,6 +108,8 @@ internal sealed class ShardInbox
 
     public void Post(in ShardEvent @event)
     {
+        if (@event.IsLogAnswer)
+            Interlocked.Increment(ref _logAnswers);
         _events.Enqueue(@event);
         // The event is queued before the flag is read, and the shard sets the flag before it checks the queue for the
         // last time. So either the shard sees the event, or this thread wakes it.
@@ -109,7 +118,14 @@ internal sealed class ShardInbox
             _wake?.Invoke();
     }
 
-    public bool TryTake(out ShardEvent @event) => _events.TryDequeue(out @event);
+    public bool TryTake(out ShardEvent @event)
+    {
+        if (!_events.TryDequeue(out @event))
+            return false;
+        if (@event.IsLogAnswer)
+            Interlocked.Decrement(ref _logAnswers);
+        return true;
+    }
 
     /// <summary>Call when a frame was taken: it no longer counts as waiting.</summary>
     public void OnFrameTaken(PooledBuffer frame)
