@@ -42,6 +42,7 @@ public sealed class StoredCombinationTests : IDisposable
         _group.Apply(Add("s", [.. Enumerable.Range(0, 600).Select(i => $"{i,8_000}")]));
         var store = Store(SetOperator.Union, isSorted, sources: 1);
         _group.Apply(into => SetMemoryCeilingCommand.Encode(into, 32 << 20));
+        _group.Machine.Save();
         using (var restarted = new Engine.State.Machine.StateMachine(_group.Machine.State))
             Assert.Equal(32 << 20, restarted.MemoryCeilingBytes);
         var refusal = new CommandResult(_group.Apply(store));

@@ -23,7 +23,7 @@ internal sealed class MemoryCeilingKeeper(RaftCore core, StateMachine machine, M
     /// <summary>Call before a proposal, once the entries of earlier terms are applied. False if the core does not accept the change now.</summary>
     public bool TryUpdate(CommandKind next, long logTime, long now)
     {
-        if (!MemoryCeiling.AppliesTo(next) || machine.Level < FeatureLevel.Of(CommandKind.SetMemoryCeiling))
+        if (!next.HasMemoryCeiling() || machine.Level < FeatureLevel.Of(CommandKind.SetMemoryCeiling))
             return true;
         var present = _proposed.Term == core.Term ? _proposed.Bytes : machine.MemoryCeilingBytes;
         if (_free.At != now)

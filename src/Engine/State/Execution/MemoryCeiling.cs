@@ -1,7 +1,5 @@
 using RaftKv.Engine.Buffers;
-using RaftKv.Engine.State.Commands;
 using RaftKv.Engine.State.Encoding;
-using RaftKv.Engine.State.Machine;
 using RaftKv.Engine.Store;
 
 namespace RaftKv.Engine.State.Execution;
@@ -30,14 +28,6 @@ public sealed class MemoryCeiling
 
     internal static long Estimate(long readBytes, long writtenBytes, long accesses) =>
         (ReadCopies * readBytes) + (WrittenCopies * writtenBytes) + (AccessBytes * accesses);
-
-    /// <summary>
-    /// True for the commands of clients that can change many records. Commits, moves, expiry and the consumers of queues must go on, and limit
-    /// their own steps.
-    /// </summary>
-    public static bool AppliesTo(CommandKind kind) =>
-        kind.Has(CommandTraits.ChangesSeveral) && !kind.Has(CommandTraits.NeedsNoMemory)
-        && (kind.IsClientWork() || kind is CommandKind.PrepareTransaction or CommandKind.GroupBatch);
 
     internal void Load(IGroupState state)
     {

@@ -219,6 +219,14 @@ public static class CommandTable
     public static bool IsClientWork(this CommandKind kind) =>
         !kind.Has(CommandTraits.IgnoresTransactions | CommandTraits.Internal | CommandTraits.Urgent);
 
+    /// <summary>
+    /// True for the commands of clients that can change many records. Commits, moves, expiry and the consumers of queues must go on, and limit
+    /// their own steps.
+    /// </summary>
+    public static bool HasMemoryCeiling(this CommandKind kind) =>
+        kind.Has(CommandTraits.ChangesSeveral) && !kind.Has(CommandTraits.NeedsNoMemory)
+        && (kind.IsClientWork() || kind is CommandKind.PrepareTransaction or CommandKind.GroupBatch);
+
     /// <summary>True if a write waits behind one of its partition that a full session has cancelled.</summary>
     public static bool IsOrderedClientWork(this CommandKind kind) => kind.IsOrdered() && kind.IsClientWork();
 

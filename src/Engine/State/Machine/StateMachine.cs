@@ -524,7 +524,7 @@ public sealed partial class StateMachine : IDisposable
     {
         if (kind.Has(CommandTraits.ChangesSeveral) || (maxResultBytes != 0 && !kind.IsReadOnly()))
             BeginSeveralChanges();
-        if (_context.MemoryCeiling.Bytes < MemoryCeiling.Highest && MemoryCeiling.AppliesTo(kind))
+        if (_context.MemoryCeiling.Bytes < MemoryCeiling.Highest && kind.HasMemoryCeiling())
             _context.Meter.MaxMemory = _context.MemoryCeiling.Bytes;
         CommandTable.Apply(_context, kind, body);
         if (!_context.Reply.CheckLength())

@@ -12,7 +12,9 @@ namespace RaftKv.Engine.State.Commands.Control;
 public static class SetMemoryCeilingCommand
 {
     internal static CommandDefinition Definition { get; } = new(
-        CommandKind.SetMemoryCeiling, CommandTraits.NeedsNoSpace | CommandTraits.IgnoresTransactions | CommandTraits.KeepsData, TryApply);
+        CommandKind.SetMemoryCeiling,
+        CommandTraits.NeedsNoSpace | CommandTraits.IgnoresTransactions | CommandTraits.KeepsData | CommandTraits.RunsAtOnce,
+        TryApply);
 
     public static void Encode(PooledBuffer into, long bytes)
     {
