@@ -14,7 +14,7 @@ part_build() {
         publish src/Server server && publish bench/Service service && publish src/Server native -p:PublishAot=true
 }
 
-part_peers() { bench peers --server "$server" --rounds 5 --seconds 1.5; }
+part_peers() { bench peers --server "$server" --rounds 3 --seconds 1.5; }
 part_collections() { bench peers --server "$server" --collections --only raftkv,redis; }
 part_queue() { bench queue --workers 1,64 --warm-up 20; }
 part_shards() { bench compare "$server" "$server" --seconds 1 --new-arguments "--shards 2"; }
@@ -22,7 +22,7 @@ part_elements() { bench elements --server "$server"; }
 part_memory() { bench memory --server "$server"; }
 part_restart() { bench restart --server "$server" --rounds 11 --reload; }
 part_neighbour() { bench neighbour --server "$server" --rounds 1 --seconds 6; }
-part_client() { bench client --server "$server" --rounds 40; }
+part_client() { bench client --server "$server" --rounds 20; }
 part_customers() { bench customers; }
 part_pipeline() { bench pipeline --server "$server" --rounds 3 --seconds 0.3; }
 part_transactions() { bench/transactions.sh --seconds 1 && bench/locks.sh --seconds 1; }
@@ -31,8 +31,8 @@ part_start() { bench start "$out/service/service" --seconds 1,10 --rounds 1; }
 part_backup() { bench backup --megabytes 256 && bench cuts && bench restore --server "$server" --mebibytes 256; }
 
 part_failover() {
-    bench failover --server "$native" --server "$server" --runs 15 &&
-        bench failover --server "$native" --server "$server" --runs 7 --warm-up 15 &&
+    bench failover --server "$native" --server "$server" --runs 9 &&
+        bench failover --server "$native" --server "$server" --runs 5 --warm-up 15 &&
         bench failover --server "$server" --runs 3 --signal Pause && bench failover --server "$server" --runs 3 --signal Terminate
 }
 
