@@ -73,7 +73,9 @@ public class WatchApiTests
         await using var node = await HttpNode.StartAsync();
         var position = IdOf(await ReadEventAsync(node));
         await node.Tenants.DropAsync("orders");
-        await node.Tenants.CreateAsync("orders", new TenantSettings());
+        var orders = await node.Tenants.CreateAsync("orders", new TenantSettings());
+        // The write waits for the new routes. With the old ones, a watch would begin in the dropped tenant, and end at its first read.
+        await orders.PutAsync("a", "1");
         Assert.Equal(HttpStatusCode.BadRequest, await node.StatusAsync("GET", "/v1/tenants/orders/watch", ("Last-Event-ID", position)));
         var first = await ReadEventAsync(node, ForEventSource, ("Last-Event-ID", position));
         Assert.Contains("event: compacted", first);
