@@ -26,9 +26,10 @@ internal sealed class ChangeReader(Cluster cluster, Process process, IKeyRouter 
         var page = await RunAsync(() => _changes.ReadAsync(index, cursor, Math.Min(maxBytes, cluster.Options.FrameBytes / 4)));
         if (page.IsCompacted)
             forgotten.OnForgotten(process, cursor.Number, cursor.Revision);
-        // A page with changes may end before the last known revision.
-        else if (page.Entries.Count == 0 && !ReferenceEquals(page, ChangePage.Nothing))
-            forgotten.OnKnown(page.Through, elections);
+        else if (page.Entries.Count > 0)
+            forgotten.OnPassed(cursor.Number, page.Through);
+        else if (!ReferenceEquals(page, ChangePage.Nothing))
+            forgotten.OnKnown(cursor.Number, page.Through, elections);
         return page;
     }
 
