@@ -185,6 +185,9 @@ internal sealed class LockAcquisition(ILockCommands commands, LockRenewer renewe
             if (!outcome.TookEffect && outcome.Kind != OutcomeKind.Unknown)
                 return null;
             var claim = await commands.RenewAsync(default).ConfigureAwait(false);
+            // Only an owner that the caller has named can have other calls.
+            if (outcome.Kind == OutcomeKind.Unknown && options.Owner is not null && (claim.IsHeld || claim.IsWaiting))
+                throw lost;
             // A command that does not wait gets the lock at its own revision or never, and a fencing token is the revision of its grant.
             var isOfAnotherCall = !IsWaiting && (claim.IsWaiting || (outcome.TookEffect && claim.FencingToken > outcome.Revision));
             return isOfAnotherCall ? claim with { IsHeld = false, IsWaiting = false, FencingToken = 0 } : claim;

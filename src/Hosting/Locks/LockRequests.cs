@@ -37,7 +37,7 @@ internal static class LockRequests
 
     public static async Task<LockState> AcquireLockAsync(
         this TenantClient client, string name, string owner, LockOptions options = default, CancellationToken cancellationToken = default) =>
-        await client.CreateClaim(name, options with { Owner = owner }).RunAsync(cancellationToken).ConfigureAwait(false);
+        await client.CreateClaim(name, owner, options with { Owner = owner }).RunAsync(cancellationToken).ConfigureAwait(false);
 
     public static ValueTask<LockState> RenewLockAsync(
         this TenantClient client,
@@ -128,18 +128,17 @@ internal static class LockRequests
     private static async Task<(HeldLock? Held, LockState State)> HoldAsync(
         this TenantClient client, string name, LockOptions options, CancellationToken cancellationToken)
     {
-        if (options.Owner is null)
-            options = options with { Owner = $"{client.Context.InstanceName}/{RandomNumberGenerator.GetHexString(16, lowercase: true)}" };
-        var claim = client.CreateClaim(name, options);
+        var owner = options.Owner ?? $"{client.Context.InstanceName}/{RandomNumberGenerator.GetHexString(16, lowercase: true)}";
+        var claim = client.CreateClaim(name, owner, options);
         var state = await claim.RunAsync(cancellationToken).ConfigureAwait(false);
         var held = state.IsHeld
-            ? new HeldLock(client, LockRenewer.Of(client), name, options.Owner, state.FencingToken, options.EffectiveTimeToLive, claim.SentAt)
+            ? new HeldLock(client, LockRenewer.Of(client), name, owner, state.FencingToken, options.EffectiveTimeToLive, claim.SentAt)
             : null;
         return (held, state);
     }
 
-    private static LockAcquisition CreateClaim(this TenantClient client, string name, LockOptions options) =>
-        new(new LockCommands(client, name, options), LockRenewer.Of(client), name, options, client.Timeout);
+    private static LockAcquisition CreateClaim(this TenantClient client, string name, string owner, LockOptions options) =>
+        new(new LockCommands(client, name, options with { Owner = owner }), LockRenewer.Of(client), name, options, client.Timeout);
 
     private static (int Permits, int Of) PermitsOf(LockOptions options)
     {

@@ -70,6 +70,15 @@ public sealed class LockAcquisitionTests : IDisposable
     }
 
     [Fact]
+    public async Task A_forgotten_outcome_stays_unknown_if_the_claim_can_be_that_of_another_call()
+    {
+        var lost = new OutcomeUnknownException("lost", default);
+        var commands = new Script([lost, new Outcome(OutcomeKind.Unknown, 0, false), Held]);
+        Assert.Same(lost, await Assert.ThrowsAsync<OutcomeUnknownException>(() => ClaimOf(commands, new() { Owner = "a" }).RunAsync(default)));
+        Assert.Equal("acquire outcome renew", commands.Sent);
+    }
+
+    [Fact]
     public async Task Two_lost_answers_leave_the_caller_with_the_request_of_the_acquisition()
     {
         var lost = new OutcomeUnknownException("acquisition", default);
