@@ -213,6 +213,26 @@ public sealed class LongCommandTests : IDisposable
     }
 
     [Fact]
+    public void A_long_stale_read_wakes_a_group_with_locks()
+    {
+        using var node = new ShardFixture(quiesceAfter: 100_000_000);
+        node.Run(700);
+        node.Ask(LongWrite);
+        node.Ask(into => AcquireLockCommand.Encode(into, "lock"u8, "owner"u8, 60_000, wait: false));
+        node.Run(4_000);
+        Assert.True(node.Replica.Core.IsQuiescent);
+        var read = new ShardFixture.TestOperation
+        {
+            Route = new PartitionRoute(1, 0), Kind = OperationKind.StaleRead, Deadline = node.Now + 60_000_000_000, Shard = node.Shard,
+        };
+        Scan(read.Command);
+        node.Shard.Inbox.Post(read);
+        node.Run(2);
+        Assert.Equal((true, false), (node.Replica.IsBusy, node.Replica.Core.IsQuiescent));
+        node.Shard.Stop("the test has ended");
+    }
+
+    [Fact]
     public void A_defect_in_a_late_slice_halts_the_group_with_the_state_before_the_entry()
     {
         Begin();

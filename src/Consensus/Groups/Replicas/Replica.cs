@@ -449,6 +449,13 @@ internal sealed class Replica : IReplicaAccess
             Gate.CloseAt(since);
         else if (Machine.LeaseClock is not null)
             Gate.CloseAt(since + Configuration.Raft.ElectionTimeout);
+        // A stale read wakes no group, and quiescent followers assume that locks can be renewed.
+        if (Machine.LeaseClock is not null && Core.Role == RaftRole.Leader && Core.IsQuiescent)
+        {
+            _leaderlessTime.BeforeWake();
+            Core.OnLeaseRead(since);
+            Schedule();
+        }
     }
 
     /// <summary>Runs an action now, or when the long command has ended.</summary>
