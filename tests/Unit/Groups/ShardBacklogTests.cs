@@ -42,14 +42,17 @@ public class ShardBacklogTests
     }
 
     [Theory]
-    [InlineData(8, 38, 41)]
-    [InlineData(500, 9, 11)]
-    public void Many_groups_send_fewer_heartbeats_while_the_inbox_has_a_backlog(uint groups, int least, int most)
+    [InlineData(8, false, 38, 41)]
+    [InlineData(500, false, 9, 11)]
+    [InlineData(500, true, 17, 21)]
+    public void Many_groups_send_fewer_heartbeats_during_a_backlog_except_in_a_failover(uint groups, bool isPeerLost, int least, int most)
     {
         using var node = new ShardFixture();
         for (var group = 2U; group <= groups; group++)
             node.AddGroup(group);
         node.Run(1_000);
+        if (isPeerLost)
+            node.Disconnect(2);
         for (var i = 0; i <= 200; i++)
             node.Shard.Inbox.Post(() => node.Pass(5));
         HashSet<long> heartbeats = [];

@@ -61,6 +61,7 @@ internal sealed partial class Shard : IWalCompletion
     private readonly RaftEffects _effects = new();
     private long _nextTick = long.MinValue;
     private long _backlogPauseEnd = long.MinValue;
+    private long _failoverEnd = long.MinValue;
     private long _nextSweep = long.MaxValue;
     private long _notSweptBefore = long.MinValue;
     private long _lastTurn = long.MaxValue;
@@ -239,7 +240,7 @@ internal sealed partial class Shard : IWalCompletion
         _memory.Update(_log);
         _log.CheckProgress();
         _storeReads.Update();
-        if (Now >= _nextTick && (!hasBacklog || Now >= _backlogPauseEnd))
+        if (Now >= _nextTick && (!hasBacklog || Now >= _backlogPauseEnd || Now < _failoverEnd))
             Tick();
         if (Now >= _nextSweep)
             Sweep();
@@ -382,7 +383,7 @@ internal sealed partial class Shard : IWalCompletion
                     break;
                 case ShardEventKind.PeerDisconnected:
                     _peers.OnDisconnected(@event.Peer);
-                    _backlogPauseEnd = long.MinValue;
+                    _failoverEnd = Now + Context.Configuration.Raft.ElectionTimeout;
                     break;
                 case ShardEventKind.Work:
                     ((Action)@event.Subject!)();

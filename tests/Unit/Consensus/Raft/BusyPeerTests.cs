@@ -168,6 +168,17 @@ public class BusyPeerTests() : CoreFixture(new RaftOptions { Self = 3, BusyTimeo
     }
 
     [Fact]
+    public void A_candidate_that_connects_again_does_not_end_the_search_for_a_leader()
+    {
+        HearLeader();
+        Step(new VoteRequest { From = 2, To = 3, Term = 2, LastIndex = 0, LastTerm = 0, IsLeadershipTransfer = true });
+        Node.OnPeerDisconnected(2, Now);
+        Pass(20);
+        Node.OnPeerConnected(2, Now);
+        Assert.Equal(Now, Node.NextDeadline);
+    }
+
+    [Fact]
     public void The_target_of_a_transfer_waits_for_slow_votes()
     {
         HearLeader();
