@@ -29,7 +29,7 @@ internal sealed class MemoryCeilingKeeper(RaftCore core, StateMachine machine, M
         if (_free.At != now)
             _free = (now, budget.EntryCeiling - budget.DataBytes);
         var free = Math.Clamp(_free.Bytes, MemoryCeiling.Lowest, MemoryCeiling.Highest);
-        if (Math.Abs(free - present) < Tolerance)
+        if (free == present || (free < MemoryCeiling.Highest && Math.Abs(free - present) < Tolerance))
             return true;
         using var command = new PooledBuffer();
         SetMemoryCeilingCommand.Encode(command, free);

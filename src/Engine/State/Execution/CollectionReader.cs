@@ -189,7 +189,7 @@ internal sealed class CollectionReader(CommandContext context, StagedState state
         if (!isEqual || Head is null || sought.IsEmpty)
             return isFound;
         isEqual = TryReadLarge(out value) && value.SequenceEqual(sought) && !state.IsPlaceholder(Elements, _key.Span);
-        return meter.CountRead(value.Length) && state.Fetched is not { ShouldEndSearch: true };
+        return (isEqual ? meter.CountRead(value.Length) : meter.CountPassed(value.Length)) && state.Fetched is not { ShouldEndSearch: true };
     }
 
     /// <summary>
@@ -199,7 +199,7 @@ internal sealed class CollectionReader(CommandContext context, StagedState state
     public long CountBytes(long first, long count, long maxBytes, bool namesOnly = false)
     {
         var bytes = 0L;
-        for (var i = 0L; Head is not null && i < count && bytes <= maxBytes && TryMoveTo(first + i) && meter.CountRead(_key.Length); i++)
+        for (var i = 0L; Head is not null && i < count && bytes <= maxBytes && TryMoveTo(first + i) && meter.CountPassed(_key.Length); i++)
             bytes += _key.Length - CollectionHead.IdSize + (namesOnly ? 0 : GetLargeLength());
         return bytes;
     }

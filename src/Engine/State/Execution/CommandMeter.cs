@@ -11,7 +11,7 @@ internal sealed class CommandMeter(SlicedState work)
 
     private int _accesses;
     private long _runBytes;
-    private long _longestRead;
+    private long _passedBytes;
     private long _longestWrite;
 
     /// <summary>Bytes read so far. Scans use it to stop before they reach a ceiling.</summary>
@@ -36,18 +36,23 @@ internal sealed class CommandMeter(SlicedState work)
     /// <summary>The command's <see cref="MemoryCeiling"/>, if it has one.</summary>
     public long MaxMemory { get; set; } = long.MaxValue;
 
+    public long MemoryLeft => MaxMemory - Memory;
+
+    /// <summary>The most that reading one more value adds to the counted bytes, because the longest one does not count.</summary>
+    public long LongestRead { get; private set; }
+
     /// <summary>The longest value does not count. It cannot be sent in parts, and a refusal would keep it at the head of its list.</summary>
-    private long Memory => MemoryCeiling.Estimate(ReadBytes - _longestRead, WrittenBytes - _longestWrite, _accesses);
+    private long Memory => MemoryCeiling.Estimate(ReadBytes - _passedBytes - LongestRead, WrittenBytes - _longestWrite, _accesses);
 
     public void Reset()
     {
         (ReadBytes, WrittenBytes, _runBytes, _accesses, IsExceeded) = (0, 0, 0, 0, false);
-        (_longestRead, _longestWrite, MaxMemory) = (0, 0, long.MaxValue);
+        (_passedBytes, LongestRead, _longestWrite, MaxMemory) = (0, 0, 0, long.MaxValue);
     }
 
     /// <summary>True if the memory ceiling allows so much further work.</summary>
     public bool HasMemoryFor(long readBytes, long writtenBytes, long accesses) =>
-        Memory + MemoryCeiling.Estimate(readBytes, writtenBytes, accesses) <= MaxMemory;
+        MemoryCeiling.Estimate(readBytes, writtenBytes, accesses) <= MemoryLeft;
 
     public void Exceed(CeilingKind ceiling)
     {
@@ -72,10 +77,17 @@ internal sealed class CommandMeter(SlicedState work)
     /// <summary>Counts bytes read. Returns false if there are too many.</summary>
     public bool CountRead(long bytes)
     {
-        _longestRead = Math.Max(_longestRead, bytes);
+        LongestRead = Math.Max(LongestRead, bytes);
         if ((ReadBytes += bytes) > CommandLimits.ReadCeiling)
             Exceed(CeilingKind.Reads);
         return Fits();
+    }
+
+    /// <summary>Like <see cref="CountRead"/>, for bytes that a search does not keep. They take no memory.</summary>
+    public bool CountPassed(long bytes)
+    {
+        (_passedBytes, ReadBytes) = (_passedBytes + bytes, ReadBytes + bytes);
+        return CountRead(0);
     }
 
     /// <summary>Counts a written run with its unchanged elements. They have a cost, but count against no ceiling.</summary>

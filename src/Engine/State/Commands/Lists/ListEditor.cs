@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
 using RaftKv.Engine.Store;
 
@@ -53,13 +54,14 @@ internal struct ListEditor
     }
 
     /// <summary>True if <see cref="Keep"/> may copy the elements that stay.</summary>
-    public static bool MayCopy(long removed, long kept) => KeepsFew(removed, kept) || !CollectionWriter.CanAccess(2 * removed);
+    public static bool MayCopy(long removed, long kept) => KeepsFew(removed, kept) || !CollectionWriter.CanAccess(2 * removed)
+        || (kept < removed && MemoryToRemove(removed, 0) > MemoryCeiling.Lowest);
 
     /// <summary>Removes a number of elements at one end.</summary>
     public void Drop(ListEnd end, long count, long otherAccesses = 0) => Keep(end == ListEnd.First ? count : 0, Count - count, otherAccesses);
 
     /// <summary>
-    /// Removes all elements but a range. If it is short and that writes less, or if the removals would exceed the ceiling, the range is copied,
+    /// Removes all elements but a range. If it is short and that writes less, or if the removals would exceed a ceiling, the range is copied,
     /// and the old list becomes garbage.
     /// </summary>
     /// <param name="otherAccesses">Accesses that the command needs afterwards.</param>
@@ -69,7 +71,8 @@ internal struct ListEditor
         (_from, _to) = (first, first + count);
         var most = CollectionWriter.MaxRestBytes(removed, count);
         _isReplaced = removed > 0 && (count == 0 || !CollectionWriter.CanAccess((2 * removed) + otherAccesses)
-            || (KeepsFew(removed, count) && _context.Collection.CountBytes(first, count, most) <= most));
+            || (KeepsFew(removed, count) && _context.Collection.CountBytes(first, count, most) <= most)
+            || (count < removed && MemoryToRemove(removed, otherAccesses) > _context.Meter.MemoryLeft));
         if (!CollectionWriter.CanAccess((2 * (_isReplaced ? count : removed)) + otherAccesses))
         {
             _context.Meter.Exceed(CeilingKind.Accesses);
@@ -139,6 +142,9 @@ internal struct ListEditor
     }
 
     private static bool KeepsFew(long removed, long kept) => kept <= CollectionWriter.FewValues && removed > CollectionWriter.FewValues;
+
+    private static long MemoryToRemove(long count, long otherAccesses) =>
+        MemoryCeiling.Estimate(count * (CollectionHead.IdSize + sizeof(ulong)), count * sizeof(ulong), (2 * count) + otherAccesses);
 
     private readonly void Remove(long from, long to)
     {

@@ -80,7 +80,7 @@ public readonly ref struct SortedSetRemoveRangeCommand : ICommand<SortedSetRemov
         var toRemove = SortedSetCost.AccessesPerChange * count;
         var toCopy = (SortedSetCost.AccessesPerChange * (set.Count - count)) + (ReturnsMembers ? count : 0);
         var copiesRest = CollectionWriter.CanAccess(toCopy)
-            && (!CollectionWriter.CanAccess(toRemove) || ShouldCopyRest(context.Collection, set.Count, first, count));
+            && (!CollectionWriter.CanAccess(toRemove) || ShouldCopyRest(context, set.Count, first, count));
         if (SortedSetCost.Refuses(context, copiesRest ? toCopy : toRemove))
             return;
         using var removed = new PooledBuffer();
@@ -102,14 +102,19 @@ public readonly ref struct SortedSetRemoveRangeCommand : ICommand<SortedSetRemov
     }
 
     /// <summary>Both elements of a member have the same bytes, so one half of the collection is measured.</summary>
-    private bool ShouldCopyRest(CollectionReader set, long all, long first, long count)
+    private bool ShouldCopyRest(CommandContext context, long all, long first, long count)
     {
-        var (half, kept) = (Range.IsByScore ? all : 0, all - count);
+        var (set, half, kept) = (context.Collection, Range.IsByScore ? all : 0, all - count);
         var most = CollectionWriter.MaxRestBytes(count, kept);
         if (kept < count && set.CountBytes(half, first - half, most) + set.CountBytes(first + count, half + all - first - count, most) <= most)
             return true;
         // The removal writes the key and its head, and both elements of each member but for one score.
         var limit = (CommandLimits.WriteCeiling - CommandLimits.KeyCeiling - CollectionHead.Size + (count * SortedSetFormat.ScoreSize)) / 2;
+        // For the memory ceiling, each byte is read once and written twice.
+        var memory = context.Meter.MemoryLeft
+            - MemoryCeiling.Estimate(count * CollectionHead.IdSize, -count * SortedSetFormat.ScoreSize, SortedSetCost.AccessesPerChange * count);
+        if (kept < count)
+            limit = Math.Min(limit, memory / MemoryCeiling.Estimate(1, 2, 0));
         return Math.Min(set.Bytes / 2, count * CommandLimits.NameCeiling) > limit && set.CountBytes(first, count, limit) > limit;
     }
 

@@ -20,6 +20,9 @@ internal readonly ref struct OpenStream
     /// <summary>Length of a result up to which the longest entry still fits, and the short results of the other commands of a batch.</summary>
     private const int FullResult = CommandLimits.ResultCeiling - CommandLimits.ValueCeiling - (1 << 20);
 
+    /// <summary>Room for the records that the delivery of one entry changes, and for the rest of its batch.</summary>
+    private const int DeliveryBytes = 1 << 20;
+
     private readonly CommandContext _context;
 
     private OpenStream(CommandContext context, ReadOnlySpan<byte> key)
@@ -113,7 +116,8 @@ internal readonly ref struct OpenStream
         _context.Reply.Buffer.Length - start is var length && (length == 0 || (length < maxBytes && !IsResultFull && _context.Meter.HasRoom));
 
     /// <summary>Ends the command as NotFound and returns true, if earlier commands of the batch have left no room for the longest entry.</summary>
-    public bool TrySkip() => IsResultFull && _context.Reply.Write(ResultStatus.NotFound);
+    public bool TrySkip() =>
+        (IsResultFull || !_context.Meter.HasMemoryFor(_context.Meter.LongestRead, DeliveryBytes, 0)) && _context.Reply.Write(ResultStatus.NotFound);
 
     /// <summary>Appends pending entries of a group to the result.</summary>
     /// <param name="list">Positions in the list of the group, or in the index of a consumer.</param>
