@@ -270,7 +270,7 @@ public sealed class RaftCore
         _state.AdvanceTime(now);
         var lost = _state.LostVoters;
         _state.SetConnected(node, true);
-        if (node == ReplicaId.NodeOf(_state.Timer.LostLeader) && _state.Timer.LostLeader == _state.Follower.HeardFrom)
+        if (node == ReplicaId.NodeOf(_state.Timer.LostLeader))
             _state.Timer.OnLeaderFound();
         else
             _state.Timer.OnVoterConnected(now);

@@ -168,14 +168,16 @@ public class BusyPeerTests() : CoreFixture(new RaftOptions { Self = 3, BusyTimeo
     }
 
     [Fact]
-    public void A_candidate_that_connects_again_does_not_end_the_search_for_a_leader()
+    public void A_voter_follows_its_candidate_that_has_won_while_it_was_disconnected()
     {
         HearLeader();
         Step(new VoteRequest { From = 2, To = 3, Term = 2, LastIndex = 0, LastTerm = 0, IsLeadershipTransfer = true });
         Node.OnPeerDisconnected(2, Now);
         Pass(20);
         Node.OnPeerConnected(2, Now);
-        Assert.Equal(Now, Node.NextDeadline);
+        Step(new Heartbeat { From = 2, To = 3, Term = 2, CommitIndex = 0, SentAt = Now });
+        Pass(100);
+        Assert.Equal(RaftRole.Follower, Node.Role);
     }
 
     [Fact]
