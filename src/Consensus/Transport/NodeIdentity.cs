@@ -34,7 +34,7 @@ public sealed record NodeIdentity
         (Cluster, Number, Name, Incarnation) = (cluster, number, name, incarnation);
     }
 
-    /// <summary>Id of the cluster: a hash of its name, or of the list of founders. Never changes.</summary>
+    /// <summary>Id of the cluster: see <see cref="ClusterId"/>.</summary>
     public ulong Cluster { get; init; }
 
     /// <summary>Number of the node in the cluster. Never used for another node.</summary>

@@ -6,9 +6,9 @@ namespace RaftKv.Consensus.Transport;
 /// Identity of this node. It is provisional until the cluster is founded. Thread-safe. A cluster is founded as
 /// follows:
 /// 1. The founders connect and compare the list of nodes and the number of groups.
-/// 2. When founder 1 is connected to all others, it stores the identities of their data directories and makes its own
-/// identity final.
-/// 3. The other founders take these identities from a node with a final identity, and become final too. A provisional
+/// 2. When founder 1 is connected to all others, it stores the identities of their data directories, draws the
+/// <see cref="ClusterId"/>, and makes its own identity final.
+/// 3. The other founders take the id and these identities from a node with a final identity, and become final too. A provisional
 /// identity is replaced at the next start, so a start with wrong settings does not claim the data directory.
 /// Invariant: a final identity never changes, and it is durable before any peer hears of it (FoundingTests).
 /// Invariant: a founder with a final identity has durably stored the data directories of all founders
@@ -33,6 +33,9 @@ public sealed class OwnIdentity(NodeIdentity identity, Action<NodeIdentity, IRea
     private readonly SortedDictionary<ulong, NodeIdentity> _agreeing = [];
     private readonly TaskCompletionSource _becameFinal = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private volatile NodeIdentity _current = identity;
+
+    /// <summary>Becomes part of the cluster's id if this node founds the cluster.</summary>
+    public ulong RandomNumber { get; init; }
 
     public NodeIdentity Current => _current;
 
@@ -61,7 +64,7 @@ public sealed class OwnIdentity(NodeIdentity identity, Action<NodeIdentity, IRea
         lock (_gate)
         {
             if (!_current.IsFinal && !_current.OtherFounders.Any())
-                BecomeFinal([]);
+                BecomeFinal(_current.Number == FirstFounder ? DrawCluster() : _current.Cluster, []);
         }
     }
 
@@ -78,14 +81,15 @@ public sealed class OwnIdentity(NodeIdentity identity, Action<NodeIdentity, IRea
         {
             if (_current.IsFinal)
                 return true;
-            if (_current.Cluster != peer.Cluster)
+            if (!ClusterId.HaveSameSettings(_current.Cluster, peer.Cluster))
                 return false;
             _agreeing[peer.Number] = peer;
             if (peer.IsFinal)
-                BecomeFinal([.. _current.OtherFounders.Where(f => f.Number <= (ulong)incarnations.Count && incarnations[(int)f.Number - 1] != 0)
+                BecomeFinal(peer.Cluster, [.. _current.OtherFounders
+                    .Where(f => f.Number <= (ulong)incarnations.Count && incarnations[(int)f.Number - 1] != 0)
                     .Select(f => new NodeIdentity(peer.Cluster, f.Number, f.Name, incarnations[(int)f.Number - 1]))]);
             else if (_current.Number == FirstFounder && _current.OtherFounders.All(f => _agreeing.ContainsKey(f.Number)))
-                BecomeFinal(_agreeing.Values);
+                BecomeFinal(DrawCluster(), _agreeing.Values);
             return _current.IsFinal;
         }
     }
@@ -100,29 +104,29 @@ public sealed class OwnIdentity(NodeIdentity identity, Action<NodeIdentity, IRea
     }
 
     /// <summary>
-    /// Adopts the id of a cluster that was founded by nodes with the same names at other addresses. Returns the new
-    /// identity; null if the identity is already final.
+    /// Adopts the id of a cluster that nodes with the same names have founded. Returns the provisional identity with that
+    /// id; null if this node has become final in another cluster.
     /// </summary>
     public NodeIdentity? TryAdoptCluster(ulong cluster)
     {
         lock (_gate)
         {
+            // The identity can become final during a handshake, whose other side still takes it for provisional.
             if (_current.IsFinal)
-                return null;
-            if (_current.Cluster != cluster)
-            {
-                // Peers that agreed on another cluster do not count.
+                return _current.Cluster == cluster ? _current with { IsFinal = false } : null;
+            // Peers that agreed on other settings do not count.
+            if (!ClusterId.HaveSameSettings(_current.Cluster, cluster))
                 _agreeing.Clear();
-                _current = _current with { Cluster = cluster };
-            }
-
+            _current = _current with { Cluster = cluster };
             return _current;
         }
     }
 
-    private void BecomeFinal(IReadOnlyCollection<NodeIdentity> otherFounders)
+    private ulong DrawCluster() => ClusterId.Founded(_current.Cluster, RandomNumber);
+
+    private void BecomeFinal(ulong cluster, IReadOnlyCollection<NodeIdentity> otherFounders)
     {
-        var final = _current with { IsFinal = true };
+        var final = _current with { Cluster = cluster, IsFinal = true };
         makeDurable(final, otherFounders);
         _current = final;
         _becameFinal.TrySetResult();

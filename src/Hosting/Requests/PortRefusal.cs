@@ -8,6 +8,9 @@ internal static class PortRefusal
 {
     public const string Denied = "[denied] ", Quota = "[quota] ", TooLong = "[too long] ", Invalid = "[invalid] ";
 
+    /// <summary>The whole reason with which a node dismisses the client of another cluster.</summary>
+    public const string OtherCluster = "it belongs to another cluster than the first node of this client";
+
     /// <summary>Returns the exception for a reason; null if it has no mark.</summary>
     public static Exception? ToException(string reason) =>
         After(Denied, reason) is { } denied ? new ClientAccessException(denied)

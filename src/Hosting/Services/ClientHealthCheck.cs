@@ -1,16 +1,20 @@
 using Microsoft.Extensions.Diagnostics.HealthChecks;
+using RaftKv.Hosting.Remote;
 
 namespace RaftKv.Hosting;
 
-/// <summary>Reports a client as degraded while it has no node, or has not loaded its settings. It sends no request.</summary>
+/// <summary>
+/// Reports a client as degraded while it has no node, or has not loaded its settings, and as unhealthy if only a restart helps. It sends no request.
+/// </summary>
 internal sealed class ClientHealthCheck(RaftKvClient client, IEnumerable<SettingsSource> settings) : IHealthCheck
 {
     public Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default)
     {
-        var (isConnected, nodes) = client.Executor.Describe();
+        var (isConnected, isReplaced, nodes) = client.Executor.Describe();
         var unread = settings.FirstOrDefault(source => !source.IsLoaded && !source.WasAbsent);
         return Task.FromResult(new ServicesHealthCheck(client.Tenants).AppendTo(
-            !isConnected ? HealthCheckResult.Degraded($"the client is connected to no node ({nodes})")
+            isReplaced ? HealthCheckResult.Unhealthy($"{NodeConnections.Replaced} ({nodes})")
+            : !isConnected ? HealthCheckResult.Degraded($"the client is connected to no node ({nodes})")
             : unread is not null ? HealthCheckResult.Degraded($"the client is connected, but the settings {unread} are not loaded")
             : HealthCheckResult.Healthy($"the client is connected ({nodes})")));
     }

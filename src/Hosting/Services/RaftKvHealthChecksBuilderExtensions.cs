@@ -10,7 +10,8 @@ public static class RaftKvHealthChecksBuilderExtensions
     /// <summary>Adds the health check <c>raftkv</c> for the node of this process.</summary>
     /// <remarks>
     /// <list type="bullet">
-    /// <item><see cref="HealthStatus.Unhealthy"/>: the node has failed and does not recover without a restart.</item>
+    /// <item><see cref="HealthStatus.Unhealthy"/>: the node has failed and does not recover without a restart. A client has this
+    /// status if its cluster was created again.</item>
     /// <item><see cref="HealthStatus.Degraded"/>: the node is not ready. A group has no leader, for example, or the disk is
     /// full, or the node was removed and a restart would make it join again. It is also the status until the application's
     /// settings from the cluster are loaded. The description has the reason.</item>

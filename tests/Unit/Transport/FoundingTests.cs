@@ -1,4 +1,5 @@
 using RaftKv.Consensus.Transport;
+using RaftKv.Consensus.Transport.Introductions;
 using RaftKv.Engine.Io;
 using RaftKv.Tests.Harness;
 using Xunit;
@@ -58,6 +59,29 @@ public sealed class FoundingTests
         Assert.True(one.Own.OnPeerAgreed(Peer(2), []));
         Assert.Equal([(2, 2000), (3, 3000)], one.KnownWhenDurable);
         Assert.Equal(PeerCheck.OtherIncarnation, one.Registry.Check(3, "n3", 1));
+    }
+
+    [Fact]
+    public void Founders_accept_each_other_while_the_drawn_id_spreads()
+    {
+        const ulong Drawn = 0xA_0000_0007;
+        var one = new OwnIdentity(Peer(1), (_, _) => { }) { RandomNumber = 0xA_1234_5678 };
+        one.OnPeerAgreed(Peer(2), []);
+        one.OnPeerAgreed(Peer(3), []);
+        Assert.Equal(Drawn, one.Current.Cluster);
+
+        // Node 2 has adopted the id and is not final yet. Node 3 has not heard of it.
+        var two = RulesOf(Fresh(2).Own);
+        two.Own.TryAdoptCluster(Drawn);
+        using var hello = two.CreateIntroduction(two.Own.Current, 3);
+        Assert.False(RulesOf(Fresh(3).Own).CheckHello(hello.Span, _ => true).CanExchangeFrames);
+
+        // Node 1 has sent its Hello before it became final.
+        two.Own.OnPeerAgreed(one.Current, [1000, 2000, 3000]);
+        using var welcome = two.CreateIntroduction(two.Own.Current, 1);
+        Assert.False(RulesOf(one).CheckWelcome(welcome.Span, Peer(1), 2).CanExchangeFrames);
+
+        static HandshakeRules RulesOf(OwnIdentity own) => new(own, new TestNode.MemoryRegistry(), new PeerVersions(), TestNode.NewStart(new()));
     }
 
     /// <summary>Two deciding nodes could have met different data directories of a third one.</summary>

@@ -67,8 +67,8 @@ public sealed class DataDirectory : IDisposable
 
     public IFileSystem Files => _files;
 
-    /// <summary>Identity of the node when the directory was opened.</summary>
-    public NodeIdentity Identity { get; }
+    /// <summary>Identity of the node, as the directory stores it.</summary>
+    public NodeIdentity Identity { get; private set; }
 
     /// <summary>The members of the cluster as this node knows them.</summary>
     public MemberList Members { get; }
@@ -193,6 +193,7 @@ public sealed class DataDirectory : IDisposable
         // The members are saved first: without its peers' numbers the node could not start again.
         Members.Save();
         AtomicFile.Replace(_files, Path.Combine(FullPath, IdentityFile.Name), IdentityFile.Encode(identity, Stores, Level));
+        Identity = identity;
     }
 
     /// <summary>Records another number of stores; durable on return. The caller has filled them.</summary>

@@ -112,7 +112,8 @@ internal sealed class HandshakeRules(OwnIdentity own, IPeerRegistry registry, Pe
     private void RefuseIfForgotten(Introduction introduction)
     {
         var (self, other) = (own.Current, introduction.Sender);
-        if (!self.IsFinal || !other.IsFinal || other.Cluster != self.Cluster || self.Number > (ulong)introduction.Incarnations.Count)
+        if (!self.IsFinal || !other.IsFinal || !ClusterId.HaveSameSettings(other.Cluster, self.Cluster)
+            || self.Number > (ulong)introduction.Incarnations.Count)
             return;
         var remembered = introduction.Incarnations[(int)self.Number - 1];
         if (remembered == 0 || remembered == self.Incarnation)
@@ -203,7 +204,7 @@ internal sealed class HandshakeRules(OwnIdentity own, IPeerRegistry registry, Pe
         if (one.Groups != two.Groups)
             return (RefusalCode.Groups,
                 $"{one.DisplayName} has {one.Groups} groups, {two.DisplayName} has {two.Groups}: all nodes of a cluster need the same number");
-        if (one.Cluster == two.Cluster || one.IsFinal != two.IsFinal)
+        if (ClusterId.HaveSameSettings(one.Cluster, two.Cluster) || one.IsFinal != two.IsFinal)
             return null;
         return (RefusalCode.Cluster,
             $"{one.DisplayName} was given other addresses for the nodes {Shortened(two.Founders)} than {two.DisplayName}: "
@@ -219,8 +220,11 @@ internal sealed class HandshakeRules(OwnIdentity own, IPeerRegistry registry, Pe
     };
 
     private static string DifferentClusters(NodeIdentity one, NodeIdentity two) =>
-        $"{one.DisplayName} and {two.DisplayName} belong to different clusters, {one.Cluster:x16} and {two.Cluster:x16}: an address is wrong, "
-            + "or 'raftkv recover' has made a new cluster of one of them. After a recovery, keep the recovered cluster; stop the old member "
+        $"{one.DisplayName} and {two.DisplayName} belong to different clusters, {one.Cluster:x16} and {two.Cluster:x16}: "
+            + (ClusterId.HaveSameSettings(one.Cluster, two.Cluster)
+                ? "the cluster was founded twice with the same settings. Keep the cluster that has your data; stop the other member "
+                : "an address is wrong, or 'raftkv recover' has made a new cluster of one of them. After a recovery, keep the recovered "
+                    + "cluster; stop the old member ")
             + $"and {JoinAgain}";
 
     private static string ClusterTitle(NodeIdentity node) =>

@@ -132,10 +132,10 @@ internal sealed class ClusterSearch(Candidate self, int expected)
             return new($"it has found {founders.Count} nodes, and a cluster has at most {MaxFounders}");
         _awaited.UnionWith(founders.Select(c => c.Name));
         var members = Membership.CreateFirst(founders.Select(c => (c.Name, c.Address)));
+        var cluster = ClusterId.Provisional(self.ClusterName, members.Members.Select(m => (m.Name, m.Address)));
         return new($"it creates the cluster of {names} as soon as all of them agree")
         {
-            Founding = new(
-                ClusterId.Of(self.ClusterName, members.Members), self.ClusterName ?? "", names, self.Groups, members, FeatureLevel.First),
+            Founding = new(cluster, self.ClusterName ?? "", names, self.Groups, members, FeatureLevel.First),
         };
     }
 }

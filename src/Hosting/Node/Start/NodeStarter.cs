@@ -188,7 +188,7 @@ internal static class NodeStarter
             {
                 Name = options.NodeName,
                 Members = configured,
-                Cluster = ClusterId.Of(options.ClusterName, configured.Members),
+                Cluster = ClusterId.Provisional(options.ClusterName, configured.Members.Select(m => (m.Name, m.Address))),
                 ClusterName = options.ClusterName,
                 Groups = options.Groups == 0 ? null : options.Groups,
                 Join = environment.Join,
@@ -236,17 +236,21 @@ internal static class NodeStarter
             var writer = new WalWriter(log) { SyncDuration = environment.Instruments?.SyncDuration };
             opened.Push(writer);
             var registry = PeerRegistry.Open(files, directory.PeersPath);
+            var start = environment.RandomNumber();
             var own = new OwnIdentity(directory.Identity, (final, founders) =>
             {
                 // Do this first: a final node that does not know a founder would accept that founder with an empty data directory.
                 registry.RememberFounders(founders);
                 directory.MakeFinal(final);
-            });
+            })
+            {
+                RandomNumber = start,
+            };
             var versions = new PeerVersions
             {
                 ClusterLevel = directory.Level, IsUpgradeManual = options.ManualUpgrade, Encryption = options.Encryption,
             };
-            var starts = directory.BeginStart(environment.RandomNumber());
+            var starts = directory.BeginStart(start);
             foreach (var store in stores.OfType<FasterStateStore>())
                 store.DirectoryLevel = () => directory.Level;
             var runtime = new NodeRuntime(

@@ -12,6 +12,9 @@ namespace RaftKv.Hosting.Remote;
 /// <param name="context">The client's clock, logger and end.</param>
 internal sealed partial class NodeConnections(INodeDialler dialler, Func<ClientHello> greet, GroupTimes times, ClientContext context)
 {
+    public const string Replaced = "another cluster answers at the addresses of this client, whose sessions, routes and locks mean nothing there; "
+        + "if the cluster was created again, as in a restore from a backup, restart the application, or create a new client";
+
     private const int LongestPauseTicks = RemoteExecutor.TicksPerSecond / 2, ResolveTicks = 2 * RemoteExecutor.TicksPerSecond;
 
     private readonly List<Target> _targets = [];
@@ -28,9 +31,15 @@ internal sealed partial class NodeConnections(INodeDialler dialler, Func<ClientH
 
     public bool IsConnected => _targets.Exists(static t => t.Connection is { IsReady: true });
 
-    /// <summary>The refusal of the token, if a node has given one and no other node may still accept it; otherwise null.</summary>
-    public string? Denial => _targets.Exists(static t => t.Problem is null) ? null
+    /// <summary>True if all addresses have failed, and another cluster has taken one of them.</summary>
+    public bool IsClusterReplaced => HaveAllFailed && _targets.Exists(static t => t.Problem == PortRefusal.OtherCluster);
+
+    /// <summary>The reason why a request need not wait for a node: the cluster is replaced, or refuses the token. Otherwise null.</summary>
+    public string? Denial => !HaveAllFailed ? null
+        : IsClusterReplaced ? Replaced
         : _targets.Find(static t => t.Problem!.StartsWith(PortRefusal.Denied, StringComparison.Ordinal))?.Problem;
+
+    private bool HaveAllFailed => _targets.TrueForAll(static t => t.Problem is not null);
 
     /// <summary>Returns the state of each address, for a message.</summary>
     public string Describe() => _targets.Count == 0 ? "the name of the nodes has no address yet"
@@ -72,7 +81,7 @@ internal sealed partial class NodeConnections(INodeDialler dialler, Func<ClientH
     {
         if ((_cluster ??= cluster) != cluster)
         {
-            connection.End("it belongs to another cluster than the first node of this client; if the cluster was replaced, restart the client");
+            connection.End(PortRefusal.OtherCluster);
             return false;
         }
 
@@ -92,15 +101,21 @@ internal sealed partial class NodeConnections(INodeDialler dialler, Func<ClientH
     [LoggerMessage(531, LogLevel.Warning, "the client has no connection to the node at {address}: {reason}")]
     private static partial void LogDisconnected(ILogger logger, string address, string? reason);
 
+    [LoggerMessage(533, LogLevel.Error, Replaced)]
+    private static partial void LogReplaced(ILogger logger);
+
     private void OnFailed(Target target, string reason)
     {
         var isNew = target.Problem != reason;
+        var wasReplaced = IsClusterReplaced;
         target.Connection = null;
         target.Problem = reason;
         target.RetryAt = _ticks + target.PauseTicks;
         target.PauseTicks = Math.Min(2 * target.PauseTicks, LongestPauseTicks);
         if (isNew && !context.Stopping.IsCancellationRequested)
             LogDisconnected(context.Logger, target.Address, target.Shown);
+        if (IsClusterReplaced && !wasReplaced && !context.Stopping.IsCancellationRequested)
+            LogReplaced(context.Logger);
         OnChanged();
     }
 
@@ -125,7 +140,7 @@ internal sealed partial class NodeConnections(INodeDialler dialler, Func<ClientH
             {
                 target.Connection = new NodeConnection(this, channel, target.Address);
                 channel.Start(target.Connection);
-                hello.SendTo(channel);
+                (hello with { Cluster = _cluster }).SendTo(channel);
                 if (context.Stopping.IsCancellationRequested)
                     target.Connection.End(RemoteExecutor.Stopped);
             }

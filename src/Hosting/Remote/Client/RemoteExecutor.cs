@@ -58,11 +58,11 @@ internal sealed partial class RemoteExecutor : IOperationExecutor, IDisposable
 
     public bool IsDisposed => _isDisposed;
 
-    /// <summary>Returns whether a node is connected, and the state of each address.</summary>
-    public (bool IsConnected, string Description) Describe()
+    /// <summary>Returns whether a node is connected, whether the cluster is replaced, and the state of each address.</summary>
+    public (bool IsConnected, bool IsReplaced, string Description) Describe()
     {
         using (_nodes.Gate.Enter())
-            return (_nodes.IsConnected, _nodes.Describe());
+            return (_nodes.IsConnected, _nodes.IsClusterReplaced, _nodes.Describe());
     }
 
     /// <summary>Call it before a router uses the record of a tenant.</summary>

@@ -146,9 +146,16 @@ internal sealed class PortConnection(ClientPort port, IFrameChannel channel, str
 
     private async Task GreetAsync(ClientHello hello)
     {
-        if (port.QueryLevel < OwnedSession.Level)
+        if (port.QueryLevel < OwnedSession.Level || !port.Identity().IsFinal)
         {
             Dismiss($"clients need feature level {OwnedSession.Level}, and the cluster is starting or has nodes of an earlier version");
+            return;
+        }
+
+        if (hello.Cluster is { } known && known != port.Identity().Cluster)
+        {
+            port.Log.OnRefused(address, "it has worked with another cluster, and must be restarted to use this one");
+            Dismiss(PortRefusal.OtherCluster);
             return;
         }
 
