@@ -320,6 +320,19 @@ public sealed class NodeRuntime : IOperationExecutor, IAsyncDisposable
             shard.Inbox.Post(shard.Context.Replicas.ScheduleAll);
     }
 
+    /// <summary>True while new groups hold their first writes back, because the cluster is about to get its feature level.</summary>
+    internal bool IsAwaitingFirstLevel
+    {
+        get => Volatile.Read(ref field);
+        set
+        {
+            if (!Interlocked.Exchange(ref field, value))
+                return;
+            foreach (var shard in _shards)
+                shard.Inbox.Post(shard.Context.Replicas.ScheduleAll);
+        }
+    }
+
     /// <summary>Sets whether the node is warming up. Balancing gives it no leadership meanwhile.</summary>
     internal void SetWarmingUp(bool isWarmingUp)
     {

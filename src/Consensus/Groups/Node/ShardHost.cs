@@ -34,6 +34,8 @@ internal sealed class ShardHost(NodeRuntime runtime, ulong self, WalWriter write
 
     public int FeatureLevel => runtime.FeatureLevel;
 
+    public bool IsLevelExpected => runtime.IsAwaitingFirstLevel || FeatureLevel > Engine.State.FeatureLevel.First;
+
     public bool IsRealTime { get; } = driver is ThreadedDriver;
 
     public long LogProgress => writer.Progress;

@@ -45,6 +45,9 @@ internal sealed class Proposals(
 
     public LinkedReadCheck LinkedReads { get; } = new(machine, context.Configuration.SliceWork, context.Queue);
 
+    /// <summary>True if the group can still begin its revisions at the date.</summary>
+    public bool IsNewDataGroup => _group != NodeConfiguration.MetaGroup && !machine.IsInSlices && machine.IsUnused;
+
     /// <summary>Set by the replica while an entry that cannot be applied stops it.</summary>
     public ApplyHalt? Halt { get; set; }
 
@@ -154,10 +157,11 @@ internal sealed class Proposals(
 
     /// <summary>
     /// Returns the reason if a command needs a higher feature level than the group has. The command waits until the
-    /// leader has raised the level.
+    /// leader has raised the level. In a new group all commands wait for that, so that no revision or session repeats one of an earlier cluster.
     /// </summary>
     private string? RefusalByLevel(ReadOnlySpan<byte> command) =>
-        CommandEnvelope.Level(command) <= machine.Level ? null
+        IsNewDataGroup && context.Host.IsLevelExpected ? $"group {_group} is new, and waits for its feature level"
+        : CommandEnvelope.Level(command) <= machine.Level ? null
         : $"group {_group} has feature level {machine.Level}, and the command needs level {CommandEnvelope.Level(command)}: "
             + "the cluster is still being upgraded";
 }

@@ -29,7 +29,8 @@ internal sealed class FeatureLevelProposer(Replica replica, IShardHost host) : I
         if (NextDeadline > now)
             return;
         using var command = new PooledBuffer();
-        SetFeatureLevelCommand.Encode(command, host.FeatureLevel);
+        var level = host.FeatureLevel;
+        SetFeatureLevelCommand.Encode(command, level, beginsAtDate: level >= SetFeatureLevelCommand.DatedLevel && replica.Proposals.IsNewDataGroup);
         _isUnderWay = replica.Proposals.TryPropose(command.Span, this, default);
         _notBefore = now + RetryAfter;
     }

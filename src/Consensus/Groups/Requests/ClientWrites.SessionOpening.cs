@@ -9,7 +9,7 @@ namespace RaftKv.Consensus.Groups.Requests;
 internal sealed partial class ClientWrites
 {
     /// <summary>
-    /// Opens the client session for this node's writes on the group. The session's number is the index of the entry
+    /// Opens the client session for this node's writes on the group. The session's number is the revision of the entry
     /// that opened it, so no number is used twice.
     /// </summary>
     private sealed class SessionOpening(ClientWrites owner) : Operation

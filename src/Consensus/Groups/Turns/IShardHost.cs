@@ -24,6 +24,9 @@ internal interface IShardHost
     /// </summary>
     int FeatureLevel => Engine.State.FeatureLevel.First;
 
+    /// <summary>True if a new group is raised above the first feature level soon. From any thread.</summary>
+    bool IsLevelExpected => false;
+
     /// <summary>Returns the highest feature level that the program of another node knows. From any thread.</summary>
     int LevelOf(ulong node) => Engine.State.FeatureLevel.Current;
 

@@ -38,6 +38,7 @@ public sealed class ChangeHistory : IDisposable
     // The history of a partition that the current entry receives.
     private (uint Partition, ulong Since, byte[] Entries, long TimeShift)? _received;
     private ulong _loadedAt;
+    private (ulong Index, ulong Offset) _firstOffset;
 
     internal ChangeHistory(PartitionTable partitions, HistoryBudget budget) => (_partitions, _budget) = (partitions, budget);
 
@@ -55,6 +56,13 @@ public sealed class ChangeHistory : IDisposable
 
     /// <summary>Notes that a watch reads this history.</summary>
     internal void OnWatched() => _budget.IsWatched = true;
+
+    /// <summary>Notes the entry that gives partition 0 its first revision offset, before the partition has had a key.</summary>
+    internal void OnFirstOffset(ulong index, ulong offset) => _firstOffset = (index, offset);
+
+    /// <summary>Returns the revision from which a watch continues. A watch that has begun before the first offset has missed no change.</summary>
+    internal ulong ResumeFrom(uint partition, ulong revision) =>
+        partition == 0 && revision != 0 && revision < _firstOffset.Index ? revision + _firstOffset.Offset : revision;
 
     /// <summary>Revision at which the known changes of a partition start.</summary>
     internal ulong SinceOf(Partition partition) =>

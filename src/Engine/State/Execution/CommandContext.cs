@@ -151,6 +151,9 @@ internal sealed class CommandContext : IDisposable
     /// <summary>Revision of the records that the entry writes: <see cref="Index"/> plus the partition's revision offset.</summary>
     public ulong Revision => Index + Partition.Offset;
 
+    /// <summary>Returns true if the group has the first feature level, and no session, partition or key.</summary>
+    public Func<bool> IsGroupUnused { get; init; } = static () => false;
+
     /// <summary>Log time, in milliseconds since the Unix epoch.</summary>
     public long Time { get; private set; }
 

@@ -47,6 +47,16 @@ internal sealed class PartitionWriter(CommandContext context, StagedState state,
         Write(context.Partition with { Offset = Math.Max(context.Partition.Offset, raised), Quota = quota, Transfer = transfer });
     }
 
+    /// <summary>Gives partition 0 of an unused group, and all later ones, revisions above the log time in microseconds.</summary>
+    public void BeginRevisionsAtDate()
+    {
+        var own = Partition.Own with { Offset = Partition.RevisionAt(context.Time) };
+        Write(own);
+        // New partitions begin above the dropped ones, which this record describes.
+        WriteRecord(own, []);
+        context.Records.History.OnFirstOffset(context.Index, own.Offset);
+    }
+
     public void Write(Partition partition)
     {
         if (partition.IsServed && !context.Partition.IsServed && context.Level >= CommandEnvelope.TenureLevel)

@@ -53,6 +53,7 @@ public sealed partial class StateMachine : IDisposable
         _context = new CommandContext(state, _partitions, History, CommandTable.ApplyInBatch)
         {
             CustomCommands = customCommands ?? FrozenDictionary<string, CustomCode>.Empty,
+            IsGroupUnused = () => IsUnused,
         };
         _sessions = new SessionTable(() => Level);
         _context.Records.BeginSeveralChanges = BeginSeveralChanges;
@@ -89,6 +90,10 @@ public sealed partial class StateMachine : IDisposable
     /// Feature level of the group. Determines which commands the log may contain and how they behave. For any thread.
     /// </summary>
     public int Level => _context.Level;
+
+    /// <summary>True if the group has the first feature level, and no session, partition or key.</summary>
+    public bool IsUnused =>
+        Level == FeatureLevel.First && _sessions.Count == 0 && _partitions.IsInitial && State.Count(new Space(0, Keyspace.User)) == 0;
 
     public long MemoryCeilingBytes => _context.MemoryCeiling.Bytes;
 
@@ -478,7 +483,7 @@ public sealed partial class StateMachine : IDisposable
     private void ApplyToSessions(CommandKind kind, ReadOnlySpan<byte> body)
     {
         if (kind == CommandKind.OpenSession)
-            OpenSessionCommand.Apply(_context, _sessions, body);
+            OpenSessionCommand.Apply(_context, _sessions, _partitions.FindAny(0)!, body);
         else if (kind == CommandKind.ConfirmResults)
             ConfirmResultsCommand.Apply(_context, _sessions, body);
         else if (ResolveOutcomeCommand.TryRead(body, out var session, out var sequence))

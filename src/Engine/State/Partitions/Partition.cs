@@ -27,9 +27,15 @@ public sealed record Partition(uint Number, ulong Offset, PartitionQuota Quota, 
 
     /// <summary>
     /// Partition 0. Every group has it from the start, without a record, an offset or a quota. A restore of the default tenant writes a
-    /// record.
+    /// record, and so does a group that begins its revisions at the date.
     /// </summary>
     internal static Partition Own { get; } = new(0, 0, default);
+
+    /// <summary>
+    /// Returns a date as a revision: microseconds since the Unix epoch, which pass faster than any group applies entries. A wrong date cannot use
+    /// up the 60 bits of revisions.
+    /// </summary>
+    public static ulong RevisionAt(long unixMilliseconds) => (ulong)Math.Clamp(unixMilliseconds, 0, 1L << 47) * 1_000;
 
     /// <summary>
     /// Returns the key of a partition's record. In partition 0, the record with an empty key describes dropped partitions.

@@ -29,6 +29,9 @@ internal sealed class PartitionTable
     // Greatest revision offset of all dropped partitions.
     private ulong _droppedOffset;
 
+    /// <summary>True if the group has only partition 0, as it was at the start. For the applying thread only.</summary>
+    public bool IsInitial => _own == Partition.Own && _droppedOffset == 0 && _partitions.IsEmpty;
+
     /// <summary>Returns a partition that the group serves, or null.</summary>
     public Partition? FindServed(uint number) => FindAny(number) is { IsServed: true } partition ? partition : null;
 
@@ -79,6 +82,7 @@ internal sealed class PartitionTable
         if (number == 0)
         {
             _own = Read(state, 0) ?? Partition.Own;
+            _droppedOffset = ReadDroppedOffset(state);
             return;
         }
 

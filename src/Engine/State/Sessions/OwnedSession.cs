@@ -3,7 +3,7 @@ namespace RaftKv.Engine.State.Sessions;
 /// <summary>
 /// Numbers of the sessions that serve clients without data. A number names its owner, so any node can tell whether a token may use the session.
 /// Bit 63 is set. Bit 62 is set if a node uses the session for the votes of the owner's transactions; otherwise a client numbers its own writes
-/// in it. Then follow 30 bits of the owner, and the low 32 bits of the entry that opened the session.
+/// in it. Then follow 30 bits of the owner, and the low 32 bits of the revision of the entry that opened the session.
 /// </summary>
 public static class OwnedSession
 {
@@ -22,7 +22,7 @@ public static class OwnedSession
     public static uint ForVotes(uint owner) => OwnedFlag | VotesFlag | owner;
 
     /// <summary>Returns the number of the session that an entry has opened. A prefix of 0 stands for a node's own session.</summary>
-    public static ulong NumberOf(uint prefix, ulong index) => prefix == 0 ? index : ((ulong)prefix << 32) | (index & uint.MaxValue);
+    public static ulong NumberOf(uint prefix, ulong revision) => prefix == 0 ? revision : ((ulong)prefix << 32) | (revision & uint.MaxValue);
 
     public static bool IsOwned(ulong session) => session >> 63 != 0;
 

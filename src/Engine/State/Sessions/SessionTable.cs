@@ -64,11 +64,10 @@ internal sealed class SessionTable(Func<int> level) : IDisposable
     }
 
     /// <summary>Opens a session. If there are too many, evicts the longest idle one of the owner with the most. The nodes are one owner.</summary>
-    public void Open(ulong index, long time, uint prefix = 0)
+    public void Open(ulong number, ulong index, long time)
     {
-        var number = OwnedSession.NumberOf(prefix, index);
         // The numbers of an owner repeat after 2^32 entries.
-        if (prefix != 0 && _sessions.TryGetValue(number, out var namesake))
+        if (OwnedSession.IsOwned(number) && _sessions.TryGetValue(number, out var namesake))
             Evict(namesake);
         if (OwnedSession.IsOfClient(number) && _sessions.Count >= SessionLimits.MaxClientSessions
             && ListClients().Count() >= SessionLimits.MaxClientSessions)

@@ -5,6 +5,7 @@ using RaftKv.Engine.Budgets;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Encryption;
 using RaftKv.Engine.State;
+using RaftKv.Engine.State.Partitions;
 using RaftKv.Engine.State.Commands.Transfers;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Partitions;
@@ -107,7 +108,7 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
                     Revision = target.Replaced is null ? null : revision,
                 })));
             await LoadAsync(backup, loads, options, reporter, renewal.Token).ConfigureAwait(false);
-            var last = await ActivateAsync(loads, reporter, renewal.Token).ConfigureAwait(false);
+            var last = await ActivateAsync(loads, backup.Header.Time, reporter, renewal.Token).ConfigureAwait(false);
             // A renewal would delay the commit.
             await renewal.StopAsync().ConfigureAwait(false);
             isCommitting = true;
@@ -261,13 +262,14 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
     }
 
     /// <summary>Activates all partitions but the default one. Returns the revision above which the new tenants begin.</summary>
-    private async Task<ulong> ActivateAsync(List<TenantLoad> loads, RestoreReporter reporter, CancellationToken cancellationToken)
+    private async Task<ulong> ActivateAsync(List<TenantLoad> loads, DateTimeOffset taken, RestoreReporter reporter, CancellationToken cancellationToken)
     {
         var last = await FindLastRevisionAsync(reporter, cancellationToken).ConfigureAwait(false);
-        last = Math.Max(last + RevisionMargin, loads.SelectMany(load => load.Source.Partitions).Max(p => p.Revision) + MarginAfterBackup);
-        // The lost cluster can itself have been restored or recovered since the backup, which has added the same margin. The date in
-        // microseconds grows faster than the revisions of any cluster.
-        last = Math.Max(last, (ulong)Math.Max(0, Clock.GetUtcNow().ToUnixTimeMilliseconds()) * 1_000);
+        // The lost cluster can itself have been restored or recovered since the backup, which has added the same margin. The backup's age
+        // and the date put this restore above that one.
+        var now = Clock.GetUtcNow().ToUnixTimeMilliseconds();
+        var aged = loads.SelectMany(load => load.Source.Partitions).Max(p => p.Revision) + Partition.RevisionAt(now - taken.ToUnixTimeMilliseconds());
+        last = Math.Max(last + RevisionMargin, Math.Max(aged, Partition.RevisionAt(now)) + MarginAfterBackup);
         last = Math.Max(last, loads.SelectMany(load => load.Imports).Max(import => import.Revision) ?? 0);
         var parts = loads.Where(load => !load.Target.IsDefault).SelectMany(load => load.Imports.Select((import, i) => (load, import, i)));
         await ForEachAsync(

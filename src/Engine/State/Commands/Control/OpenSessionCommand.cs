@@ -1,12 +1,14 @@
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
+using RaftKv.Engine.State.Partitions;
 using RaftKv.Engine.State.Sessions;
 
 namespace RaftKv.Engine.State.Commands.Control;
 
 /// <summary>
-/// Opens a client session. The session's number is the index of the entry, and therefore unique in the group.
+/// Opens a client session. The session's number is the index of the entry, and therefore unique in the group. From
+/// <see cref="SetFeatureLevelCommand.DatedLevel"/> on it is the revision of partition 0, which a cluster that is created again does not repeat.
 /// Result: Ok; the revision is the number. No body. The command itself has no session (else Malformed). A retry opens a second
 /// session; the unused one is evicted when it has been idle long enough.
 /// </summary>
@@ -32,9 +34,11 @@ public static class OpenSessionCommand
     internal static uint PrefixOf(ReadOnlySpan<byte> body) =>
         body.Length == sizeof(uint) && new ByteReader(body).TryReadUInt32(out var prefix) && OwnedSession.IsOwned((ulong)prefix << 32) ? prefix : 0;
 
-    internal static void Apply(CommandContext context, SessionTable sessions, ReadOnlySpan<byte> body)
+    internal static void Apply(CommandContext context, SessionTable sessions, Partition own, ReadOnlySpan<byte> body)
     {
-        sessions.Open(context.Revision, context.Time, PrefixOf(body));
+        if (context.Level >= SetFeatureLevelCommand.DatedLevel)
+            context.SelectPartition(own);
+        sessions.Open(OwnedSession.NumberOf(PrefixOf(body), context.Revision), context.Index, context.Time);
         context.Reply.Write(ResultStatus.Ok);
     }
 }

@@ -80,6 +80,7 @@ public static class WatchCommand
             return true;
         var (history, current) = (context.Records.History, context.Revision);
         history.OnWatched();
+        from = history.ResumeFrom(context.PartitionNumber, from);
         // A revision above the latest one comes from before the partition was restored.
         if (from != 0 && (history.SinceOf(context.Partition) is var since && from < since || from > current))
         {

@@ -1,0 +1,77 @@
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Control;
+using RaftKv.Engine.State.Commands.Strings;
+using RaftKv.Engine.State.Commands.Watches;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Tests.Harness.State;
+using Xunit;
+
+namespace RaftKv.Tests.Unit.State;
+
+/// <summary>A new group begins its revisions and sessions at the date.</summary>
+public sealed class DatedRevisionTests : IDisposable
+{
+    private const ulong Date = 5_000_000;
+
+    private readonly CommandDriver _group = new() { Time = 5_000 };
+
+    public void Dispose() => _group.Dispose();
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Sessions_and_all_partitions_begin_at_the_date_of_the_first_command(bool restarts)
+    {
+        Raise();
+        _group.Time *= 2;
+        Raise();
+        if (restarts)
+            _group.Restart();
+        Assert.Equal(Date + 3, _group.OpenSession());
+        Assert.Equal(Date + 4, Put(session: Date + 3));
+        _group.Partition = 7;
+        _group.Apply(into => SetPartitionCommand.Encode(into, default));
+        Assert.Equal(Date + 6, Put());
+    }
+
+    [Theory]
+    [InlineData("session")]
+    [InlineData("key")]
+    [InlineData("partition")]
+    [InlineData("level")]
+    public void A_group_in_use_keeps_its_revisions(string use)
+    {
+        _group.Partition = use == "partition" ? 7u : 0;
+        _group.Apply(use switch
+        {
+            "session" => OpenSessionCommand.Encode,
+            "key" => into => PutCommand.Encode(into, "k"u8, "v"u8),
+            "partition" => into => SetPartitionCommand.Encode(into, default),
+            _ => into => SetFeatureLevelCommand.Encode(into, 4),
+        });
+        _group.Partition = 0;
+        Raise();
+        Assert.Equal((3UL, SetFeatureLevelCommand.DatedLevel), (Put(), _group.Machine.Level));
+    }
+
+    [Fact]
+    public void A_released_level_refuses_the_date() => Assert.Equal((ResultStatus.Malformed, 0), (Raise(4), _group.Machine.Level));
+
+    [Theory]
+    [InlineData(1, ResultStatus.Ok)]
+    [InlineData(2, ResultStatus.Compacted)]
+    [InlineData(Date - 1, ResultStatus.Compacted)]
+    public void A_watch_of_the_empty_group_continues_and_one_of_an_earlier_cluster_does_not(ulong from, ResultStatus expected)
+    {
+        _group.Apply(into => SetFeatureLevelCommand.Encode(into, FeatureLevel.First));
+        Raise();
+        Put();
+        Assert.Equal(expected, new CommandResult(_group.Query(into => WatchCommand.Encode(into, from, 1_000, isWhole: false, []))).Status);
+    }
+
+    private ResultStatus Raise(int level = SetFeatureLevelCommand.DatedLevel) =>
+        new CommandResult(_group.Apply(into => SetFeatureLevelCommand.Encode(into, level, beginsAtDate: true))).Status;
+
+    private ulong Put(ulong session = 0) =>
+        new CommandResult(_group.Apply(into => PutCommand.Encode(into, "k"u8, "v"u8), session, Math.Min(session, 1))).Revision;
+}
