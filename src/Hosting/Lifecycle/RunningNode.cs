@@ -127,7 +127,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
     public async Task ListenForClientsAsync(CancellationToken cancellationToken)
     {
         ClientListener = await PortListener.OpenAsync(Clients, _node.Options, cancellationToken).ConfigureAwait(false);
-        _node.Metrics.Certificates["dotnet"] = () => ClientListener.CertificateExpires?.UtcDateTime;
+        _node.Metrics.Certificates["dotnet"] = () => ClientListener.CertificateExpires;
     }
 
     /// <summary>Sends the clients without data to other nodes.</summary>

@@ -42,7 +42,7 @@ internal sealed class NodeMetrics : IDisposable
     /// Ends of the validity of certificates, by their use: "peers" between nodes, "clients" for clients. Without a certificate, the
     /// function returns null.
     /// </summary>
-    public ConcurrentDictionary<string, Func<DateTime?>> Certificates { get; } = new();
+    public ConcurrentDictionary<string, Func<DateTimeOffset?>> Certificates { get; } = new();
 
     /// <summary>Adds the instruments that read the state of a running node. They cost nothing until a listener reads them.</summary>
     public void Observe(NodeRuntime runtime, ulong self, UsageReader usage, IFileSystem files, string directory)
@@ -77,7 +77,7 @@ internal sealed class NodeMetrics : IDisposable
         Observe(
             "raftkv.certificate.expiry", "s", "Time until a certificate of this node expires; negative afterwards.",
             () => Certificates.Where(c => c.Value() is not null).Select(c =>
-                new Measurement<long>((long)(c.Value()!.Value - DateTime.Now).TotalSeconds, Tag("raftkv.certificate", c.Key))));
+                new Measurement<long>((long)(c.Value()!.Value - DateTimeOffset.UtcNow).TotalSeconds, Tag("raftkv.certificate", c.Key))));
         Observe("raftkv.disk.free", "By", "Free space on the disk of the data directory.", () => Known(files.FreeBytes(directory)));
         Observe("raftkv.disk.size", "By", "Size of the disk of the data directory.", () => Known(SizeOfDisk(directory)));
         Observe(

@@ -67,7 +67,7 @@ internal static class RespListeners
         foreach (var (name, slots) in protocols)
             metrics.Requests.ObserveConnections(name, () => slots.Used);
         if (certificate is not null)
-            metrics.Certificates["clients"] = () => certificate.ExpiresAt.LocalDateTime;
+            metrics.Certificates["clients"] = () => certificate.ExpiresAt;
     }
 
     /// <summary>Sets the options of the sockets that no reactor serves.</summary>

@@ -62,7 +62,9 @@ public sealed class PortListenerTests
         };
         using var client = new RaftKvClient(options);
         await client.Tenant.PutAsync("k", "v");
-        Assert.Equal(1, ReadConnections(node));
+        Assert.Equal(1, ReadMetric(node, "raftkv.connections"));
+        var validity = node.Running.ClientListener.CertificateExpires!.Value - DateTimeOffset.UtcNow;
+        Assert.Equal(validity.TotalSeconds, ReadMetric(node, "raftkv.certificate.expiry"), tolerance: 600);
         await AwaitCloseAsync(node.Running.ClientListener.EndPoint, [.. "this is no handshake"u8]);
         options.ServerName = "another-name";
         var refusal = await Record.ExceptionAsync(() => new SocketDialler(options).ConnectAsync(options.Addresses, default));
@@ -94,18 +96,18 @@ public sealed class PortListenerTests
         Assert.True(end is null or IOException, end?.Message);
     }
 
-    private static long ReadConnections(RaftKvNode node)
+    private static long ReadMetric(RaftKvNode node, string name)
     {
-        var connections = 0L;
+        var sum = 0L;
         using var listener = new MeterListener();
         listener.InstrumentPublished = (instrument, own) =>
         {
-            if (instrument.Meter == node.Metrics.Meter && instrument.Name == "raftkv.connections")
+            if (instrument.Meter == node.Metrics.Meter && instrument.Name == name)
                 own.EnableMeasurementEvents(instrument);
         };
-        listener.SetMeasurementEventCallback<long>((_, count, _, _) => connections += count);
+        listener.SetMeasurementEventCallback<long>((_, count, _, _) => sum += count);
         listener.Start();
         listener.RecordObservableInstruments();
-        return connections;
+        return sum;
     }
 }
