@@ -25,7 +25,7 @@ part_neighbour() { bench neighbour --server "$server" --rounds 1 --seconds 6; }
 part_client() { bench client --server "$server" --rounds 20; }
 part_customers() { bench customers; }
 part_pipeline() { bench pipeline --server "$server" --rounds 3 --seconds 0.3; }
-part_transactions() { bench/transactions.sh --seconds 1 && bench/locks.sh --seconds 1; }
+part_transactions() { bash bench/transactions.sh --seconds 1 && bash bench/locks.sh --seconds 1; }
 part_watch() { bench watch --nodes 3 && bench watch --nodes 3 --watchers 1000; }
 part_start() { bench start "$out/service/service" --seconds 1,10 --rounds 1; }
 part_backup() { bench backup --megabytes 256 && bench cuts && bench restore --server "$server" --mebibytes 256; }

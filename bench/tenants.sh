@@ -40,7 +40,7 @@ measure() { # this name, these servers, this tenant...
     wait "$load" || true
     cat "$directory/greedy" >> "$directory/$1.greedy"
 }
-median() { sed -E "s/.*\"$2\":([0-9.]+).*/\1/" "$directory/$1" | sort -g | awk '{ v[NR] = $1 } END { printf "%.1f", NR % 2 ? v[(NR + 1) / 2] : (v[NR / 2] + v[NR / 2 + 1]) / 2 }'; }
+median() { sed -E "s/.*\"$2\":([0-9.]+).*/\1/" "$directory/$1" | LC_ALL=C sort -g | LC_ALL=C awk '{ v[NR] = $1 } END { printf "%.1f", NR % 2 ? v[(NR + 1) / 2] : (v[NR / 2] + v[NR / 2 + 1]) / 2 }'; }
 
 # Code that is still being compiled is no part of it.
 for _ in 1 2; do

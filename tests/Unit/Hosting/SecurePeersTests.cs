@@ -49,13 +49,12 @@ public sealed class SecurePeersTests : IDisposable
     {
         await using var cluster = new TestCluster(1, o =>
         {
-            // The certificates are checked by the clock of the machine.
-            _ca.Issue(o.NodeName, from: -50, until: 990);
+            _ca.Issue(o.NodeName);
             o.PeerCertificateFile = PeerCertificates.CertificateOf(_ca.Folder, o.NodeName);
             (o.PeerKeyFile, o.PeerCaFile) = (PeerCertificates.KeyOf(_ca.Folder, o.NodeName), _ca.AuthorityFile);
         });
         await cluster.StartAllAsync();
-        _ca.Issue("stolen", ["n2", "stolen"], from: -50, until: 990);
+        _ca.Issue("stolen", ["n2", "stolen"]);
         var refusal = await Assert.ThrowsAsync<RaftKvStartException>(() => cluster.JoinAsync("n2"));
         Assert.Contains("needs the name of this node, n2, as a DNS name; it has n1", refusal.Message, StringComparison.Ordinal);
         await cluster.JoinAsync("n2", o =>

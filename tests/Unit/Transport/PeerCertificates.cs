@@ -8,7 +8,8 @@ internal sealed class PeerCertificates : IDisposable
 {
     private const string Server = "1.3.6.1.5.5.7.3.1", Client = "1.3.6.1.5.5.7.3.2";
 
-    private static readonly DateTimeOffset Today = new(2026, 6, 1, 12, 0, 0, TimeSpan.Zero);
+    // Whole nodes check certificates by the clock of the machine, so those of a fixed date would expire.
+    private static readonly DateTimeOffset Today = new(DateTime.UtcNow.Date);
 
     private readonly X509Certificate2 _authority;
 

@@ -45,10 +45,9 @@ public class CompletionTests
     [InlineData("raftkv node drain --endpoint 127.0.0.1:1 ", "")]
     public async Task Bash_completes_with_the_printed_script(string line, string expected)
     {
-        var directory = Path.GetDirectoryName(BuiltProgram.Path);
         var (exit, text) = await BuiltProgram.RunAsync(
-            $"PATH={directory}:$PATH bash -c 'source <(raftkv completion bash); COMP_LINE=\"{line}\"; COMP_POINT=${{#COMP_LINE}}; _raftkv raftkv; "
-            + "echo \"${COMPREPLY[@]}\"'");
+            $"PATH=\"${{0%/*}}:$PATH\" bash -c 'source <(raftkv completion bash); COMP_LINE=\"{line}\"; COMP_POINT=${{#COMP_LINE}}; "
+            + "_raftkv raftkv; echo \"${COMPREPLY[@]}\"'");
         Assert.Equal((ExitCode.Ok, expected), (exit, text.TrimEnd()));
     }
 }

@@ -15,7 +15,7 @@ namespace RaftKv.Tests.Unit.Server.Cli;
 public sealed class RestoreCommandTests : IDisposable
 {
     private readonly string _home = Directory.CreateTempSubdirectory("raftkv-backups-").FullName;
-    private readonly SteppedTime _clock = new(new DateTimeOffset(2026, 5, 4, 10, 0, 0, TimeSpan.Zero));
+    private readonly SteppedTime _clock = new(new DateTimeOffset(new DateTime(2026, 5, 4, 10, 0, 0, DateTimeKind.Local)).ToUniversalTime());
 
     private readonly List<BackupHeader> _restored = [];
     private readonly List<bool> _replaces = [];
