@@ -76,6 +76,9 @@ public sealed class OutsideProjectTests(Packages packages)
             """, Program + Ports);
         Assert.Contains("+PONG", output.Lines);
         Assert.Contains("console: text/html", output.Lines);
+        // "dotnet watch" reacts to files that would be items.
+        var items = await Packages.RunDotnetAsync(_directory, "msbuild", "-getItem:None");
+        Assert.DoesNotContain(items.Lines, line => line.Contains("raftkv-data", StringComparison.Ordinal));
         Skip.If(OperatingSystem.IsWindows(), "the tool is stopped by a signal");
         await RunToolAsync();
     }
