@@ -35,6 +35,18 @@ jobs:
           dotnet test tests/Jepsenish -c Release --no-build --filter "FullyQualifiedName~Platforms.NativeTests"
           -- RunConfiguration.TreatNoTestsAsError=true
 
+  # Fails if a direct or indirect package has an advisory, or if the advisories cannot be read. No other job asks for them.
+  audit:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-dotnet@v5
+        with:
+          global-json-file: global.json
+      - run: dotnet restore RaftKv.sln -p:NuGetAudit=true -warnaserror
+
   # The gate for each change, and the soak at night or on request. Both install Debian's packages as root.
   full:
     runs-on: ubuntu-24.04

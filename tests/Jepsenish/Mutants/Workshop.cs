@@ -77,8 +77,7 @@ internal sealed class Workshop
         List<string> programs = ["RaftKv.Server", $"RaftKv.Tests.{patch.Suite.Program}"];
         foreach (var program in programs)
             CopyDirectory(_template.FolderOf(program), build.FolderOf(program));
-        string[] options = [$"-p:ArtifactsPath={_artifacts}", "-p:TreatWarningsAsErrors=false",
-            $"-p:CustomAfterMicrosoftCommonTargets={WritePatched(patch)}"];
+        string[] options = [$"-p:ArtifactsPath={_artifacts}", $"-p:CustomAfterMicrosoftCommonTargets={WritePatched(patch)}"];
         foreach (var project in mutant.Projects)
         {
             var built = await BuildAsync(Path.Combine("src", project),

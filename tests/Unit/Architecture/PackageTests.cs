@@ -3,7 +3,7 @@ using Xunit;
 
 namespace RaftKv.Tests.Unit.Architecture;
 
-/// <summary>The package RaftKv contains three projects, so it needs their dependencies.</summary>
+/// <summary>Rules for project files. The package RaftKv contains three projects, so it needs their dependencies.</summary>
 public class PackageTests
 {
     [Fact]
@@ -28,6 +28,24 @@ public class PackageTests
 
         static Dictionary<string, string?> HiddenAssets(string path) => XDocument.Parse(SourceTree.Read(path)).Descendants("PackageReference")
             .ToDictionary(r => r.Attribute("Include")!.Value, r => r.Attribute("PrivateAssets")?.Value);
+    }
+
+    /// <summary>These settings let a later SDK, package or advisory stop a build. <c>BuildRuleTests</c> checks the shared ones.</summary>
+    [Theory]
+    [InlineData("src")]
+    [InlineData("tests")]
+    [InlineData("tools")]
+    [InlineData("bench")]
+    [InlineData("samples")]
+    public void No_project_is_strict_by_itself(string folder) => Assert.All(
+        new[] { ".csproj", ".props", ".targets" }.SelectMany(ending => SourceTree.Files(folder, ending)),
+        file => Assert.DoesNotMatch("WarningsAsErrors|NuGetAudit|LockFile|LockedMode|LangVersion|AnalysisLevel", file.Text));
+
+    [Fact]
+    public void No_version_follows_the_latest_release()
+    {
+        Assert.DoesNotMatch("(?i)>(latest|preview)", SourceTree.Read("Directory.Build.props"));
+        Assert.DoesNotMatch("Version=\"[^\"]*[*]", SourceTree.Read("Directory.Packages.props"));
     }
 
     /// <summary>Returns the packages that a project needs when it runs.</summary>
