@@ -19,9 +19,12 @@ internal static class HttpApi
         MapRoutes(app, node, log);
     }
 
-    /// <summary>Adds the steps between routing and the handlers. A guard is null if the caller makes its check, or needs none.</summary>
+    /// <summary>Adds routing and the steps before the handlers. A guard is null if the caller makes its check, or needs none.</summary>
     public static void UseMiddleware(IApplicationBuilder app, NodeView node, AdministrationLog log, BrowserGuard? browsers, AccessGuard? tokens)
     {
+        app.Use(PathGuard.RunAsync);
+        app.Use(NameInQuery.RunAsync);
+        app.UseRouting();
         app.Use(static async (context, next) =>
         {
             ConnectionWait.SetWaitsForNode(context);
@@ -35,12 +38,12 @@ internal static class HttpApi
             ExceptionHandler = static context =>
                 new Problem(ProblemCode.InternalError, "the node failed to answer; its log has the reason").WriteAsync(context),
         }));
-        app.Use(PathGuard.RunAsync);
         if (browsers is not null)
             app.Use(browsers.RunAsync);
         if (tokens is not null)
             app.Use(tokens.RunAsync);
         app.Use(new ActionLog(log).RunAsync);
+        app.Use(PathGuard.RefuseStrayDeleteAsync);
         app.Use(IgnoredInput.RunAsync);
         if (node.Tenants is { } tenants)
             app.Use((context, next) => OutcomeApi.AddReceiptAsync(context, next, tenants.Parts.Receipts));

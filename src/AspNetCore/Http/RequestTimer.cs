@@ -19,7 +19,7 @@ internal sealed class RequestTimer(RequestMetrics metrics)
     {
         RequestMetrics.EnterRequest();
         var isCounted = !EventStream.IsRequested(context) && !RouteRights.IsPublic(context.Request.Path)
-            && context.Request.Path != "/" && !context.Request.Headers.ContainsKey(ConsoleHeader) && !IsStream(context.GetEndpoint());
+            && !ConsolePage.HasPath(context.Request.Path) && !context.Request.Headers.ContainsKey(ConsoleHeader) && !IsStream(context.GetEndpoint());
         if (isCounted)
             metrics.CountWebRequest();
         if (!isCounted || !metrics.MeasuresRequests)

@@ -14,6 +14,8 @@ namespace RaftKv.AspNetCore.Mapping;
 /// <remarks>
 /// Invariant: those routes have a router and services of their own. So the application's options do not change them, and they are not among
 /// the application's endpoints (MappedApplicationTests).
+/// Invariant: a page of another origin cannot use an operator's login, and can only link to the console. Reads are refused too, because the
+/// application's CORS policy may show their responses to the page (MappedAccessTests).
 /// </remarks>
 internal sealed class MappedNode
 {
@@ -30,7 +32,7 @@ internal sealed class MappedNode
     public MappedNode(RaftKvNode node, IServiceProvider application)
     {
         (_node, _application, _lifetime) = (node, application, application.GetRequiredService<IHostApplicationLifetime>());
-        var guards = new ApplicationBuilder(application).Use(ResponseGuard.RunAsync).Use(OriginGuard.RunAsync).Use(PathGuard.RunAsync);
+        var guards = new ApplicationBuilder(application).Use(ResponseGuard.RunAsync).Use(PathGuard.RunAsync);
         guards.Run(AdmitAsync);
         _serve = guards.Build();
     }
@@ -41,6 +43,8 @@ internal sealed class MappedNode
     {
         var endpoint = context.GetEndpoint()!;
         var rule = new AccessRule(endpoint);
+        if (!IsLinkToConsole(context) && PageOrigin.FindRefusal(context.Request, requiresToken: !rule.IsOpen && !rule.HasPolicy) is { } reason)
+            return new Problem(ProblemCode.PageRefused, reason).WriteAsync(context);
         if (rule.IsOpen && endpoint.Metadata.GetMetadata<IHostMetadata>() is null && _names.HasUnknownName(context))
         {
             return new Problem(ProblemCode.PageRefused,
@@ -50,6 +54,9 @@ internal sealed class MappedNode
 
         return rule.RunAsync(context, admitted => InnerPath.RunAsync(admitted, inner => RouteAsync(inner, rule)));
     }
+
+    private static bool IsLinkToConsole(HttpContext context) =>
+        InnerPath.IsPage(context) && HttpMethods.IsGet(context.Request.Method) && context.Request.Headers["Sec-Fetch-Mode"] == "navigate";
 
     private Task RouteAsync(HttpContext context, AccessRule rule)
     {
@@ -65,7 +72,7 @@ internal sealed class MappedNode
     {
         const string NotRunning = "the node of this instance does not run";
         var readiness = _node.DescribeReadiness();
-        var grant = AccessGuard.GrantOf(context) ?? rule.Administrators?.Find(context.Request.Headers.Authorization);
+        var grant = AccessGuard.GrantOf(context) ?? rule.Administrators?.Find(TokenHeader.Of(context.Request));
         return rule.IsOpen || grant is not null ? HttpApi.AnswerWithoutNode(context, readiness, readiness.Reason ?? NotRunning)
             : HttpApi.AnswerWithoutNode(context, new("", false, NotRunning, []), NotRunning);
     }
@@ -80,7 +87,7 @@ internal sealed class MappedNode
             new AdministrationLog(loggers.CreateLogger(LogCategories.Administration), TimeProvider.System) { Trail = _node.Audit });
         _node.Runtime.Memory.Track("HTTP bodies", MemoryPart.Requests, static () => BodyMemory.UsedInProcess);
         var view = NodeView.Of(_node, rule.Administrators);
-        var app = new ApplicationBuilder(services).UseRouting();
+        var app = new ApplicationBuilder(services);
         HttpApi.UseMiddleware(app, view, log, browsers: null, StartTokenGuard(rule, log, loggers));
         return app.UseEndpoints(routes => HttpApi.MapRoutes(routes, view, log)).Build();
     }

@@ -55,7 +55,7 @@ internal sealed class AccessGuard(
         TokenGrant? grant;
         try
         {
-            grant = administrators.Find(context.Request.Headers.Authorization) ?? await FindAsync(context, access);
+            grant = administrators.Find(TokenHeader.Of(context.Request)) ?? await FindAsync(context, access);
         }
         catch (RaftKvException e)
         {
@@ -113,7 +113,7 @@ internal sealed class AccessGuard(
 
     /// <summary>Returns the token in a request; null if there is none. Only the routes of a tenant are in the path of the cookie.</summary>
     private static string? TokenOf(HttpContext context, string? tenant) =>
-        tenant is null ? AdministratorToken.TryRead(context.Request.Headers.Authorization) : TenantCookie.TokenOf(context);
+        tenant is null ? AdministratorToken.TryRead(TokenHeader.Of(context.Request)) : TenantCookie.TokenOf(context);
 
     /// <summary>Returns the tenant whose tokens are valid for a request; null if there is none.</summary>
     private static string? TenantOf(HttpContext context, RouteAccess access) =>
@@ -132,7 +132,7 @@ internal sealed class AccessGuard(
                 .WriteAsync(context);
         }
 
-        var hasToken = AdministratorToken.TryRead(context.Request.Headers.Authorization) is not null;
+        var hasToken = AdministratorToken.TryRead(TokenHeader.Of(context.Request)) is not null;
         if (hasToken)
             log.AddRefusal(ActionLog.AddressOf(context), request, grant?.Name);
         context.Response.Headers.WWWAuthenticate = hasToken ? InvalidToken : "Bearer realm=\"RaftKv\"";
@@ -140,23 +140,21 @@ internal sealed class AccessGuard(
         {
             var name = PrintableText.Of(tenant);
             var reason = TenantCookie.TokenOf(context) is null ? "the request needs a token of" : "the token does not belong to";
-            return new Problem(ProblemCode.TokenRequired,
-                $"{reason} tenant {name}; create one with 'raftkv tenant token {name}' and send it in the header 'Authorization: Bearer TOKEN'")
-                .WriteAsync(context);
+            return TokenHeader.RefuseAsync(context,
+                $"{reason} tenant {name}; create one with 'raftkv tenant token {name}' and send it in the header 'Authorization: Bearer TOKEN'");
         }
 
-        var problem = context.Request.Headers.Authorization.Count == 0 ? "the request needs the administrator's token, which is"
+        var problem = TokenHeader.Of(context.Request) is null ? "the request needs the administrator's token, which is"
             : "this is not the administrator's token, which is";
-        return new Problem(ProblemCode.TokenRequired,
-            $"{problem} {administrators.Place}; set RAFTKV_TOKEN for raftkv, or send it in the header 'Authorization: Bearer TOKEN'")
-            .WriteAsync(context);
+        return TokenHeader.RefuseAsync(context,
+            $"{problem} {administrators.Place}; set RAFTKV_TOKEN for raftkv, or send it in the header 'Authorization: Bearer TOKEN'");
     }
 
     private Task RefuseExpiredAsync(HttpContext context, TokenGrant expired)
     {
         log.AddRefusal(ActionLog.AddressOf(context), $"{context.Request.Method} {context.Request.Path}", expired.Name, expired.DescribeEnd());
         context.Response.Headers.WWWAuthenticate = InvalidToken;
-        return new Problem(ProblemCode.TokenRequired, $"{expired.DescribeEnd()}; create another one with 'raftkv token create'").WriteAsync(context);
+        return TokenHeader.RefuseAsync(context, $"{expired.DescribeEnd()}; create another one with 'raftkv token create'");
     }
 
     private static string Describe(RouteAccess access, string? tenant) => access switch

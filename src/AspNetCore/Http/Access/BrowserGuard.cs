@@ -26,17 +26,16 @@ internal sealed class BrowserGuard(WebSettings settings, bool requiresToken)
     {
         // With a token, DNS rebinding is harmless: the page does not have it.
         if (!requiresToken && HasUnknownName(context))
-            return new Problem(ProblemCode.PageRefused,
-                $"the host name '{context.Request.Host.Host}' is unknown to this node; use an IP address or localhost, or add the name to "
-                    + "--http-names (httpNames)").WriteAsync(context);
+            return new Problem(ProblemCode.PageRefused, DescribeUnknownName(context.Request)).WriteAsync(context);
         if (context.Request.Headers.Origin.ToString() is not { Length: > 0 } origin)
             return next(context);
         if (!_origins.Contains(origin))
         {
-            return IsConsole(context, origin) || HttpMethods.IsGet(context.Request.Method) || HttpMethods.IsHead(context.Request.Method)
+            var isRead = HttpMethods.IsGet(context.Request.Method) || HttpMethods.IsHead(context.Request.Method);
+            return isRead || FindRefusal(context.Request) is not { } reason
                 ? next(context)
-                : new Problem(ProblemCode.PageRefused,
-                    "requests from web pages are refused; to allow this page, add its origin to --cors-origins (corsOrigins)").WriteAsync(context);
+                : new Problem(ProblemCode.PageRefused, $"{reason}; to allow another page, add its origin to --cors-origins (corsOrigins)")
+                    .WriteAsync(context);
         }
 
         var answer = context.Response.Headers;
@@ -58,13 +57,14 @@ internal sealed class BrowserGuard(WebSettings settings, bool requiresToken)
         !RouteRights.IsPublic(context.Request.Path) && IsLoopback(context.Connection.LocalIpAddress) && !IsOwn(context.Request.Host.Host);
 
     /// <summary>
-    /// True for a page of this node. Its origin has the name and port of the request. With DNS rebinding a page of another
-    /// server has them too, but neither a token nor a name of this node.
+    /// Returns the reason to refuse a change; null for a page of this node. With DNS rebinding a page of another server has the node's origin
+    /// too, but neither a token nor a name of this node.
     /// </summary>
-    private bool IsConsole(HttpContext context, string origin) =>
-        (requiresToken || IsOwn(context.Request.Host.Host))
-        && Uri.TryCreate(origin, UriKind.Absolute, out var page) && page.Authority.Length > 0
-        && page.Authority.Equals(context.Request.Host.Value, StringComparison.OrdinalIgnoreCase);
+    private string? FindRefusal(HttpRequest request) =>
+        PageOrigin.FindRefusal(request, requiresToken) ?? (requiresToken || IsOwn(request.Host.Host) ? null : DescribeUnknownName(request));
+
+    private static string DescribeUnknownName(HttpRequest request) =>
+        $"the host name '{request.Host.Host}' is unknown to this node; use an IP address or localhost, or add the name to --http-names (httpNames)";
 
     private static bool IsLoopback(IPAddress? address) =>
         address is not null && IPAddress.IsLoopback(address.IsIPv4MappedToIPv6 ? address.MapToIPv4() : address);

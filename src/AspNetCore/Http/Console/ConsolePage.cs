@@ -1,17 +1,25 @@
-using System.Security.Cryptography;
 using System.Text;
 using System.Text.Encodings.Web;
 
 namespace RaftKv.AspNetCore.Http;
 
 /// <summary>
-/// GET /: the console, one page that contains its script and style, from the files in <c>Console</c>. It begins with the summary of the
+/// GET /: the console, one page with a script, a style and an icon, from the files in <c>Console</c>. It begins with the summary of the
 /// cluster, for browsers without JavaScript. At a node that requires tokens the summary is missing, because the page needs none.
 /// </summary>
-internal sealed class ConsolePage
+/// <remarks>
+/// Nothing is inline, because a proxy may add the policy <c>default-src 'self'</c>. The paths have no extensions, because many proxies look
+/// for such files on their own disk.
+/// </remarks>
+internal sealed class ConsolePage(NodeView node)
 {
     private const string Summary = "<!-- summary -->";
-    private const string Html = "text/html; charset=utf-8";
+    private const string Html = "text/html; charset=utf-8", Script = "text/javascript; charset=utf-8", Style = "text/css; charset=utf-8",
+        Icon = "image/svg+xml";
+
+    /// <summary>Keeps text that a key, tenant or owner contains from running as a script.</summary>
+    private const string Policy = "default-src 'none'; connect-src 'self'; img-src 'self'; script-src 'self'; style-src 'self'; "
+        + "base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
     /// <summary>Parts of the script, in their order.</summary>
     private static readonly string[] Scripts =
@@ -20,41 +28,42 @@ internal sealed class ConsolePage
         "queues.js", "survey.js", "tenants.js", "navigation.js", "start.js",
     ];
 
-    private readonly NodeView _node;
-    private readonly (string Before, string After) _page;
-    private readonly string _policy;
+    /// <summary>True for the page and the files that it loads.</summary>
+    public static bool HasPath(PathString path) => path == "/" || path.StartsWithSegments("/console", StringComparison.Ordinal);
 
-    public ConsolePage(NodeView node)
+    public void Map(IEndpointRouteBuilder routes)
     {
-        _node = node;
-        var (style, script) = (Read("console.css"), "'use strict'\n" + string.Join('\n', Scripts.Select(Read)));
-        var parts = Read("console.html").Replace("<style></style>", $"<style>{style}</style>", StringComparison.Ordinal)
-            .Replace("<script></script>", $"<script>{script}</script>", StringComparison.Ordinal).Split(Summary);
-        _page = (parts[0], parts[1]);
-        // Text that a key, tenant or owner contains can then never run as a script.
-        _policy = $"default-src 'none'; connect-src 'self'; img-src data:; script-src {HashOf(script)}; style-src {HashOf(style)}; "
-            + "base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
+        var files = routes.MapGroup("").WithMetadata(new RouteRights(RouteAccess.None));
+        var (page, script) = (Read("console.html").Split(Summary), "'use strict'\n" + string.Join('\n', Scripts.Select(Read)));
+        var (style, icon) = (Read("console.css"), Read("console.svg"));
+        files.MapGet("/", (HttpContext context) => WriteAsync(context, Html, page[0] + DescribeCluster(context) + page[1]))
+            .WithMetadata(DescribeRoute("getConsole", "Returns the console, a page for browsers.", Html));
+        files.MapGet("/console/script", (HttpContext context) => WriteAsync(context, Script, script))
+            .WithMetadata(DescribeRoute("getConsoleScript", "Returns the script of the console.", Script));
+        files.MapGet("/console/style", (HttpContext context) => WriteAsync(context, Style, style))
+            .WithMetadata(DescribeRoute("getConsoleStyle", "Returns the style sheet of the console.", Style));
+        files.MapGet("/console/icon", (HttpContext context) => WriteAsync(context, Icon, icon))
+            .WithMetadata(DescribeRoute("getConsoleIcon", "Returns the icon of the console.", Icon));
     }
 
-    public void Map(IEndpointRouteBuilder routes) => routes.MapGet("/", (HttpContext context) =>
+    private static RouteDescription DescribeRoute(string name, string summary, string type) =>
+        new(name, summary) { Answers = [new(StatusCodes.Status200OK, MediaType: type)] };
+
+    private static Task WriteAsync(HttpContext context, string type, string text)
     {
         var headers = context.Response.Headers;
-        headers.ContentSecurityPolicy = _policy;
+        headers.ContentSecurityPolicy = Policy;
         headers.CacheControl = "no-store";
         headers.XContentTypeOptions = "nosniff";
         headers["Referrer-Policy"] = "no-referrer";
-        return HttpBody.WriteAsync(context, StatusCodes.Status200OK, Html,
-            Encoding.UTF8.GetBytes(_page.Before + DescribeCluster(context) + _page.After));
-    }).WithMetadata(new RouteRights(RouteAccess.None), new RouteDescription("getConsole", "Returns the console, a page for browsers.")
-    {
-        Answers = [new(StatusCodes.Status200OK, MediaType: Html)],
-    });
+        return HttpBody.WriteAsync(context, StatusCodes.Status200OK, type, Encoding.UTF8.GetBytes(text));
+    }
 
     private string DescribeCluster(HttpContext context)
     {
-        if (_node.Administrators is not null && AccessGuard.GrantOf(context) is not { IsAdministrator: true })
+        if (node.Administrators is not null && AccessGuard.GrantOf(context) is not { IsAdministrator: true })
             return "<h1>This node requires a token.</h1>";
-        var summary = ClusterSummary.Of(_node.Describe(), _node.Readiness());
+        var summary = ClusterSummary.Of(node.Describe(), node.Readiness());
         var html = new StringBuilder($"<h1>{Encode(summary.Headline)}</h1><p>{Encode(summary.Nodes)}</p>");
         return html.AppendJoin("", summary.Problems.Select(Describe)).ToString();
     }
@@ -69,10 +78,6 @@ internal sealed class ConsolePage
     private static string Read(string file)
     {
         using var text = new StreamReader(typeof(ConsolePage).Assembly.GetManifestResourceStream(file)!);
-        // A browser turns CRLF into LF before it compares the hash of a script.
-        return text.ReadToEnd().Replace("\r\n", "\n", StringComparison.Ordinal);
+        return text.ReadToEnd();
     }
-
-    /// <summary>Returns the source of the Content-Security-Policy that allows a script or style.</summary>
-    private static string HashOf(string content) => $"'sha256-{Convert.ToBase64String(SHA256.HashData(Encoding.UTF8.GetBytes(content)))}'";
 }

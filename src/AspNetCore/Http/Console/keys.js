@@ -17,17 +17,13 @@ let shouldRetry = false
 
 const changedText = 'Another client has changed this key. Select it again to see its value.'
 
-/* A browser resolves the names . and .. of a shared address to another route. */
-function tenantPath(tenant = dataTenant) {
-  return `v1/tenants/${encodeURIComponent(/^\.\.?$/.test(tenant) ? `'${tenant}'` : tenant)}`
-}
+/* A browser or proxy could resolve an invalid name to another route. The node refuses ~ in its place, and explains the rule for names. */
+const tenantPath = (tenant = dataTenant) => `v1/tenants/${/^(?!\.\.?$)[\w.-]+$/.test(tenant) ? tenant : '~'}`
 
 const keysPath = () => `${tenantPath()}/keys`
 
 /* A key is its path: escaped bytes, since keys need not be text. */
 function pathOf({ key, keyBase64 }) {
-  if (key === '.' || key === '..')
-    throw new Error(`A URL cannot contain the key "${key}". Use a Redis client.`)
   return key !== undefined ? encodeURIComponent(key) : [...atob(keyBase64)].map(c => `%${c.charCodeAt(0).toString(16).padStart(2, '0')}`).join('')
 }
 

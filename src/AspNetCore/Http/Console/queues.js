@@ -12,8 +12,7 @@ let queueReading = new AbortController()
 // The queue whose dead letters are shown, with the `next` of each page before the shown one; null for none.
 let letters = null
 
-/* A URL cannot contain the names . and .., but the same names in braces. */
-const queuePath = name => `${tenantPath(queueTenant)}/queues/${encodeURIComponent(/^\.\.?$/.test(name) ? `{${name}}` : name)}`
+const queuePath = name => `${tenantPath(queueTenant)}/queues/${encodeURIComponent(name)}`
 
 const action = (text, className, onclick) => make('button', { type: 'button', className, onclick }, text)
 

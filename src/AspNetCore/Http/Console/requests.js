@@ -53,9 +53,33 @@ async function pauseWhileHidden(time) {
   ending.abort()
 }
 
+/* Returns a path with its key or queue in the query, where no proxy changes it; null if the name is safe in a path. */
+function moveNameToQuery(path) {
+  const [, collection, name, action, query] = /^(v1\/tenants\/[^/]+\/(?:keys|elements|queues))\/([^/?]*)([^?]*)\??(.*)$/.exec(path) ?? []
+  return !collection || /^([\w-]|%3A)+$/.test(name) ? null : `${collection}-by-name${action}?name=${name}${query && `&${query}`}`
+}
+
+const asksForToken = answer => /^Bearer realm="RaftKv"(?!.*insufficient_scope)/.test(answer.headers.get('WWW-Authenticate'))
+
+/* Behind a load balancer, a node before 0.5 can get the request. It knows neither the token's header nor a name in the query. */
+async function fetchFromAnyVersion(path, options) {
+  const moved = moveNameToQuery(path)
+  // The address of the page can contain the password for a proxy, which fetch refuses.
+  const address = new URL(moved ?? path, location.origin + location.pathname)
+  for (let attempts = 5; attempts > 0; attempts--) {
+    let answer = await fetch(address, options)
+    if (token && answer.status === 401 && asksForToken(answer))
+      answer = await fetch(address, { ...options, headers: { ...options.headers, Authorization: `Bearer ${token}` } })
+    const isUnknownPath = answer.status === 404 || /insufficient_scope/.test(answer.headers.get('WWW-Authenticate'))
+    if (!moved || !isUnknownPath || answer.headers.has('RaftKv-By-Name'))
+      return answer
+  }
+  return new Response('A node of an earlier version has answered, and nothing was changed. Try again, or load the page again.', { status: 503 })
+}
+
 async function send(path, options = {}) {
-  // The first header keeps the page's own requests out of the load that it shows.
-  const headers = { 'RaftKv-Console': '1', ...options.headers, ...(token && { Authorization: `Bearer ${token}` }) }
+  // The first header keeps the page's own requests out of the load that it shows. The second leaves Authorization to the login of a proxy.
+  const headers = { 'RaftKv-Console': '1', 'RaftKv-Authorization': `Bearer ${token}`, ...options.headers }
   const late = new AbortController()
   const timer = setTimeout(() => late.abort(), options.time ?? requestTime)
   const counting = setInterval(() => countRequests(true), 1000)
@@ -63,7 +87,7 @@ async function send(path, options = {}) {
   unanswered++
   try {
     const signal = AbortSignal.any([late.signal, options.signal ?? late.signal])
-    answer = await fetch(path, { ...options, headers, signal, cache: 'no-store', redirect: 'manual' })
+    answer = await fetchFromAnyVersion(path, { ...options, headers, signal, cache: 'no-store', redirect: 'manual' })
   } catch (error) {
     throw options.signal?.aborted ? error
       : new Error(`The node does not answer.${options.method ? ' It may or may not have made the change.' : ''}`)
@@ -81,8 +105,10 @@ async function send(path, options = {}) {
     clockAhead = ahead
   if (answer.ok)
     return answer
-  const refusal = new Error((await answer.text()).trim() || `the node answered with status ${answer.status}`)
-  refusal.status = answer.status
+  const isOfProxy = answer.headers.get('Content-Type')?.startsWith('text/html')
+  const refusal = new Error(isOfProxy ? `A proxy answered with status ${answer.status} ${answer.statusText}`
+    : (await answer.text()).trim() || `the node answered with status ${answer.status}`)
+  refusal.status = asksForToken(answer) ? 401 : answer.status
   throw refusal
 }
 

@@ -89,7 +89,8 @@ internal sealed class OpenApiDocument
         {
             ["operationId"] = route.Name,
             ["summary"] = route.Summary,
-            ["parameters"] = new JsonArray([.. endpoint.RoutePattern.Parameters.Select(Describe), .. route.Parameters.Select(Describe)]),
+            ["parameters"] = new JsonArray(
+                [.. endpoint.RoutePattern.Parameters.Select(p => Describe(p, endpoint.RoutePattern)), .. route.Parameters.Select(Describe)]),
             ["responses"] = responses,
             ["security"] = SecurityOf(endpoint),
         };
@@ -121,10 +122,13 @@ internal sealed class OpenApiDocument
         return response;
     }
 
-    private static JsonObject Describe(RoutePatternParameterPart parameter) => new()
+    private static JsonObject Describe(RoutePatternParameterPart parameter, RoutePattern route) => new()
     {
         ["name"] = parameter.Name,
         ["in"] = "path",
+        ["description"] = NameInQuery.FindForm(PathOf(route), parameter.Name) is { } form
+            ? $"Any name, escaped. A proxy can change it in the path, but not in this form of the route: {form}"
+            : "A name or number that needs no escaping.",
         ["required"] = true,
         ["schema"] = TypeOf(parameter.ParameterPolicies.Count > 0 ? "integer" : "string"),
     };
@@ -154,7 +158,12 @@ internal sealed class OpenApiDocument
 
     private static JsonObject Requirement(string scheme) => new() { [scheme] = new JsonArray() };
 
-    private static JsonObject SchemeOf(string description) => new() { ["type"] = "http", ["scheme"] = "bearer", ["description"] = description };
+    private static JsonObject SchemeOf(string description) => new()
+    {
+        ["type"] = "http",
+        ["scheme"] = "bearer",
+        ["description"] = $"{description} If a proxy needs the header Authorization, use RaftKv-Authorization.",
+    };
 
     private static JsonObject Schema(JsonNode schema) => new() { ["schema"] = schema };
 

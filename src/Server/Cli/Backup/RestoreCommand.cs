@@ -178,7 +178,8 @@ internal static class RestoreCommand
                 throw new CommandLineException(ExitCode.Failed, $"{failure.Message.TrimEnd('.')}; nothing was restored", failure);
             problem ??= (await FindStatusAsync(target.Endpoint, id, cancellation))?.Problem;
             throw problem is null
-                ? new CommandLineException(ExitCode.Unreachable, $"the connection to {target.Endpoint} has ended; {UnknownOutcome}", e)
+                ? new CommandLineException(ExitCode.Unreachable, $"the connection to {target.Endpoint} has ended; {UnknownOutcome}. "
+                    + $"Behind a proxy, the backup may exceed its {EndpointError.BodyLimit}", e)
                 : new CommandLineException(ExitCode.Failed, problem, e);
         }
     }

@@ -3,6 +3,8 @@ namespace RaftKv.Server.Cli;
 /// <summary>Errors of commands whose endpoint does not behave like a node.</summary>
 internal static class EndpointError
 {
+    public const string BodyLimit = "limit for the size of a request (client_max_body_size in nginx)";
+
     /// <summary>Describes a failed request: no answer, or another protocol or server at this address.</summary>
     public static CommandLineException Describe(string endpoint, Exception e, TimeSpan timeout) => e switch
     {
@@ -35,11 +37,24 @@ internal static class EndpointError
     public static CommandLineException UnknownPath(string endpoint) =>
         new(ExitCode.Failed, $"{endpoint} does not know this command; its version is too old, or it is not a node");
 
-    /// <summary>Throws if the response is a redirect, which nodes never send, or comes from the application around the node.</summary>
+    /// <summary>Throws if the response is a redirect, which nodes never send, or comes from a proxy or the application around the node.</summary>
     /// <exception cref="CommandLineException">The response is not that of a node.</exception>
     public static void RefuseForeignAnswer(string endpoint, HttpResponseMessage answer)
     {
         var (status, type) = ((int)answer.StatusCode, answer.Content.Headers.ContentType?.MediaType);
+        var byProxy = (status, type) switch
+        {
+            (413, not "text/plain") => $"raise its {BodyLimit}",
+            (414, "text/html") => "raise its limit for the length of a URL (large_client_header_buffers in nginx)",
+            (401, _) when answer.Headers.WwwAuthenticate.Any(login => login.Scheme == "Basic") => "raftkv cannot use its login with a password",
+            _ => null,
+        };
+        if (byProxy is not null)
+        {
+            throw new CommandLineException(ExitCode.Failed,
+                $"a proxy at {endpoint} has refused the request with status {status}; {byProxy}, or use a node's own address");
+        }
+
         if (ListenAddress.HasPath(endpoint))
         {
             var isForeign = type is not ("text/plain" or "application/json");

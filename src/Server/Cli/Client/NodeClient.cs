@@ -41,7 +41,8 @@ internal static class NodeClient
         var token = SecretLine.Split(Environment.GetEnvironmentVariable(TokenVariable) ?? "").MinBy(line => line.IsComment)?.Text;
         if (token is not null && token.Any(c => !char.IsBetween(c, ' ', '~')))
             throw CommandLineException.Usage($"{TokenVariable} does not contain a valid token");
-        return new HttpClient(string.IsNullOrEmpty(token) ? handler : new TokenSender(handler, token, Console.Error)) { Timeout = timeout };
+        var sender = new NameSender(string.IsNullOrEmpty(token) ? handler : new TokenSender(handler, token, Console.Error));
+        return new HttpClient(sender) { Timeout = timeout };
     }
 
     /// <summary>Returns the address of a path at an endpoint from <see cref="ListenAddress.ParseEndpoint"/>.</summary>

@@ -11,6 +11,11 @@ internal static class UrlNames
     public static string Tenant(string name) =>
         TenantDirectory.IsName(name) ? name : throw CommandLineException.Usage($"'{name}' is not a valid name of a tenant: {RaftKvOptions.NameRule}");
 
+    /// <summary>Returns the name of a node, which needs no escaping in a URL.</summary>
+    /// <exception cref="CommandLineException">The name is invalid. The exit code is that for any unknown node.</exception>
+    public static string Node(string name) => RaftKvOptions.IsName(name) ? name
+        : throw new CommandLineException(ExitCode.Failed, $"'{name}' is not a valid name of a node: {RaftKvOptions.NameRule}");
+
     /// <summary>Returns the name of a lock, lease or token as a segment of a path.</summary>
     public static string Escape(string name) =>
         name.Length == 0 ? throw CommandLineException.Usage("the name is empty; it must have 1 character or more")

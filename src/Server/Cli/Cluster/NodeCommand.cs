@@ -162,7 +162,7 @@ internal static class NodeCommand
         _ => Cell.State("up", Tone.Good),
     };
 
-    private static string PathOf(ParseResult parsed, Argument<string> name) => $"/v1/nodes/{Uri.EscapeDataString(parsed.GetValue(name)!)}";
+    private static string PathOf(ParseResult parsed, Argument<string> name) => $"/v1/nodes/{UrlNames.Node(parsed.GetValue(name)!)}";
 
     private static Argument<string> Name() => new("NAME") { Description = "Name of the node", CompletionSources = { NameCompletion.Nodes } };
 }

@@ -42,7 +42,8 @@ public sealed class RoleTests
     /// <summary>The least rights of each route. A new route needs a decision.</summary>
     private static readonly Dictionary<RouteAccess, string[]> Routes = new()
     {
-        [RouteAccess.None] = ["getConsole", "getHealth", "getOpenApi", "getReadiness", "deleteCookie"],
+        [RouteAccess.None] =
+            ["getConsole", "getConsoleScript", "getConsoleStyle", "getConsoleIcon", "getHealth", "getOpenApi", "getReadiness", "deleteCookie"],
         [RouteAccess.AnyToken] = ["getAccess"],
         [RouteAccess.Metrics] = ["getMetrics"],
         [RouteAccess.ReadTenant] =

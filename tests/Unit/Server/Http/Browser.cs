@@ -6,6 +6,9 @@ namespace RaftKv.Tests.Unit.Server.Http;
 /// <summary>Headless Chromium for the tests of a class. It starts with the first page.</summary>
 public sealed class Browser : IAsyncLifetime
 {
+    /// <summary>A name for 127.0.0.1 that the browser does not trust as it trusts localhost.</summary>
+    public const string PublicName = "kv.test";
+
     private IPlaywright? _playwright;
     private IBrowser? _chromium;
     private IBrowserContext? _context;
@@ -28,12 +31,16 @@ public sealed class Browser : IAsyncLifetime
             ExecutablePath = BrowserFactAttribute.Chromium,
             // Chromium cannot use its sandbox as root.
             ChromiumSandbox = !Environment.IsPrivilegedProcess,
-            Args = ["--disable-quic", "--disable-sync", "--disable-background-networking", "--disable-component-update"],
+            Args =
+            [
+                "--disable-quic", "--disable-sync", "--disable-background-networking", "--disable-component-update", "--no-proxy-server",
+                $"--host-resolver-rules=MAP {PublicName} 127.0.0.1",
+            ],
         });
         if (_context is not null)
             await _context.CloseAsync();
         Errors.Clear();
-        _context = await _chromium.NewContextAsync(new() { Locale = "en-US", TimezoneId = "Asia/Tokyo" });
+        _context = await _chromium.NewContextAsync(new() { Locale = "en-US", TimezoneId = "Asia/Tokyo", IgnoreHTTPSErrors = true });
         if (live is not null)
             await _context.RouteAsync("**/v1/live", r => r.FulfillAsync(new() { ContentType = "text/event-stream", Body = $"data: {live}\n\n" }));
         return await AddTabAsync(address);

@@ -82,6 +82,15 @@ public class BrowserGuardTests
     }
 
     [Fact]
+    public async Task A_refusal_names_both_origins_and_a_token_does_not_help_at_a_node_that_checks_none()
+    {
+        await using var node = await HttpNode.StartAsync();
+        using var answer = await node.SendAsync("PUT", "/v1/tenants/users", ("Origin", Page), (TokenHeader.Own, "Bearer any"));
+        Assert.Contains($"origin is '{Page}', and the request is for 'http://127.0.0.1:{node.Port}'", await answer.Content.ReadAsStringAsync(),
+            StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task A_page_of_an_allowed_origin_can_read_and_write()
     {
         await using var node = await HttpNode.StartAsync(view => view with { Web = new WebSettings { Origins = [Page] } });

@@ -214,6 +214,7 @@ public sealed class MappedAccessTests : IAsyncLifetime
             foreach (var request in Requests.Append("GET /raftkv/"))
                 Assert.Equal(403, await web.StatusAsync(request, header));
             Assert.Equal(403, await web.StatusAsync("POST /raftkv/v1/backup", header, ("Sec-Fetch-Mode", "navigate")));
+            Assert.Equal(403, await web.StatusAsync($"PUT {Key} v", header, ("RaftKv-Authorization", "Bearer any")));
         }
 
         Assert.Null(await Node.Tenant.GetAsync("k"));
