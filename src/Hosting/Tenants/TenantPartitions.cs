@@ -41,6 +41,9 @@ internal sealed class TenantPartitions(Catalogue catalogue, GroupRequests reques
     {
         // Read this after the record, so that it includes the tenants that were dropped before this one was created.
         var lastRevision = (await ReadLastRevisionAsync(cancellationToken).ConfigureAwait(false)).Value;
+        // A recovery raises the log index of the catalogue and the other groups, but a later group begins at 0. A partition that began there with
+        // low revisions would jump in a move, which its queues take for a recovery.
+        lastRevision = Math.Max(lastRevision, revision);
         var answers = await Task.WhenAll(record.Partitions.Select(partition =>
             SendChangeAsync(
                 partition.Route,

@@ -250,6 +250,15 @@ public sealed class TenantDirectoryTests : IDisposable
         Assert.Equal("v", (await tenant.GetAsync("k"))!.Value.Text);
     }
 
+    /// <summary>As in a group that is added after a recovery. A move into an older group must not look like another recovery.</summary>
+    [Fact]
+    public async Task A_new_tenant_in_a_young_group_begins_above_the_revisions_of_the_catalogue()
+    {
+        using var groups = new SeparateGroups(3);
+        groups.Lengthen(0, 1_000);
+        Assert.True(await LockAsync(await OnNode(groups).CreateAsync("orders")) > 1_000);
+    }
+
     /// <summary>Fencing tokens are revisions, and a revision depends on the length of the group's log.</summary>
     [Fact]
     public async Task Fencing_tokens_grow_from_a_dropped_tenant_to_the_next_one_of_its_name_in_any_group()

@@ -461,11 +461,34 @@ public sealed class QueueCommandTests : IDisposable
             : [.. bytes[..random.Next(bytes.Length + 1)], .. random.GetItems<byte>([0, 1, 127, 255], random.Next(40))];
     }
 
-    /// <summary>Moves the partition to a new group whose log time is ahead by some milliseconds.</summary>
-    private static CommandDriver MoveTo(CommandDriver from, long lead)
+    [Theory]
+    [InlineData(4, false)]
+    [InlineData(5, true)]
+    public void A_delivery_outlasts_a_move_into_a_group_that_has_dropped_a_restored_tenant(int level, bool outlasts)
+    {
+        Begin(level);
+        _group.Run(Add("logged"));
+        _group.Run(Add("timed", delay: 1));
+        _group.Time += 10;
+        var taken = TakeNow(2);
+        using var to = MoveTo(_group, 0, level, droppedRevision: 1UL << 58);
+        Assert.Equal(2, taken.Count);
+        foreach (var message in taken)
+        {
+            var result = new CommandResult(to.Apply(Settle(Settlement.Complete, Text(message.Number), message.State.Token)));
+            Assert.Equal(outlasts, result.Status == ResultStatus.Ok);
+            Assert.True(result.Revision > message.State.Token);
+        }
+    }
+
+    /// <summary>Moves the partition to a new group whose log time is ahead by some milliseconds, and which has dropped another one.</summary>
+    private static CommandDriver MoveTo(CommandDriver from, long lead, int level = FeatureLevel.Current, ulong droppedRevision = 0)
     {
         var (group, to) = (from.State.Group, new CommandDriver(from.State.Group + 1) { Time = from.Time + lead });
-        to.Apply(into => SetFeatureLevelCommand.Encode(into, FeatureLevel.Current));
+        to.Apply(into => SetFeatureLevelCommand.Encode(into, level));
+        to.Partition = from.Partition + 1;
+        to.Run(into => SetPartitionCommand.Encode(into, default, droppedRevision));
+        to.Run(into => DropPartitionCommand.Encode(into));
         to.Partition = from.Partition;
         var begun = from.Run(into => BeginExportCommand.Encode(into, group + 1, group));
         Assert.True(BeginExportCommand.TryReadResult(begun, out var time, out var move));

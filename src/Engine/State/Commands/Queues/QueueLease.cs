@@ -18,7 +18,7 @@ public static class QueueLease
 
     /// <summary>
     /// True if a delivery is older than a restore or a recovery. These raise revisions by at least 2^40, and no handler lasts for half as many
-    /// entries. A move into a group that has dropped a restored tenant can raise them too, which only repeats the handlers. Part of the format.
+    /// entries. From feature level 5 on, a move raises them at most to its new group's log index. Part of the format.
     /// </summary>
     internal static bool PrecedesRestore(ulong token, ulong revision) => token != 0 && token < revision && revision - token >= 1UL << 39;
 

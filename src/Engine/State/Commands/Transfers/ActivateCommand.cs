@@ -15,6 +15,7 @@ namespace RaftKv.Engine.State.Commands.Transfers;
 /// format of <see cref="ReadHistoryCommand"/> or nothing (length, bytes), quota (33 or 41), <see cref="PartitionGuards"/> (length,
 /// bytes), records (<see cref="RecordTransfer"/>).
 /// Invariant: guards move with their partition, and into both halves of a divided one (<c>GuardTests</c>).
+/// Invariant: from feature level 5 on, the revisions of a moved partition do not depend on other partitions (<c>QueueCommandTests</c>).
 /// </summary>
 public static class ActivateCommand
 {
@@ -95,6 +96,9 @@ public static class ActivateCommand
         foreach (var name in expired)
             context.Records.AddExpiredChange(context.PartitionNumber, name.Key);
         context.PartitionWriter.ClearChangedKeys();
+        // The import has begun with the offset of the group's dropped partitions. A queue would take that jump for a restore.
+        if (context.Level >= 5 && from != BeginImportCommand.Backup)
+            context.SelectPartition(context.Partition with { Offset = 0 });
         context.PartitionWriter.Write(lastRevision, quota, transfer.AtRest);
         context.Garbage.Schedule(context.PartitionNumber);
         context.Guards.TryWrite(guarded, context.Revision);
