@@ -22,6 +22,9 @@ internal sealed class QueueChannel(WriteOrder order, Action unregister) : WriteO
     /// <summary>Beyond this, the items are sent at once, so that they count in the node's memory budget.</summary>
     private const int MaxWaitingBytes = 1 << 20;
 
+    /// <summary>The same until an answer has told the room in the quota. Messages that are sent before it need a command each.</summary>
+    private const int MaxFirstBytes = 16 << 20;
+
     /// <summary>Time for which the next command waits for the callers that the last one has answered.</summary>
     private static readonly TimeSpan Linger = TimeSpan.FromMicroseconds(100);
 
@@ -34,8 +37,10 @@ internal sealed class QueueChannel(WriteOrder order, Action unregister) : WriteO
     // New messages that wait.
     private int _additions;
 
-    // Number of full commands for which the quota had room at the last answer, and of the commands under way.
-    private int _room;
+    // Number of full commands for which the quota had room at the last answer; null before the first one.
+    private int? _room;
+
+    // Commands under way.
     private int _unanswered;
 
     // Rises with each write that follows the commands under way. Their messages cannot be sent again behind it.
@@ -52,8 +57,8 @@ internal sealed class QueueChannel(WriteOrder order, Action unregister) : WriteO
 
     public ValueTask<bool> SendAsync(QueueItem item, CancellationToken cancellationToken)
     {
-        // A trace and a blocked thread follow only a command of their own.
-        var prefersOwn = !item.CanShare || BlockedCaller.Current is not null || Activity.Current is { Recorded: true };
+        // A blocked thread follows only a command of its own.
+        var prefersOwn = !item.CanShare || BlockedCaller.Current is not null;
         var goesAlone = cancellationToken.IsCancellationRequested || !item.Queue.CanExchange
             || (prefersOwn && (item.Addition is null || _additions == 0));
         if (item.Addition is not null)
@@ -67,7 +72,7 @@ internal sealed class QueueChannel(WriteOrder order, Action unregister) : WriteO
         _items.Enqueue(item);
         _waitingBytes += item.Bytes;
         _additions += item.Addition is null ? 0 : 1;
-        if (_waitingBytes > MaxWaitingBytes)
+        if (_waitingBytes > (_room is null ? MaxFirstBytes : MaxWaitingBytes))
             Flush();
 
         // A completion waits a moment for the take of its worker.
@@ -79,7 +84,7 @@ internal sealed class QueueChannel(WriteOrder order, Action unregister) : WriteO
     {
         while (_additions > 0)
         {
-            if (DequeueShared() is [_, ..] items)
+            if (DequeueShared(asksForRoom: false) is [_, ..] items)
                 _ = ExchangeAsync(items, null);
         }
 
@@ -139,7 +144,7 @@ internal sealed class QueueChannel(WriteOrder order, Action unregister) : WriteO
         lock (Gate)
         {
             var receiver = _receivers.Find(static r => r.IsDue && r.Wanted > 0);
-            var items = _wasRefused && receiver is not null ? [] : DequeueShared();
+            var items = _wasRefused && receiver is not null ? [] : DequeueShared(asksForRoom: _room is null);
             // A take costs little in a command that is sent anyway, but it counts for a quota of operations.
             if (items.Count > 0)
                 receiver ??= _receivers.Find(static r => r.Wanted > 0 && !r.Queue.IsLimited);
@@ -158,14 +163,17 @@ internal sealed class QueueChannel(WriteOrder order, Action unregister) : WriteO
         }
     }
 
-    private List<QueueItem> DequeueShared()
+    /// <param name="asksForRoom">True to take only one new message. The others wait for its answer.</param>
+    private List<QueueItem> DequeueShared(bool asksForRoom)
     {
         var (items, bytes) = (new List<QueueItem>(), 0);
         while (items.Count < QueueExchangeCommand.MaxItems && bytes < MaxCommandBytes && _items.TryPeek(out var item))
         {
+            if (asksForRoom && items is [.., { Addition: not null }])
+                break;
             bytes += items.Count == 0 ? 0 : item.Bytes;
             // Near a quota each message needs its own answer. Only the last one goes into the command, whose answer tells the room again.
-            if (item.Addition is not null && _additions > 1 && _unanswered >= _room)
+            if (!asksForRoom && item.Addition is not null && _additions > 1 && _unanswered >= (_room ?? 0))
                 SendAlone(Dequeue());
             else if (item.CanShare)
                 items.Add(Dequeue());

@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using System.Diagnostics;
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Encoding;
@@ -33,7 +34,7 @@ public sealed class QueueChannelTests : IAsyncLifetime
     [Theory]
     [InlineData(0, 3)]
     [InlineData(20_000, 6)]
-    [InlineData(2_000_000, 301)]
+    [InlineData(2_000_000, 6)]
     public async Task Messages_that_are_not_awaited_share_entries_and_keep_their_order(int longest, int entries)
     {
         var queue = await OpenAsync(new TenantSettings());
@@ -42,6 +43,18 @@ public sealed class QueueChannelTests : IAsyncLifetime
         Assert.InRange(_sent.Count, 2, entries);
         // The executor of the test lets later commands pass the one that it holds.
         Assert.Equal(values, await queue.PeekAsync().Select(m => m.Value).Where(value => value != "first").ToListAsync());
+    }
+
+    [Theory]
+    [InlineData(500, true)]
+    [InlineData(3_000, false)]
+    public async Task A_traced_or_large_burst_shares_entries(int count, bool isTraced)
+    {
+        var queue = await OpenAsync(new TenantSettings());
+        using var request = isTraced ? new Activity("request") { ActivityTraceFlags = ActivityTraceFlags.Recorded }.Start() : null;
+        await Task.WhenAll(await EnqueueAsync(queue, [.. Enumerable.Repeat(new string('v', 800), count)]));
+        Assert.InRange(_sent.Count, 2, 2 + (count / 200));
+        Assert.Equal(count + 1, await queue.CountAsync());
     }
 
     [Theory]
