@@ -1,21 +1,20 @@
 using System.Buffers;
 using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
+using RaftKv.Hosting.StoredTypes;
 
 namespace RaftKv.Hosting;
 
-/// <summary>Stores values as JSON. The metadata comes from the source generator, so no code needs reflection.</summary>
-internal sealed class JsonValueSerializer<T> : IValueSerializer<T>
+/// <summary>Stores values as JSON, and warns of data that their type loses. The metadata can come from the source generator.</summary>
+internal sealed class JsonValueSerializer<T>(JsonTypeInfo<T> type, TypeWarnings warnings) : IValueSerializer<T>
 {
-    private readonly JsonTypeInfo<T> _type;
+    private readonly TypeCheck _check = TypeCheck.Run(type, warnings);
 
-    public JsonValueSerializer(JsonTypeInfo<T> type)
+    public void Write(T value, IBufferWriter<byte> output)
     {
-        ArgumentNullException.ThrowIfNull(type);
-        _type = type;
+        output.Write(JsonSerializer.SerializeToUtf8Bytes(value, type));
+        _check.OnWritten(value);
     }
 
-    public void Write(T value, IBufferWriter<byte> output) => output.Write(JsonSerializer.SerializeToUtf8Bytes(value, _type));
-
-    public T Read(ReadOnlyMemory<byte> bytes) => JsonSerializer.Deserialize(bytes.Span, _type)!;
+    public T Read(ReadOnlyMemory<byte> bytes) => JsonSerializer.Deserialize(bytes.Span, type)!;
 }

@@ -17,7 +17,7 @@ public sealed partial class Tenant
     /// <summary>Returns a hash with values that are stored as JSON. Sends no request.</summary>
     /// <param name="key">Key of the hash.</param>
     /// <param name="type">Type of the values, from a <c>JsonSerializerContext</c>.</param>
-    public TenantHash<T> Hash<T>(string key, JsonTypeInfo<T> type) => Hash(key, new JsonValueSerializer<T>(type));
+    public TenantHash<T> Hash<T>(string key, JsonTypeInfo<T> type) => Hash(key, Client.Context.SerializerOf(type));
 
     /// <summary>Returns a hash with values that a serializer of the application stores. Sends no request.</summary>
     /// <param name="key">Key of the hash.</param>
@@ -35,7 +35,7 @@ public sealed partial class Tenant
     /// <summary>Returns a list of elements that are stored as JSON. Sends no request.</summary>
     /// <param name="key">Key of the list.</param>
     /// <param name="type">Type of the values, from a <c>JsonSerializerContext</c>.</param>
-    public TenantList<T> List<T>(string key, JsonTypeInfo<T> type) => List(key, new JsonValueSerializer<T>(type));
+    public TenantList<T> List<T>(string key, JsonTypeInfo<T> type) => List(key, Client.Context.SerializerOf(type));
 
     /// <summary>Returns a list of elements that a serializer of the application stores. Sends no request.</summary>
     /// <param name="key">Key of the list.</param>
@@ -64,7 +64,7 @@ public sealed partial class Tenant
     /// <summary>Returns a stream of entries that are stored as JSON. Sends no request.</summary>
     /// <param name="key">Key of the stream.</param>
     /// <param name="type">Type of the values, from a <c>JsonSerializerContext</c>.</param>
-    public TenantStream<T> Stream<T>(string key, JsonTypeInfo<T> type) => Stream(key, new JsonValueSerializer<T>(type));
+    public TenantStream<T> Stream<T>(string key, JsonTypeInfo<T> type) => Stream(key, Client.Context.SerializerOf(type));
 
     /// <summary>Returns a stream of entries that a serializer of the application stores. Sends no request.</summary>
     /// <param name="key">Key of the stream.</param>
@@ -86,7 +86,7 @@ public sealed partial class Tenant
     /// <param name="type">Type of the values, from a <c>JsonSerializerContext</c>.</param>
     /// <param name="options">Options of the workers.</param>
     public TenantQueue<T> Queue<T>(string name, JsonTypeInfo<T> type, QueueOptions? options = null) =>
-        Queue(name, new JsonValueSerializer<T>(type), options);
+        Queue(name, Client.Context.SerializerOf(type), options);
 
     /// <summary>Returns a work queue of messages that a serializer of the application stores. Sends no request.</summary>
     /// <param name="name">Name of the queue.</param>

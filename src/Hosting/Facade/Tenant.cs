@@ -197,7 +197,7 @@ public sealed partial class Tenant
     [OverloadResolutionPriority(-1)] // Otherwise PutAsync("key", "text", default, token) would be ambiguous.
     public ValueTask<PutResult> PutAsync<T>(
         string key, T value, JsonTypeInfo<T> type, WriteOptions options = default, CancellationToken cancellationToken = default) =>
-        PutAsync(key, value, new JsonValueSerializer<T>(type), options, cancellationToken);
+        PutAsync(key, value, Client.Context.SerializerOf(type), options, cancellationToken);
 
     /// <summary>Writes a value with a serializer of the application.</summary>
     /// <inheritdoc cref="PutAsync{T}(string, T, JsonTypeInfo{T}, WriteOptions, CancellationToken)" path="/returns"/>
@@ -211,7 +211,7 @@ public sealed partial class Tenant
     /// <exception cref="System.Text.Json.JsonException">The value is no JSON of this type. The message names the key.</exception>
     public ValueTask<Entry<T>?> GetAsync<T>(
         string key, JsonTypeInfo<T> type, ReadOptions options = default, CancellationToken cancellationToken = default) =>
-        GetAsync(key, new JsonValueSerializer<T>(type), options, cancellationToken);
+        GetAsync(key, Client.Context.SerializerOf(type), options, cancellationToken);
 
     /// <summary>Reads a value with a serializer of the application.</summary>
     /// <returns>The record; null if the key does not exist or has expired.</returns>
@@ -228,7 +228,7 @@ public sealed partial class Tenant
     /// <summary>Returns the keys with a prefix as a collection of typed values, which are stored as JSON.</summary>
     /// <param name="prefix">Text that precedes each key of the collection in the tenant, such as <c>user:</c>.</param>
     /// <param name="type">Type of the values, from a <c>JsonSerializerContext</c>.</param>
-    public TenantView<T> View<T>(string prefix, JsonTypeInfo<T> type) => View(prefix, new JsonValueSerializer<T>(type));
+    public TenantView<T> View<T>(string prefix, JsonTypeInfo<T> type) => View(prefix, Client.Context.SerializerOf(type));
 
     /// <summary>Returns the keys with a prefix as a collection of typed values.</summary>
     /// <param name="prefix">Text that precedes each key of the collection in the tenant, such as <c>user:</c>.</param>

@@ -1,6 +1,7 @@
 using System.Text.Json.Serialization.Metadata;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Hosting.Collections;
+using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Watches;
 
 namespace RaftKv.Hosting.Tenants;
@@ -8,6 +9,8 @@ namespace RaftKv.Hosting.Tenants;
 /// <content>Workers for all tenants. They use only <see cref="Open"/> and <see cref="ReadChangedAsync"/>.</content>
 public sealed partial class TenantDirectory
 {
+    internal ClientContext Context => Open(TenantRecord.Default).Client.Context;
+
     /// <summary>Handles the texts of a queue in all present and future tenants, the default one too, until the token fires.</summary>
     /// <remarks>
     /// Each message is handled as by <see cref="TenantQueue{T}.ProcessAsync"/>. A free worker goes to the tenant that has the fewest. A tenant
@@ -33,7 +36,7 @@ public sealed partial class TenantDirectory
         Func<QueueMessage<T>, CurrentTenant, CancellationToken, Task> handler,
         WorkerPoolOptions? options = null,
         CancellationToken cancellationToken = default) =>
-        ProcessAsync(queue, new JsonValueSerializer<T>(type), handler, options, cancellationToken);
+        ProcessAsync(queue, Context.SerializerOf(type), handler, options, cancellationToken);
 
     /// <summary>Handles the messages of a queue in all tenants, with a serializer of the application. See the overload for texts.</summary>
     public Task ProcessAsync<T>(

@@ -30,6 +30,8 @@ internal sealed class NodeQueues(ClientContext context)
 
     public CancellationToken Stopping => context.Stopping;
 
+    public WorkerGate Workers { get; } = new();
+
     /// <summary>Returns the object that the clients of all tenants share.</summary>
     public static NodeQueues Of(ClientContext context) => context.Share(() => new NodeQueues(context));
 

@@ -33,21 +33,41 @@ internal sealed class QueueProcessor<T>(TenantQueue<T> queue, StoredQueue stored
     /// <summary>An error that is no <see cref="Obstacle"/> is a defect, and stops all workers.</summary>
     private async Task WorkAsync(int worker, CancellationTokenSource stop)
     {
-        var (ending, isStopping) = (Task.CompletedTask, (Func<bool>)(() => IsStopping));
         try
         {
             while (!IsStopping && !stop.IsCancellationRequested)
             {
+                if (stored.Node.Workers.TryEnter(out var closing))
+                    await WorkUntilClosedAsync(worker, closing, stop.Token).ConfigureAwait(false);
+                else
+                    await stored.Node.Workers.Opened.WaitAsync(stop.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            }
+        }
+        finally
+        {
+            await stop.CancelAsync().ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Exits the <see cref="WorkerGate"/> at its end. Both tokens end the takes, but only <paramref name="stop"/> a handler.</summary>
+    private async Task WorkUntilClosedAsync(int worker, CancellationToken closing, CancellationToken stop)
+    {
+        var (ending, isStopping) = (Task.CompletedTask, (Func<bool>)(() => IsStopping));
+        try
+        {
+            using var either = CancellationTokenSource.CreateLinkedTokenSource(closing, stop);
+            while (!IsStopping && !stop.IsCancellationRequested && !closing.IsCancellationRequested)
+            {
                 // Timers round down, so the wait gets another millisecond.
                 if (_backoff.WaitOf(worker) is { Ticks: > 0 } wait)
                 {
-                    await Task.Delay(wait + TimeSpan.FromMilliseconds(1), stored.Node.Time, stop.Token)
+                    await Task.Delay(wait + TimeSpan.FromMilliseconds(1), stored.Node.Time, either.Token)
                         .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
                 }
-                else if (await TryDequeueAsync(stop.Token).ConfigureAwait(false) is { } message)
+                else if (await TryDequeueAsync(either.Token).ConfigureAwait(false) is { } message)
                 {
                     await ending.ConfigureAwait(false);
-                    ending = await QueueHandling.RunAsync(message, handler, _backoff, isStopping, stop.Token).ConfigureAwait(false);
+                    ending = await QueueHandling.RunAsync(message, handler, _backoff, isStopping, stop).ConfigureAwait(false);
                     // A completion shares its command with the next take.
                     if (!message.Delivery.IsCompleting)
                         await ending.ConfigureAwait(false);
@@ -58,7 +78,7 @@ internal sealed class QueueProcessor<T>(TenantQueue<T> queue, StoredQueue stored
         }
         finally
         {
-            await stop.CancelAsync().ConfigureAwait(false);
+            stored.Node.Workers.Exit();
         }
     }
 
@@ -70,8 +90,9 @@ internal sealed class QueueProcessor<T>(TenantQueue<T> queue, StoredQueue stored
         }
         catch (Exception e) when (e.IsObstacle() || stop.IsCancellationRequested)
         {
-            if (!IsStopping && !stop.IsCancellationRequested)
-                QueueLog.CannotTake(stored, e.Message);
+            if (IsStopping || stop.IsCancellationRequested)
+                return null;
+            QueueLog.CannotTake(stored, e.Message);
             _backoff.PauseTakes();
             return null;
         }

@@ -37,6 +37,8 @@ internal sealed class TenantLane<T>(
 
     private TimeProvider Time => _stored.Node.Time;
 
+    private WorkerGate Gate => _stored.Node.Workers;
+
     private uint Group => _stored.Client.RouteOf(_stored.DueKey).Group;
 
     /// <summary>Notes that the queue may have changed. Thread-safe.</summary>
@@ -60,7 +62,7 @@ internal sealed class TenantLane<T>(
             var wait = FindWait(inWork);
             if (wait <= TimeSpan.Zero)
             {
-                await AskAsync(inWork).ConfigureAwait(false);
+                await (Gate.Opened is { IsCompleted: false } opened ? Task.WhenAny(opened, _wake.Task) : AskAsync(inWork)).ConfigureAwait(false);
                 continue;
             }
 
@@ -128,11 +130,15 @@ internal sealed class TenantLane<T>(
             slots = await pool.Slots.AcquireAsync(tenant, count).ConfigureAwait(false);
         }
 
+        // The store may have refused a handler during the wait.
+        if (IsStopping || _backoff.WaitOf(0) > TimeSpan.Zero || !Gate.TryEnter(out _))
+        {
+            pool.Slots.Release(tenant, slots);
+            return 0;
+        }
+
         try
         {
-            // The store may have refused a handler during the wait.
-            if (IsStopping || _backoff.WaitOf(0) > TimeSpan.Zero)
-                return 0;
             var taking = _stored.TakeAsync(slots);
             if (!await pool.AwaitBrieflyAsync(taking).ConfigureAwait(false))
             {
@@ -149,6 +155,7 @@ internal sealed class TenantLane<T>(
                     slots = await pool.Slots.AcquireAsync(tenant, 1, isUrgent: true).ConfigureAwait(false);
                 slots--;
                 Interlocked.Increment(ref _inWork);
+                Gate.Enter();
                 _ = Task.Run(() => HandleAsync(delivery), CancellationToken.None);
             }
 
@@ -157,6 +164,7 @@ internal sealed class TenantLane<T>(
         finally
         {
             pool.Slots.Release(tenant, slots);
+            Gate.Exit();
         }
     }
 
@@ -178,6 +186,7 @@ internal sealed class TenantLane<T>(
             // After a defect, the message comes again at the end of its lease.
             _stored.Node.StopRenewing(delivery);
             Interlocked.Decrement(ref _inWork);
+            Gate.Exit();
             Wake();
         }
     }

@@ -61,6 +61,8 @@ public sealed class TenantQueue<T>
     /// <remarks>
     /// <para>The handler's token fires with <paramref name="cancellationToken"/> and with <see cref="QueueMessage{T}.Lost"/>. Then the message
     /// goes back, unless the handler has completed it. A loss counts as an attempt, and a stop does not. The task waits for the handlers.</para>
+    /// <para>When the host of <c>AddRaftKv</c> or <c>AddRaftKvClient</c> stops, the workers take no further messages, and the running handlers
+    /// get up to 5 s before the tokens of the hosted services fire.</para>
     /// <para>No outage and no state of the tenant ends the task: the workers log the reason, and wait. If a handler throws because the store is
     /// unavailable, or a tenant is missing, full or throttled, the attempt does not count, and the workers slow down.</para>
     /// </remarks>

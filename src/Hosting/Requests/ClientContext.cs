@@ -1,6 +1,9 @@
+using System.Runtime.CompilerServices;
+using System.Text.Json.Serialization.Metadata;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
 using RaftKv.Engine.State;
+using RaftKv.Hosting.StoredTypes;
 
 namespace RaftKv.Hosting.Requests;
 
@@ -8,6 +11,8 @@ namespace RaftKv.Hosting.Requests;
 internal sealed class ClientContext(ClientClock clock)
 {
     private readonly Dictionary<Type, object> _shared = [];
+    private readonly ConditionalWeakTable<JsonTypeInfo, object> _serializers = [];
+    private readonly TypeWarnings _typeWarnings = new();
 
     public ClientClock Clock => clock;
 
@@ -33,9 +38,17 @@ internal sealed class ClientContext(ClientClock clock)
     public CancellationToken Stopping { get; init; }
 
     /// <summary>Logger of background work. Set at the start.</summary>
-    public ILogger Logger { get; set; } = NullLogger.Instance;
+    public ILogger Logger { get; set => _typeWarnings.SetLogger(field = value); } = NullLogger.Instance;
 
     public ServiceProblems Problems { get; } = new(clock.Application);
+
+    /// <summary>Returns the serializer of a type. The first call for a type warns if its values would lose data.</summary>
+    public IValueSerializer<T> SerializerOf<T>(JsonTypeInfo<T> type)
+    {
+        ArgumentNullException.ThrowIfNull(type);
+        return (JsonValueSerializer<T>)_serializers.GetOrAdd(
+            type, static (info, warnings) => new JsonValueSerializer<T>((JsonTypeInfo<T>)info, warnings), _typeWarnings);
+    }
 
     /// <summary>Returns the one object of a type that serves all tenants, such as the renewer of locks. The first call creates it.</summary>
     public T Share<T>(Func<T> create)

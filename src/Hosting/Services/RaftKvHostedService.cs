@@ -1,3 +1,4 @@
+using RaftKv.Hosting.Jobs;
 using RaftKv.Hosting.Node;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
@@ -10,7 +11,8 @@ namespace RaftKv.Hosting;
 /// state is no longer replicated. The application does not wait while a new node searches its cluster, so that it answers liveness probes.
 /// </summary>
 internal sealed partial class RaftKvHostedService(
-    RaftKvNode node, ILoggerFactory loggers, IHostApplicationLifetime lifetime, ILogger<RaftKvHostedService> logger) : IHostedLifecycleService
+    RaftKvNode node, WorkerGrace grace, ILoggerFactory loggers, IHostApplicationLifetime lifetime, ILogger<RaftKvHostedService> logger)
+    : IHostedLifecycleService
 {
     private bool _knowsLifecycle;
 
@@ -26,12 +28,14 @@ internal sealed partial class RaftKvHostedService(
     public Task StartedAsync(CancellationToken cancellationToken) => Task.CompletedTask;
 
     /// <summary>Transfers the leaderships while the application still serves requests, which go to the new leaders.</summary>
-    public Task StoppingAsync(CancellationToken cancellationToken) => node.Lifecycle.DrainAsync(cancellationToken);
+    public Task StoppingAsync(CancellationToken cancellationToken) =>
+        Task.WhenAll(grace.WaitAsync(cancellationToken), node.Lifecycle.DrainAsync(cancellationToken));
 
     /// <inheritdoc cref="StartAsync"/>
     public Task StopAsync(CancellationToken cancellationToken) => _knowsLifecycle ? Task.CompletedTask : node.StopAsync(cancellationToken);
 
-    public Task StoppedAsync(CancellationToken cancellationToken) => node.StopAsync(cancellationToken);
+    public async Task StoppedAsync(CancellationToken cancellationToken) =>
+        await node.StopAsync(await grace.FinishAsync(cancellationToken).ConfigureAwait(false)).ConfigureAwait(false);
 
     private async Task BeginAsync(CancellationToken cancellationToken)
     {

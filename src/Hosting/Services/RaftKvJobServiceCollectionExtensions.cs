@@ -72,8 +72,8 @@ public static class RaftKvJobServiceCollectionExtensions
     /// </param>
     /// <param name="timeZone">Id of a time zone, such as <c>Europe/Berlin</c> or <c>UTC</c>. A time that daylight saving skips runs right after
     /// the gap, and a time that it repeats runs the first time. An expression for all 24 hours keeps its intervals through both.</param>
-    /// <param name="handler">Does a run, with the services of a new scope. Its token fires at a stop or a loss. The run is then repeated, unless
-    /// the handler has called <see cref="ScheduledRun.Complete"/>.</param>
+    /// <param name="handler">Does a run, with the services of a new scope. Its token fires at a loss, and after the grace time of a stop. The
+    /// run is then repeated, unless the handler has called <see cref="ScheduledRun.Complete"/>.</param>
     /// <param name="options">Lock time and tenant.</param>
     /// <param name="queueOptions">Attempts of a run, and the pauses between them.</param>
     /// <exception cref="ArgumentException">The name is not allowed or taken, the zone is unknown, or the expression is wrong or never occurs.
@@ -111,16 +111,16 @@ public static class RaftKvJobServiceCollectionExtensions
             throw new ArgumentException($"The name '{key.Name}' belongs to another singleton or schedule of this tenant.");
         services.AddKeyedSingleton(key, key);
         ScopedLeadership.Register(services);
+        WorkerGrace.AddTo(services);
         services.AddSingleton<IHostedService>(provider =>
         {
-            if (provider.GetService<Tenants.TenantDirectory>() is null)
-                throw new InvalidOperationException($"'{key.Name}' needs a node or a client: call AddRaftKv or AddRaftKvClient.");
             var tenant = key.Tenant is null ? provider.GetRequiredService<Tenant>() : provider.GetKeyedService<Tenant>(key.Tenant)
                 ?? throw new InvalidOperationException($"'{key.Name}' needs its tenant: call AddTenant(\"{key.Tenant}\").");
             var singleton = new Singleton(
                 key.Name, tenant, (options ?? new()).LockTime, provider.GetRequiredService<IServiceScopeFactory>(),
                 new ForgivingLoggerFactory(provider.GetRequiredService<ILoggerFactory>()).CreateLogger<RaftKvNode>());
-            return new SingletonCandidate(singleton, tenant.Client.Context.InstanceName, prepare(singleton));
+            return new SingletonCandidate(
+                singleton, tenant.Client.Context.InstanceName, prepare(singleton), provider.GetRequiredService<WorkerGrace>());
         });
     }
 

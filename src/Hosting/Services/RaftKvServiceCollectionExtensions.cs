@@ -3,6 +3,7 @@ using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Options;
+using RaftKv.Hosting.Jobs;
 using RaftKv.Hosting.Locks.Medallion;
 using RaftKv.Hosting.Tenants;
 
@@ -48,6 +49,7 @@ public static class RaftKvServiceCollectionExtensions
     internal static IServiceCollection AddTenantServices(this IServiceCollection services)
     {
         SettingsService.AddTo(services);
+        WorkerGrace.AddTo(services);
         services.TryAddSingleton(provider => new RaftKvSynchronizationProvider(provider.GetRequiredService<Tenant>()));
         services.TryAddSingleton<IDistributedLockProvider>(provider => provider.GetRequiredService<RaftKvSynchronizationProvider>());
         services.TryAddSingleton<IDistributedReaderWriterLockProvider>(provider => provider.GetRequiredService<RaftKvSynchronizationProvider>());

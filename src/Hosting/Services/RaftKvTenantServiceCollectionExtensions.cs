@@ -3,6 +3,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Hosting.Collections;
+using RaftKv.Hosting.Jobs;
 using RaftKv.Hosting.Tenants;
 
 namespace RaftKv.Hosting;
@@ -46,8 +47,11 @@ public static class RaftKvTenantServiceCollectionExtensions
         string queue,
         JsonTypeInfo<T> type,
         Func<QueueMessage<T>, IServiceProvider, CancellationToken, Task> handler,
-        WorkerPoolOptions? options = null) =>
-        services.AddRaftKvWorkers(queue, new JsonValueSerializer<T>(type), handler, options);
+        WorkerPoolOptions? options = null)
+    {
+        ArgumentNullException.ThrowIfNull(type);
+        return AddPool(services, queue, tenants => tenants.Context.SerializerOf(type), handler, options);
+    }
 
     /// <summary>Adds workers for a queue in all tenants, with a serializer of the application. See the overload for texts.</summary>
     public static IServiceCollection AddRaftKvWorkers<T>(
@@ -57,14 +61,26 @@ public static class RaftKvTenantServiceCollectionExtensions
         Func<QueueMessage<T>, IServiceProvider, CancellationToken, Task> handler,
         WorkerPoolOptions? options = null)
     {
+        ArgumentNullException.ThrowIfNull(serializer);
+        return AddPool(services, queue, _ => serializer, handler, options);
+    }
+
+    private static IServiceCollection AddPool<T>(
+        IServiceCollection services,
+        string queue,
+        Func<TenantDirectory, IValueSerializer<T>> getSerializer,
+        Func<QueueMessage<T>, IServiceProvider, CancellationToken, Task> handler,
+        WorkerPoolOptions? options)
+    {
         ArgumentNullException.ThrowIfNull(services);
         ArgumentNullException.ThrowIfNull(queue);
-        ArgumentNullException.ThrowIfNull(serializer);
         ArgumentNullException.ThrowIfNull(handler);
         TenantScope.Register(services, resolve: null);
+        WorkerGrace.AddTo(services);
         return services.AddSingleton<IHostedService>(provider =>
         {
             var tenants = provider.GetRequiredService<TenantDirectory>();
+            var serializer = getSerializer(tenants);
             var sample = tenants.Open(TenantRecord.Default).Queue(queue, serializer).Stored;
             return new PoolService(stop => tenants.ProcessAsync(queue, serializer, HandleAsync, options, stop), sample.Node.Stopping);
 

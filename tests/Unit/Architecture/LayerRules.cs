@@ -138,8 +138,9 @@ internal static class LayerRules
         ("src/Consensus/Placement", [$"{Engine}*", $"{Consensus}/Raft", $"{Consensus}/Groups", $"{Consensus}/Raft/Quorum"]),
         ("src/Consensus/Tenants", [$"{Engine}*", $"{Consensus}/Groups", $"{Consensus}/Placement"]),
         ("src/Hosting/Settings", [$"{Engine}*", $"{Consensus}*"]),
-        ("src/Hosting/Api", [$"{Engine}*", $"{Consensus}*", $"{Hosting}/Settings"]),
-        ("src/Hosting/Requests", [$"{Engine}*", $"{Consensus}*", $"{Hosting}/Settings", $"{Hosting}/Api"]),
+        ("src/Hosting/StoredTypes", []),
+        ("src/Hosting/Api", [$"{Engine}*", $"{Consensus}*", $"{Hosting}/Settings", $"{Hosting}/StoredTypes"]),
+        ("src/Hosting/Requests", [$"{Engine}*", $"{Consensus}*", $"{Hosting}/Settings", $"{Hosting}/StoredTypes", $"{Hosting}/Api"]),
         ("src/Hosting/Keys", [$"{Engine}*", $"{Consensus}*", $"{Hosting}/Api", $"{Hosting}/Requests"]),
         // The features come before the node, so they also run without a local replica.
         ("src/Hosting/RateLimits", [.. Client]),

@@ -9,7 +9,8 @@ namespace RaftKv.Hosting.Jobs;
 /// <param name="singleton">The singleton.</param>
 /// <param name="instance">Value that the leader publishes.</param>
 /// <param name="create">Creates the service in the scope of a leadership.</param>
-internal sealed class SingletonCandidate(Singleton singleton, string instance, Func<IServiceProvider, IHostedService> create)
+/// <param name="grace">Precedes the stop, because the service can have handlers of a queue.</param>
+internal sealed class SingletonCandidate(Singleton singleton, string instance, Func<IServiceProvider, IHostedService> create, WorkerGrace grace)
     : BackgroundService, IHostedLifecycleService
 {
     private static readonly TimeSpan ShortestPause = TimeSpan.FromSeconds(1), LongestPause = TimeSpan.FromMinutes(1);
@@ -22,7 +23,18 @@ internal sealed class SingletonCandidate(Singleton singleton, string instance, F
     public Task StartedAsync(CancellationToken cancellationToken) => Task.CompletedTask;
 
     /// <summary>Begins the stop of all singletons at once. Without a majority, each waits for the answer to its release until the timeout.</summary>
-    public Task StoppingAsync(CancellationToken cancellationToken) => _stopping.CancelAsync();
+    public Task StoppingAsync(CancellationToken cancellationToken)
+    {
+        // The host calls its services in turn, so a wait here would delay the node's hand-over.
+        _ = StopAfterGraceAsync();
+        return Task.CompletedTask;
+
+        async Task StopAfterGraceAsync()
+        {
+            await grace.WaitAsync(cancellationToken).ConfigureAwait(false);
+            await _stopping.CancelAsync().ConfigureAwait(false);
+        }
+    }
 
     public Task StoppedAsync(CancellationToken cancellationToken) => Task.CompletedTask;
 
