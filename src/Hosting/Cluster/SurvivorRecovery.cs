@@ -11,6 +11,7 @@ using RaftKv.Consensus.Transport;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Io;
 using RaftKv.Engine.State.Machine;
+using RaftKv.Engine.State.Partitions;
 using RaftKv.Engine.Store;
 using RaftKv.Engine.Store.Faster;
 using RaftKv.Engine.Store.HybridLog;
@@ -25,7 +26,7 @@ namespace RaftKv.Hosting.Cluster;
 /// <remarks>
 /// 1. The data directory gets a new cluster id. From then on, the node refuses the other members.
 /// 2. The node runs without a network as the only voter of all groups, applies its whole log, and becomes the only member in the catalogue.
-/// 3. All groups continue at one later log index, which is <see cref="Jump"/> above the greatest revision.
+/// 3. All groups continue at one later log index, which is <see cref="Jump"/> above the greatest revision and the date.
 /// 4. The list of members in the data directory names this node only. The recovery is complete.
 /// <para>Invariant: new revisions and fencing tokens are greater than all that the lost majority can have given:
 /// <c>SurvivorRecoveryTests</c>.</para>
@@ -280,8 +281,8 @@ internal sealed class SurvivorRecovery
                         + "has its keys in the first one only. They would be lost: recover another survivor, or keep this data directory");
             }
 
-            // An empty group can get a partition whose revisions came from another group.
-            var next = Jump + machines.Max(m => m.Machine.MaxRevision);
+            // An empty group can get a partition whose revisions came from another group. A lost group can have begun at a later date.
+            var next = Jump + Math.Max(machines.Max(m => m.Machine.MaxRevision), Partition.RevisionAt(MonotonicClock.Instance.UnixMilliseconds));
             foreach (var (replica, machine) in machines)
             {
                 using var configuration = new PooledBuffer();

@@ -34,6 +34,7 @@ public sealed class SurvivorRecoveryTests
             await cluster.StopAsync(i);
 
         var recovery = SurvivorRecovery.Open(cluster.DirectoryOf(0));
+        var date = (ulong)DateTimeOffset.UtcNow.ToUnixTimeMilliseconds() * 1_000;
         Assert.Equal(["n2", "n3"], recovery.Inspect().Others);
         Assert.Empty(await recovery.RunAsync(default).WaitAsync(Patience));
         Assert.Empty(recovery.Inspect().Others);
@@ -44,7 +45,7 @@ public sealed class SurvivorRecoveryTests
         var kept = survivor.Tenants.Open("orders");
         Assert.Equal("2", (await kept.GetAsync("o"))?.Text);
         await kept.PutAsync("o", "3");
-        Assert.True((await kept.GetAsync("o"))!.Value.Revision >= before + SurvivorRecovery.Jump);
+        Assert.True((await kept.GetAsync("o"))!.Value.Revision >= Math.Max(before, date) + SurvivorRecovery.Jump);
         Assert.Equal(
             (false, "a"),
             await survivor.DefaultTenant.AcquireLockAsync("lock", "b", new LockOptions { Wait = TimeSpan.Zero }) is var held
@@ -117,7 +118,7 @@ public sealed class SurvivorRecoveryTests
             var tenant = survivor.Tenants.Open(name);
             await tenant.PutAsync("new", "2");
             Assert.Equal(held.Contains(group) ? "1" : null, (await tenant.GetAsync("k"))?.Text);
-            Assert.True((await tenant.GetAsync("new"))!.Value.Revision > last + SurvivorRecovery.Jump);
+            Assert.InRange((await tenant.GetAsync("new"))!.Value.Revision, last + SurvivorRecovery.Jump + 1, last + (3 * SurvivorRecovery.Jump));
         }
     }
 

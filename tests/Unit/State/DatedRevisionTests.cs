@@ -27,11 +27,11 @@ public sealed class DatedRevisionTests : IDisposable
         Raise();
         if (restarts)
             _group.Restart();
-        Assert.Equal(Date + 3, _group.OpenSession());
-        Assert.Equal(Date + 4, Put(session: Date + 3));
+        Assert.Equal(Date + 2, _group.OpenSession());
+        Assert.Equal(Date + 3, Put(session: Date + 2));
         _group.Partition = 7;
         _group.Apply(into => SetPartitionCommand.Encode(into, default));
-        Assert.Equal(Date + 6, Put());
+        Assert.Equal(Date + 5, Put());
     }
 
     [Theory]
@@ -55,12 +55,20 @@ public sealed class DatedRevisionTests : IDisposable
     }
 
     [Fact]
+    public void An_empty_group_does_not_count_the_date_twice_after_a_recovery()
+    {
+        _group.Machine.SkipTo(Date + 100);
+        Raise();
+        Assert.Equal(Date + 102, Put());
+    }
+
+    [Fact]
     public void A_released_level_refuses_the_date() => Assert.Equal((ResultStatus.Malformed, 0), (Raise(4), _group.Machine.Level));
 
     [Theory]
     [InlineData(1, ResultStatus.Ok)]
     [InlineData(2, ResultStatus.Compacted)]
-    [InlineData(Date - 1, ResultStatus.Compacted)]
+    [InlineData(Date - 3, ResultStatus.Compacted)]
     public void A_watch_of_the_empty_group_continues_and_one_of_an_earlier_cluster_does_not(ulong from, ResultStatus expected)
     {
         _group.Apply(into => SetFeatureLevelCommand.Encode(into, FeatureLevel.First));

@@ -50,7 +50,8 @@ internal sealed class PartitionWriter(CommandContext context, StagedState state,
     /// <summary>Gives partition 0 of an unused group, and all later ones, revisions above the log time in microseconds.</summary>
     public void BeginRevisionsAtDate()
     {
-        var own = Partition.Own with { Offset = Partition.RevisionAt(context.Time) };
+        // After a recovery, the log index of an empty group contains the date already.
+        var own = Partition.Own with { Offset = Math.Max(Partition.RevisionAt(context.Time), context.Index) - context.Index };
         Write(own);
         // New partitions begin above the dropped ones, which this record describes.
         WriteRecord(own, []);

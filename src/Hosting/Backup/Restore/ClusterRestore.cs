@@ -5,7 +5,6 @@ using RaftKv.Engine.Budgets;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Encryption;
 using RaftKv.Engine.State;
-using RaftKv.Engine.State.Partitions;
 using RaftKv.Engine.State.Commands.Transfers;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Partitions;
@@ -262,7 +261,8 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
     }
 
     /// <summary>Activates all partitions but the default one. Returns the revision above which the new tenants begin.</summary>
-    private async Task<ulong> ActivateAsync(List<TenantLoad> loads, DateTimeOffset taken, RestoreReporter reporter, CancellationToken cancellationToken)
+    private async Task<ulong> ActivateAsync(
+        List<TenantLoad> loads, DateTimeOffset taken, RestoreReporter reporter, CancellationToken cancellationToken)
     {
         var last = await FindLastRevisionAsync(reporter, cancellationToken).ConfigureAwait(false);
         // The lost cluster can itself have been restored or recovered since the backup, which has added the same margin. The backup's age

@@ -48,6 +48,19 @@ public sealed class RebuiltClusterTests
     }
 
     [Fact]
+    public async Task A_new_cluster_accepts_writes_although_a_founder_has_left_before_the_first_level()
+    {
+        var isManual = true;
+        await using var cluster = new TestCluster(3, o => o.ManualUpgrade = isManual);
+        await cluster.StartAllAsync();
+        await Task.WhenAll(cluster.Nodes.Select(node => node!.FirstReady));
+        await Task.WhenAll(Enumerable.Range(0, 3).Select(cluster.StopAsync));
+        isManual = false;
+        await Task.WhenAll(cluster.StartAsync(0), cluster.StartAsync(1));
+        Assert.True((await cluster[0].DefaultTenant.PutAsync("k", "", new() { Timeout = TimeSpan.FromSeconds(18) })).Written);
+    }
+
+    [Fact]
     public async Task A_second_recovery_from_one_backup_begins_above_the_first()
     {
         await using var site = await Installation.StartAsync("shop");
