@@ -3,7 +3,7 @@ namespace RaftKv.Tests.Jepsenish.Upgrades;
 /// <summary>Redis commands that write and read all five kinds of collections: small ones in one record, and large ones in many.</summary>
 internal static class CollectionContent
 {
-    private const int Small = 6, Large = 300;
+    private const int Small = 6, Large = 300, ManyRuns = 3_000;
 
     public static IEnumerable<string> Writes =>
     [
@@ -18,6 +18,29 @@ internal static class CollectionContent
         .. ReadsOf(Small), .. ReadsOf(Large), "PFCOUNT visitors", "GEOHASH places berlin", "SMEMBERS reused", "HGETALL both-hash",
         "LRANGE both-list 0 -1",
     ];
+
+    /// <summary>From level 4: runs with gaps and with long elements between them, and removed ranges.</summary>
+    public static IEnumerable<string> RunWrites =>
+    [
+        $"RPUSH run-list {Repeat(ManyRuns, ShortOrLong)}", "LTRIM run-list 700 -301", "LREM run-list 1 v1501", "LINSERT run-list AFTER v1234 between",
+        $"LSET run-list 50 {ShortOrLong(0)}", "LPUSH run-list first",
+        .. Enumerable.Range(1, 4 * Large).Chunk(Large)
+            .SelectMany(ids => ids.Select(i => $"XADD run-stream MAXLEN ~ 1000 {i}-1 field {ShortOrLong(i)}").Prepend("MULTI").Append("EXEC")),
+        "XTRIM run-stream MINID 444", "XDEL run-stream 700-1 701-1 850-1", "XGROUP CREATE run-stream gone 0",
+        "XREADGROUP GROUP gone ada STREAMS run-stream >", "XGROUP DESTROY run-stream gone",
+        $"RPUSH run-old {Repeat(ManyRuns, ShortOrLong)}", "DEL run-old", $"RPUSH run-old {Repeat(Large, i => $"new{i}")}", "RENAME run-old run-new",
+    ];
+
+    /// <summary>Also changes stored runs. Each change is undone, so the answers stay valid.</summary>
+    public static IEnumerable<string> RunReads =>
+    [
+        "LINSERT run-list BEFORE v2001 extra", "LPOS run-list extra", "LREM run-list 1 extra", "RPUSH run-list last", "RPOP run-list",
+        "LRANGE run-list 0 -1", "LINDEX run-list 1000", "XLEN run-stream", "XRANGE run-stream - +", "XREVRANGE run-stream 703 698",
+        "XINFO GROUPS run-stream", "EXISTS run-old", "LRANGE run-new 0 -1",
+    ];
+
+    /// <summary>Every hundredth element is too long for a run.</summary>
+    private static string ShortOrLong(int i) => $"v{i}".PadRight(i % 100 == 0 ? 250 : 0, 'x');
 
     private static string[] WritesOf(int n) =>
     [

@@ -115,9 +115,7 @@ internal sealed class DataRecorder(string host, string release, string folder)
         await Bench.AwaitWritesAsync(into);
         using (var client = await Bench.ConnectAsync(into))
             await client.AskAsync("FLUSHALL");
-        using var restore = ServerProcess.Start(program, ["restore", archive, "--endpoint", $"127.0.0.1:{into.HttpPort}"], into.LogFile);
-        if (!await restore.WaitAsync(4 * Patience) || restore.ExitCode != 0)
-            throw new InvalidOperationException($"the archive cannot be restored: {restore.LastError}");
+        await NodeCommand.RunAsync(program, into, "restore", archive);
     }
 
     private static async Task<List<Question>> AskAsync(RealNode node, IEnumerable<string> texts, IReadOnlyDictionary<string, Login> tenants)

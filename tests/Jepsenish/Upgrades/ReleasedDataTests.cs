@@ -53,18 +53,19 @@ public class ReleasedDataTests
     public Task A_service_continues_the_queues_schedules_and_rate_limits_of_a_released_version(string release, string name) =>
         UseClusterAsync(release, name, null, (cluster, keyFile) => ServiceContent.CheckAsync(cluster, cluster.Nodes, keyFile));
 
-    [SkippableFact]
-    public async Task A_service_of_the_latest_release_continues_the_queues_schedules_and_rate_limits_of_the_current_version()
+    [SkippableTheory]
+    [InlineData(ReleasedHost.Third, 3)]
+    [InlineData(ReleasedHost.Latest, FeatureLevel.Released)]
+    public async Task A_released_service_continues_the_queues_schedules_and_rate_limits_of_the_current_version(string release, int level)
     {
-        var released = await ReleasedHost.FindAsync(ReleasedHost.Latest);
-        Skip.If(released is null, $"the history does not have commit {ReleasedHost.Latest}");
+        var released = await ReleasedHost.FindOrSkipAsync(release);
         var directory = Directory.CreateTempSubdirectory("raftkv-released-").FullName;
         try
         {
             using var cluster = new RealCluster(directory, released, nodes: 1);
             await cluster.StartAsync();
             await Bench.AwaitWritesAsync(cluster.Nodes[0]);
-            Assert.True(await ClusterLevel.AwaitAsync(cluster, FeatureLevel.Released), "the new cluster does not get the level of its release");
+            Assert.True(await ClusterLevel.AwaitAsync(cluster, level), "the new cluster does not get the level of its release");
             await ServiceContent.WriteAndCheckWithReleaseAsync(cluster);
         }
         finally
@@ -91,12 +92,7 @@ public class ReleasedDataTests
         await ServiceContent.CheckAsync(bench.Cluster, [node], keyFile: null);
     }
 
-    private static async Task GoBackAsync(string release, string name)
-    {
-        var released = await ReleasedHost.FindAsync(release);
-        Skip.If(released is null, $"the history does not have commit {release}");
-        await OpenAsync(release, name, released);
-    }
+    private static async Task GoBackAsync(string release, string name) => await OpenAsync(release, name, await ReleasedHost.FindOrSkipAsync(release));
 
     /// <summary>Asks the current program the recorded questions. Then asks the released one, or without it asks at the current level.</summary>
     private static Task OpenAsync(string release, string name, string? released) =>

@@ -1,5 +1,7 @@
+using System.ComponentModel;
 using RaftKv.Tests.Harness.DataDriven;
 using RaftKv.Tests.Jepsenish.Mutants;
+using Xunit;
 
 namespace RaftKv.Tests.Jepsenish.Upgrades;
 
@@ -8,16 +10,23 @@ namespace RaftKv.Tests.Jepsenish.Upgrades;
 /// </summary>
 internal static class ReleasedHost
 {
-    /// <summary>Commits of the releases 0.1 and 0.2.</summary>
-    public const string First = "e7eee23", Second = "032d0659";
+    /// <summary>Commits of the releases 0.1 to 0.4.</summary>
+    public const string First = "e7eee23", Second = "032d0659", Third = "884940f6", Fourth = "e50dc8d5";
 
-    /// <summary>Commit of the latest release, the only one that the gate builds.</summary>
-    public const string Latest = "884940f6";
+    /// <summary>Commit of the latest release, from which the gate upgrades.</summary>
+    public const string Latest = Fourth;
 
     private static readonly TimeSpan BuildTime = TimeSpan.FromMinutes(8);
 
     /// <summary>True if a release has collections, queues, schedules and rate limits.</summary>
     public static bool HasCollections(string commit) => commit is not (First or Second);
+
+    /// <summary>True if a release has feature level 4: runs, the kind of queues, rollbacks, and clients without data.</summary>
+    public static bool HasLevel4(string commit) => commit is not (First or Second or Third);
+
+    /// <summary>Returns the path of the program. Skips the test if the history lacks the commit.</summary>
+    public static async Task<string> FindOrSkipAsync(string commit) =>
+        await FindAsync(commit) ?? throw new SkipException($"the test needs git, and a history with commit {commit}");
 
     /// <summary>
     /// Returns the path of the program, or null if the history lacks the commit, as in a shallow clone or a source archive.
@@ -30,13 +39,25 @@ internal static class ReleasedHost
         var host = Path.Combine(root, "artifacts", "released", commit);
         if (!File.Exists(Path.Combine(host, "raftkv")))
         {
-            // In a work tree, .git is a file.
-            if (!Path.Exists(Path.Combine(root, ".git")) || (await RunAsync("git", root, "cat-file", "-e", $"{commit}^{{commit}}")).ExitCode != 0)
+            if (!await HasCommitAsync(root, commit))
                 return null;
             await BuildAsync(root, commit, host);
         }
 
         return Path.Combine(host, "raftkv");
+    }
+
+    private static async Task<bool> HasCommitAsync(string root, string commit)
+    {
+        try
+        {
+            // In a work tree, .git is a file.
+            return Path.Exists(Path.Combine(root, ".git")) && (await RunAsync("git", root, "cat-file", "-e", $"{commit}^{{commit}}")).ExitCode == 0;
+        }
+        catch (Win32Exception)
+        {
+            return false; // Git is not installed.
+        }
     }
 
     /// <summary>Builds in a temporary folder and moves the result, so that an interrupted build leaves nothing incomplete.</summary>
@@ -46,11 +67,12 @@ internal static class ReleasedHost
         var source = Directory.CreateDirectory($"{host}.{Environment.ProcessId}").FullName;
         try
         {
-            await RequireAsync("git", root, "archive", "--output", Path.Combine(source, "source.tar"), commit, "src", "Directory.Build.props",
-                "Directory.Packages.props", "global.json", ".editorconfig");
+            // A release cannot be changed, so later advisories, warnings and implicit packages of the SDK must not stop its build.
+            await RequireAsync("git", root, "archive", "--output", Path.Combine(source, "source.tar"), commit, "src", "Directory.*",
+                "global.json", ".editorconfig", ":(exclude)*packages.lock.json");
             await RequireAsync("tar", source, "xf", "source.tar");
             await RequireAsync("dotnet", source, "build", "src/Server", "-c", "Release", "-p:RunAnalyzers=false", "-p:NuGetAudit=false",
-                "-p:GenerateDocumentationFile=false", "-p:DebugType=none");
+                "-p:TreatWarningsAsErrors=false", "-p:GenerateDocumentationFile=false", "-p:DebugType=none", $"-p:SourceRevisionId={commit}");
             if (!Directory.Exists(host))
                 Directory.Move(Path.Combine(source, "artifacts", "bin", "RaftKv.Server", "release"), host);
         }

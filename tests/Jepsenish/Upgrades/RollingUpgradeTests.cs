@@ -36,8 +36,7 @@ public class RollingUpgradeTests(ITestOutputHelper output)
 
     private async Task UpgradeAsync(string release)
     {
-        var released = await ReleasedHost.FindAsync(release);
-        Skip.If(released is null, $"the history does not have commit {release}");
+        var released = await ReleasedHost.FindOrSkipAsync(release);
 
         var run = await RealRun.RunAsync(
             new RealRunOptions

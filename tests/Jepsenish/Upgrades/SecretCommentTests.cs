@@ -14,7 +14,7 @@ namespace RaftKv.Tests.Jepsenish.Upgrades;
 public sealed class SecretCommentTests : IDisposable
 {
     /// <summary>The last release that takes a comment for a secret.</summary>
-    private const string Release = "884940f6";
+    private const string Release = ReleasedHost.Third;
 
     private const string Comment = "# This file is managed centrally; do not edit it.", Secret = "0123456789abcdef0123456789abcdef";
 
@@ -25,8 +25,7 @@ public sealed class SecretCommentTests : IDisposable
     [SkippableFact]
     public async Task An_upgraded_node_refuses_the_comment_and_the_upgrade_continues_when_the_comment_is_moved()
     {
-        var released = await ReleasedHost.FindAsync(Release);
-        Skip.If(released is null, $"the history does not have commit {Release}");
+        var released = await ReleasedHost.FindOrSkipAsync(Release);
         var file = Path.Combine(_directory, "cluster.secret");
         await File.WriteAllLinesAsync(file, [Comment, Secret]);
         using var cluster = new RealCluster(_directory, released, $$"""{"clusterSecret": "{{file}}", "groups": 1}""");

@@ -1,4 +1,3 @@
-using System.Reflection;
 using System.Threading.RateLimiting;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
@@ -36,7 +35,7 @@ internal static class ServiceContent
     {
         var node = cluster.Nodes[0];
         Assert.Equal(0, await node.Process!.TerminateAsync(Patience));
-        await CallInReleaseAsync(cluster, nameof(WriteAsync), node.DataDirectory, MembersOf(cluster), keyFile);
+        await ReleasedAssemblies.Bind(cluster.Executable, WriteAsync)(node.DataDirectory, MembersOf(cluster), keyFile);
         await cluster.HealAsync();
         await Bench.AwaitWritesAsync(node);
     }
@@ -49,22 +48,12 @@ internal static class ServiceContent
         await RunServicesAsync([CreateService(node.DataDirectory, MembersOf(cluster), keyFile: null, run: null, keepsLevel: true)],
             async service => await service.Tenants.CreateAsync(Tenants[1]));
         await WriteAsync(node.DataDirectory, MembersOf(cluster), keyFile: null);
-        await CallInReleaseAsync(cluster, nameof(CheckDirectoriesAsync), new[] { node.DataDirectory }, MembersOf(cluster), null);
+        await ReleasedAssemblies.Bind(cluster.Executable, CheckDirectoriesAsync)([node.DataDirectory], MembersOf(cluster), null);
     }
 
     /// <summary>Runs services in place of stopped nodes. They use up the messages, the permits and the run of the schedule.</summary>
     public static Task CheckAsync(RealCluster cluster, IEnumerable<RealNode> stopped, string? keyFile) =>
         CheckDirectoriesAsync([.. stopped.Select(n => n.DataDirectory)], MembersOf(cluster), keyFile);
-
-    /// <summary>Calls a second copy of this class, which binds to the cluster's program. Only types of .NET can be passed to it.</summary>
-    private static async Task CallInReleaseAsync(RealCluster cluster, string method, params object?[] arguments)
-    {
-        var folder = Path.GetDirectoryName(cluster.Executable)!;
-        var context = new ReleasedAssemblies(folder);
-        await (Task)context.LoadFromAssemblyPath(typeof(ServiceContent).Assembly.Location).GetType(typeof(ServiceContent).FullName!)!
-            .GetMethod(method, BindingFlags.NonPublic | BindingFlags.Static)!.Invoke(null, arguments)!;
-        Assert.Contains(Path.Combine(folder, "RaftKv.Hosting.dll"), context.Assemblies.Select(a => a.Location));
-    }
 
     private static async Task CheckDirectoriesAsync(string[] directories, Dictionary<string, string> members, string? keyFile)
     {

@@ -1,4 +1,5 @@
 using System.Text.Json;
+using RaftKv.Engine.State;
 using RaftKv.Tests.Jepsenish.Nemesis;
 using RaftKv.Tests.Jepsenish.Scenarios;
 using RaftKv.Tests.Jepsenish.Workloads;
@@ -33,6 +34,8 @@ internal sealed class StoredContent(RealCluster cluster, IReadOnlyList<string> t
     public async Task WriteAsync()
     {
         await Bench.AwaitWritesAsync(_node);
+        if (release == ReleasedHost.Latest && !await ClusterLevel.AwaitAsync(cluster, FeatureLevel.Released))
+            throw new TimeoutException("the new cluster does not get the level of its release");
         await WriteTenantsAsync();
         foreach (var tenant in tenants)
             await WriteKeysAsync(tenant);
@@ -43,9 +46,11 @@ internal sealed class StoredContent(RealCluster cluster, IReadOnlyList<string> t
             await ServiceContent.WriteWithReleaseAsync(cluster, keyFile);
             Questions.AddRange(ServiceContent.Questions);
             foreach (var place in tenants.Append("default:2"))
-                await WriteCollectionsAsync(place);
+                await WriteCommandsAsync(place, CollectionContent.Writes, CollectionContent.Reads);
         }
 
+        if (ReleasedHost.HasLevel4(release))
+            await WriteLevel4Async();
         await WriteLocksAsync();
         await WriteQuotasAsync();
         // Its partitions are divided while the other tenants are written.
@@ -111,12 +116,48 @@ internal sealed class StoredContent(RealCluster cluster, IReadOnlyList<string> t
             $"{tenant} AUTH {tenant} wrong"]);
     }
 
-    private async Task WriteCollectionsAsync(string place)
+    private async Task WriteCommandsAsync(string place, IEnumerable<string> writes, IEnumerable<string> reads)
     {
         using var client = await ConnectAsync(place);
-        foreach (var write in CollectionContent.Writes)
+        foreach (var write in writes)
             await RequireAsync(client, write.Split(' '));
-        Questions.AddRange(CollectionContent.Reads.Select(read => $"{place} {read}"));
+        Questions.AddRange(reads.Select(read => $"{place} {read}"));
+    }
+
+    private async Task WriteLevel4Async()
+    {
+        // A client leaves sessions with an owner.
+        var ports = new ClientPorts(cluster);
+        await cluster.ReplaceProgramAsync(_node, cluster.Executable, [.. _node.MoreArguments, .. ports.ArgumentsOf(_node)]);
+        await ReleasedAssemblies.Bind(cluster.Executable, WorkingClient.RunAsync)(ports.Addresses, awaitProgress => awaitProgress());
+        await WriteRollbackAsync();
+        await CreateAsync("counted", """{"maxElements":300}""");
+        await WriteCommandsAsync("counted", [$"RPUSH list {string.Join(' ', Enumerable.Range(0, 300))}"], ["RPUSH list more", "LLEN list"]);
+        foreach (var tenant in new[] { "default", "split" })
+        {
+            await WriteCommandsAsync(tenant, CollectionContent.RunWrites, CollectionContent.RunReads);
+            Questions.AddRange([$"{tenant} TYPE {{mail}}:due", $"{tenant} ZCARD {{long}}:due", $"{tenant} ZADD {{mail}}:due 1 refused"]);
+        }
+    }
+
+    /// <summary>Leaves a tenant that was rolled back, and whose partition has a later tenure.</summary>
+    private async Task WriteRollbackAsync()
+    {
+        var backup = Path.Combine(cluster.Directory, "rollback");
+        string[] key = keyFile is null ? [] : ["--key-file", keyFile];
+        await CreateAsync("rolled", "{}");
+        await WriteCommandsAsync("rolled", ["SET kept before"], []);
+        await NodeCommand.RunAsync(cluster.Executable, _node, "backup", backup, "--tenant", "rolled");
+        await WriteCommandsAsync("rolled", ["SET kept after", "SET lost 1"], []);
+        await NodeCommand.RunAsync(cluster.Executable, _node, ["restore", backup, "--tenant", "rolled", "--replace", .. key]);
+        foreach (var group in new[] { 1, 2, 1 })
+        {
+            await HttpAsync("POST", $"/v1/tenants/rolled/partitions/0/move?group={group}");
+            if (!await RealTime.Until(async () => await HttpAsync("GET", "/v1/moves") == "[]", TimeSpan.FromSeconds(60)))
+                throw new TimeoutException("a partition is still moving after 60 s");
+        }
+
+        await WriteCommandsAsync("rolled", ["SET later 1"], ["MGET kept lost later", "SET later 1"]);
     }
 
     private async Task WriteDatabasesAsync()

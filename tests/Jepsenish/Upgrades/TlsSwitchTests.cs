@@ -30,8 +30,7 @@ public sealed class TlsSwitchTests(ITestOutputHelper output) : IDisposable
 
     private async Task SwitchAsync(string release)
     {
-        var released = await ReleasedHost.FindAsync(release);
-        Skip.If(released is null, $"the history does not have commit {release}");
+        var released = await ReleasedHost.FindOrSkipAsync(release);
 
         var secret = Path.Combine(_directory, "cluster.secret");
         await File.WriteAllTextAsync(secret, "a secret for one test, which has enough characters\n");
