@@ -100,6 +100,14 @@ internal sealed class RealCluster : IDisposable
         _isFounded = true;
     }
 
+    /// <summary>Kills all nodes and deletes their data. The next start founds a cluster with the same names and addresses.</summary>
+    public async Task WipeAsync()
+    {
+        await Task.WhenAll(_nodes.Select(n => n.Process!.KillAsync()));
+        _nodes.ForEach(n => System.IO.Directory.Delete(n.DataDirectory, recursive: true));
+        _isFounded = false;
+    }
+
     /// <summary>Ends all faults, starts or resumes the nodes, and waits until they serve requests.</summary>
     public async Task HealAsync()
     {

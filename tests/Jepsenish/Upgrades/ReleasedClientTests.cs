@@ -1,0 +1,89 @@
+using System.Runtime.Versioning;
+using RaftKv.Engine.State;
+using RaftKv.Tests.Harness;
+using RaftKv.Tests.Jepsenish.Nemesis;
+using RaftKv.Tests.Jepsenish.Scenarios;
+using Xunit;
+
+namespace RaftKv.Tests.Jepsenish.Upgrades;
+
+/// <summary>
+/// Clients and nodes of 0.4 work with current ones. The nodes are processes. A client of 0.4 runs in this process, with that release's assemblies.
+/// </summary>
+[Collection(RealProcesses.Name)]
+[Trait(Tier.Name, Tier.Gate)]
+[SupportedOSPlatform("linux")]
+public sealed class ReleasedClientTests : IDisposable
+{
+    private readonly string _directory = Directory.CreateTempSubdirectory("raftkv-clients-").FullName;
+
+    public void Dispose() => Directory.Delete(_directory, recursive: true);
+
+    [SkippableTheory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task A_client_works_with_released_nodes_through_their_upgrade_and_through_later_restarts(bool isClientReleased)
+    {
+        var released = await ReleasedHost.FindOrSkipAsync(ReleasedHost.Fourth);
+        using var cluster = new RealCluster(_directory, released);
+        var ports = new ClientPorts(cluster);
+        await FoundAsync(cluster, ports, released);
+        var run = isClientReleased ? ReleasedAssemblies.Bind(released, WorkingClient.RunAsync) : WorkingClient.RunAsync;
+        await run(ports.Addresses, async awaitProgress =>
+        {
+            await awaitProgress();
+            foreach (var node in cluster.Nodes)
+            {
+                await cluster.ReplaceProgramAsync(node, RealCluster.BuiltServer(), ports.ArgumentsOf(node));
+                await awaitProgress();
+            }
+
+            Assert.True(await ClusterLevel.AwaitAsync(cluster, FeatureLevel.Current), "the cluster's feature level is not raised");
+            await awaitProgress();
+            // A client compares the cluster's id only when it connects.
+            foreach (var node in cluster.Nodes)
+            {
+                await node.Process!.KillAsync();
+                await cluster.HealAsync();
+                await awaitProgress();
+            }
+        });
+        Assert.Empty(cluster.Findings);
+    }
+
+    [SkippableTheory]
+    [InlineData(true, false)]
+    [InlineData(true, true)]
+    [InlineData(false, false)]
+    [InlineData(false, true)]
+    public async Task A_released_client_refuses_a_cluster_that_is_founded_again_at_the_same_addresses(bool isFounderReleased, bool isRestored)
+    {
+        var released = await ReleasedHost.FindOrSkipAsync(ReleasedHost.Fourth);
+        var backup = Path.Combine(_directory, "backup");
+        using var cluster = new RealCluster(_directory, isFounderReleased ? released : RealCluster.BuiltServer());
+        var ports = new ClientPorts(cluster);
+        await FoundAsync(cluster, ports, cluster.Executable);
+        await ReleasedAssemblies.Bind(released, StrandedClient.RunAsync)(ports.Addresses, LoseAsync, RebuildAsync, isRestored);
+
+        async Task LoseAsync()
+        {
+            if (isRestored)
+                await NodeCommand.RunAsync(cluster.Executable, cluster.Nodes[0], "backup", backup);
+            await cluster.WipeAsync();
+        }
+
+        async Task RebuildAsync()
+        {
+            await FoundAsync(cluster, ports, RealCluster.BuiltServer());
+            if (isRestored)
+                await DataRecorder.RestoreAsync(RealCluster.BuiltServer(), backup, cluster.Nodes[0]);
+        }
+    }
+
+    private static Task FoundAsync(RealCluster cluster, ClientPorts ports, string program)
+    {
+        foreach (var node in cluster.Nodes)
+            (node.Executable, node.MoreArguments) = (program, ports.ArgumentsOf(node));
+        return cluster.StartAsync();
+    }
+}
