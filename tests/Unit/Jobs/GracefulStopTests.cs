@@ -3,6 +3,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Collections;
+using RaftKv.Hosting.Jobs;
 using RaftKv.Tests.Harness;
 using Xunit;
 
@@ -60,6 +61,28 @@ public sealed class GracefulStopTests
         var stopping = host.StopAsync(hosts.Patience);
         _finish.SetResult();
         await stopping;
+    }
+
+    [Fact]
+    public async Task An_instance_leaves_its_elections_before_its_grace_time()
+    {
+        await using var hosts = await JobHosts.CreateAsync();
+        var queue = hosts.Cluster.Tenant.Queue("pool");
+        await queue.EnqueueAsync("job");
+        await hosts.StartAsync(AddSingleton);
+        await _begun.Reader.ReadAsync(hosts.Patience);
+        var follower = await hosts.StartAsync(services => AddSingleton(services.AddRaftKvWorkers("pool", (_, _, stop) => HandleAsync(stop))));
+        await _begun.Reader.ReadAsync(hosts.Patience);
+
+        var candidate = follower.Services.GetServices<IHostedService>().OfType<SingletonCandidate>().Single();
+        var stopping = follower.StopAsync(hosts.Patience);
+        await candidate.ExecuteTask!;
+        Assert.False(follower.Services.GetRequiredService<WorkerGrace>().WaitAsync(hosts.Patience).IsCompleted);
+        _finish.SetResult();
+        await stopping;
+
+        void AddSingleton(IServiceCollection services) =>
+            services.AddSingleton<Func<CancellationToken, Task>>(HandleAsync).AddRaftKvSingleton<Service>();
     }
 
     private static async Task AssertCountsAsync(JobHosts hosts, long count)

@@ -16,6 +16,7 @@ internal sealed class SingletonCandidate(Singleton singleton, string instance, F
     private static readonly TimeSpan ShortestPause = TimeSpan.FromSeconds(1), LongestPause = TimeSpan.FromMinutes(1);
 
     private readonly Election _election = new(singleton.Tenant, singleton.Name);
+    private readonly CancellationSignal _withdrawn = singleton.CreateSignal();
     private readonly CancellationSignal _stopping = singleton.CreateSignal(), _abort = singleton.CreateSignal();
 
     public Task StartingAsync(CancellationToken cancellationToken) => Task.CompletedTask;
@@ -25,6 +26,8 @@ internal sealed class SingletonCandidate(Singleton singleton, string instance, F
     /// <summary>Begins the stop of all singletons at once. Without a majority, each waits for the answer to its release until the timeout.</summary>
     public Task StoppingAsync(CancellationToken cancellationToken)
     {
+        // An instance that stops must not take over within its grace time.
+        _ = _withdrawn.CancelAsync();
         // The host calls its services in turn, so a wait here would delay the node's hand-over.
         _ = StopAfterGraceAsync();
         return Task.CompletedTask;
@@ -48,10 +51,11 @@ internal sealed class SingletonCandidate(Singleton singleton, string instance, F
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(stoppingToken, _stopping.Token, singleton.Tenant.Client.Context.Stopping);
+        using var campaign = CancellationTokenSource.CreateLinkedTokenSource(stop.Token, _withdrawn.Token);
         var time = singleton.Tenant.Client.Clock.Application;
         var pauses = new Backoff(ShortestPause, LongestPause);
         HeldLock? former = null;
-        while (await CampaignAsync(former, stop.Token).ConfigureAwait(false) is { } leadership)
+        while (await CampaignAsync(former, campaign.Token).ConfigureAwait(false) is { } leadership)
         {
             var (began, term) = (time.GetTimestamp(), new SingletonTerm(singleton, leadership, stop.Token));
             await using (leadership.ConfigureAwait(false))
