@@ -21,7 +21,7 @@ public static class TestServiceCollectionExtensions
     {
         ArgumentNullException.ThrowIfNull(services);
         ArgumentNullException.ThrowIfNull(node);
-        services.AddRaftKv(static _ => { });
+        services.AddRaftKv(static _ => { }).AddHostedService<TypeWarningService>();
         foreach (var starting in services.Where(s => !s.IsKeyedService && s.ImplementationType == typeof(RaftKvHostedService)).ToList())
             services.Remove(starting);
         // The container disposes no instance that it has not created.
@@ -34,6 +34,6 @@ public static class TestServiceCollectionExtensions
     public static IServiceCollection AddRaftKvClient(this IServiceCollection services, RaftKvClient client)
     {
         ArgumentNullException.ThrowIfNull(client);
-        return services.AddRaftKvClient(static _ => { }).Replace(ServiceDescriptor.Singleton(client));
+        return services.AddRaftKvClient(static _ => { }).AddHostedService<TypeWarningService>().Replace(ServiceDescriptor.Singleton(client));
     }
 }

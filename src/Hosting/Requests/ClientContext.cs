@@ -12,7 +12,6 @@ internal sealed class ClientContext(ClientClock clock)
 {
     private readonly Dictionary<Type, object> _shared = [];
     private readonly ConditionalWeakTable<JsonTypeInfo, object> _serializers = [];
-    private readonly TypeWarnings _typeWarnings = new();
 
     public ClientClock Clock => clock;
 
@@ -38,7 +37,9 @@ internal sealed class ClientContext(ClientClock clock)
     public CancellationToken Stopping { get; init; }
 
     /// <summary>Logger of background work. Set at the start.</summary>
-    public ILogger Logger { get; set => _typeWarnings.SetLogger(field = value); } = NullLogger.Instance;
+    public ILogger Logger { get; set => TypeWarnings.SetLogger(field = value); } = NullLogger.Instance;
+
+    public TypeWarnings TypeWarnings { get; } = new();
 
     public ServiceProblems Problems { get; } = new(clock.Application);
 
@@ -47,7 +48,7 @@ internal sealed class ClientContext(ClientClock clock)
     {
         ArgumentNullException.ThrowIfNull(type);
         return (JsonValueSerializer<T>)_serializers.GetOrAdd(
-            type, static (info, warnings) => new JsonValueSerializer<T>((JsonTypeInfo<T>)info, warnings), _typeWarnings);
+            type, static (info, warnings) => new JsonValueSerializer<T>((JsonTypeInfo<T>)info, warnings), TypeWarnings);
     }
 
     /// <summary>Returns the one object of a type that serves all tenants, such as the renewer of locks. The first call creates it.</summary>

@@ -64,7 +64,7 @@ internal sealed class TypeCheck
                 return _shapes[type] = Resolve(type).Kind == JsonTypeInfoKind.None ? null : Inspect(underlying);
             var info = Resolve(type);
             _shapes[type] = shape = new Shape(info, [.. info.Properties.Where(p => p.CustomConverter is null && TypeLosses.IsRestored(info, p))]);
-            if (info.Kind == JsonTypeInfoKind.Object && string.Join("; and it ", TypeLosses.Find(info)) is { Length: > 0 } losses)
+            if (info.Kind != JsonTypeInfoKind.None && string.Join("; and it ", TypeLosses.Find(info)) is { Length: > 0 } losses)
                 _warnings.Report(_root.Type, type, losses);
             foreach (var part in info.ElementType is { } element ? [element] : shape.Members.Select(static member => member.PropertyType))
             {

@@ -7,7 +7,7 @@ using System.Text.Json.Serialization.Metadata;
 
 namespace RaftKv.Hosting.StoredTypes;
 
-/// <summary>Finds the members of one object type that System.Text.Json does not write, or does not read back.</summary>
+/// <summary>Finds the members of one type that System.Text.Json does not write, or does not read back.</summary>
 [UnconditionalSuppressMessage("Trimming", "IL2070", Justification = Trimmed)]
 [UnconditionalSuppressMessage("Trimming", "IL2075", Justification = Trimmed)]
 internal static class TypeLosses
@@ -18,11 +18,19 @@ internal static class TypeLosses
     /// <summary>Returns each loss with its remedy, as the rest of a sentence that begins with the type.</summary>
     public static List<string> Find(JsonTypeInfo info)
     {
+        var properties = info.Type.GetProperties(BindingFlags.Instance | BindingFlags.Public).Where(static p => p.GetIndexParameters() is []);
+        if (info.Kind != JsonTypeInfoKind.Object)
+        {
+            return Join(properties.Where(IsApplicationData).Select(static p => p.Name)) is { } beside
+                ? [$"is a collection, which is stored without its properties ({beside}): make the elements a property of an ordinary class"] : [];
+        }
+
         List<string> losses = [];
         if (info.PolymorphismOptions?.DerivedTypes.Any(d => d.TypeDiscriminator is null && d.DerivedType != info.Type)
             ?? (info.Type.IsAbstract && info.CreateObject is null))
             losses.Add("is stored without the name of the derived type: add [JsonDerivedType] with a discriminator for each derived type");
-        if (info.Type.IsAbstract)
+        // A context that is generated only for writing lists no members.
+        if (info.Type.IsAbstract || (info.Properties.Count == 0 && properties.Any()))
             return losses;
 
         var fields = FieldsOf(info.Type);
@@ -56,6 +64,11 @@ internal static class TypeLosses
     /// <summary>True for a collection that holds its elements. Some lazy sequences of LINQ have the same interfaces.</summary>
     public static bool IsCollection(Type type) => type.IsAssignableTo(typeof(ICollection)) || (type.Namespace != "System.Linq"
         && type.GetInterfaces().Append(type).Any(static i => i.IsGenericType && i.GetGenericTypeDefinition() == typeof(ICollection<>)));
+
+    /// <summary>True for an automatic property with a setter, unless a collection of .NET declares it.</summary>
+    private static bool IsApplicationData(PropertyInfo property) =>
+        property.GetSetMethod()?.IsDefined(typeof(CompilerGeneratedAttribute)) == true && !IsIgnored(property)
+        && property.DeclaringType?.Namespace?.StartsWith("System.", StringComparison.Ordinal) != true;
 
     private static bool IsMutableCollection(Type type) => IsCollection(type) && !type.IsArray
         && type.Namespace is not ("System.Collections.Immutable" or "System.Collections.Frozen")

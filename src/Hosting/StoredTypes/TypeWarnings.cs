@@ -2,17 +2,18 @@ using Microsoft.Extensions.Logging;
 
 namespace RaftKv.Hosting.StoredTypes;
 
-/// <summary>Logs each loss of a stored type once. A service can open its handles before the node has a logger, so those wait. Thread-safe.</summary>
+/// <summary>Logs each loss of a stored type once. Thread-safe.</summary>
 internal sealed partial class TypeWarnings
 {
     private readonly HashSet<(Type Stored, Type Type, string Loss)> _known = [];
     private ILogger? _logger;
 
+    /// <summary>The logger also gets the earlier losses, because a service can open its handles before the start.</summary>
     public void SetLogger(ILogger logger)
     {
         lock (_known)
         {
-            foreach (var (stored, type, loss) in _logger is null ? _known : [])
+            foreach (var (stored, type, loss) in _known)
                 LosesData(logger, stored, type, loss);
             _logger = logger;
         }

@@ -41,6 +41,11 @@ public sealed partial class StoredTypeTests
         public string? Name { get; set; }
     }
 
+    internal sealed class PageCollection : List<int>
+    {
+        public int Total { get; set; }
+    }
+
     internal sealed class Hidden
     {
         internal int Amount { get; set; }
@@ -119,6 +124,8 @@ public sealed partial class StoredTypeTests
     [JsonSerializable(typeof(Dictionary<string, Box<WithField[]>>))]
     [JsonSerializable(typeof(WithField))]
     [JsonSerializable(typeof(Cart))]
+    [JsonSerializable(typeof(PageCollection))]
+    [JsonSerializable(typeof(Shipped), GenerationMode = JsonSourceGenerationMode.Serialization)]
     [JsonSerializable(typeof(Money))]
     [JsonSerializable(typeof(Hidden))]
     [JsonSerializable(typeof(BigInteger))]

@@ -22,6 +22,7 @@ public sealed partial class StoredTypeTests
     [InlineData(typeof(Dictionary<string, Box<WithField[]>>), "(Amount)")]
     [InlineData(typeof(WithField), "(Amount)")]
     [InlineData(typeof(Cart), "(Items, Paid, Id, Notes, Owner)")]
+    [InlineData(typeof(PageCollection), "(Total)")]
     [InlineData(typeof(Money), "(Cents)")]
     [InlineData(typeof(Hidden), "no public member")]
     [InlineData(typeof(BigInteger), "no public member")]
@@ -40,6 +41,7 @@ public sealed partial class StoredTypeTests
     [InlineData(typeof(Marker))]
     [InlineData(typeof(Named))]
     [InlineData(typeof(Event))]
+    [InlineData(typeof(Shipped))]
     [InlineData(typeof(Box<Point?>))]
     [InlineData(typeof(Tuple<int, string>))]
     [InlineData(typeof(KeyValuePair<string, DateTime>))]
@@ -108,8 +110,15 @@ public sealed partial class StoredTypeTests
             tx.Put("k", (1, ""), Pair<string>());
         });
         await tenants.ProcessAsync("q", Pair<uint>(), (_, _, _) => Task.CompletedTask, null, new CancellationToken(canceled: true));
+        Assert.Equal(10, _log.Count);
+
+        // The host of a test gets the earlier warnings and its own.
         await hosts.StartAsync(services => services.AddRaftKvWorkers("q", Pair<ulong>(), (_, _, _) => Task.CompletedTask));
-        Assert.Equal(11, _log.Count);
+        for (var i = 0; i < 11; i++)
+        {
+            Assert.True(hosts.HasWarnings);
+            await hosts.WarningAsync(610);
+        }
 
         static JsonTypeInfo<(int, T)> Pair<T>() => Json<(int, T)>();
     }
